@@ -14,6 +14,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from shutil import disk_usage
 
 from build_outputs import built, calls_library
 from controls import (
@@ -22,6 +23,7 @@ from controls import (
     Machine,
     level,
     machine,
+    started,
     stock_broker,
     wait,
 )
@@ -169,16 +171,20 @@ def copy_slowly(work: Path, kinds: tuple[Kind, Kind], port: int, slow: Sequence[
     model.remind("late", LATER, 6)
     level(model.master, slave)
     model.master.kill()
-    if of_slave:
-        slave.close()
-        subprocess.run([built("cairnlog"), "handover", root], check=True, capture_output=True)
-        promoted = open_master(of_slave, root, size)
-        model.wait_for_reminders(promoted, of_slave)
-        promoted.close()
-        slave = machine(root, *our_options(size))
-    else:
+    model.check(promote(slave, of_slave, model, size))
+
+
+def promote(slave: Machine, kind: Kind, model: Model, file_bytes: int) -> Machine:
+    """Makes a slave the master, and returns its store. A broker first delivers the reminders."""
+    if not kind:
         slave.call("promote")
-    model.check(slave)
+        return slave
+    slave.close()
+    subprocess.run([built("cairnlog"), "handover", slave.root], check=True, capture_output=True)
+    promoted = open_master(kind, slave.root, file_bytes)
+    model.wait_for_reminders(promoted, kind)
+    promoted.close()
+    return machine(slave.root, *our_options(file_bytes))
 
 
 def a_small_slave(work: Path) -> None:
@@ -200,22 +206,43 @@ def a_small_slave(work: Path) -> None:
         assert slave.call("begin") == 0
 
 
+def a_small_stock_slave(work: Path) -> None:
+    """The same with a broker as the slave. It begins to remove files a minute after its start."""
+    if why := why_no_mount(work / "probe"):
+        print(f"LEFT OUT: a broker with a small disk: {why}", flush=True)
+        return
+    for kind in BROKER_RELEASES:
+        print(kind, flush=True)
+        told = f"stock_slave_address=127.0.0.1:{SLAVE_PORT - 1}"
+        with small_slave(work / kind, kind) as slave:
+            master = open_master(None, work / kind / "master", 4 * MIB, told)
+            copy_to_small_disk(master, None, slave, kind)
+
+
 @contextmanager
-def small_slave(work: Path) -> Iterator[Machine]:
-    """Runs a slave with 60 MiB, which removes files as soon as it needs the space."""
-    options = ("retention_enable=true", "reserve_ahead_bytes=1M", "clean_resource_interval_ms=100")
-    options = (*options, f"ha_master_address=127.0.0.1:{MASTER_PORT}", *our_options(4 * MIB))
-    with small_file_system(work / "small", 60 << 10):
-        slave = machine(work / "small/slave", "role=slave", *options)
+def small_slave(work: Path, kind: Kind = None) -> Iterator[Machine]:
+    """Runs a slave that removes files as soon as it needs the space. Its disk has 60 MiB, or 120
+    for a broker, whose timer takes 40."""
+    root, before = work / "small/slave", len(started)
+    with small_file_system(root.parent, (120 if kind else 60) << 10):
         try:
-            yield slave
+            if kind:
+                often = ("cleanResourceInterval=50", "deleteFileBatchMax=1")
+                early = ("diskMaxUsedSpaceRatio=70", "diskSpaceCleanForciblyRatio=70")
+                others = (*their_settings(4 * MIB), *often, *early)
+                yield stock_broker(root, "SLAVE", release=kind, others=others)
+            else:
+                often = ("retention_enable=true", "clean_resource_interval_ms=100")
+                options = (f"ha_master_address=127.0.0.1:{MASTER_PORT}", "reserve_ahead_bytes=1M")
+                yield machine(root, "role=slave", *often, *options, *our_options(4 * MIB))
         finally:
-            # Otherwise its disk cannot be unmounted.
-            slave.process.kill()
-            slave.process.wait()
+            # Otherwise the disk cannot be unmounted.
+            for process in started[before:]:
+                process.kill()
+                process.wait()
 
 
-def copy_to_small_disk(master: Machine, kind: Kind, slave: Machine) -> None:
+def copy_to_small_disk(master: Machine, kind: Kind, slave: Machine, of_slave: Kind = None) -> None:
     def wait_for_slave() -> None:
         wait("the slave lacks something", lambda: slave.call("end") == master.call("end"), 180)
 
@@ -223,7 +250,14 @@ def copy_to_small_disk(master: Machine, kind: Kind, slave: Machine) -> None:
     model.remind("early", SOON, 2)
     early = list(model.reminders)
     model.wait_for_reminders(master, kind)
-    model.fill(290)
+    if of_slave:
+        # A broker does not wait for space, so the master must not be faster than its retention.
+        for _ in range(60):
+            wait("the broker frees no space", lambda: disk_usage(slave.root).free > 30 * MIB, 180)
+            model.fill(10)
+            wait_for_slave()
+    else:
+        model.fill(290)
     model.begin_transaction()
     model.fill(10)
     model.commit()
@@ -232,5 +266,4 @@ def copy_to_small_disk(master: Machine, kind: Kind, slave: Machine) -> None:
     model.remind("late", LATER, 6)
     wait_for_slave()
     master.kill()
-    slave.call("promote")
-    model.check(slave, early)
+    model.check(promote(slave, of_slave, model, 4 * MIB), early)

@@ -51,7 +51,7 @@ from controls import (  # noqa: E402
     wait,
 )
 from faults.faults import small_file_system, why_no_mount  # noqa: E402
-from hardships import a_small_slave, slow_link_and_slow_cold_disk  # noqa: E402
+from hardships import a_small_slave, a_small_stock_slave, slow_link_and_slow_cold_disk  # noqa: E402
 from networks import run, two_machines, why_no_machines  # noqa: E402
 from proxy import Proxy  # noqa: E402
 from stock_broker import LOG_SIZE, StockBroker  # noqa: E402
@@ -351,6 +351,7 @@ SCENARIOS = (
     a_full_disk_on_the_slave,
     slow_link_and_slow_cold_disk,
     a_small_slave,
+    a_small_stock_slave,
 )
 
 
