@@ -31,14 +31,14 @@ impl Fence {
     }
 
     /// Fails with [`Status::Fenced`] when the fence is closed.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn check(&self) -> Result<()> {
-        match self.cause() {
-            None => Ok(()),
-            Some(cause) => Err(Error::new(
-                Status::Fenced,
-                format!("the store refuses writes after a failure; open it again ({cause})"),
-            )),
-        }
+        self.cause().map_or(Ok(()), |cause| Err(fenced(cause)))
     }
+}
+
+#[cold]
+fn fenced(cause: &Error) -> Error {
+    let what = format!("the store refuses writes after a failure; open it again ({cause})");
+    Error::new(Status::Fenced, what)
 }

@@ -29,6 +29,8 @@ impl LockedCounter {
 pub(crate) struct Counters {
     latencies: [AtomicU64; APPEND_LATENCY_BOUNDS_MS.len() + 1],
     latency_max_ms: AtomicU64,
+    /// Appends that waited for nothing, and were not measured. They count as 0 ms.
+    pub(crate) quick_appends: LockedCounter,
     /// Messages that consumers skipped because their time was over.
     pub(crate) expired: AtomicU64,
 }
@@ -51,6 +53,7 @@ impl Counters {
         for (count, counter) in counts.iter_mut().zip(&self.latencies) {
             *count = counter.load(Ordering::Relaxed);
         }
+        counts[0] += self.quick_appends.get();
         StoreStats {
             messages: topics.iter().map(|topic| topic.messages).sum(),
             bytes: topics.iter().map(|topic| topic.bytes).sum(),
@@ -81,7 +84,8 @@ pub struct StoreStats {
     /// milliseconds coarse. [`APPEND_LATENCY_BOUNDS_MS`] has the upper bounds; the last count has
     /// none.
     pub append_latency_counts: [u64; APPEND_LATENCY_BOUNDS_MS.len() + 1],
-    /// The time of the longest append call, in milliseconds.
+    /// The time of the longest append call, in milliseconds. If a message has only a body and waits
+    /// for nothing, one call in 16 is measured, and the others count as 0 ms.
     pub append_latency_max_ms: u64,
     /// Delayed messages that were appended to their queues.
     pub delayed_delivered: u64,

@@ -39,6 +39,14 @@ pub(crate) trait Sink {
         fill(&mut bytes);
         self.put(&bytes);
     }
+
+    /// The same for any number of bytes. If `fill` returns `None`, they are not taken.
+    fn put_with(&mut self, length: usize, fill: impl FnOnce(&mut [u8]) -> Option<()>) {
+        let mut bytes = vec![0; length];
+        if fill(&mut bytes).is_some() {
+            self.put(&bytes);
+        }
+    }
 }
 
 impl Sink for Vec<u8> {

@@ -4,10 +4,13 @@
 //! keeps these bytes and their CRC, so an append neither encodes nor sums them again.
 
 use super::properties::{RECORD_CRC_BYTES, fill_record_crc_property};
-use super::record::{CRC_BITS, HEAD_BYTES, Head, LogRecord, MAGIC_V1, Stamp, put_head};
+use super::record::{CRC_BITS, HEAD_BYTES, Head, LogRecord, MAGIC_V1, Stamp, fill_head};
 use super::{QueueKind, Sink};
 use crate::offset::host::IPV4_HOST_BYTES;
 use crate::sys::crc;
+
+/// More than all parts of a plain record beside its body, and a blank.
+pub(crate) const PLAIN_OVERHEAD_BYTES: u64 = 256;
 
 /// The bytes between the body and the record CRC: the topic, and the length of the properties.
 #[derive(Debug)]
@@ -39,6 +42,12 @@ impl<'m> PlainBody<'m> {
     #[inline(always)]
     pub(crate) fn new(body: &'m [u8], host: [u8; IPV4_HOST_BYTES]) -> Self {
         Self { body, sum: crc::sum(body), host }
+    }
+
+    /// More bytes than its record and a blank have, in any topic.
+    #[inline(always)]
+    pub(crate) fn most_record_bytes(&self) -> u64 {
+        self.body.len() as u64 + PLAIN_OVERHEAD_BYTES
     }
 }
 
@@ -86,12 +95,22 @@ impl LogRecord for PlainRecord<'_> {
             ..Head::default()
         };
         let head = head.words(stamp);
+        let crc = self.end.sum.behind_words_and(&head, sum, self.rest_bytes()) & CRC_BITS;
+        let end = &*self.end.bytes;
         sink.put_size(self.size_bytes().to_be_bytes());
-        put_head(&head, sink);
-        sink.put(body);
-        sink.put(&self.end.bytes);
-        let rest = crc::Rest::new(self.end.sum.behind(sum), self.rest_bytes());
-        let crc = rest.behind_words(&head) & CRC_BITS;
-        sink.put_filled(|property| fill_record_crc_property(crc, property));
+        sink.put_with(
+            HEAD_BYTES - 4 + body.len() + end.len() + RECORD_CRC_BYTES,
+            #[inline(always)]
+            |bytes| {
+                let (of_head, bytes) = bytes.split_first_chunk_mut()?;
+                let (bytes, of_crc) = bytes.split_last_chunk_mut()?;
+                let (of_body, of_end) = bytes.split_at_mut_checked(body.len())?;
+                fill_head(&head, of_head);
+                fill_record_crc_property(crc, of_crc);
+                of_body.copy_from_slice(body);
+                of_end.copy_from_slice(end);
+                Some(())
+            },
+        );
     }
 }

@@ -169,12 +169,12 @@ impl<'a> PropertySource<'a> {
             return Err(illegal("the tag is empty or holds 0x02"));
         }
         for key in self.keys {
-            if key.is_empty() || has(key, b' ') || has(key, PROPERTY_SEPARATOR) {
+            if key.is_empty() || has_either(key, [b' ', PROPERTY_SEPARATOR]) {
                 return Err(illegal("a key is empty or holds a space or 0x02"));
             }
         }
         for (name, value) in self.pairs {
-            if name.is_empty() || has(name, NAME_VALUE_SEPARATOR) || has(name, PROPERTY_SEPARATOR) {
+            if name.is_empty() || has_either(name, [NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR]) {
                 return Err(illegal("a property name is empty or holds 0x01 or 0x02"));
             }
             if value.is_empty() || has(value, PROPERTY_SEPARATOR) {
@@ -271,16 +271,20 @@ impl<'a> PropertySource<'a> {
     fn stored_pairs(&self) -> impl Iterator<Item = &'a (&'a str, &'a str)> + use<'a> {
         let (delayed, moved) = (self.delay_level > 0, self.real_queue.is_some());
         let (half, id) = (self.half.is_some(), self.half.is_some_and(|half| half.id.is_some()));
-        self.pairs.iter().filter(move |(name, _)| match *name {
-            PROPERTY_RECORD_CRC => false,
-            PROPERTY_DELAY => !delayed,
-            PROPERTY_REAL_TOPIC | PROPERTY_REAL_QUEUE_ID => !moved,
+        let is_replaced = move |name| match name {
+            PROPERTY_DELAY => delayed,
+            PROPERTY_REAL_TOPIC | PROPERTY_REAL_QUEUE_ID => moved,
             PROPERTY_TRANSACTION_PREPARED
             | PROPERTY_TRANSACTION_CHECK_TIMES
-            | PROPERTY_TRANSACTION_PREPARED_QUEUE_OFFSET => !half,
-            PROPERTY_TRANSACTION_ID => !id,
-            _ => true,
-        })
+            | PROPERTY_TRANSACTION_PREPARED_QUEUE_OFFSET => half,
+            PROPERTY_TRANSACTION_ID => id,
+            _ => false,
+        };
+        let replaces = delayed || moved || half;
+        self.pairs.iter().filter(
+            #[inline(always)]
+            move |(name, _)| *name != PROPERTY_RECORD_CRC && !(replaces && is_replaced(*name)),
+        )
     }
 }
 
@@ -288,20 +292,40 @@ fn illegal(what: &'static str) -> Error {
     Error::new(Status::PropertiesIllegal, what)
 }
 
+#[inline(always)]
 fn has(text: &str, byte: u8) -> bool {
     position(text.as_bytes(), byte).is_some()
 }
 
-/// The first position of a byte. Most names and values are so short that a search with vectors
-/// would take longer to begin than a loop takes to end.
 #[inline(always)]
-fn position(bytes: &[u8], byte: u8) -> Option<usize> {
-    match bytes.len() {
-        ..16 => bytes.iter().position(|other| *other == byte),
-        _ => memchr::memchr(byte, bytes),
-    }
+fn has_either(text: &str, bytes: [u8; 2]) -> bool {
+    text.bytes().any(|byte| bytes.contains(&byte))
 }
 
+/// The first position of a byte. Most names and values are so short that a search with vectors
+/// would take longer to begin than one word by word takes to end.
+#[inline(always)]
+fn position(bytes: &[u8], byte: u8) -> Option<usize> {
+    let each = |byte| u64::from_ne_bytes([byte; 8]);
+    let (words, _) = bytes.as_chunks();
+    let mut at = 0;
+    for word in words.iter().take(4) {
+        // The lowest lane that is zero gets its highest bit set, and no lane below it does.
+        let others = u64::from_le_bytes(*word) ^ each(byte);
+        let zeros = others.wrapping_sub(each(1)) & !others & each(0x80);
+        if zeros != 0 {
+            return Some(at + zeros.trailing_zeros() as usize / 8);
+        }
+        at += 8;
+    }
+    let found = match bytes.get(at..)? {
+        rest if rest.len() < 8 => rest.iter().position(|other| *other == byte),
+        rest => memchr::memchr(byte, rest),
+    };
+    Some(at + found?)
+}
+
+#[inline(always)]
 fn put_pair(sink: &mut impl Sink, name: &str, value: &[u8]) {
     sink.put(name.as_bytes());
     sink.put(&[NAME_VALUE_SEPARATOR]);
@@ -481,15 +505,18 @@ impl<'a> PropertyIter<'a> {
 impl<'a> Iterator for PropertyIter<'a> {
     type Item = (&'a [u8], &'a [u8]);
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         while !self.rest.is_empty() {
-            let end = position(self.rest, PROPERTY_SEPARATOR).unwrap_or(self.rest.len());
-            let (segment, rest) = self.rest.split_at_checked(end)?;
-            self.rest = rest.get(1..).unwrap_or_default();
-            let Some(split) = position(segment, NAME_VALUE_SEPARATOR) else {
+            let all = self.rest;
+            let end = position(all, PROPERTY_SEPARATOR).unwrap_or(all.len());
+            self.rest = all.get(end + 1..).unwrap_or_default();
+            // The bytes after the pair let the search go by whole words.
+            let near = all.get(..end + 8).unwrap_or(all);
+            let Some(split) = position(near, NAME_VALUE_SEPARATOR).filter(|at| *at < end) else {
                 continue;
             };
-            let (name, value) = (segment.get(..split)?, segment.get(split + 1..)?);
+            let (name, value) = (all.get(..split)?, all.get(split + 1..end)?);
             let left_out =
                 self.to_forward && OF_ONE_MESSAGE.iter().any(|own| own.as_bytes() == name);
             if !name.is_empty() && !value.is_empty() && !left_out {
@@ -515,6 +542,18 @@ mod tests {
                 let mut digits = start;
                 digits[place] = byte;
                 assert_eq!(number_of(&digits), by_loop(&digits), "{digits:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_byte_is_found_at_its_first_position() {
+        for (length, filler) in (0..50).flat_map(|length| [0, 3, 0x82].map(|it| (length, it))) {
+            let mut bytes = vec![filler; length];
+            assert_eq!(position(&bytes, 2), None);
+            for at in (0..length).rev() {
+                bytes[at] = 2;
+                assert_eq!(position(&bytes, 2), Some(at), "{bytes:?}");
             }
         }
     }

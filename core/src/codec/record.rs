@@ -264,7 +264,7 @@ impl<'a> NewRecord<'a> {
         sum.sum()
     }
 
-    /// All fields before the body, with two IPv4 hosts, as big-endian words.
+    /// All fields before the body, with two IPv4 hosts, as little-endian words.
     #[inline(always)]
     fn head(&self, hosts: [[u8; IPV4_HOST_BYTES]; 2], stamp: Stamp) -> [u64; crc::WORDS] {
         let fields = &self.fields;
@@ -289,7 +289,7 @@ impl<'a> NewRecord<'a> {
     #[cold]
     fn put_any_head(&self, stamp: Stamp, sink: &mut impl Sink) -> u32 {
         let head = self.head(Default::default(), stamp);
-        let [size, others @ ..] = head.map(u64::to_be_bytes);
+        let [size, others @ ..] = head.map(u64::to_le_bytes);
         let (size, magic) = size.split_at(4);
         let others = others.as_flattened();
         let hosts = [self.fields.born_host.as_bytes(), self.fields.store_host.as_bytes()];
@@ -323,11 +323,11 @@ impl LogRecord for NewRecord<'_> {
         let crc = match (fields.born_host.as_ipv4(), fields.store_host.as_ipv4()) {
             (Some(born_host), Some(store_host)) => {
                 let head = self.head([born_host, store_host], stamp);
-                put_head(&head, sink);
+                sink.put_filled(|bytes| fill_head(&head, bytes));
                 match self.rest {
                     Some(rest) => rest.behind_words(&head),
                     None if fields.record_crc => {
-                        self.sum_all(&[head.map(u64::to_be_bytes).as_flattened()])
+                        self.sum_all(&[head.map(u64::to_le_bytes).as_flattened()])
                     }
                     None => 0,
                 }
@@ -372,22 +372,23 @@ pub(super) struct Head {
 }
 
 impl Head {
-    /// All fields before the body, as big-endian words.
+    /// The bytes of all fields before the body, as little-endian words.
     #[inline(always)]
     pub(super) fn words(&self, stamp: Stamp) -> [u64; crc::WORDS] {
         let prepared = self.prepared_transaction_offset.cast_unsigned();
         let (high, low) = (|long: u64| (long >> 32) as u32, |long: u64| long as u32);
-        let word = |first: u32, second: u32| u64::from(first) << 32 | u64::from(second);
+        let word =
+            |first: u32, second: u32| (u64::from(first) << 32 | u64::from(second)).swap_bytes();
         [
             word(self.size, self.magic),
             word(self.body_crc, self.queue_id.cast_unsigned()),
             word(self.flag.cast_unsigned(), high(stamp.queue_offset)),
             word(low(stamp.queue_offset), high(stamp.physical_offset)),
             word(low(stamp.physical_offset), self.sys_flag.cast_unsigned()),
-            self.born_timestamp_ms.cast_unsigned(),
-            u64::from_be_bytes(self.hosts[0]),
-            stamp.store_timestamp_ms.cast_unsigned(),
-            u64::from_be_bytes(self.hosts[1]),
+            self.born_timestamp_ms.cast_unsigned().swap_bytes(),
+            u64::from_le_bytes(self.hosts[0]),
+            stamp.store_timestamp_ms.cast_unsigned().swap_bytes(),
+            u64::from_le_bytes(self.hosts[1]),
             word(self.reconsume_times.cast_unsigned(), high(prepared)),
             word(low(prepared), self.body_bytes),
         ]
@@ -397,14 +398,11 @@ impl Head {
 /// Writes the fields between size and body directly to their destination. Copying bytes that were
 /// written a moment ago would stall the processor, and so would reading them for the CRC.
 #[inline(always)]
-pub(super) fn put_head(head: &[u64; crc::WORDS], sink: &mut impl Sink) {
-    sink.put_filled(|bytes: &mut [u8; HEAD_BYTES - 4]| {
-        let (magic, others) = bytes.split_at_mut(4);
-        magic.copy_from_slice(&(head[0] as u32).to_be_bytes());
-        for (bytes, word) in others.chunks_exact_mut(8).zip(&head[1..]) {
-            bytes.copy_from_slice(&word.to_be_bytes());
-        }
-    });
+pub(super) fn fill_head(head: &[u64; crc::WORDS], bytes: &mut [u8; HEAD_BYTES - 4]) {
+    bytes[..4].copy_from_slice(&head[0].to_le_bytes()[4..]);
+    for at in 1..crc::WORDS {
+        bytes[8 * at - 4..8 * at + 4].copy_from_slice(&head[at].to_le_bytes());
+    }
 }
 
 impl Sink for crc::Pieces {

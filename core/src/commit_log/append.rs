@@ -21,6 +21,7 @@ use crate::mapped::{
 use crate::metrics::{Measured, Recorder};
 use crate::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::options::{Role, StoreOptions};
+use crate::stats::LockedCounter;
 use crate::status::Status;
 use crate::sys::Moment;
 
@@ -68,7 +69,9 @@ impl CommitLogParts {
     /// device fails. This also fences the store, because nothing is known about the file any more.
     #[inline(always)]
     fn check(&self, place: &WriteTarget<'_>, position: u64, length: u32) -> Result<()> {
-        place.check(position, length).inspect_err(|error| self.fence.close(error))
+        let Err(error) = place.check(position, length) else { return Ok(()) };
+        self.fence.close(&error);
+        Err(error)
     }
 
     #[inline(always)]
@@ -180,6 +183,38 @@ impl CommitLog {
         Ok(LockedLog { log: self, state, unpublished_ms: None })
     }
 
+    /// Whether a thread holds the append lock.
+    #[inline(always)]
+    pub(crate) fn is_locked(&self) -> bool {
+        self.lock.is_held()
+    }
+
+    /// Writes a plain message to the mapping of a log without buffers. `None` if it would have to
+    /// wait for the lock or for space, or if the log takes no appends. Counts the call in `calls`.
+    #[inline(always)]
+    pub(crate) fn write_at_once(
+        &self,
+        body: PlainBody<'_>,
+        queue: impl FindQueue,
+        calls: &LockedCounter,
+    ) -> Option<Result<AppendResult>> {
+        let mut locked =
+            LockedLog { log: self, state: self.lock.try_lock()?, unpublished_ms: None };
+        if self.check_open().is_err() || !locked.has_room(body.most_record_bytes()) {
+            return None;
+        }
+        calls.add(1);
+        Some(queue.with(
+            &mut locked,
+            #[inline(always)]
+            |locked, queue| {
+                queue.topic.check_kind(QueueKind::Simple)?;
+                let record = plain_record(body, queue);
+                locked.write_in_room::<_, true>(&[record], queue, 1, Publish::AtOnce)
+            },
+        ))
+    }
+
     #[inline(never)]
     fn wait_for_lock(&self) -> AppendGuard<'_, AppendState> {
         let begin = Moment::now();
@@ -251,6 +286,48 @@ impl CommitLog {
     }
 }
 
+/// A prepared queue, or the name of one.
+pub(crate) trait FindQueue {
+    /// Calls `write` with the queue.
+    fn with<'l, T>(
+        self,
+        locked: &mut LockedLog<'l>,
+        write: impl FnOnce(&mut LockedLog<'l>, &QueueState) -> T,
+    ) -> T;
+}
+
+impl FindQueue for &QueueState {
+    #[inline(always)]
+    fn with<'l, T>(
+        self,
+        locked: &mut LockedLog<'l>,
+        write: impl FnOnce(&mut LockedLog<'l>, &QueueState) -> T,
+    ) -> T {
+        write(locked, self)
+    }
+}
+
+/// A topic and a queue id, which the caller has checked.
+impl FindQueue for (&TopicTable, (&str, i32)) {
+    #[inline(always)]
+    fn with<'l, T>(
+        self,
+        locked: &mut LockedLog<'l>,
+        write: impl FnOnce(&mut LockedLog<'l>, &QueueState) -> T,
+    ) -> T {
+        let (topics, (topic, queue_id)) = self;
+        let queue = locked.state.recent.take(topics, topic, queue_id);
+        let placed = write(locked, &queue);
+        locked.state.recent.give_back(queue);
+        placed
+    }
+}
+
+#[inline(always)]
+fn plain_record<'m>(body: PlainBody<'m>, queue: &'m QueueState) -> PlainRecord<'m> {
+    PlainRecord { body, end: &queue.topic.plain_end, queue_id: queue.queue_id }
+}
+
 impl LockedLog<'_> {
     /// Finds the queue by its topic and queue id, which the caller has checked, and writes the
     /// records as [`LockedLog::write`] does.
@@ -259,29 +336,15 @@ impl LockedLog<'_> {
         &mut self,
         records: &[NewRecord<'_>],
         topics: &TopicTable,
-        (topic, queue_id): (&str, i32),
+        queue: (&str, i32),
         message_count: u32,
         publish: Publish,
     ) -> Result<AppendResult> {
-        let queue = self.state.recent.take(topics, topic, queue_id);
-        let placed = self.write(records, &queue, message_count, publish);
-        self.state.recent.give_back(queue);
-        placed
-    }
-
-    /// Like [`LockedLog::write_named`], for a plain message.
-    #[inline(always)]
-    pub(crate) fn write_plain_named(
-        &mut self,
-        body: PlainBody<'_>,
-        topics: &TopicTable,
-        (topic, queue_id): (&str, i32),
-        publish: Publish,
-    ) -> Result<AppendResult> {
-        let queue = self.state.recent.take(topics, topic, queue_id);
-        let placed = self.write_plain(body, &queue, publish);
-        self.state.recent.give_back(queue);
-        placed
+        (topics, queue).with(
+            self,
+            #[inline(always)]
+            |locked, queue| locked.write(records, queue, message_count, publish),
+        )
     }
 
     /// Like [`LockedLog::write`], for a plain message.
@@ -289,11 +352,14 @@ impl LockedLog<'_> {
     pub(crate) fn write_plain(
         &mut self,
         body: PlainBody<'_>,
-        queue: &QueueState,
+        queue: impl FindQueue,
         publish: Publish,
     ) -> Result<AppendResult> {
-        let record = PlainRecord { body, end: &queue.topic.plain_end, queue_id: queue.queue_id };
-        self.write(&[record], queue, 1, publish)
+        queue.with(
+            self,
+            #[inline(always)]
+            |locked, queue| locked.write(&[plain_record(body, queue)], queue, 1, publish),
+        )
     }
 
     /// Writes the records one after the other into one log file. They count as `message_count`
@@ -309,10 +375,22 @@ impl LockedLog<'_> {
         message_count: u32,
         publish: Publish,
     ) -> Result<AppendResult> {
-        let kind = records.first().map_or(QueueKind::Simple, R::queue_kind);
-        queue.topic.check_kind(kind)?;
-        let size: u64 = records.iter().map(|record| u64::from(record.size_bytes())).sum();
-        self.make_room(size)?;
+        queue.topic.check_kind(kind_of(records))?;
+        self.make_room(size_of_all(records))?;
+        self.write_in_room::<R, false>(records, queue, message_count, publish)
+    }
+
+    /// Writes records of the right kind, for which there is room. `MAPPED` says that the log has no
+    /// buffers.
+    #[inline(always)]
+    fn write_in_room<R: LogRecord, const MAPPED: bool>(
+        &mut self,
+        records: &[R],
+        queue: &QueueState,
+        message_count: u32,
+        publish: Publish,
+    ) -> Result<AppendResult> {
+        let (kind, size) = (kind_of(records), size_of_all(records));
         let (parts, state) = (&self.log.parts, &mut *self.state);
         let first = state.position;
         let Some(target) = &state.target else {
@@ -345,7 +423,11 @@ impl LockedLog<'_> {
             store_timestamp_ms,
             now_ms,
         };
-        let place = WriteTarget::find(parts, target, first, size)?;
+        debug_assert!(!MAPPED || target.buffer.is_none() && parts.queue.staging().is_none());
+        let place = match MAPPED {
+            true => WriteTarget::Mapping(&target.file),
+            false => WriteTarget::find(parts, target, first, size)?,
+        };
         for record in records {
             let mut writer = place.writer(parts, stamp.physical_offset, record.size_bytes())?;
             record.encode(stamp, &mut writer);
@@ -447,11 +529,13 @@ impl LockedLog<'_> {
     /// full, goes on to the next file.
     #[inline(always)]
     fn make_room(&mut self, size: u64) -> Result<()> {
-        let end = self.state.position + size + u64::from(BLANK_BYTES);
-        match &self.state.target {
-            Some(target) if end <= target.file.reserved_end().min(target.file.end()) => Ok(()),
-            _ => self.wait_for_room(size),
-        }
+        if self.has_room(size + u64::from(BLANK_BYTES)) { Ok(()) } else { self.wait_for_room(size) }
+    }
+
+    #[inline(always)]
+    fn has_room(&self, bytes: u64) -> bool {
+        let end = self.state.position + bytes;
+        self.state.target.as_ref().is_some_and(|target| end <= target.file.reserved_end())
     }
 
     /// The slow path of [`LockedLog::make_room`]. Publishes the earlier records first, so that
@@ -477,9 +561,19 @@ impl LockedLog<'_> {
     }
 }
 
+#[inline(always)]
+fn kind_of<R: LogRecord>(records: &[R]) -> QueueKind {
+    records.first().map_or(QueueKind::Simple, R::queue_kind)
+}
+
+#[inline(always)]
+fn size_of_all<R: LogRecord>(records: &[R]) -> u64 {
+    records.iter().map(|record| u64::from(record.size_bytes())).sum()
+}
+
 impl Drop for LockedLog<'_> {
     /// Fences the store if an append panics, because it can leave the end of the log in any state.
-    #[inline]
+    #[inline(always)]
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.log.parts.fence.close_after_panic("an append", "under the append lock");

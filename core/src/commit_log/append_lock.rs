@@ -45,6 +45,17 @@ impl<T> AppendLock<T> {
             AppendLockKind::Spin => self.spin(),
             AppendLockKind::Adaptive => self.adapt(),
         };
+        self.begin_turn(state)
+    }
+
+    /// Takes the lock if it is free.
+    #[inline(always)]
+    pub(crate) fn try_lock(&self) -> Option<AppendGuard<'_, T>> {
+        Some(self.begin_turn(self.state.try_lock()?))
+    }
+
+    #[inline(always)]
+    fn begin_turn<'l>(&'l self, state: MutexGuard<'l, T>) -> AppendGuard<'l, T> {
         self.turn.store(self.turn.load(Ordering::Relaxed) | 1, Ordering::Relaxed);
         AppendGuard { state, turn: &self.turn }
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::codec::batch::{BatchItems, check_plain};
-use crate::codec::plain::PlainBody;
+use crate::codec::plain::{PLAIN_OVERHEAD_BYTES, PlainBody};
 use crate::codec::properties::{
     HalfMark, InnerBatch, PROPERTY_DELAY, PROPERTY_UNIQUE_KEY, PropertySource, RealQueue,
 };
@@ -25,8 +25,6 @@ use crate::sys::crc;
 const MAX_TOPIC_BYTES: usize = 255;
 /// The limit for all parts of a record beside its body.
 const RECORD_OVERHEAD_BYTES: u64 = 65_536;
-/// More than all parts of a plain record beside its body, and a blank.
-const PLAIN_OVERHEAD_BYTES: u64 = 256;
 /// System flag bits that only the store sets.
 const STORE_BITS: i32 = sys_flag::NEED_UNWRAP | sys_flag::INNER_BATCH;
 

@@ -24,6 +24,9 @@ pub(crate) enum LogItem {
     Damaged(Error),
 }
 
+/// Up to this size, the head and the end of a record are in most of its cache lines.
+const SMALL_RECORD_BYTES: usize = 320;
+
 /// The reason why there is no record at a position.
 #[derive(Debug)]
 pub(super) enum NoRecord {
@@ -66,8 +69,8 @@ impl Cursor {
                 let size = layout.size as usize;
                 let message = MessageView::new(rest.clone(), layout);
                 self.position += size as u64;
-                if self.crc == CrcCheck::Verify {
-                    // All bytes are read, so the processor can load the next ones now.
+                if self.crc == CrcCheck::Verify || size <= SMALL_RECORD_BYTES {
+                    // Most bytes are read, so the processor can load the next ones now.
                     rest.fetch_ahead(size);
                 }
                 if !rest.advance(size) {
@@ -102,6 +105,7 @@ impl<'q> Walk<'q> {
 
     /// Reads the record or blank at the current position and moves to its end. At free space and
     /// damage, the position stays.
+    #[inline]
     pub(crate) fn step(&mut self) -> LogItem {
         let at = self.cursor.position;
         let (pin, reason) = match self.cursor.read(|at| self.queue.pin(at)) {

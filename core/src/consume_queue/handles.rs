@@ -3,7 +3,7 @@
 //! All stores and readers of a process share one limit: half of the file descriptors that the
 //! process may have. The other half is for log files and for the program itself.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
@@ -25,7 +25,7 @@ struct OpenFile {
 
 #[derive(Debug, Default)]
 struct OpenFiles {
-    files: HashMap<FileKey, OpenFile>,
+    files: BTreeMap<FileKey, OpenFile>,
     uses: u64,
 }
 

@@ -138,6 +138,11 @@ impl Table {
     }
 }
 
+/// The error of a method that uses queues, in a store that has none.
+pub(crate) fn without_queues() -> Error {
+    Error::new(Status::InvalidArgument, "the store was opened with consume_queue_enable off")
+}
+
 /// All queues of a store.
 #[derive(Debug)]
 pub(crate) struct ConsumeQueues {

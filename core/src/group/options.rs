@@ -11,7 +11,7 @@ use crate::status::Status;
 /// The longest pause of an orderly queue, and the longest delay of a retry.
 const MAX_PAUSE_MS: u64 = 100 * 365 * 24 * 3600 * 1000;
 /// How often RocketMQ tries a message again if the consumer sets no limit.
-const DEFAULT_TRIES: i32 = 16;
+pub(super) const DEFAULT_TRIES: i32 = 16;
 
 /// Where a group begins with the queues of a topic. This is decided once, when its first consumer
 /// joins. The group begins with the first message of each queue that is created later.

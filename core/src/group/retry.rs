@@ -9,7 +9,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use super::options::Tries;
+use super::options::{DEFAULT_TRIES, Tries};
 use crate::codec::QueueKind;
 use crate::codec::batch::{BatchItem, BatchItems};
 use crate::codec::pop::pop_origin;
@@ -34,8 +34,6 @@ const PROPERTY_RETRY_TOPIC: &str = "RETRY_TOPIC";
 const PROPERTY_ORIGIN_MESSAGE_ID: &str = "ORIGIN_MESSAGE_ID";
 /// The delay level of the first attempt; each further one takes the next level.
 const FIRST_LEVEL: i32 = 3;
-/// How often a broker lets a group try a message again, unless the client names a number.
-const BROKERS_MOST_RETRIES: i32 = 16;
 /// The bits of the system flag that do not describe the message, but how this record of it was
 /// stored. A copy has its own.
 const OF_THE_RECORD: i32 =
@@ -157,7 +155,7 @@ impl Retry<'_> {
     /// Appends a message of a client to the retry topic, or to the dead-letter topic after its last
     /// try.
     pub(crate) fn take_sent(&self, writer: &Writer, sent: &SentBack<'_>) -> Result<AppendResult> {
-        let is_dead = sent.attempts > sent.most_retries.unwrap_or(BROKERS_MOST_RETRIES);
+        let is_dead = sent.attempts > sent.most_retries.unwrap_or(DEFAULT_TRIES);
         let prefix = if is_dead { DEAD_LETTER_TOPIC_PREFIX } else { RETRY_TOPIC_PREFIX };
         let topic = format!("{prefix}{}", self.group);
         let text = |bytes| std::str::from_utf8(bytes).ok();

@@ -457,6 +457,7 @@ impl MappedFileQueue {
     ///
     /// `mapped` says that the bytes were stored into the mapping. This commits them, too, unless
     /// bytes before them still wait in a buffer for their commit.
+    #[inline(always)]
     pub(crate) fn publish(&self, end: u64, mapped: bool) {
         let before = self.published.load(Ordering::Relaxed);
         debug_assert!(before <= end, "the published position moves back from {before} to {end}");

@@ -98,12 +98,22 @@ impl Sink for RegionWriter<'_> {
             fill(&mut bytes);
             return self.put(&bytes);
         }
+        self.put_with(N, |bytes| bytes.first_chunk_mut().map(fill));
+    }
+
+    /// Takes nothing if the bytes do not fit.
+    #[inline(always)]
+    fn put_with(&mut self, length: usize, fill: impl FnOnce(&mut [u8]) -> Option<()>) {
+        if self.end - self.position < length {
+            return;
+        }
         // SAFETY: `position` is at most `end`, which is inside the region.
         let target = unsafe { self.region.base().as_ptr().add(self.position) };
-        // SAFETY: `N` bytes fit before `end`. They are initialised, like the whole region, and not
+        // SAFETY: the bytes fit before `end`. They are initialised, like the whole region, and not
         // published yet, so no other thread accesses them.
-        fill(unsafe { &mut *target.cast::<[u8; N]>() });
-        self.position += N;
+        if fill(unsafe { std::slice::from_raw_parts_mut(target, length) }).is_some() {
+            self.position += length;
+        }
     }
 }
 

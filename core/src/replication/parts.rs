@@ -8,13 +8,13 @@ use serde_json::json;
 use super::master::MasterParts;
 use super::own_log::OwnLog;
 use super::remoting::Request;
+use crate::consume_queue::without_queues;
 use crate::delay::timer_state;
 use crate::dispatch::Dispatcher;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::group::Groups;
 use crate::options::{FlushMode, StoreOptions};
 use crate::state::{self, DelayOffsets};
-use crate::status::Status;
 use crate::sys::disk::Disk;
 use crate::writer::Writer;
 
@@ -46,8 +46,7 @@ impl ReplicationParts {
 
     fn queues(&self) -> Result<&(Arc<Dispatcher>, Arc<Groups>)> {
         self.writer.check_readable()?;
-        let what = "the store was opened with consume_queue_enable off";
-        self.queues.as_ref().ok_or_else(|| Error::new(Status::InvalidArgument, what))
+        self.queues.as_ref().ok_or_else(without_queues)
     }
 
     pub(super) fn groups(&self) -> Result<&Groups> {

@@ -66,9 +66,10 @@ impl Store {
             Err(shared) => return shared.append_later(Appends::one(message)),
         };
         let writer = &here.writer;
-        writer.timed(|| {
-            writer.acknowledge_later(writer.write_message(&writer.builder, message)?, message)
-        })
+        let append =
+            || writer.acknowledge_later(writer.write_message(&writer.builder, message)?, message);
+        let done = |placed| (placed, Pending::done());
+        writer.quickly_or(message, None, done, || writer.timed(append))
     }
 
     /// Like [`Store::begin_append`], for a caller that waits at once. If another process writes to
@@ -219,7 +220,7 @@ impl Store {
             }
         };
         let writer = &here.writer;
-        let placed = writer.timed(|| writer.write_message(&writer.builder, message))?;
+        let placed = writer.write_counted(message)?;
         writer.future(placed, message)
     }
 
@@ -244,7 +245,7 @@ impl Store {
             Err(shared) => return shared.append_to_sink(message, sink, token),
         };
         let writer = &here.writer;
-        let placed = writer.timed(|| writer.write_message(&writer.builder, message))?;
+        let placed = writer.write_counted(message)?;
         writer.submit(placed, message, sink, token)
     }
 

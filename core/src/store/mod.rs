@@ -40,6 +40,7 @@ use shared::visitors::Visitors;
 use crate::checkpoint::{CheckpointFile, UNTRUSTED_CACHE};
 use crate::commit_log::next_offsets;
 use crate::commit_log::recover::RecoveryReport;
+use crate::consume_queue::without_queues;
 use crate::delay::{Delays, ScheduleMessageService};
 use crate::error::{Error, Result};
 use crate::flush::ended;
@@ -667,9 +668,4 @@ impl Inner {
             tracing::warn!(%error, "the next opening will read the whole log");
         }
     }
-}
-
-/// The error of a method that uses queues.
-fn without_queues() -> Error {
-    Error::new(Status::InvalidArgument, "the store was opened with consume_queue_enable off")
 }

@@ -81,10 +81,8 @@ impl QueueAppender {
     /// Those of [`Store::append`](crate::Store::append).
     pub fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
         let here = |writer: &Writer, queue: &QueueState, message: &Message<'_>| {
-            writer.timed(|| {
-                let placed = writer.write_to_queue(message, queue)?;
-                writer.acknowledge_now(placed, message)
-            })
+            let append = || writer.acknowledge_now(writer.write_to_queue(message, queue)?, message);
+            writer.quickly_or(message, Some(queue), |placed| placed, || writer.timed(append))
         };
         self.append_with(message, here, |shared, message| shared.append_now(Appends::one(message)))
     }
@@ -134,7 +132,8 @@ impl QueueAppender {
         token: u64,
     ) -> Result<AppendResult> {
         let here = |writer: &Writer, queue: &QueueState, message: &Message<'_>| {
-            let placed = writer.timed(|| writer.write_to_queue(message, queue))?;
+            let write = || writer.timed(|| writer.write_to_queue(message, queue));
+            let placed = writer.quickly_or(message, Some(queue), |placed| placed, write)?;
             writer.submit(placed, message, sink, token)
         };
         self.append_with(message, here, |shared, message| {
@@ -148,5 +147,7 @@ fn begin(
     queue: &QueueState,
     message: &Message<'_>,
 ) -> Result<(AppendResult, Pending)> {
-    writer.timed(|| writer.acknowledge_later(writer.write_to_queue(message, queue)?, message))
+    let append = || writer.acknowledge_later(writer.write_to_queue(message, queue)?, message);
+    let done = |placed| (placed, Pending::done());
+    writer.quickly_or(message, Some(queue), done, || writer.timed(append))
 }

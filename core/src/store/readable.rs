@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 
 #[cfg(doc)]
 use super::StoreReader;
-use super::{Access, Inner, Store, without_queues};
+use super::{Access, Inner, Store};
 use crate::codec::record::CrcCheck;
 use crate::commit_log::{self, Batch, FollowLog, MessageView, Scan, check_queue_id, check_topic};
 use crate::consume_queue::ConsumeQueues;
+use crate::consume_queue::without_queues;
 use crate::error::{Error, Result};
 use crate::filter::Filter;
 use crate::index::KeyQuery;

@@ -23,7 +23,7 @@ use crate::retention::{Cleaner, CleanerParts, RetentionRules, start_clean_commit
 use crate::stats::Counters;
 use crate::sys::ForkWatch;
 use crate::transaction::Transactions;
-use crate::writer::{Once, Room, Series, Spread, Writer};
+use crate::writer::{Once, Room, Series, Spread, Writer, has_quick_way};
 
 pub(super) fn start(opening: Opening) -> Result<Store> {
     let Opening { recovered, queues: found, state, buffers, abort, keep_abort, mut reporter } =
@@ -70,6 +70,7 @@ pub(super) fn start(opening: Opening) -> Result<Store> {
     }
     let writer = Arc::new(Writer {
         options: options.clone(),
+        has_quick_way: has_quick_way(options),
         fork: ForkWatch::new(),
         closed: AtomicBool::new(false),
         fence: Arc::clone(fence),

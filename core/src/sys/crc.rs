@@ -70,7 +70,7 @@ impl Pieces {
 }
 
 /// The sum of some bytes, all 32 bits of it.
-#[inline]
+#[inline(always)]
 pub(crate) fn sum(bytes: &[u8]) -> u32 {
     let mut hasher = NO_BYTES.clone();
     hasher.update(bytes);
@@ -108,16 +108,29 @@ impl Rest {
         multiply(first, self.factor) ^ self.sum
     }
 
-    /// The same for a first part that is still in registers, as big-endian words.
+    /// The same for a first part that is still in registers, as little-endian words.
     #[inline(always)]
     pub(crate) fn behind_words(self, words: &[u64; WORDS]) -> u32 {
-        #[cfg(target_arch = "x86_64")]
-        if is_fast() {
-            // SAFETY: the processor has the instructions.
-            return self.behind(unsafe { x86_64::sum_words(words) });
-        }
-        self.behind(sum(words.map(u64::to_be_bytes).as_flattened()))
+        join(words, self.factor, (0, 0)) ^ self.sum
     }
+
+    /// The same with a third part between the words and this one. `bytes` counts all bytes after
+    /// the words.
+    #[inline(always)]
+    pub(crate) fn behind_words_and(self, words: &[u64; WORDS], between: u32, bytes: u32) -> u32 {
+        join(words, Self::new(0, bytes).factor, (between, self.factor)) ^ self.sum
+    }
+}
+
+/// The sum of the words times a factor, plus another product.
+#[inline(always)]
+fn join(words: &[u64; WORDS], factor: u32, (a, b): (u32, u32)) -> u32 {
+    #[cfg(target_arch = "x86_64")]
+    if is_fast() {
+        // SAFETY: the processor has the instructions.
+        return unsafe { x86_64::join(words, factor, a, b) };
+    }
+    multiply(sum(words.map(u64::to_le_bytes).as_flattened()), factor) ^ multiply(a, b)
 }
 
 /// Whether sums are joined in less time than it takes to add up a few hundred bytes.
@@ -201,8 +214,19 @@ mod x86_64 {
     #[target_feature(enable = "pclmulqdq")]
     #[inline]
     pub(super) fn multiply(a: u32, b: u32) -> u32 {
-        let a = _mm_cvtsi32_si128(a.cast_signed());
-        reduce(_mm_clmulepi64_si128::<0>(a, _mm_cvtsi64_si128(doubled(b))))
+        reduce(product(a, b))
+    }
+
+    /// Both products are added first, and reduced once.
+    #[target_feature(enable = "pclmulqdq")]
+    pub(super) fn join(words: &[u64; WORDS], factor: u32, a: u32, b: u32) -> u32 {
+        reduce(_mm_xor_si128(product(sum_words(words), factor), product(a, b)))
+    }
+
+    #[target_feature(enable = "pclmulqdq")]
+    #[inline]
+    fn product(a: u32, b: u32) -> __m128i {
+        _mm_clmulepi64_si128::<0>(_mm_cvtsi32_si128(a.cast_signed()), _mm_cvtsi64_si128(doubled(b)))
     }
 
     /// The remainder of a product of 64 bits, by Barrett's method.
@@ -217,16 +241,16 @@ mod x86_64 {
         (_mm_cvtsi128_si64(_mm_xor_si128(multiple, product)) >> 32) as u32
     }
 
-    /// The sum of big-endian words. Their products are added first, and reduced once.
+    /// The sum of little-endian words. Their products are added first, and reduced once.
     #[target_feature(enable = "pclmulqdq")]
     #[inline]
-    pub(super) fn sum_words(words: &[u64; WORDS]) -> u32 {
+    fn sum_words(words: &[u64; WORDS]) -> u32 {
         // A CRC begins with the first four bytes inverted, and ends with the result inverted.
-        let inverted = 0xFFFF_FFFF << 32;
+        let inverted = 0xFFFF_FFFF;
         let mut products = _mm_setzero_si128();
         for (i, (word, factor)) in words.iter().zip(WORD_FACTORS).enumerate() {
             let word = if i == 0 { word ^ inverted } else { *word };
-            let word = _mm_cvtsi64_si128(word.swap_bytes().cast_signed());
+            let word = _mm_cvtsi64_si128(word.cast_signed());
             let product = _mm_clmulepi64_si128::<0>(word, _mm_cvtsi64_si128(factor));
             products = _mm_xor_si128(products, product);
         }
@@ -263,9 +287,11 @@ mod tests {
         for seed in 0..100 {
             let words: [u64; WORDS] =
                 std::array::from_fn(|i| (i as u64 + seed).wrapping_mul(0x9E37_79B9_7F4A_7C15));
-            let mut bytes: Vec<u8> = words.iter().flat_map(|word| word.to_be_bytes()).collect();
+            let mut bytes: Vec<u8> = words.iter().flat_map(|word| word.to_le_bytes()).collect();
             bytes.extend([5; 1041]);
             assert_eq!(rest.behind_words(&words), sum(&bytes));
+            let last = Rest::new(sum(&[5; 41]), 41);
+            assert_eq!(last.behind_words_and(&words, sum(&[5; 1000]), 1041), sum(&bytes));
         }
     }
 }

@@ -32,6 +32,7 @@ mod places;
 mod pool;
 mod popped;
 mod powercut;
+mod quick;
 mod recovery;
 mod reencode;
 mod retention;

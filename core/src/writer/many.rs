@@ -99,7 +99,7 @@ impl Writer {
             }
             let queue = (topic, queue_id);
             let placed = if let Some(body) = self.builder.plain(message, topic) {
-                locked.write_plain_named(body, &self.topics, queue, Publish::Later)?
+                locked.write_plain(body, (&*self.topics, queue), Publish::Later)?
             } else if self.builder.delay_level(message, topic)? > 0 {
                 break;
             } else {

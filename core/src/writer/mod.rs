@@ -11,12 +11,14 @@
 //! 5. *Publish the record*, which wakes readers and the dispatcher.
 //! 6. *Join a sync*, and wait for it if the caller wants that.
 //!
-//! Steps 4 and 5 are in `commit_log/append.rs`. Delays, transactions, groups and replication also
-//! hold the [`Writer`], and append through it.
+//! Steps 4 and 5 are in `commit_log/append.rs`. `quick.rs` is a short way through the steps for a
+//! message with only a body. Delays, transactions, groups and replication also hold the [`Writer`],
+//! and append through it.
 
 mod many;
 mod once;
 mod pending;
+mod quick;
 mod series;
 mod special;
 mod spread;
@@ -31,6 +33,7 @@ use std::time::{Duration, Instant};
 pub(crate) use once::{Once, repeated};
 pub(crate) use pending::Caller;
 pub use pending::{AppendFuture, Pending};
+pub(crate) use quick::has_quick_way;
 pub(crate) use series::Series;
 pub use spread::ANY_QUEUE;
 pub(crate) use spread::Spread;
@@ -59,6 +62,7 @@ use crate::sys::{ForkWatch, Moment};
 /// What an append needs. All features of an open store share it.
 pub(crate) struct Writer {
     pub(crate) options: StoreOptions,
+    pub(crate) has_quick_way: bool,
     pub(crate) fork: ForkWatch,
     pub(crate) closed: AtomicBool,
     pub(crate) fence: Arc<Fence>,
@@ -99,6 +103,11 @@ impl Room {
         }
     }
 
+    #[inline(always)]
+    fn is_short(&self) -> bool {
+        self.refusing_per_cent.load(Ordering::Relaxed) != 0
+    }
+
     #[cold]
     fn none(&self, per_cent: u32) -> Error {
         Error::new(Status::DiskUsageHigh, "the file system is too full for appends")
@@ -127,7 +136,8 @@ impl std::fmt::Debug for Writer {
 impl Writer {
     /// Appends a message and waits until it is acknowledged.
     pub(crate) fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
-        self.timed(|| self.acknowledge_now(self.write_message(&self.builder, message)?, message))
+        let append = || self.acknowledge_now(self.write_message(&self.builder, message)?, message);
+        self.quickly_or(message, None, |placed| placed, || self.timed(append))
     }
 
     /// Appends a message that was in the store before, for example one that a consumer sends back.
@@ -135,6 +145,12 @@ impl Writer {
     pub(crate) fn append_taken(&self, message: &Message<'_>) -> Result<AppendResult> {
         let builder = self.builder.for_taken();
         self.timed(|| self.acknowledge_now(self.write_message(&builder, message)?, message))
+    }
+
+    /// Writes a message to the log as a call of the program, without waiting for its sync.
+    pub(crate) fn write_counted(&self, message: &Message<'_>) -> Result<AppendResult> {
+        let write = || self.timed(|| self.write_message(&self.builder, message));
+        self.quickly_or(message, None, |placed| placed, write)
     }
 
     /// Runs an append, and counts its duration and whether it was refused.
@@ -225,7 +241,7 @@ impl Writer {
         let (topic, queue_id) = self.queue_of(message)?;
         if let Some(body) = builder.plain(message, topic) {
             let queue = (topic, queue_id);
-            return self.log.lock()?.write_plain_named(body, &self.topics, queue, Publish::AtOnce);
+            return self.log.lock()?.write_plain(body, (&*self.topics, queue), Publish::AtOnce);
         }
         let level = builder.delay_level(message, topic)?;
         if level > 0 {
