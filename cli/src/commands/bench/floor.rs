@@ -2,7 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::hint::black_box;
-use std::io;
+use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::thread;
@@ -27,7 +27,7 @@ const COPIES_PER_LOOK: u64 = 64;
 pub(crate) enum Floor {
     /// Copies records and their CRC into a mapped file whose pages were all touched.
     Mapped(MappedFloor),
-    /// Writes records one by one, each followed by a sync.
+    /// Writes records one by one over zeros, each followed by a sync.
     Synced(SyncedFloor),
 }
 
@@ -156,7 +156,10 @@ pub(crate) struct SyncedFloor {
 impl SyncedFloor {
     fn new(path: &Path, record: Vec<u8>) -> io::Result<Self> {
         let file = new_file(path)?;
-        reserve(&file, SYNCED_BYTES.max(record.len() as u64))?;
+        let bytes = SYNCED_BYTES.max(record.len() as u64);
+        reserve(&file, bytes)?;
+        // The sync of a block that was never written must also change the file's list of blocks.
+        io::copy(&mut io::repeat(0).take(bytes), &mut &file)?;
         file.sync_all()?;
         Ok(Self { path: path.to_path_buf(), file, record, next: 0 })
     }
