@@ -37,16 +37,16 @@ pub(crate) fn maintained(path: &Path, options: &StoreOptions) -> Result<Store, F
     existing(path, &without_work(options))
 }
 
-/// Like [`maintained`], for work that needs the files alone. It can deliver delayed messages.
-pub(crate) fn alone(path: &Path, options: &StoreOptions, delivers: bool) -> Result<Store, Failure> {
-    let schedule_enable = delivers && options.schedule_enable;
-    let mut options = without_work(options);
-    options.schedule_enable = schedule_enable;
+/// Opens an existing store for work that needs the files alone. It deletes no old files.
+pub(crate) fn alone(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
+    let mut options = options.clone();
+    options.retention_enable = false;
     (options.create_if_missing, options.shared) = (false, false);
     store(path, &options)
 }
 
-fn without_work(options: &StoreOptions) -> StoreOptions {
+/// Options with which a store neither delivers delayed messages nor deletes old files.
+pub(crate) fn without_work(options: &StoreOptions) -> StoreOptions {
     let mut options = options.clone();
     options.schedule_enable = false;
     options.retention_enable = false;

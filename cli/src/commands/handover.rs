@@ -20,7 +20,10 @@ pub(crate) fn run(command: &Handover, options: &StoreOptions) -> Outcome {
     let dir = &std::path::absolute(&command.dir)
         .map_err(|error| Failure::write(command.dir.display(), &error))?;
     // The timer must pass what it had delivered before a crash, and what a master has delivered.
-    let store = open::alone(dir, options, !command.check)?;
+    let store = match command.check {
+        true => open::alone(dir, &open::without_work(options))?,
+        false => open::alone(dir, options)?,
+    };
     let retries = store.groups()?.into_iter().map(|group| format!("%RETRY%{group}"));
     let known: BTreeSet<String> = store.topics()?.into_iter().collect();
     let settings = store.settings_for_broker()?;

@@ -16,7 +16,7 @@ pub(crate) fn run(command: &Recover, mut options: StoreOptions) -> Outcome {
     let report = if command.dry_run {
         Store::plan_recovery(&command.dir, &options)
     } else {
-        let store = open::alone(&command.dir, &options, false)?;
+        let store = open::alone(&command.dir, &open::without_work(&options))?;
         let report = store.recovery_report().clone();
         store.close().map(|()| report)
     };
