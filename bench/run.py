@@ -1,6 +1,6 @@
 """Measures cairnlog and the raw limits of this machine, and prints tables.
 
-    python3 bench/run.py [--quick] [--only PART] [--directory DIR] [--output FILE]
+    python3 bench/run.py [--quick] [--only PART] [--sync-us N] [--directory DIR] [--output FILE]
 
 Each part is a module in `suite/`. Each figure has a floor from the same round, because on a shared
 machine only the ratio of the two can be compared between runs. All rows go to FILE as JSON, with
@@ -13,6 +13,7 @@ import json
 import os
 import pathlib
 import platform
+import subprocess
 import sys
 import types
 
@@ -25,7 +26,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 
 # How long a case appends in one round, in seconds.
 SECONDS = {"full": 2.0, "quick": 0.5, "smoke": 0.05}
-ROUNDS = {"full": 3, "quick": 3, "smoke": 1}
+ROUNDS = {"full": 7, "quick": 3, "smoke": 1}
 
 
 def parse() -> argparse.Namespace:
@@ -43,6 +44,12 @@ def parse() -> argparse.Namespace:
         help="so little that the figures mean nothing",
     )
     parser.add_argument("--only", choices=PARTS, action="append", help="measure this part alone")
+    parser.add_argument(
+        "--sync-us",
+        type=int,
+        metavar="N",
+        help="measure many durable appends at a time, while each sync takes N microseconds longer",
+    )
     parser.add_argument("--directory", type=pathlib.Path, default=ROOT / "target" / "bench")
     parser.add_argument("--binaries", type=pathlib.Path, default=ROOT / "target" / "release")
     parser.add_argument(
@@ -59,12 +66,20 @@ def parse() -> argparse.Namespace:
 def chosen(arguments: argparse.Namespace) -> list[types.ModuleType]:
     """The parts to measure. `peers` needs `appends`, because it compares other stores with them.
     Without `--only`, `--quick` leaves out `peers`, because they take too long for daily use."""
-    names = set(arguments.only or PARTS)
-    if arguments.amount == "quick" and not arguments.only:
+    only = ["peers"] if arguments.sync_us else arguments.only
+    names = set(only or PARTS)
+    if arguments.amount == "quick" and not only:
         names.remove("peers")
     if "peers" in names:
         names.add("appends")
     return [part for name, part in PARTS.items() if name in names]
+
+
+def slow_down_syncs(microseconds: int, library: pathlib.Path) -> None:
+    """Lets each sync of the programs that this one starts take longer."""
+    source = ROOT / "tests" / "preload" / "calls.c"
+    subprocess.run(["cc", "-shared", "-fPIC", "-O1", source, "-o", library], check=True)
+    os.environ.update(LD_PRELOAD=str(library.resolve()), CALLS_SYNC_US=str(microseconds))
 
 
 def main() -> None:
@@ -75,6 +90,8 @@ def main() -> None:
             sys.exit(f"{arguments.binaries / name} does not exist: run make bench")
     arguments.directory.mkdir(parents=True, exist_ok=True)
     arguments.output.parent.mkdir(parents=True, exist_ok=True)
+    if arguments.sync_us:
+        slow_down_syncs(arguments.sync_us, arguments.output.with_name("slow-syncs.so"))
     amount = arguments.amount
     context = Context(
         directory=arguments.directory,
@@ -84,6 +101,7 @@ def main() -> None:
         rounds=ROUNDS[amount],
         seconds=SECONDS[amount],
         counter=counter(arguments.directory),
+        has_slow_syncs=bool(arguments.sync_us),
     )
     before = os.getloadavg()[0]
     parts = chosen(arguments)

@@ -45,12 +45,16 @@ WORKS = [
     Work("async", 100, 1),
     Work("async", 1024, 2),
 ]
+# What is measured with syncs of another length.
+GROUPED = [Work("sync", 1024, 64), Work("sync", 1024, 1, 512)]
 # Enough to check that everything runs.
 SMOKE = [Work("async", 100, 1), Work("sync", 1024, 1), Work("sync", 1024, 1, 64)]
 
 
 def works(context: Context) -> list[Work]:
     """The kinds of appends that this run measures."""
+    if context.has_slow_syncs:
+        return GROUPED
     return SMOKE if context.amount == "smoke" else WORKS
 
 

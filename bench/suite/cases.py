@@ -34,6 +34,8 @@ class Context:
     seconds: float
     # Counts syncs. None if this machine has no way to count them.
     counter: Counter | None
+    # Whether each sync is made longer, as on another disk.
+    has_slow_syncs: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -49,6 +51,8 @@ class Case:
     once: bool = False
     # The case fills new memory as fast as it can, so the machine must have the memory ready.
     memory: bool = False
+    # Whether the results so far ask for another round.
+    goes_on: Callable[[Results], bool] = lambda _: True
 
 
 def touch_memory() -> None:
@@ -81,7 +85,7 @@ def measure(context: Context, cases: list[Case]) -> Results:
         for group in in_groups(cases):
             first = number % len(group)
             for case in group[first:] + group[:first]:
-                if not (case.once and number):
+                if not (case.once and number) and case.goes_on(results):
                     print(f"round {number + 1}: {case.name}", file=sys.stderr, flush=True)
                     if case.memory and context.amount != "smoke":
                         touch_memory()

@@ -22,6 +22,8 @@ JVM_OPTIONS = SUITE.parent / "java-peers" / "jvm.options"
 JAVA_MAIN = "io.cairnlog.peers.JavaPeers"
 # How long a store appends in a round, in seconds.
 SECONDS = 1.0
+# After these rounds, a store goes on only if it has reached this share of the fastest other one.
+ROUNDS_OF_ALL, LEAST_SHARE = 2, 0.7
 
 ASYNC = [Work("async", 1024, 1), Work("async", 100, 1)]
 WAITERS = [Work("sync", 1024, threads) for threads in (1, 16, 64, 128)]
@@ -117,10 +119,24 @@ def case_name(peer: Peer, work: Work) -> str:
     return f"{peer.name}: {work}"
 
 
+def is_close(peer: Peer, work: Work, results: Results) -> bool:
+    """Whether a store may be the fastest other one for this work."""
+
+    def best(one: Peer) -> float:
+        rounds = results.get(case_name(one, work), [])[:ROUNDS_OF_ALL]
+        return max((result.get("messages_per_second", 0) for result in rounds), default=0)
+
+    is_new = len(results[case_name(peer, work)]) < ROUNDS_OF_ALL
+    return is_new or best(peer) >= LEAST_SHARE * max(map(best, PEERS))
+
+
 def cases(context: Context) -> list[Case]:
     """One case for each store and each work that it can do, in the group of that work."""
     return [
-        appends.case(case_name(peer, work), functools.partial(measure, peer, work), work)
+        dataclasses.replace(
+            appends.case(case_name(peer, work), functools.partial(measure, peer, work), work),
+            goes_on=functools.partial(is_close, peer, work),
+        )
         for peer in built(context)
         for work in peer.works
         if work in appends.works(context)
@@ -129,7 +145,7 @@ def cases(context: Context) -> list[Case]:
 
 def pairs(peer: Peer, work: Work, results: Results) -> list[tuple[dict, dict]]:
     """The rounds of cairnlog and of the other store, without those in which that store failed."""
-    both = zip(results[str(work)], results[case_name(peer, work)], strict=True)
+    both = zip(results[str(work)], results[case_name(peer, work)], strict=False)
     return [(ours, theirs) for ours, theirs in both if "failure" not in theirs]
 
 
