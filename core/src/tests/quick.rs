@@ -14,7 +14,8 @@ fn it_writes_and_counts_as_the_usual_way_does() {
         let body: Vec<u8> = (0..=255).cycle().take(3000).collect();
         let mut placed = Vec::new();
         for length in (1..body.len()).step_by(13) {
-            let message = Message::new("named", &body[..length]).queue_id(length as i32 % 3);
+            // Among them is `ANY_QUEUE`.
+            let message = Message::new("named", &body[..length]).queue_id(length as i32 % 3 - 1);
             placed.push(store.append(&message).unwrap());
             placed.push(queue.append(&message).unwrap());
             placed.push(store.begin_append(&message).unwrap().0);

@@ -57,18 +57,19 @@ impl Writer {
             || self.fork.is_child()
             || self.is_closed()
             || self.room.is_short()
-            || self.log.is_locked()
-            || queue.is_none() && (message.queue_id < 0 || check_topic(message.topic).is_err());
+            || self.log.is_locked();
         if is_usual {
             return None;
         }
-        let topic = queue.map_or(message.topic, QueueState::topic_name);
-        let body = self.builder.plain(message, topic)?;
         let calls = &self.counters.quick_appends;
-        match queue {
-            Some(queue) => self.log.write_at_once(body, queue, calls),
-            None => self.log.write_at_once(body, (&*self.topics, (topic, message.queue_id)), calls),
+        if let Some(queue) = queue {
+            let body = self.builder.plain(message, queue.topic_name())?;
+            return self.log.write_at_once(body, queue, calls);
         }
+        let queue = (message.topic, self.spread.known(message)?);
+        let body = self.builder.plain(message, message.topic)?;
+        check_topic(message.topic).ok()?;
+        self.log.write_at_once(body, (&*self.topics, queue), calls)
     }
 }
 

@@ -55,6 +55,15 @@ impl Spread {
         self.topics.write().remove(topic);
     }
 
+    /// The queue of a message, if it is legal and needs no choice.
+    #[inline(always)]
+    pub(super) fn known(&self, message: &Message<'_>) -> Option<i32> {
+        match message.queue_id {
+            ANY_QUEUE => (!self.is_used.load(Ordering::Acquire)).then_some(0),
+            queue_id => (queue_id >= 0).then_some(queue_id),
+        }
+    }
+
     fn choose(&self, message: &Message<'_>) -> i32 {
         if !self.is_used.load(Ordering::Acquire) {
             return 0;
