@@ -4,7 +4,6 @@ use super::query::{DelayQuery, Waiting, Wanted};
 use super::service::ScheduleMessageService;
 use crate::commit_log::find_at;
 use crate::error::Result;
-use crate::message::milliseconds;
 use crate::names::SCHEDULE_TOPIC;
 
 impl ScheduleMessageService {
@@ -22,7 +21,6 @@ impl ScheduleMessageService {
         let DelayQuery { topic, key, limit } = *query;
         let (wanted, log) = (Wanted { topic, key }, &self.parts.log);
         let mut waiting = self.timer.list(&self.parts, &wanted, limit)?;
-        let now_ms = self.parts.clock.wall_ms();
         let mut rounds = self.rounds.lock();
         for queue in self.parts.queues.of_topic(SCHEDULE_TOPIC) {
             let progress = self.progress_of(&mut rounds, &queue)?;
@@ -39,9 +37,8 @@ impl ScheduleMessageService {
                     let is_wanted =
                         || find_at(log, unit.physical_offset).is_some_and(|at| wanted.has(&at));
                     if wanted.is_all() || is_wanted() {
-                        let left = self.wait_of(unit).unwrap_or_default();
-                        let due_ms = now_ms.saturating_add(milliseconds(left));
-                        waiting.add(due_ms, unit.physical_offset, limit);
+                        let since = self.parts.jumps.since(unit.physical_offset);
+                        waiting.add(self.due_ms(unit, since), unit.physical_offset, limit);
                     }
                 }
             }

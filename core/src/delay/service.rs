@@ -244,26 +244,28 @@ impl ScheduleMessageService {
     }
 
     /// How long a message still waits. `None` if it is due.
+    pub(super) fn wait_of(&self, unit: Unit) -> Option<Duration> {
+        let since = self.parts.jumps.since(unit.physical_offset);
+        let wait_ms = self.due_ms(unit, since).saturating_sub(since.now_ms);
+        u64::try_from(wait_ms).ok().filter(|wait| *wait > 0).map(Duration::from_millis)
+    }
+
+    /// When a message is due, by the clock as it is now.
     ///
     /// If the clock was set since the message was stored, it waits as long as it would have without
     /// that. It is not always known how far the clock was set, for example before the machine was
     /// started. So no message waits longer than its delay after it was stored.
-    pub(super) fn wait_of(&self, unit: Unit) -> Option<Duration> {
-        let Since { now_ms, set_by_ms, least_age_ms, .. } =
-            self.parts.jumps.since(unit.physical_offset);
-        let mut wait_ms = unit.tags_code.saturating_add(set_by_ms).saturating_sub(now_ms);
-        if wait_ms <= 0 {
-            return None;
-        }
-        if let Some(message) = find_at(&self.parts.log, unit.physical_offset) {
-            let record = message.record();
-            // If RocketMQ stored the message, the level may have had another delay.
-            let theirs = unit.tags_code.saturating_sub(record.store_timestamp_ms());
-            let delay = self.parts.levels.delay_of(&record).map_or(0, milliseconds).max(theirs);
-            let least_age_ms = i64::try_from(least_age_ms).unwrap_or(i64::MAX);
-            wait_ms = wait_ms.min(delay.saturating_sub(least_age_ms));
-        }
-        u64::try_from(wait_ms).ok().filter(|wait| *wait > 0).map(Duration::from_millis)
+    pub(super) fn due_ms(&self, unit: Unit, since: Since) -> i64 {
+        let Since { now_ms, set_by_ms, least_age_ms, .. } = since;
+        let due_ms = unit.tags_code.saturating_add(set_by_ms);
+        let waiting = (due_ms > now_ms).then(|| find_at(&self.parts.log, unit.physical_offset));
+        let Some(Some(message)) = waiting else { return due_ms };
+        let record = message.record();
+        // If RocketMQ stored the message, the level may have had another delay.
+        let theirs = unit.tags_code.saturating_sub(record.store_timestamp_ms());
+        let delay = self.parts.levels.delay_of(&record).map_or(0, milliseconds).max(theirs);
+        let least_age_ms = i64::try_from(least_age_ms).unwrap_or(i64::MAX);
+        due_ms.min(now_ms.saturating_add(delay.saturating_sub(least_age_ms)))
     }
 
     /// The message that a unit points to. `None` if retention removed it.

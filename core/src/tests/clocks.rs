@@ -8,7 +8,8 @@ use super::retention::{HOUR_MS, THIRD, fill_files, removed};
 use super::scene::{Scene, fill, wait_for_queues};
 use crate::clock::Clock;
 use crate::{
-    ConsumerOptions, FlushMode, Message, ReadRequest, StartFrom, Status, Store, TimeBoundary,
+    ConsumerOptions, DelayQuery, FlushMode, Message, ReadRequest, StartFrom, Status, Store,
+    TimeBoundary,
 };
 
 const DAY_MS: i64 = 24 * HOUR_MS;
@@ -516,5 +517,18 @@ fn a_jump_is_logged_once() {
     for (jump, logged) in [(-HOUR_MS, 1), (HOUR_MS, 2), (500, 2), (-DAY_MS, 3)] {
         scene.clock.set_wall_by(jump);
         assert_eq!(look(), logged, "{jump}");
+    }
+}
+
+#[test]
+fn the_listed_time_of_a_message_with_a_level_does_not_depend_on_the_time_of_the_call() {
+    let mut scene = Scene::new(FlushMode::Async);
+    scene.options.schedule_enable = false;
+    let store = scene.open().unwrap();
+    let due_ms = scene.clock.wall_ms() + MINUTE_MS;
+    delay(&store, b"later");
+    for pass_ms in [1, MINUTE_MS, HOUR_MS] {
+        scene.clock.advance_wall_and_steady(pass_ms);
+        assert_eq!(store.delays(&DelayQuery::default()).unwrap().first[0].deliver_at_ms, due_ms);
     }
 }
