@@ -15,8 +15,8 @@ PEER_HEADER += ["cairnlog to it", "Target"]
 
 def amount(value: float, unit: str) -> str:
     """A value with its unit, in a form that is easy to read."""
-    if unit == "us":
-        return f"{value:.1f} us"
+    if unit in ("us", "ns"):
+        return f"{value:.1f} {unit}"
     if unit == "bytes":
         return f"{value / (1 << 20):.1f} MiB"
     if unit == "wake-ups/s":

@@ -36,7 +36,8 @@ pub struct cairn_store_stats {
     pub refused: u64,
     /// Syncs of log files.
     pub syncs: u64,
-    /// The duration of the longest append, in milliseconds.
+    /// The duration of the longest append, in milliseconds. If a message has only a body and waits
+    /// for nothing, one append in 16 is measured.
     pub append_latency_max_ms: u64,
     /// The number of appends by duration, including the wait for the sync. The elements stand for
     /// RocketMQ's classes: up to 0, 10, 50, 100, 200, 500 ms, 1, 2, 3, 4, 5, 10 s, and longer.

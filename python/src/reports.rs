@@ -130,7 +130,8 @@ pub(crate) struct StoreStats {
     /// The number of appends by how long they took, in the 13 classes of RocketMQ's store
     /// statistics.
     pub(crate) append_latency_counts: Vec<u64>,
-    /// The duration of the slowest append, in milliseconds.
+    /// The duration of the slowest append, in milliseconds. If a message has only a body and waits
+    /// for nothing, one append in 16 is measured.
     pub(crate) append_latency_max_ms: u64,
     /// The number of delayed messages that reached their queues.
     pub(crate) delayed_delivered: u64,

@@ -332,15 +332,14 @@ impl LockedLog<'_> {
     /// Finds the queue by its topic and queue id, which the caller has checked, and writes the
     /// records as [`LockedLog::write`] does.
     #[inline(always)]
-    pub(crate) fn write_named(
+    pub(crate) fn write_found(
         &mut self,
         records: &[NewRecord<'_>],
-        topics: &TopicTable,
-        queue: (&str, i32),
+        queue: impl FindQueue,
         message_count: u32,
         publish: Publish,
     ) -> Result<AppendResult> {
-        (topics, queue).with(
+        queue.with(
             self,
             #[inline(always)]
             |locked, queue| locked.write(records, queue, message_count, publish),

@@ -69,7 +69,7 @@ impl Store {
         let append =
             || writer.acknowledge_later(writer.write_message(&writer.builder, message)?, message);
         let done = |placed| (placed, Pending::done());
-        writer.quickly_or(message, None, done, || writer.timed(append))
+        writer.quickly_or(message, None, done, append)
     }
 
     /// Like [`Store::begin_append`], for a caller that waits at once. If another process writes to

@@ -82,7 +82,7 @@ impl QueueAppender {
     pub fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
         let here = |writer: &Writer, queue: &QueueState, message: &Message<'_>| {
             let append = || writer.acknowledge_now(writer.write_to_queue(message, queue)?, message);
-            writer.quickly_or(message, Some(queue), |placed| placed, || writer.timed(append))
+            writer.quickly_or(message, Some(queue), |placed| placed, append)
         };
         self.append_with(message, here, |shared, message| shared.append_now(Appends::one(message)))
     }
@@ -132,7 +132,7 @@ impl QueueAppender {
         token: u64,
     ) -> Result<AppendResult> {
         let here = |writer: &Writer, queue: &QueueState, message: &Message<'_>| {
-            let write = || writer.timed(|| writer.write_to_queue(message, queue));
+            let write = || writer.write_to_queue(message, queue);
             let placed = writer.quickly_or(message, Some(queue), |placed| placed, write)?;
             writer.submit(placed, message, sink, token)
         };
@@ -149,5 +149,5 @@ fn begin(
 ) -> Result<(AppendResult, Pending)> {
     let append = || writer.acknowledge_later(writer.write_to_queue(message, queue)?, message);
     let done = |placed| (placed, Pending::done());
-    writer.quickly_or(message, Some(queue), done, || writer.timed(append))
+    writer.quickly_or(message, Some(queue), done, append)
 }

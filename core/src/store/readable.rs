@@ -10,16 +10,14 @@ use super::StoreReader;
 use super::{Access, Inner, Store};
 use crate::codec::record::CrcCheck;
 use crate::commit_log::{self, Batch, FollowLog, MessageView, Scan, check_queue_id, check_topic};
-use crate::consume_queue::ConsumeQueues;
-use crate::consume_queue::without_queues;
+use crate::consume_queue::{ConsumeQueues, without_queues};
 use crate::error::{Error, Result};
 use crate::filter::Filter;
 use crate::index::KeyQuery;
 use crate::mapped::MappedFileQueue;
 use crate::offset::{PhysicalOffset, QueueOffset};
-use crate::read::Search;
 use crate::read::{
-    Follower, QueueBatch, ReadRequest, Reading, Source, Tail, TimeBoundary, WaitFuture,
+    Follower, QueueBatch, ReadRequest, Reading, Search, Source, Tail, TimeBoundary, WaitFuture,
 };
 use crate::status::Status;
 use crate::writer::Writer;

@@ -106,7 +106,7 @@ impl Writer {
                 let mut new_record = self.builder.message(message, topic, queue_id);
                 self.builder.check(message, &mut new_record)?;
                 let new_records = slice::from_ref(&new_record);
-                locked.write_named(new_records, &self.topics, queue, 1, Publish::Later)?
+                locked.write_found(new_records, (&*self.topics, queue), 1, Publish::Later)?
             };
             results.push(placed);
             bytes += placed.size_bytes as usize;

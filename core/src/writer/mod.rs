@@ -103,11 +103,6 @@ impl Room {
         }
     }
 
-    #[inline(always)]
-    fn is_short(&self) -> bool {
-        self.refusing_per_cent.load(Ordering::Relaxed) != 0
-    }
-
     #[cold]
     fn none(&self, per_cent: u32) -> Error {
         Error::new(Status::DiskUsageHigh, "the file system is too full for appends")
@@ -137,7 +132,7 @@ impl Writer {
     /// Appends a message and waits until it is acknowledged.
     pub(crate) fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
         let append = || self.acknowledge_now(self.write_message(&self.builder, message)?, message);
-        self.quickly_or(message, None, |placed| placed, || self.timed(append))
+        self.quickly_or(message, None, |placed| placed, append)
     }
 
     /// Appends a message that was in the store before, for example one that a consumer sends back.
@@ -149,7 +144,7 @@ impl Writer {
 
     /// Writes a message to the log as a call of the program, without waiting for its sync.
     pub(crate) fn write_counted(&self, message: &Message<'_>) -> Result<AppendResult> {
-        let write = || self.timed(|| self.write_message(&self.builder, message));
+        let write = || self.write_message(&self.builder, message);
         self.quickly_or(message, None, |placed| placed, write)
     }
 
@@ -211,6 +206,16 @@ impl Writer {
         self.check()?;
         self.room.check()?;
         self.check_copies(message)
+    }
+
+    /// Whether [`Writer::check_appendable`] can fail for another reason than the fence, which the
+    /// log checks, too. This is quicker, because it makes no error.
+    #[inline(always)]
+    fn may_refuse(&self) -> bool {
+        self.fork.is_child()
+            || self.is_closed()
+            || self.room.refusing_per_cent.load(Ordering::Relaxed) != 0
+            || self.acknowledged.copies.are_needed()
     }
 
     /// Checks that a message which waits for slaves could be acknowledged now.
@@ -305,7 +310,7 @@ impl Writer {
         let mut locked = self.log.lock()?;
         real.topic.check_kind(QueueKind::Simple)?;
         let new_records = slice::from_ref(new_record);
-        let placed = locked.write_named(new_records, &self.topics, queue, 1, Publish::AtOnce)?;
+        let placed = locked.write_found(new_records, (&*self.topics, queue), 1, Publish::AtOnce)?;
         real.topic.set_kind(QueueKind::Simple);
         drop(locked);
         self.register_queue(topic, real_queue_id);
@@ -358,8 +363,8 @@ impl Writer {
         queue_id: i32,
         count: u32,
     ) -> Result<AppendResult> {
-        let queue = (topic, queue_id);
-        self.log.lock()?.write_named(new_records, &self.topics, queue, count, Publish::AtOnce)
+        let queue = (&*self.topics, (topic, queue_id));
+        self.log.lock()?.write_found(new_records, queue, count, Publish::AtOnce)
     }
 
     /// Whether an append waits for its sync, unless its message says no.

@@ -3,8 +3,8 @@
 //! It takes the steps of every append, and writes the same bytes. If something is unusual, it
 //! changes nothing, and the message takes the usual way. `make counts` has the instructions.
 //!
-//! * *It reads no clock for its duration*, which saves 110 instructions. An append that would wait
-//!   for the lock or for space takes the usual way, which measures it. So does one append in 16.
+//! * *It reads no clock for its duration*, which saves about 100 instructions. An append that would
+//!   wait for the lock or for space takes the usual way, which measures it. So does one in 16.
 //! * *It counts itself under the append lock*, and so needs no atomic read-modify-write.
 //! * *It knows that the record goes to the mapping*, and so has no code for buffers beside it.
 //! * *It writes its result once*, where the caller wants it. A copy of bytes that were written a
@@ -25,8 +25,8 @@ pub(crate) fn has_quick_way(options: &StoreOptions) -> bool {
 }
 
 impl Writer {
-    /// Appends a message the short way and calls `done`, or else calls `usual`. Without a prepared
-    /// `queue`, the message names it.
+    /// Appends a message the short way and calls `done`, or else calls and measures `usual`.
+    /// Without a prepared `queue`, the message names it.
     #[inline(always)]
     pub(crate) fn quickly_or<T>(
         &self,
@@ -41,7 +41,7 @@ impl Writer {
                 self.count_refused(&error);
                 Err(error)
             }
-            None => apart(usual),
+            None => apart(|| self.timed(usual)),
         }
     }
 
@@ -53,10 +53,7 @@ impl Writer {
     ) -> Option<Result<AppendResult>> {
         let is_usual = !self.has_quick_way
             || self.metrics.is_sampled()
-            || self.acknowledged.copies.are_needed()
-            || self.fork.is_child()
-            || self.is_closed()
-            || self.room.is_short()
+            || self.may_refuse()
             || self.log.is_locked();
         if is_usual {
             return None;

@@ -65,9 +65,6 @@ impl Spread {
     }
 
     fn choose(&self, message: &Message<'_>) -> i32 {
-        if !self.is_used.load(Ordering::Acquire) {
-            return 0;
-        }
         let topics = self.topics.read();
         let Some(turns) = topics.get(message.topic) else {
             return 0;
@@ -84,11 +81,13 @@ impl Writer {
     /// The queue of a message.
     #[inline(always)]
     pub(crate) fn queue_id_of(&self, message: &Message<'_>) -> Result<i32> {
+        if let Some(queue_id) = self.spread.known(message) {
+            return Ok(queue_id);
+        }
         if message.queue_id == ANY_QUEUE {
             return Ok(self.spread.choose(message));
         }
-        check_queue_id(message.queue_id)?;
-        Ok(message.queue_id)
+        check_queue_id(message.queue_id).map(|()| message.queue_id)
     }
 
     /// The queue of messages with this priority. Fails if the topic has no priorities.

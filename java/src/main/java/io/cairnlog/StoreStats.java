@@ -59,7 +59,10 @@ public final class StoreStats {
     return syncs;
   }
 
-  /** Returns the duration of the longest append, in milliseconds. */
+  /**
+   * Returns the duration of the longest append, in milliseconds. If a message has only a body and
+   * waits for nothing, one append in 16 is measured.
+   */
   public long appendLatencyMaxMs() {
     return appendLatencyMaxMs;
   }
