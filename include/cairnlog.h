@@ -1108,7 +1108,8 @@ typedef struct cairn_store_stats {
     uint64_t refused;
     // Syncs of log files.
     uint64_t syncs;
-    // The duration of the longest append, in milliseconds.
+    // The duration of the longest append, in milliseconds. If a message has only a body and waits
+    // for nothing, one append in 16 is measured.
     uint64_t append_latency_max_ms;
     // The number of appends by duration, including the wait for the sync. The elements stand for
     // RocketMQ's classes: up to 0, 10, 50, 100, 200, 500 ms, 1, 2, 3, 4, 5, 10 s, and longer.
@@ -2142,6 +2143,15 @@ cairn_status cairn_delivery_extend(const struct cairn_batch *batch,
                                    uint64_t time_ms,
                                    bool *out_done,
                                    struct cairn_error **out_error);
+
+// Notes why this try of a message fails. Call it before you ask for a retry. The retry or the dead
+// letter then has the first 1024 bytes of `text`, as the property `CAIRN_ERROR`. `batch` and
+// `index` are those of `cairn_delivery_extend`.
+CAIRN_MUST_CHECK
+cairn_status cairn_delivery_note_error(const struct cairn_batch *batch,
+                                       size_t index,
+                                       struct cairn_str text,
+                                       struct cairn_error **out_error);
 
 // Hands a message out again at once, because your program stops before the work is done. This is
 // no failed try. The arguments are those of `cairn_delivery_acknowledge`.

@@ -192,6 +192,13 @@ public:
         return done;
     }
 
+    // Notes why this try fails. The retry or the dead letter has it as the property CAIRN_ERROR.
+    void note_error(std::string_view text) const {
+        detail::check([&](cairn_error **error) {
+            return cairn_delivery_note_error(batch_.get(), index_, detail::text(text), error);
+        });
+    }
+
     // The group gets the message again later.
     void retry_later() const {
         detail::check([&](cairn_error **error) {

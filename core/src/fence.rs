@@ -2,20 +2,30 @@
 //! it is opened again. The processes that share a store do this by themselves
 //! (`store/shared/office.rs`). A failure in the queues closes no fence: they follow from the log.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use crate::error::{Error, Result};
+use crate::metrics::Recorder;
 use crate::status::Status;
 
 /// Has the first error that makes later writes unsafe. It is never cleared, because the kernel may
 /// drop pages after a failed sync. Only recovery can find out what is on the disk.
 #[derive(Debug, Default)]
-pub(crate) struct Fence(OnceLock<Error>);
+pub(crate) struct Fence {
+    cause: OnceLock<Error>,
+    /// Where other processes see that it is closed.
+    metrics: Option<Arc<Recorder>>,
+}
 
 impl Fence {
+    pub(crate) fn shown_in(metrics: &Arc<Recorder>) -> Self {
+        Self { cause: OnceLock::new(), metrics: Some(Arc::clone(metrics)) }
+    }
+
     /// Refuses all writes from now on. If the fence was closed before, the first cause stays.
     pub(crate) fn close(&self, cause: &Error) {
-        if self.0.set(cause.clone()).is_ok() {
+        if self.cause.set(cause.clone()).is_ok() {
+            self.metrics.iter().for_each(|metrics| metrics.fenced(cause.status()));
             tracing::error!(%cause, "the store refuses writes until it is opened again");
         }
     }
@@ -27,7 +37,7 @@ impl Fence {
 
     /// The error that closed the fence.
     pub(crate) fn cause(&self) -> Option<&Error> {
-        self.0.get()
+        self.cause.get()
     }
 
     /// Fails with [`Status::Fenced`] when the fence is closed.

@@ -88,9 +88,10 @@ pub use checkpoint::StoreCheckpoint;
 pub use codec::CopiedRecord;
 pub use codec::batch::{encode_batch, encode_batch_item};
 pub use codec::properties::{
-    PROPERTY_CHECK_IMMUNITY_TIME, PROPERTY_DELAY, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM,
-    PROPERTY_KEYS, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_TAGS,
-    PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_UNIQUE_KEY, PROPERTY_WAIT,
+    PROPERTY_CHECK_IMMUNITY_TIME, PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_INNER_BASE,
+    PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
+    PROPERTY_RECORD_CRC, PROPERTY_TAGS, PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_UNIQUE_KEY,
+    PROPERTY_WAIT,
 };
 pub use codec::{PropertyIter, QueueKind, RecordView};
 pub use commit_log::recover::RecoveryReport;
@@ -107,6 +108,8 @@ pub use mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 pub use message::{Due, EncodedBatch, Message};
 pub use metrics::{Histogram, Metrics};
 pub use offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};
+#[doc(hidden)]
+pub use opening::Condition;
 pub use options::{AppendLockKind, DamagePolicy, FlushMode, Role, StoreOptions};
 #[doc(hidden)]
 pub use options::{OptionInfo, parse_duration};

@@ -12,9 +12,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cairnlog::{
-    ANY_QUEUE, ConsumeMode, ConsumeStatus, ConsumerOptions, Delivery, FlushMode, Message,
-    PhysicalOffset, PushOptions, QueueOffset, Role, StartFrom, Status, Store, StoreOptions,
-    TransactionAnswer, TransactionCheck,
+    ANY_QUEUE, ConsumeMode, ConsumeStatus, ConsumerOffsets, ConsumerOptions, Delivery, FlushMode,
+    Message, PROPERTY_ERROR, PhysicalOffset, PushOptions, QueueOffset, ReadRequest, Role,
+    StartFrom, Status, Store, StoreOptions, TransactionAnswer, TransactionCheck,
 };
 
 fn options() -> StoreOptions {
@@ -49,6 +49,28 @@ fn a_second_process_appends_through_the_first() {
     two.close().unwrap();
     let error = two.append(&Message::new("t", b"four")).unwrap_err();
     assert_eq!(error.status(), Status::StoreClosed);
+}
+
+#[test]
+fn the_panic_of_a_listener_in_another_process_gets_into_the_dead_letter() {
+    let directory = tempfile::tempdir().unwrap();
+    let one = Store::open(directory.path(), &options()).unwrap();
+    let two = Store::open(directory.path(), &options()).unwrap();
+    one.append(&Message::new("t", b"one")).unwrap();
+    let mut wanted = ConsumerOptions::of_topic("t");
+    (wanted.start_from, wanted.max_reconsume_times) = (StartFrom::First, 0);
+    let fail = |_: &[Delivery]| -> ConsumeStatus { panic!("no such card") };
+    let consumer = two.push_consumer("g", wanted, PushOptions::default(), Arc::new(fail)).unwrap();
+    assert!(one.wait_message("%DLQ%g", 0, QueueOffset::new(0), Duration::from_secs(60)).unwrap());
+    let dead = one.read(&ReadRequest::new("%DLQ%g", 0, 0)).unwrap();
+    assert_eq!(dead.messages()[0].property(PROPERTY_ERROR).unwrap(), "no such card");
+    let seen = || ConsumerOffsets::read(directory.path()).unwrap().processes("g", "t", 0);
+    // The file of the offsets must not change between the two reads of a call.
+    one.persist_offsets().unwrap();
+    assert_eq!(seen(), [std::process::id()]);
+    consumer.close();
+    one.persist_offsets().unwrap();
+    assert!(seen().is_empty());
 }
 
 /// What a member process has heard from the store: the position of each message.

@@ -236,6 +236,26 @@ pub unsafe extern "C" fn cairn_delivery_extend(
     })
 }
 
+/// Notes why this try of a message fails. Call it before you ask for a retry. The retry or the dead
+/// letter then has the first 1024 bytes of `text`, as the property `CAIRN_ERROR`. `batch` and
+/// `index` are those of `cairn_delivery_extend`.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_delivery_note_error(
+    batch: *const cairn_batch,
+    index: usize,
+    text: cairn_str,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let batch = require!(batch);
+        let given = batch.delivered(index);
+        let given = given.ok_or_else(|| invalid(format!("no consumer got message {index}")))?;
+        given.delivery.note_error(text!(text, InvalidArgument));
+        Ok(())
+    })
+}
+
 /// Hands a message out again at once, because your program stops before the work is done. This is
 /// no failed try. The arguments are those of `cairn_delivery_acknowledge`.
 #[unsafe(no_mangle)]

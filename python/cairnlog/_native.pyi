@@ -917,7 +917,9 @@ class StoreStats:
         """
     @property
     def append_latency_max_ms(self) -> int:
-        """The duration of the slowest append, in milliseconds."""
+        """The duration of the slowest append, in milliseconds. If a message has only a body and
+        waits for nothing, one append in 16 is measured.
+        """
     @property
     def delayed_delivered(self) -> int:
         """The number of delayed messages that reached their queues."""

@@ -245,8 +245,10 @@ class _Pool:
         try:
             given = deliveries[0] if self._max_batch is None else deliveries
             return self._result(self._listener(given)) is not False
-        except Exception:
+        except Exception as error:
             logger.exception("the listener of group %s failed", self._group)
+            for delivery in deliveries:
+                delivery._note_exception(error)
             return False
 
     def _give_back(self, deliveries: list[Delivery], stop: BaseException) -> None:

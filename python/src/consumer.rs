@@ -387,6 +387,19 @@ impl Delivery {
         Ok(blocking::run(py, || self.delivery.extend(time)))
     }
 
+    /// Notes why this try fails. Call it before you ask for a retry. An exception in a `with`
+    /// statement or in a listener is noted without this call.
+    ///
+    ///   text: the retry or the dead letter has its first 1024 bytes, as the property `CAIRN_ERROR`
+    fn note_error(&self, text: &Bound<'_, PyString>) {
+        self.delivery.note_error(&text.to_string_lossy());
+    }
+
+    /// Notes the type and the text of an exception.
+    fn _note_exception(&self, exception: Bound<'_, PyAny>) {
+        self.delivery.note_error(&PyErr::from_value(exception).to_string());
+    }
+
     /// Calls `Consumer.acknowledge` with this delivery.
     fn acknowledge(&self, py: Python<'_>) -> PyResult<bool> {
         self.consumer.get().complete(py, &self.delivery)
@@ -408,8 +421,13 @@ impl Delivery {
             self.consumer.get().give_back(py, std::slice::from_ref(&self.delivery));
             return Ok(());
         }
-        let end = if kind.is_none() { Self::acknowledge } else { Self::retry_later };
-        end(self, py).map(|_| ())
+        if kind.is_none() {
+            return self.acknowledge(py).map(drop);
+        }
+        if let Some(raised) = exception.iter().nth(1).filter(|raised| !raised.is_none()) {
+            self._note_exception(raised);
+        }
+        self.retry_later(py).map(drop)
     }
 
     fn __reduce__(&self) -> PyResult<()> {

@@ -415,3 +415,27 @@ def test_a_listener_with_a_yield_fails(store: Store, caplog: pytest.LogCaptureFi
         assert store.wait_message("%DLQ%billing", 0, 0, 30)
     assert "yield" in caplog.text
     caplog.clear()
+
+
+def test_a_dead_letter_says_why_it_failed(store: Store, caplog: pytest.LogCaptureFixture) -> None:
+    fill(store, 1, range(1))
+
+    def fail(_: Delivery) -> None:
+        raise ValueError("no such card")
+
+    def error_of(group: str) -> str | None:
+        with store.tail(f"%DLQ%{group}", 0, timeout=30) as letters:
+            return next(letters).property("CAIRN_ERROR")
+
+    with store.subscribe("called", "orders", fail, max_reconsume_times=0, **FIRST):
+        assert error_of("called") == "ValueError: no such card"
+    caplog.clear()
+    with store.consumer("with", "orders", max_reconsume_times=0, **FIRST) as consumer:
+        with pytest.raises(ValueError, match="card"), consumer.poll(1, 30)[0] as delivery:
+            fail(delivery)
+        assert error_of("with") == "ValueError: no such card"
+    with store.consumer("own", "orders", max_reconsume_times=0, **FIRST) as consumer:
+        [delivery] = consumer.poll(1, 30)
+        delivery.note_error("caf\xe9 \ud800")
+        assert delivery.retry_later()
+        assert str(error_of("own")).startswith("caf\xe9 \ufffd")

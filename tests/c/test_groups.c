@@ -322,6 +322,8 @@ static void the_program_sets_times_and_limits(const char *directory) {
     CHECK(cairn_batch_len(none) == 0);
     cairn_batch_free(none);
     CHECK_OK(cairn_delivery_acknowledge(consumer, got[0], 0, NULL, &error));
+    CHECK_OK(cairn_delivery_note_error(got[1], 0, CAIRN_STR("no card"), &error));
+    INVALID(cairn_delivery_note_error(got[1], 1, CAIRN_STR("no card"), &error));
     CHECK_OK(cairn_delivery_retry_later(consumer, got[1], 0, NULL, &error));
     CHECK_OK(cairn_delivery_extend(got[1], 0, 1, &done, &error));
     CHECK(!done);
@@ -329,6 +331,9 @@ static void the_program_sets_times_and_limits(const char *directory) {
     for (int index = 0; index < 2; index++) {
         cairn_batch *next = poll(consumer, 1, LONG_MS);
         cairn_message_view view = view_at(next, 0);
+        cairn_str why = CAIRN_STR("");
+        cairn_message_view_property(&view, CAIRN_STR("CAIRN_ERROR"), &why);
+        CHECK(view.reconsume_times == 0 || (why.len == 7 && memcmp(why.ptr, "no card", 7) == 0));
         CHECK_OK(view.reconsume_times == 1
                      ? cairn_delivery_retry_later(consumer, next, 0, NULL, &error)
                      : cairn_delivery_acknowledge(consumer, next, 0, NULL, &error));

@@ -73,6 +73,8 @@ pub const PROPERTY_RECORD_CRC: &str = "__CRC32#";
 
 /// The property with the queue offsets of a message in RocketMQ's light queues.
 pub(crate) const PROPERTY_LIGHT_QUEUE_OFFSETS: &str = "INNER_MULTI_QUEUE_OFFSET";
+/// The property of a retry or a dead letter that says why the last try failed.
+pub const PROPERTY_ERROR: &str = "CAIRN_ERROR";
 /// The property by which a process of a shared store finds the messages that it has sent.
 pub(crate) const PROPERTY_SENDER: &str = "__S";
 /// Properties that are not copied to another message, because they would act on it, too.

@@ -1,6 +1,7 @@
 //! Reads the log of a store without taking its lock or changing it. The store can be in use, closed
 //! or damaged.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
@@ -240,6 +241,13 @@ impl LogReader {
     /// listed.
     pub(crate) fn parts(&self) -> (&Path, &MappedFileQueue, &Checkpoint) {
         (&self.store_path, &self.queue, &self.known)
+    }
+
+    /// The physical offset of the first good record that begins in a part of the log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn first_record_in(&self, part: Range<u64>) -> Option<PhysicalOffset> {
+        find_record(&self.queue, part).map(PhysicalOffset::new)
     }
 
     /// Returns the messages and blanks from a physical offset on, at which one of them begins.

@@ -221,7 +221,9 @@ pub(crate) fn find_record(queue: &MappedFileQueue, range: Range<u64>) -> Option<
     while position < range.end {
         let pin = queue.pin(position)?;
         let bytes = pin.bytes();
-        for magic in finder.find_iter(bytes) {
+        // The magic code ends 8 bytes after the beginning of its record.
+        let searched = (range.end - position).saturating_add(8).min(bytes.len() as u64) as usize;
+        for magic in finder.find_iter(&bytes[..searched]) {
             let Some(start) = magic.checked_sub(4) else {
                 continue;
             };

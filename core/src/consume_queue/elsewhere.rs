@@ -27,10 +27,15 @@ pub(super) fn queue_database(disk: &dyn Disk, store_path: &Path) -> Result<Optio
         return Ok(None);
     }
     let mut has_files = false;
-    for_each_queue(disk, &root, |_, _, directory| {
-        has_files = has_files || !list(disk, directory)?.is_empty();
-        Ok(())
-    })?;
+    for_each_queue(
+        disk,
+        &root,
+        |_| true,
+        |_, _, directory| {
+            has_files = has_files || !list(disk, directory)?.is_empty();
+            Ok(())
+        },
+    )?;
     Ok((!has_files).then_some(root))
 }
 

@@ -87,16 +87,21 @@ impl ConsumeQueues {
     pub(crate) fn follow_all(&self, log: &dyn ReadableLog) -> Result<()> {
         for kind in QueueKind::ALL {
             let root = self.store_path.join(kind.directory());
-            for_each_queue(&*self.shared.disk, &root, |topic, queue_id, _| {
-                if self.find(topic, queue_id).is_some() {
-                    return Ok(());
-                }
-                match self.follow(topic, queue_id, false, log) {
-                    // Some file systems list names in another case than that of the topic.
-                    Err(error) if error.status() == Status::TopicIllegal => Ok(()),
-                    other => other.map(|_| ()),
-                }
-            })?;
+            for_each_queue(
+                &*self.shared.disk,
+                &root,
+                |_| true,
+                |topic, queue_id, _| {
+                    if self.find(topic, queue_id).is_some() {
+                        return Ok(());
+                    }
+                    match self.follow(topic, queue_id, false, log) {
+                        // Some file systems list names in another case than that of the topic.
+                        Err(error) if error.status() == Status::TopicIllegal => Ok(()),
+                        other => other.map(|_| ()),
+                    }
+                },
+            )?;
         }
         Ok(())
     }

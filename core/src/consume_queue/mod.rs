@@ -190,6 +190,16 @@ impl ConsumeQueues {
     /// Returns the directories that it did not use. Fails if RocketMQ keeps the log, the queues or
     /// the group offsets of this store in a form that cairnlog cannot use.
     pub(crate) fn load(&self, log_min: u64, log_end: u64) -> Result<DiscardedQueues> {
+        self.load_topics(log_min, log_end, |_| true)
+    }
+
+    /// Like [`Self::load`], for some topics only.
+    pub(crate) fn load_topics(
+        &self,
+        log_min: u64,
+        log_end: u64,
+        is_wanted: fn(&str) -> bool,
+    ) -> Result<DiscardedQueues> {
         elsewhere::refuse(&*self.shared.disk, &self.store_path)?;
         let mut left_out = DiscardedQueues::default();
         let mut table = self.table.write();
@@ -198,7 +208,7 @@ impl ConsumeQueues {
             let root = self.store_path.join(kind.directory());
             // For each file size, the number of queues that have it.
             let mut sizes: BTreeMap<u64, usize> = BTreeMap::new();
-            for_each_queue(&*self.shared.disk, &root, |topic, queue_id, path| {
+            for_each_queue(&*self.shared.disk, &root, is_wanted, |topic, queue_id, path| {
                 let serial = self.next_serial.fetch_add(1, Ordering::Relaxed);
                 let directory = QueueDirectory { serial, kind, path: path.into(), file_bytes: 0 };
                 let found = match look_at(&*self.shared.disk, topic, queue_id, directory)? {
@@ -500,16 +510,16 @@ pub(crate) fn same_directory(topic: &str, other: &str) -> Error {
         .advise("choose another name, or move the store to another file system")
 }
 
-/// Calls `visit` with the topic, id and directory of every queue.
+/// Calls `visit` with the topic, id and directory of every queue of the wanted topics.
 fn for_each_queue(
     disk: &dyn Disk,
     root: &Path,
+    is_wanted: fn(&str) -> bool,
     mut visit: impl FnMut(&str, i32, &Path) -> Result<()>,
 ) -> Result<()> {
     for topic in list(disk, root)?.iter().filter(|entry| !entry.is_file) {
-        let Some(topic_name) = topic.name.to_str().filter(|name| names_a_directory(name)) else {
-            continue;
-        };
+        let name = topic.name.to_str().filter(|name| names_a_directory(name) && is_wanted(name));
+        let Some(topic_name) = name else { continue };
         let topic_path = root.join(topic_name);
         for queue_id in queues_in(disk, &topic_path)? {
             visit(topic_name, queue_id, &topic_path.join(queue_id.to_string()))?;

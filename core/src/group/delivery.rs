@@ -1,12 +1,21 @@
 //! The messages that consumers get.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use super::retry::{first_id, first_topic};
 use super::state::QueueKey;
+use crate::codec::properties::{NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR};
 use crate::commit_log::MessageView;
 use crate::offset::PhysicalOffset;
+
+/// The most bytes that are kept of an error.
+const MOST_ERROR_BYTES: usize = 1024;
+/// The most errors that a consumer keeps. Those of messages that it acknowledges are never taken.
+const MOST_ERRORS: usize = 4096;
 
 /// A message that a consumer got.
 #[derive(Debug, Clone)]
@@ -62,6 +71,18 @@ impl Delivery {
         let consumer = self.receiver.consumer.upgrade();
         consumer.is_some_and(|consumer| consumer.extend(&self.handed_out(), time))
     }
+
+    /// Notes why this try fails. Call it before you ask for a retry. The retry or the dead letter
+    /// then has the first 1024 bytes of the text, as [`PROPERTY_ERROR`](crate::PROPERTY_ERROR).
+    /// The panic of a listener is noted without this call.
+    pub fn note_error(&self, error: &str) {
+        self.receiver.note_error(self.message.physical_offset(), error);
+    }
+
+    /// The error that was noted. The next call returns `None`.
+    pub(crate) fn take_error(&self) -> Option<String> {
+        self.receiver.errors.lock().remove(&self.message.physical_offset())
+    }
 }
 
 /// A consumer that gets messages. All its messages share it.
@@ -69,11 +90,25 @@ impl Delivery {
 pub(crate) struct Receiver {
     group: Arc<str>,
     consumer: Weak<dyn Extendable>,
+    /// Why messages fail. They are here, so that a message without an error costs nothing more.
+    errors: Mutex<BTreeMap<PhysicalOffset, String>>,
 }
 
 impl Receiver {
     pub(crate) fn new(group: Arc<str>, consumer: Weak<dyn Extendable>) -> Arc<Self> {
-        Arc::new(Self { group, consumer })
+        Arc::new(Self { group, consumer, errors: Mutex::default() })
+    }
+
+    /// Like [`Delivery::note_error`].
+    pub(crate) fn note_error(&self, message: PhysicalOffset, error: &str) {
+        let illegal = [0, NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR].map(char::from);
+        let error = error[..error.floor_char_boundary(MOST_ERROR_BYTES)].replace(illegal, " ");
+        let mut errors = self.errors.lock();
+        errors.remove(&message);
+        if errors.len() >= MOST_ERRORS {
+            errors.pop_first();
+        }
+        errors.extend((!error.is_empty()).then_some((message, error)));
     }
 
     pub(crate) fn group(&self) -> &str {

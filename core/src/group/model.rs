@@ -165,6 +165,7 @@ impl World {
             max_per_second: 0,
             consume_timeout: (!is_listener || order == ConsumeOrder::Concurrent).then_some(TIMEOUT),
             is_listener,
+            process: 1,
         });
         self.former.retain(|(former, _)| *former != wish);
         let (round, reading, in_hand, sleep) = (Vec::new(), None, Vec::new(), None);

@@ -67,7 +67,7 @@ pub(super) struct Membership {
 }
 
 impl Near {
-    /// Joins a group.
+    /// Joins a group, for a consumer in the process with this id.
     pub(crate) fn join(
         writer: Arc<Writer>,
         reading: Reading,
@@ -75,7 +75,7 @@ impl Near {
         groups: &Arc<Groups>,
         group: &str,
         mut options: ConsumerOptions,
-        is_listener: bool,
+        (process, is_listener): (u32, bool),
     ) -> Result<Self> {
         check_group(group)?;
         options.check()?;
@@ -101,6 +101,7 @@ impl Near {
             max_per_second: options.max_per_second,
             consume_timeout: has_timeout.then_some(timeout),
             is_listener,
+            process,
         };
         let (group, id) = groups.join(group, &options, joining, (&writer, &reading))?;
         let member = Arc::new_cyclic(|member: &Weak<Membership>| Membership {
@@ -281,6 +282,8 @@ impl Near {
             if before >= tries.most {
                 self.member.give_up(delivery)?;
             } else {
+                // The next try can fail for another reason.
+                delivery.take_error();
                 failed.push(delivery.offset);
                 pause = pause.or(tries.delay(before));
             }
@@ -682,7 +685,8 @@ impl Membership {
         if begin(&mut self.group.state.lock()) != Some(true) {
             return Ok(false);
         }
-        let sent = self.retry().send_back(&self.writer, &delivery.message, &self.tries);
+        let (message, error) = (&delivery.message, delivery.take_error());
+        let sent = self.retry().send_back(&self.writer, message, &self.tries, error.as_deref());
         self.end_return(place, offset, epoch, sent.is_ok());
         sent.map(|()| true)
     }
@@ -702,7 +706,8 @@ impl Membership {
         if held != Some(true) {
             return Ok(());
         }
-        let sent = self.retry().give_up(&self.writer, &delivery.message);
+        let error = delivery.take_error();
+        let sent = self.retry().give_up(&self.writer, &delivery.message, error.as_deref());
         self.end_return(delivery.place, offset, epoch, sent.is_ok());
         sent
     }
@@ -721,7 +726,7 @@ impl Membership {
             let batch = self.read_batch(&message.key, message.offset, 1, &Filter::all());
             let sent = batch.and_then(|batch| match batch.messages().first() {
                 Some(view) if offset_in(&message.key, view) == message.offset => {
-                    self.retry().send_back(&self.writer, view, &self.tries)
+                    self.retry().send_back(&self.writer, view, &self.tries, None)
                 }
                 // Retention removed it.
                 _ => Ok(()),

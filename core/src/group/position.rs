@@ -8,8 +8,8 @@
 //! 3. The offset of the group is that of its first message that is not done.
 //! 4. Whatever is done is stored at once where it survives the process ([`LivePosition`]).
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::thread::ThreadId;
@@ -150,6 +150,13 @@ impl Position {
     pub(super) fn save(&self) {
         if let Some(live) = &self.live {
             live.store(self.committed());
+        }
+    }
+
+    /// Shows other processes who consumes the queue.
+    pub(super) fn save_processes(&self, processes: &BTreeSet<u32>) {
+        if let Some(live) = &self.live {
+            live.store_processes(processes);
         }
     }
 

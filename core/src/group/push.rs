@@ -159,6 +159,7 @@ fn answer(
 ) -> ConsumeStatus {
     let status = catch_panic(|| listener.consume(deliveries)).unwrap_or_else(|message| {
         tracing::error!(message, group = consumer.group(), "a message listener panicked");
+        deliveries.iter().for_each(|delivery| delivery.note_error(&message));
         ConsumeStatus::RetryLater
     });
     match status {

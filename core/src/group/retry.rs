@@ -14,7 +14,7 @@ use crate::codec::QueueKind;
 use crate::codec::batch::{BatchItem, BatchItems};
 use crate::codec::pop::pop_origin;
 use crate::codec::properties::{
-    PROPERTY_DELAY, PROPERTY_EVERY, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM,
+    PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_EVERY, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM,
     PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
     PROPERTY_RECORD_CRC, PROPERTY_SENDER, PROPERTY_TRANSACTION_PREPARED, PROPERTY_WAIT,
     PropertyIter,
@@ -41,8 +41,9 @@ const OF_THE_RECORD: i32 =
 /// Properties that do not describe the message, but how this record of it was stored. RocketMQ's
 /// POP consumers add `1ST_POP_TIME`. A copy with the original's offsets in light queues would get
 /// into these queues when they are built again.
-const LEFT_OUT: [&str; 12] = [
+const LEFT_OUT: [&str; 13] = [
     PROPERTY_DELAY,
+    PROPERTY_ERROR,
     PROPERTY_EVERY,
     PROPERTY_REAL_TOPIC,
     PROPERTY_REAL_QUEUE_ID,
@@ -79,12 +80,14 @@ fn is_of_failed_messages(topic: &str) -> bool {
 
 /// Where a copy of a message goes.
 #[derive(Clone, Copy)]
-struct Destination {
+struct Destination<'e> {
     /// The beginning of the topic's name. The name of the group follows.
     prefix: &'static str,
     wait: Option<Wait>,
     /// How often the message was tried.
     attempts: i32,
+    /// Why the last try failed, if the program has said it.
+    error: Option<&'e str>,
 }
 
 /// How long a copy waits before the group gets it.
@@ -119,24 +122,31 @@ impl Retry<'_> {
         writer: &Writer,
         message: &MessageView,
         tries: &Tries,
+        error: Option<&str>,
     ) -> Result<()> {
         let attempts = message.reconsume_times();
         if attempts >= tries.most {
-            return self.give_up(writer, message);
+            return self.give_up(writer, message, error);
         }
         let level = Wait::Level(FIRST_LEVEL.saturating_add(attempts));
         let to = Destination {
             prefix: RETRY_TOPIC_PREFIX,
             wait: Some(tries.delay(attempts).map_or(level, Wait::Time)),
             attempts: attempts.saturating_add(1),
+            error,
         };
         self.put(writer, message, to)
     }
 
     /// Appends a message to the dead-letter topic.
-    pub(super) fn give_up(&self, writer: &Writer, message: &MessageView) -> Result<()> {
+    pub(super) fn give_up(
+        &self,
+        writer: &Writer,
+        message: &MessageView,
+        error: Option<&str>,
+    ) -> Result<()> {
         let attempts = message.reconsume_times().saturating_add(1);
-        let to = Destination { prefix: DEAD_LETTER_TOPIC_PREFIX, wait: None, attempts };
+        let to = Destination { prefix: DEAD_LETTER_TOPIC_PREFIX, wait: None, attempts, error };
         self.put(writer, message, to)
     }
 
@@ -148,7 +158,7 @@ impl Retry<'_> {
         retry_topic: &str,
     ) -> Result<()> {
         let attempts = message.reconsume_times().saturating_add(1);
-        let to = Destination { prefix: RETRY_TOPIC_PREFIX, wait: None, attempts };
+        let to = Destination { prefix: RETRY_TOPIC_PREFIX, wait: None, attempts, error: None };
         self.put_into(retry_topic, writer, message, to)
     }
 
@@ -172,12 +182,12 @@ impl Retry<'_> {
 
     /// Lets the group try a dead letter again, at once and with all retries.
     pub(crate) fn revive(&self, writer: &Writer, message: &MessageView) -> Result<()> {
-        let to = Destination { prefix: RETRY_TOPIC_PREFIX, wait: None, attempts: 0 };
+        let to = Destination { prefix: RETRY_TOPIC_PREFIX, wait: None, attempts: 0, error: None };
         self.put(writer, message, to)
     }
 
     /// Appends a copy to a topic of the group.
-    fn put(&self, writer: &Writer, message: &MessageView, to: Destination) -> Result<()> {
+    fn put(&self, writer: &Writer, message: &MessageView, to: Destination<'_>) -> Result<()> {
         self.put_into(&format!("{}{}", to.prefix, self.group), writer, message, to)
     }
 
@@ -188,7 +198,7 @@ impl Retry<'_> {
         topic: &str,
         writer: &Writer,
         message: &MessageView,
-        to: Destination,
+        to: Destination<'_>,
     ) -> Result<()> {
         let whole = BatchItem { flag: message.flag(), body: message.body(), properties: &[] };
         let items = match message.record().queue_kind() {
@@ -203,15 +213,15 @@ impl Retry<'_> {
     }
 
     /// Appends a copy of one message. If its own properties leave no room for the others, the copy
-    /// goes without its first id, then also without a delay, and then without its first topic. Only
-    /// if it still does not fit, it loses properties of its own.
+    /// goes without its error and its first id, then also without a delay, and then without its
+    /// first topic. Only if it still does not fit, it loses properties of its own.
     fn put_one(
         &self,
         writer: &Writer,
         topic: &str,
         message: &MessageView,
         item: &BatchItem<'_>,
-        to: Destination,
+        to: Destination<'_>,
     ) -> Result<()> {
         let own_topic = message.topic();
         let first_topic = first_topic(self.group, &own_topic, message);
@@ -238,7 +248,7 @@ impl Retry<'_> {
         let has = |wanted: &str| kept.iter().any(|(name, _)| name == wanted);
         let mut properties: Vec<(&str, &str)> =
             kept.iter().map(|(name, value)| (&**name, &**value)).collect();
-        let is_first_id = |name: &str| name == PROPERTY_ORIGIN_MESSAGE_ID;
+        let is_note = |name: &str| [PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_ERROR].contains(&name);
         if !has(PROPERTY_RETRY_TOPIC) {
             properties.push((PROPERTY_RETRY_TOPIC, &first_topic));
         }
@@ -248,6 +258,7 @@ impl Retry<'_> {
         if !has(PROPERTY_ORIGIN_MESSAGE_ID) {
             properties.push((PROPERTY_ORIGIN_MESSAGE_ID, &own_id));
         }
+        properties.extend(to.error.map(|error| (PROPERTY_ERROR, error)));
         loop {
             let mut again = Message::new(topic, item.body).properties(&properties);
             again.queue_id = queue_id.filter(|_| to.prefix == RETRY_TOPIC_PREFIX).unwrap_or(0);
@@ -259,8 +270,8 @@ impl Retry<'_> {
             again.due = due;
             match writer.append_taken(&again) {
                 Err(error) if is_too_long(&error) => {
-                    let has_id = properties.last().is_some_and(|(name, _)| is_first_id(name));
-                    if due != Due::Now && !has_id {
+                    let has_note = properties.last().is_some_and(|(name, _)| is_note(name));
+                    if due != Due::Now && !has_note {
                         due = Due::Now;
                     } else if properties.pop().is_none() {
                         return Err(error);

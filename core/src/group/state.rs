@@ -8,7 +8,7 @@
 //! 3. If a member consumes in order, only one member at a time has messages of a queue in hand.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::thread::ThreadId;
@@ -47,6 +47,8 @@ pub(super) struct Joining {
     /// `None` without a limit.
     pub(super) consume_timeout: Option<Duration>,
     pub(super) is_listener: bool,
+    /// The id of its process.
+    pub(super) process: u32,
 }
 
 #[derive(Debug)]
@@ -310,6 +312,7 @@ impl GroupState {
             // Messages of a retry topic keep their priorities.
             let is_ranked =
                 self.ranked.contains(topic) || is_retry(topic) && !self.ranked.is_empty();
+            let mut processes: BTreeMap<usize, BTreeSet<u32>> = BTreeMap::new();
             for readers in readers.values() {
                 for (position, id) in readers.iter().enumerate() {
                     let Some(member) = self.members.get_mut(id) else { continue };
@@ -321,6 +324,7 @@ impl GroupState {
                         let number = self.queues.get(*place).map_or(0, |queue| queue.key.1);
                         let level = Reverse(if is_ranked { number } else { 0 });
                         member.levels.entry(level).or_default().places.push(*place);
+                        processes.entry(*place).or_default().insert(member.wants.process);
                     }
                 }
             }
@@ -328,6 +332,7 @@ impl GroupState {
                 if let Some(queue) = self.queues.get_mut(place) {
                     queue.position.skip_unwanted(&interests);
                     queue.position.save();
+                    queue.position.save_processes(&processes.remove(&place).unwrap_or_default());
                     queue.interests.clone_from(&interests);
                     queue.has_moved = true;
                 }

@@ -10,6 +10,8 @@ mod recorder;
 pub use histogram::Histogram;
 pub(crate) use recorder::{Measured, Recorder, RemoteWriter, is_metrics, read_file};
 
+use crate::status::Status;
+
 /// What a store has measured since it was opened. Times are in nanoseconds.
 ///
 /// ```
@@ -47,6 +49,9 @@ pub struct Metrics {
     pub bytes: u64,
     /// Append calls that stored nothing.
     pub refused: u64,
+    /// The failure after which the store refuses writes.
+    #[doc(hidden)]
+    pub fenced: Option<Status>,
 }
 
 impl Metrics {
@@ -72,6 +77,7 @@ impl Metrics {
             messages: number(self.messages, earlier.messages),
             bytes: number(self.bytes, earlier.bytes),
             refused: number(self.refused, earlier.refused),
+            fenced: self.fenced,
         }
     }
 }

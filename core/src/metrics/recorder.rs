@@ -31,6 +31,8 @@ mod at {
     pub(super) const SIGNAL: usize = 4;
     /// The number of messages at the last measured append.
     pub(super) const MEASURED_MESSAGES: usize = 5;
+    /// The code of the status that has closed the fence, or zero.
+    pub(super) const FENCED: usize = 6;
     /// The histograms. Each has its highest value, and then its counts.
     pub(super) const HISTOGRAMS: usize = 16;
 }
@@ -152,6 +154,11 @@ impl Recorder {
         self.words[at::REFUSED].fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Shows other processes why the store refuses writes.
+    pub(crate) fn fenced(&self, cause: Status) {
+        self.words[at::FENCED].store(cause.code().cast_unsigned().into(), Ordering::Relaxed);
+    }
+
     /// Wakes the readers in other processes. Call this after new messages are in their queues.
     pub(crate) fn wake_remote_readers(&self) {
         if self.words.signal(at::SIGNAL) {
@@ -236,5 +243,6 @@ fn metrics(word: impl Fn(usize) -> u64) -> Metrics {
         messages: word(at::MESSAGES),
         bytes: word(at::BYTES),
         refused: word(at::REFUSED),
+        fenced: Status::from_code(word(at::FENCED) as i32).filter(|cause| cause.code() != 0),
     }
 }

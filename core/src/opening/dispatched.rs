@@ -70,7 +70,7 @@ impl LogReader {
     pub fn waiting_retries(&self) -> Result<BTreeMap<String, u64>> {
         // Read this before the queues. They then have all messages up to this offset.
         let dispatched = self.dispatched_offset()?.get();
-        let schedule = schedule_of(self)?;
+        let schedule = schedule_of(self, |_| true)?;
         let mut waiting = WaitingRetries::default();
         waiting.update(&schedule, dispatched)?;
         waiting.add_timed(&schedule)?;
@@ -92,11 +92,14 @@ impl LogReader {
     }
 }
 
-/// The delayed messages of a store, to look at them.
-pub(crate) fn schedule_of(reader: &LogReader) -> Result<ScheduleMessageService> {
+/// The delayed messages of a store, to look at them. Reads the queues of the wanted topics.
+pub(crate) fn schedule_of(
+    reader: &LogReader,
+    is_wanted: fn(&str) -> bool,
+) -> Result<ScheduleMessageService> {
     let (path, log, known) = reader.parts();
     let queues = read_only_queues(path);
-    match queues.load(log.min_offset(), log.committed().get()) {
+    match queues.load_topics(log.min_offset(), log.committed().get(), is_wanted) {
         Err(error) if error.status() != Status::ForeignFile => return Err(error),
         _ => {}
     }

@@ -13,6 +13,7 @@
 //!    are after the end of their queue, because new messages get these queue offsets again.
 //!    [`QueueServices::start`] does this.
 
+mod condition;
 mod dispatched;
 mod dispatching;
 mod made;
@@ -24,6 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use condition::Condition;
 pub(crate) use dispatched::schedule_of;
 pub(crate) use dispatching::Dispatching;
 use made::Made;
@@ -43,6 +45,7 @@ use crate::commit_log::recover::{self, Plan, RecoveryReport};
 use crate::commit_log::{TopicTable, check_places, next_offsets, open_read_only, paths_of};
 use crate::consume_queue::{DiscardedQueues, has_queues};
 use crate::error::{Error, OrFail, Result};
+use crate::fence::Fence;
 use crate::lock::{ABORT_FILE, AbortMarker, LOCK_FILE, Patience, StoreLock, is_locked};
 use crate::mapped::{FoundFile, MappedFileQueue, QueuePaths, open_files};
 use crate::metrics::Recorder;
@@ -216,6 +219,7 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
         queues.queues.cut(&behind)?;
         keep_abort = has_queues(&**disk, path);
     }
+    let metrics = Arc::new(Recorder::new(&**disk, path)?);
     let recovered = Recovered {
         path: path.to_owned(),
         options: options.clone(),
@@ -227,8 +231,8 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
         topics: Arc::new(topics),
         checkpoint,
         jumps,
-        fence: Arc::default(),
-        metrics: Arc::new(Recorder::new(&**disk, path)?),
+        fence: Arc::new(Fence::shown_in(&metrics)),
+        metrics,
     };
     Ok(Opening { recovered, queues, state, buffers, abort, keep_abort, reporter })
 }

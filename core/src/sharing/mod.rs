@@ -32,7 +32,7 @@ pub(crate) use session::{Line, Lost, Session, new_id};
 pub(crate) use wire::{Fields, Frame, Wire, choices, malformed, structs};
 
 /// The version of the frames. A member and a writer with different ones do not work together.
-pub(crate) const PROTOCOL: u32 = 2;
+pub(crate) const PROTOCOL: u32 = 3;
 /// The number of the first request on each connection.
 pub(crate) const HELLO: u8 = 0;
 /// The number of the request to send only appends on a connection from now on, which wait for their

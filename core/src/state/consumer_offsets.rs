@@ -69,6 +69,8 @@ pub(super) struct OffsetTable {
     mixed: BTreeSet<String>,
     /// The messages after an offset that are done, too, because they did not end in their order.
     done: Done,
+    /// The processes that consumed each queue when this was read. They are not saved.
+    processes: BTreeMap<(String, i32), Vec<u32>>,
 }
 
 impl OffsetTable {
@@ -140,7 +142,7 @@ impl Content for OffsetTable {
         let mixed = serde_json::from_value(mixed).unwrap_or_default();
         let done = notes.get(DONE).cloned().unwrap_or_default();
         let done = serde_json::from_value(done).unwrap_or_default();
-        Ok(Self { offsets, has_light_table, log_end, begun, mixed, done })
+        Ok(Self { offsets, has_light_table, log_end, begun, mixed, done, ..Self::default() })
     }
 
     /// Derives the topics of each group from the offsets, as RocketMQ does at every write.
@@ -188,6 +190,9 @@ impl Content for OffsetTable {
         // Messages far from the offset are only in the file.
         done.extend(known.filter(|_| !left.was_set).into_iter().flatten());
         let offset = QueueOffset::new(left.offset).to_i64();
+        if !left.processes.is_empty() {
+            self.processes.insert((left.key.clone(), left.queue_id), left.processes);
+        }
         self.set(left.key, left.queue_id, offset, joined(done, left.offset..u64::MAX));
     }
 
@@ -279,6 +284,24 @@ impl ConsumerOffsets {
             queues.sort_unstable();
             queues
         })
+    }
+
+    /// The ids of up to 8 processes that consume a queue for a group. They count only while the
+    /// store is open.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn processes(&self, group: &str, topic: &str, queue_id: i32) -> Vec<u32> {
+        let queue = (key_of(group, topic), queue_id);
+        self.0.read(|table| table.processes.get(&queue).cloned().unwrap_or_default())
+    }
+
+    /// Whether a group has acknowledged, sent back or skipped a message.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_done(&self, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) -> bool {
+        let has_it = |(start, end): (u64, u64)| (start..end).contains(&offset.get());
+        self.get(group, topic, queue_id).is_some_and(|next| offset < next)
+            || self.done(group, topic, queue_id).into_iter().any(has_it)
     }
 
     /// The messages after the offset of a group that are done, too.

@@ -12,9 +12,10 @@
 //! kinds:
 //!
 //! - A *position* has the key `topic@group`, the queue id, and the offset where the group goes on.
+//!   It ends with the processes that consume the queue, for people who look at the store.
 //! - A *done block* belongs to a position. It has the messages after that offset that are done.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -45,6 +46,8 @@ const WAS_SET_AT: usize = 3;
 /// Where the done block is. Zero without one.
 const DONE_AT: usize = 4;
 const KEY_AT: usize = 5;
+/// The words after the key. Each has the id of a process, or zero.
+const PROCESS_WORDS: usize = 8;
 /// Set in the first word of a position, and not in that of a done block.
 const IS_POSITION: u64 = 1 << 63;
 
@@ -113,6 +116,7 @@ pub(super) struct Left {
     pub(super) was_set: bool,
     /// The messages after the offset that are done.
     pub(super) done: Vec<Range<u64>>,
+    pub(super) processes: Vec<u32>,
 }
 
 /// Names the content of a state file.
@@ -189,7 +193,7 @@ impl LivePositions {
 
 impl Table {
     fn add(&mut self, key: &str, queue_id: i32) -> Option<usize> {
-        let block = self.reserve(KEY_AT + key.len().div_ceil(8))?;
+        let block = self.reserve(KEY_AT + key.len().div_ceil(8) + PROCESS_WORDS)?;
         block.set(QUEUE_AT, u64::from(queue_id.cast_unsigned()) << 32 | key.len() as u64);
         for (at, part) in key.as_bytes().chunks(8).enumerate() {
             let mut word = [0; 8];
@@ -238,6 +242,14 @@ impl LivePosition {
         if self.position.get(OFFSET_AT) != offset + 1 {
             self.position.set(OFFSET_AT, offset + 1);
         }
+    }
+
+    /// Stores the first of the processes that consume the queue.
+    pub(crate) fn store_processes(&self, processes: &BTreeSet<u32>) {
+        let end = (self.position.get(0) & !IS_POSITION) as usize;
+        let words = processes.iter().map(|id| u64::from(*id)).chain(std::iter::repeat(0));
+        let places = end.saturating_sub(PROCESS_WORDS)..end;
+        places.zip(words).for_each(|(at, word)| self.position.set(at, word));
     }
 
     /// Stores the offset that the program has set. It may be before messages that are done.
@@ -329,13 +341,14 @@ fn position_at(bytes: &[u8], word: impl Fn(usize) -> u64, place: usize) -> Optio
         }
     }
     let queue_id = ((queue >> 32) as u32).cast_signed();
-    Some(Left { key, queue_id, offset, was_set: word(place + WAS_SET_AT) != 0, done })
+    let after_key = KEY_AT + length.div_ceil(8)..(word(place) & !IS_POSITION) as usize;
+    let processes = after_key.take(PROCESS_WORDS).map(|at| word(place + at) as u32);
+    let processes = processes.filter(|id| *id > 0).collect();
+    Some(Left { key, queue_id, offset, was_set: word(place + WAS_SET_AT) != 0, done, processes })
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
     use crate::sys::disk::OsDisk;
 
@@ -370,9 +383,13 @@ mod tests {
         let others = others.iter().filter(|left| left.key != "t@g").map(|left| left.offset);
         assert!(others.eq(0..3000));
 
-        live.position("t@g", 3).unwrap().set(5);
+        let position = live.position("t@g", 3).unwrap();
+        position.set(5);
+        position.store_processes(&(1..20).collect());
+        position.store_processes(&[7, 70_000].into());
         live.forget(|key| key != "t@g");
-        let set = Left { key: "t@g".into(), queue_id: 3, offset: 5, was_set: true, done: vec![] };
+        let (key, done, processes) = ("t@g".into(), vec![], vec![7, 70_000]);
+        let set = Left { key, queue_id: 3, offset: 5, was_set: true, done, processes };
         assert_eq!(left(), [set]);
         for (mark, boot_id) in [(8, 1), (7, 2)] {
             assert_eq!(left_for(&OsDisk, &path, mark, boot_id).unwrap(), []);

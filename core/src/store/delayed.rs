@@ -13,7 +13,7 @@ use crate::commit_log::{LogReader, MessageView, read_at};
 use crate::delay::{DelayQuery, DelayedMessage, DelayedMessages};
 use crate::error::{Error, Result};
 use crate::message::Message;
-use crate::names::TIMER_TOPIC;
+use crate::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::offset::PhysicalOffset;
 use crate::opening::schedule_of;
 use crate::status::Status;
@@ -141,7 +141,8 @@ impl LogReader {
     /// - [`Status::Corruption`](crate::Status::Corruption): a file is damaged.
     /// - [`Status::Io`](crate::Status::Io): a file cannot be read.
     pub fn delays(&self, query: &DelayQuery<'_>) -> Result<DelayedMessages> {
-        let waiting = schedule_of(self)?.list(query)?;
+        let has_waiting = |topic: &str| [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic);
+        let waiting = schedule_of(self, has_waiting)?.list(query)?;
         listed(waiting.count, &waiting.into_first(), |offset| {
             read_at(self.parts().1, PhysicalOffset::new(offset))
         })

@@ -64,21 +64,23 @@ impl Store {
             let member = FarConsumer::join(shared, group, options, listens)?;
             return Ok(Consumer::new(member));
         }
-        Ok(Consumer::new(Arc::new(self.join_here(group, options, listens)?)))
+        Ok(Consumer::new(Arc::new(self.join_here(group, options, std::process::id(), listens)?)))
     }
 
-    /// Adds a member to a group of this process.
+    /// Adds a member to a group of this process, for a consumer in `process`.
     pub(super) fn join_here(
         &self,
         group: &str,
         options: ConsumerOptions,
+        process: u32,
         listens: bool,
     ) -> Result<Near> {
         self.own()?.writer.log.check_open()?;
         let reading = self.reading_now()?.clone();
         let dispatcher = Arc::clone(&self.own()?.dispatching()?.dispatcher);
         let writer = Arc::clone(&self.own()?.writer);
-        Near::join(writer, reading, dispatcher, self.own()?.groups()?, group, options, listens)
+        let groups = self.own()?.groups()?;
+        Near::join(writer, reading, dispatcher, groups, group, options, (process, listens))
     }
 
     /// Adds a consumer to a group and calls `listener` with its messages, on threads of the

@@ -114,11 +114,11 @@ impl StoreReader {
     ///
     /// Those of [`ReadableStore::query_key`].
     pub fn find_message(&self, id: &str) -> Result<Option<MessageView>> {
-        self.queues_now()?;
         let reading = self.reading_now()?;
         if let Some(message) = reading.find_by_offset_id(id)? {
             return Ok(Some(message));
         }
+        self.queues_now()?;
         let (topic, times, max_messages) = (None, (0, i64::MAX), 1);
         let search = Search { store_path: self.path(), topic, key: id, times, max_messages };
         Ok(search.run(reading)?.pop())

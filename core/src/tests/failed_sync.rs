@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::fault_disk::{Call, Hits, Made};
 use super::scene::{SEGMENT, Scene, bodies, eventually, fill};
-use crate::{FlushMode, Message, Role, Status};
+use crate::{Condition, FlushMode, Message, Role, Status};
 
 /// F1. RocketMQ's `DefaultMappedFile.flush` logs an exception of the sync and advances the flushed
 /// position. So the producer gets PUT_OK for data that never reached the device. A second sync that
@@ -37,6 +37,8 @@ fn f1_a_failed_force_fails_every_waiter_and_fences_the_store() {
         assert_eq!((error.status(), error.appended()), (Status::Io, Some(placed)));
         assert_eq!(error.os_code(), Some(libc::EIO));
 
+        let seen = Condition::read(scene.path(), &scene.options).unwrap();
+        assert_eq!(seen.metrics.unwrap().fenced, Some(Status::Io), "other processes see it");
         assert_eq!(store.durable_offset(), safe.end_offset());
         let end = store.max_offset();
         for status in [
@@ -61,6 +63,7 @@ fn f1_a_failed_force_fails_every_waiter_and_fences_the_store() {
         drop(store);
         let store = scene.open().unwrap();
         assert!(!store.recovery_report().clean_stop);
+        assert_eq!(store.metrics().fenced, None);
         assert_eq!(bodies(&store).len(), 5);
         assert_eq!(store.durable_offset(), end);
         store.append(&Message::new("t", b"again")).unwrap();

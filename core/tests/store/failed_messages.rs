@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairnlog::{
-    Consumer, ConsumerOptions, Delivery, EncodedBatch, Message, MessageView, StartFrom, Store,
-    StoreOptions, encode_batch_item,
+    Consumer, ConsumerOptions, Delivery, EncodedBatch, Message, MessageView, PROPERTY_ERROR,
+    StartFrom, Store, StoreOptions, encode_batch_item,
 };
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -126,4 +126,42 @@ fn a_message_at_the_limits_can_fail() {
         assert_eq!(delivery.message().property("trace").unwrap(), trace);
         assert!(consumer.retry_later(&delivery).unwrap());
     }
+}
+
+#[test]
+fn a_copy_has_the_error_of_the_last_try_only() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    store.append(&Message::new("t", b"b")).unwrap();
+    let consumer = join(&store, "g", "t", 3);
+    let long = format!("x{}", "\u{e9}".repeat(600));
+    let mut delivery = next(&consumer);
+    for (given, kept) in
+        [(Some("a\x01b\x02c\0"), Some("a b c ")), (None, None), (Some(&*long), Some(&long[..1023]))]
+    {
+        given.inspect(|error| delivery.clone().note_error(error));
+        assert!(consumer.retry_later(&delivery).unwrap());
+        delivery = next(&consumer);
+        assert_eq!(delivery.message().property(PROPERTY_ERROR).as_deref(), kept);
+    }
+    delivery.note_error("first");
+    delivery.note_error("last");
+    assert!(consumer.retry_later(&delivery).unwrap());
+    let dead = next(&join(&store, "undertaker", "%DLQ%g", 0));
+    assert_eq!(dead.message().property(PROPERTY_ERROR).unwrap(), "last");
+}
+
+#[test]
+fn an_error_takes_no_room_from_the_properties_of_a_message() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let value = "v".repeat(32_000);
+    store.append(&Message::new("t", b"b").properties(&[("own", &value)])).unwrap();
+    let consumer = join(&store, "g", "t", 1);
+    let first = next(&consumer);
+    first.note_error(&"e".repeat(1000));
+    assert!(consumer.retry_later(&first).unwrap());
+    let retry = next(&consumer);
+    assert_eq!((retry.id(), retry.message().property("own").unwrap()), (first.id(), value.into()));
+    assert_eq!(retry.message().property(PROPERTY_ERROR), None);
 }

@@ -36,7 +36,7 @@ use crate::values::{byte_array, milliseconds, physical_offset};
 
 /// Must change with every change of a native method or a format. `NativeLoader.ABI_VERSION` must be
 /// equal.
-const ABI_VERSION: jint = 11;
+const ABI_VERSION: jint = 12;
 
 /// A static native method whose errors become exceptions. The types of handles are `long` in Java.
 /// `unsafe` states that Java passes only handles of existing objects.
@@ -285,6 +285,7 @@ const NATIVES: &[NativeMethod] = &[
     native! { batch_body(batch: BatchHandle, index: jint) -> jbyte[] },
     native! { batch_content(batch: BatchHandle, index: jint) -> jbyte[] },
     native! { batch_delivery_id(batch: BatchHandle, index: jint) -> jbyte[] },
+    native! { batch_note_error(batch: BatchHandle, index: jint, error: jbyte[]) },
     native! {
         batch_pin(batch: BatchHandle, index: jint) -> jlong {
             Handle::give(batch.get()?.message(index)?.clone())

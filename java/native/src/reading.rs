@@ -16,7 +16,7 @@ use jni::sys::{jint, jlong};
 use crate::boundary::Outcome;
 use crate::handle::{Handle, PinHandle, StoreHandle};
 use crate::outcome::write_message;
-use crate::values::physical_offset;
+use crate::values::{physical_offset, text};
 use crate::wire::Writer;
 
 /// The size of the batch's handle, with which its description begins.
@@ -202,6 +202,17 @@ pub(crate) fn batch_body<'local>(
 ) -> Outcome<JByteArray<'local>> {
     let message = batch.get()?.message(index)?;
     Ok(env.byte_array_from_slice(message.body())?)
+}
+
+pub(crate) fn batch_note_error<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    batch: BatchHandle,
+    index: jint,
+    error: JByteArray<'local>,
+) -> Outcome<()> {
+    batch.get()?.delivery(index)?.note_error(&text(env, &error)?);
+    Ok(())
 }
 
 /// The id that each try of a message has. It is made only for a program that asks.

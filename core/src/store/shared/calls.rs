@@ -70,7 +70,7 @@ calls! {
     27 rollback_transaction(half: PhysicalOffset) -> ();
     28 next_check() -> Option<CountedCheck>;
     29 take_answer(half: PhysicalOffset, times: u32, answer: Option<TransactionAnswer>) -> ();
-    30 join_for(names: (u64, Visit), group: &str, options: ConsumerOptions, listens: bool,
+    30 join_for(names: ((u64, u32), Visit), group: &str, options: ConsumerOptions, listens: bool,
         held: Vec<HandedOut>, next: Vec<NextOffset>) -> (Vec<HandedOut>, Vec<NextOffset>);
     31 poll_for(visit: Visit, done: Vec<HandedOut>, max_messages: u64, wait_ms: u64)
         -> Option<Vec<HandedOut>>;
@@ -84,6 +84,7 @@ calls! {
     39 extend_for(visit: Visit, message: HandedOut, time_ms: u64) -> Option<bool>;
     40 create_priority_topic(topic: &str, priorities: u32) -> ();
     41 every_for(schedule: &str, key: &str, message: &[u8]) -> AppendResult;
+    42 note_errors_for(id: u64, errors: Vec<(PhysicalOffset, String)>) -> ();
 }
 
 impl Store {

@@ -142,7 +142,7 @@ impl FarConsumer {
         let messages = messages.cloned().collect();
         let office = &self.office;
         let visit = (self.id, joins + 1);
-        let names = (office.session.id(), visit);
+        let names = ((office.session.id(), std::process::id()), visit);
         let (mut options, listens) = (self.options.clone(), self.is_listener);
         let known = self.next.lock().clone();
         if known.is_some() {
@@ -265,7 +265,12 @@ impl FarConsumer {
     fn finish(&self, deliveries: &[Delivery], finish: Finish) -> Result<bool> {
         let places: Vec<_> = deliveries.iter().map(|one| place_of(&one.handed_out())).collect();
         let was_held = places.first().is_some_and(|place| self.held.lock().contains_key(place));
+        let error_of = |one: &Delivery| Some((one.message().physical_offset(), one.take_error()?));
+        let errors: Vec<_> = deliveries.iter().filter_map(error_of).collect();
         let finished = self.ask(|| {
+            if finish == Finish::RetryLater && !errors.is_empty() {
+                self.office.note_errors_for(self.id, errors.clone())?;
+            }
             let held = self.held.lock();
             let messages: Vec<_> =
                 places.iter().filter_map(|place| Some(held.get(place)?.message.clone())).collect();

@@ -27,7 +27,7 @@ use crate::group::{
     StartFrom,
 };
 use crate::lock::has_other_consumer;
-use crate::offset::QueueOffset;
+use crate::offset::{PhysicalOffset, QueueOffset};
 use crate::sharing::{Fields, Frame, Wire, choices, malformed, structs};
 use crate::store::Store;
 
@@ -134,7 +134,7 @@ impl Store {
     /// also returns where the consumer is in each queue, because the writer does not save that.
     pub(in crate::store) fn join_for(
         &self,
-        (session, (id, joins)): (u64, Visit),
+        ((session, process), (id, joins)): ((u64, u32), Visit),
         group: &str,
         options: ConsumerOptions,
         listens: bool,
@@ -143,7 +143,7 @@ impl Store {
     ) -> Result<(Vec<HandedOut>, Vec<NextOffset>)> {
         // It joins again, if it did not hear of the first time.
         self.leave_for(id)?;
-        let member = Arc::new(self.join_here(group, options, listens)?);
+        let member = Arc::new(self.join_here(group, options, process, listens)?);
         let joined = (member.claim(held), member.skip_to(next));
         let visitor = Visitor { session, joins, member };
         self.own()?.visitors.consumers.lock().insert(id, visitor);
@@ -202,6 +202,18 @@ impl Store {
             all => member.retry_all_later(all).map(|()| true)?,
         };
         Ok(Some(vec![was_held; messages.len()]))
+    }
+
+    /// Notes why messages fail, before their retries are asked for.
+    pub(in crate::store) fn note_errors_for(
+        &self,
+        id: u64,
+        errors: Vec<(PhysicalOffset, String)>,
+    ) -> Result<()> {
+        if let Some(Visitor { member, .. }) = self.own()?.visitors.find(id) {
+            errors.iter().for_each(|(at, error)| member.receiver().note_error(*at, error));
+        }
+        Ok(())
     }
 
     /// Keeps a message in hand for so many milliseconds from now on.

@@ -83,6 +83,11 @@ pub(super) fn delivery(world: &mut World, input: &mut Input<'_>) {
         let status = call!(cairn_delivery_extend, batch, index, time, out_done, error);
         world.settle(status);
     }
+    if index % 2 == 1 {
+        let (text, error) = (call!(cairn_delivery_topic, batch, index), world.out_error(input));
+        let status = call!(cairn_delivery_note_error, batch, index, text, error);
+        world.settle(status);
+    }
     let end = if input.flag() { cairn_delivery_acknowledge } else { cairn_delivery_retry_later };
     let error = world.out_error(input);
     let status = call!(end, consumer, batch, index, out_done, error);

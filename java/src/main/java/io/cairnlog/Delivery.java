@@ -71,6 +71,22 @@ public final class Delivery {
     return consumer.extend(this, time.toMillis());
   }
 
+  /**
+   * Notes why this try fails. Call it before you ask for a retry. An exception of a listener is
+   * noted without this call.
+   *
+   * @param text the retry or the dead letter has its first 1024 bytes, as the property {@code
+   *     CAIRN_ERROR}
+   */
+  public void noteError(String text) {
+    byte[] bytes = text.getBytes(UTF_8);
+    batch.call(
+        given -> {
+          Native.batchNoteError(given, index, bytes);
+          return true;
+        });
+  }
+
   @Override
   public String toString() {
     return "Delivery[topic=" + topic + ", message=" + message() + "]";

@@ -150,6 +150,8 @@ final class Native {
 
   static native boolean consumerExtend(long consumer, long batch, int index, long timeMs);
 
+  static native void batchNoteError(long batch, int index, byte[] text);
+
   static native void consumerRetryAllLater(long consumer, long batch);
 
   static native boolean consumerSeek(long consumer, byte[] topic, int queueId, long offset);

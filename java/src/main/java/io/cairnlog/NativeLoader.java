@@ -40,7 +40,7 @@ final class NativeLoader {
   static final String PATH_PROPERTY = "io.cairnlog.library.path";
 
   /** Must change with every change of a native method or a format, here and in natives.rs. */
-  static final int ABI_VERSION = 11;
+  static final int ABI_VERSION = 12;
 
   private static final String LIBRARY = "cairnlog_jni";
   private static final Set<PosixFilePermission> OWNER_ONLY =

@@ -159,6 +159,7 @@ public final class PushConsumer implements AutoCloseable {
         return ConsumeStatus.GIVE_BACK;
       }
       Diagnostics.report("a listener of group " + consumer.group() + " failed", failure);
+      deliveries.forEach(delivery -> delivery.noteError(failure.toString()));
       return ConsumeStatus.RETRY_LATER;
     }
   }

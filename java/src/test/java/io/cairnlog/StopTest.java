@@ -79,6 +79,24 @@ class StopTest extends StoreTestCase {
   }
 
   @Test
+  void aFailedListenerLeavesItsExceptionInTheDeadLetter() {
+    MessageListener listener =
+        deliveries -> {
+          throw new IllegalStateException("no such card");
+        };
+    ConsumerOptions options = GroupTest.first("g").maxReconsumeTimes(0).build();
+    try (CairnStore store = openSmall();
+        PushConsumer consumer = store.groups().pushConsumer(options, listener)) {
+      GroupTest.fill(store, 1, 0, 1);
+      eventually(consumer + " has no dead letter", () -> store.topics().contains("%DLQ%g"));
+      MessageView letter = store.read(ReadRequest.of("%DLQ%g", 0, 0)).get(0);
+      assertEquals(
+          "java.lang.IllegalStateException: no such card",
+          letter.property("CAIRN_ERROR").orElseThrow());
+    }
+  }
+
+  @Test
   void aStoppedListenerGetsItsMessageAgain() {
     List<Exception> stops =
         List.of(

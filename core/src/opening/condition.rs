@@ -1,0 +1,62 @@
+//! How a store is doing, as another process sees it.
+
+use std::path::Path;
+
+use crate::checkpoint;
+use crate::clock::LEAST_WARNING_MS;
+use crate::commit_log::paths_of;
+use crate::error::{OrFail, Result};
+use crate::lock::{AbortMarker, is_locked};
+use crate::metrics::{self, Metrics};
+use crate::options::StoreOptions;
+use crate::sys::boot_id;
+use crate::sys::disk::{Disk, DiskUsage, OsDisk};
+
+/// What can be said of a store without reading its log, which may be damaged.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Condition {
+    /// Whether a program or a broker has the store open for writing.
+    pub is_open: bool,
+    /// Whether the last one has ended without closing the store.
+    pub has_crashed: bool,
+    /// What that program measures. `None` for a broker, or if the store is not open.
+    pub metrics: Option<Metrics>,
+    /// How far the clock was set when a store noticed that last, since the machine was started.
+    pub clock_set_by_ms: Option<i64>,
+    /// How full the disk is, as the store judges it before it refuses appends.
+    pub used_per_cent: u32,
+    /// The free space of this disk.
+    pub available_bytes: u64,
+}
+
+impl Condition {
+    /// Looks at a store, and changes nothing.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::Io`](crate::Status::Io),
+    ///   [`Status::PermissionDenied`](crate::Status::PermissionDenied): a file cannot be read.
+    pub fn read(store: &Path, options: &StoreOptions) -> Result<Self> {
+        let fullness = |usage: &DiskUsage| usage.used_per_cent();
+        let own = OsDisk.usage(store).or_fail("cannot read", store)?;
+        // One log directory with space is enough.
+        let paths = paths_of(store, options);
+        let logs = paths.writable().iter().filter_map(|path| OsDisk.usage(path).ok());
+        let usage = logs.min_by_key(fullness).filter(|log| fullness(log) > fullness(&own));
+        let usage = usage.unwrap_or(own);
+        let clock = checkpoint::read(&OsDisk, store)?.unwrap_or_default().clock;
+        let jumps = clock.jumps.iter().filter(|jump| jump.records.start >= clock.boot_began);
+        let mut set_by_ms = jumps.map(|jump| jump.by_ms).rev();
+        let set_by_ms = set_by_ms.find(|by_ms| by_ms.unsigned_abs() >= LEAST_WARNING_MS);
+        let is_open = is_locked(store);
+        Ok(Self {
+            is_open,
+            has_crashed: !is_open && AbortMarker::exists(&OsDisk, store)?,
+            metrics: if is_open { metrics::read_file(&OsDisk, store)? } else { None },
+            clock_set_by_ms: set_by_ms.filter(|_| boot_id() == Some(clock.boot_id)),
+            used_per_cent: usage.used_per_cent(),
+            available_bytes: usage.available_bytes,
+        })
+    }
+}
