@@ -27,7 +27,7 @@ export CAIRNLOG_TARGET := $(release)
 .PHONY: python-package java compat compat-long released loom loom-short miri address sanitize
 .PHONY: soak leaks fuzz fuzz-short faults powercut crash differential deny sbom
 .PHONY: stock-judge replication deployments install installed bench bench-quick
-.PHONY: bench-processes
+.PHONY: bench-processes browser picture
 .PHONY: growth peers counts counts-bless counted doc clean
 
 # The tool `cairnlog` and the libraries for C, Java and Python, in target/release.
@@ -201,6 +201,18 @@ replication: programs python-package stock-judge
 deployments: python-package
 	CAIRNLOG_TARGET=$(debug) $(PYTHON) tests/loopback.py $(venv)/bin/python \
 		tests/deployments.py --rounds $(or $(ROUNDS),20) $(KINDS)
+
+# Tests `cairnlog web` in Chromium, which must be installed. CHROMIUM=... names the program.
+in_browser = CAIRNLOG_TARGET=$(debug) PYTHONPATH=python:tests $(PYTHON) tests/loopback.py \
+	target/browser-venv/bin/python
+browser: python-package
+	PYTHON=$(PYTHON) supply/venv.sh browser-venv requirements-browser.txt
+	$(in_browser) -m pytest -q -s --confcutdir tests/web $(wildcard tests/web/test_*.py)
+
+# Takes the picture of `cairnlog web` in docs/operations.md. Needs Chromium, and a minute.
+picture: python-package
+	PYTHON=$(PYTHON) supply/venv.sh browser-venv requirements-browser.txt
+	$(in_browser) tests/web/picture.py
 
 # Runs every case of the benchmarks once, and compares the bill of materials with the linked crates.
 compat-long: programs python-package

@@ -1,15 +1,27 @@
 #!/bin/sh
-# Checks the format of the code in Python, C, C++ and shell, and runs lints.
+# Checks the format of the code in Python, C, C++, shell, JavaScript and CSS, and runs lints.
 #
 #     supply/lint.sh           changes nothing, and stops at the first tool that reports a problem
 #     supply/lint.sh format    formats the code
 #
-# The tools are in target/lint-venv. This installs nothing outside the checkout.
+# The tools are in target/lint-venv and target/lint-node. This needs Node.js, and installs nothing
+# outside the checkout.
 set -eu
 
 cd "$(dirname "$0")/.."
 supply/venv.sh lint-venv requirements-lint.txt
-PATH=$PWD/target/lint-venv/bin:$PATH
+if ! cmp -s supply/package-lock.json target/lint-node/installed.json; then
+    mkdir -p target/lint-node
+    cp supply/package.json supply/package-lock.json target/lint-node
+    (cd target/lint-node && npm ci --silent --ignore-scripts && cp package-lock.json installed.json)
+fi
+PATH=$PWD/target/lint-venv/bin:$PWD/target/lint-node/node_modules/.bin:$PATH
+page=cli/src/commands/web
+
+biome_check() {
+    biome check --indent-style=space --line-width=100 --error-on-warnings "$@" "$page"/page.js \
+        "$page"/page.css
+}
 
 # Without include/cairnlog.h, because cbindgen writes it.
 c_files() {
@@ -20,9 +32,13 @@ if [ "${1:-}" = format ]; then
     ruff check --quiet --select I --fix
     ruff format --quiet
     c_files | xargs -0 clang-format -i
+    biome_check --write
 else
     ruff check --quiet
     ruff format --quiet --check
     c_files | xargs -0 clang-format --dry-run -Werror
     git grep -lzE '^#!.*sh$' | xargs -0 shellcheck
+    biome_check
+    tsc --noEmit --allowJs --checkJs --strict --target es2022 --moduleDetection force \
+        "$page"/page.js
 fi

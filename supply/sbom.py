@@ -44,6 +44,7 @@ REQUIREMENTS = (
     "python/requirements-dev.txt",
     "bench/peers/requirements.txt",
     "supply/requirements.txt",
+    "supply/requirements-browser.txt",
     "supply/requirements-lint.txt",
 )
 POMS = ("java/pom.xml", "tests/stock/pom.xml", "bench/java-peers/pom.xml")

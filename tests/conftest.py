@@ -11,6 +11,8 @@ from stock_judge import why_not
 
 WITH_STOCK = ["test_compat.py", "test_differential.py", "test_languages.py", "test_stock_*.py"]
 collect_ignore_glob = WITH_STOCK if why_not() else []
+# `make browser` runs these.
+collect_ignore = ["web"]
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

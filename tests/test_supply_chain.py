@@ -54,6 +54,13 @@ def test_every_python_package_is_pinned_by_hash() -> None:
             assert found >= 0, f"{name} was changed: run supply/lock.sh"
 
 
+def test_every_package_of_npm_is_pinned_by_hash() -> None:
+    locked = json.loads((ROOT / "supply" / "package-lock.json").read_text("utf-8"))["packages"]
+    wanted = json.loads((ROOT / "supply" / "package.json").read_text("utf-8"))["devDependencies"]
+    assert locked.pop("")["devDependencies"] == wanted
+    assert all("integrity" in package and "resolved" not in package for package in locked.values())
+
+
 def test_pip_is_only_given_files_of_hashes() -> None:
     calls = [
         f"{name}: {line.strip()}"

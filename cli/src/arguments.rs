@@ -8,6 +8,7 @@ mod brokers;
 mod later;
 mod usage;
 mod values;
+mod web;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,9 +20,10 @@ pub(crate) use self::brokers::{FollowBroker, Handover, StockSlave};
 pub(crate) use self::later::{Cancel, Delays, parse_delay, parse_deliver_at, parse_expires};
 pub(crate) use self::usage::parse;
 use self::values::{
-    parse_delay_level, parse_end_time, parse_from, parse_hours, parse_milliseconds, parse_reset,
-    parse_seconds, parse_size, parse_time,
+    parse_delay_level, parse_from, parse_hours, parse_milliseconds, parse_seconds, parse_size,
 };
+pub(crate) use self::values::{parse_end_time, parse_reset, parse_time};
+pub(crate) use self::web::Web;
 use crate::failure::Failure;
 use crate::formats::index::Geometry;
 use crate::template::{Template, parse_template};
@@ -143,6 +145,14 @@ pub(crate) enum Command {
     ///
     /// Changes nothing, and costs the program nothing.
     Stats(Stats),
+    /// Show a store in the browser
+    ///
+    /// Prints an address, and serves a page there until Ctrl-C: speed, problems, groups,
+    /// topics and messages. Whoever has the address can read all messages.
+    ///
+    /// Without --allow-changes the command changes nothing. The store may be in use or
+    /// damaged.
+    Web(Web),
     /// Show how far the copies of a store on other machines are
     ///
     /// Prints one line per connected slave, or one about the master of a slave: the role of

@@ -1,6 +1,6 @@
 //! The cairnlog command line tool. It appends to stores, reads, consumes, inspects, verifies,
-//! recovers, copies and measures them, deletes old log files, and connects stores with RocketMQ's
-//! brokers.
+//! recovers, copies and measures them, shows them in a browser, deletes old log files, and connects
+//! stores with RocketMQ's brokers.
 //!
 //! Exit status: 0 done, 1 the operation failed or found damage, 2 wrong usage, 130 interrupted.
 //! Errors are one line on stderr, `cairnlog: what: why`.
@@ -66,6 +66,7 @@ fn run(arguments: &Arguments) -> Outcome {
         | Command::Retain(_)
         | Command::Inspect(_)
         | Command::Verify(_)
+        | Command::Web(_)
         | Command::Options
         | Command::Completions { .. }
         | Command::Man { .. } => Interruption::End,
@@ -105,6 +106,7 @@ fn run(arguments: &Arguments) -> Outcome {
             commands::delays::cancel(command, &writing(&command.dir, command.lock)?)
         }
         Command::Stats(command) => commands::stats::run(command, &options(&command.dir)?),
+        Command::Web(command) => commands::web::run(command, options(&command.dir)?),
         Command::Replication(command) => {
             commands::replication::run(command, &options(&command.dir)?)
         }
@@ -146,6 +148,7 @@ fn is_only_for_output(command: &Command) -> bool {
         | Command::Stats(_)
         | Command::Replication(_)
         | Command::Inspect(_)
+        | Command::Web(_)
         | Command::Options
         | Command::Completions { .. }
         | Command::Man { .. } => true,

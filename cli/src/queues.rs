@@ -20,9 +20,7 @@ type Name = (String, i32);
 pub(crate) struct Queues {
     /// `None` for a store without a log.
     pub(crate) log: Option<LogReader>,
-    reader: StoreReader,
-    /// All queues that have a directory or a message.
-    pub(crate) names: BTreeSet<Name>,
+    pub(crate) reader: StoreReader,
     /// The messages that may be only in the log.
     undispatched: BTreeMap<Name, Undispatched>,
     damaged: bool,
@@ -53,16 +51,40 @@ impl Queues {
     /// Reads the messages that are not dispatched yet. Reports damage in that part of the log.
     pub(crate) fn open(store: &Path, options: &StoreOptions) -> Result<Self, Failure> {
         let log = open::log(store, options)?;
-        let reader = open::queues(store, options)?;
-        // The library's reader leaves out queues that never had a message.
-        let listed = ConsumeQueues::open(store).map_err(cannot_read(store))?.queues;
-        let names = listed.into_iter().map(|queue| (queue.topic, queue.queue_id)).collect();
-        let undispatched = BTreeMap::new();
-        let mut queues = Self { log: None, reader, names, undispatched, damaged: false };
+        let mut queues = Self::dispatched(store, options)?;
         if let Some(log) = &log {
             queues.read_undispatched(log)?;
         }
         Ok(Self { log, ..queues })
+    }
+
+    /// Leaves out the messages that are only in the log. This is quick with any number of queues,
+    /// and enough while a program keeps them up to date.
+    pub(crate) fn dispatched(store: &Path, options: &StoreOptions) -> Result<Self, Failure> {
+        let reader = open::queues(store, options)?;
+        Ok(Self { log: None, reader, undispatched: BTreeMap::new(), damaged: false })
+    }
+
+    /// The topics that have a directory or a message.
+    pub(crate) fn topics(&self) -> Result<BTreeSet<String>, Failure> {
+        let store = self.reader.path();
+        let listed = ConsumeQueues::topics(store).map_err(cannot_read(store))?;
+        let in_log = self.undispatched.keys().map(|(topic, _)| topic.clone());
+        Ok(listed.into_iter().chain(in_log).collect())
+    }
+
+    /// The queues of a topic that have a directory or a message.
+    pub(crate) fn ids_of(&self, topic: &str) -> Result<BTreeSet<i32>, Failure> {
+        // The library's reader leaves out queues that never had a message.
+        let store = self.reader.path();
+        let listed = ConsumeQueues::of_topic(store, topic).map_err(cannot_read(store))?.queues;
+        Ok(listed.iter().map(|queue| queue.queue_id).chain(self.undispatched_ids(topic)).collect())
+    }
+
+    /// The queues of a topic with messages that may be only in the log.
+    pub(crate) fn undispatched_ids(&self, topic: &str) -> impl Iterator<Item = i32> {
+        let of_topic = (topic.to_owned(), i32::MIN)..=(topic.to_owned(), i32::MAX);
+        self.undispatched.range(of_topic).map(|((_, queue_id), _)| *queue_id)
     }
 
     fn read_undispatched(&mut self, log: &LogReader) -> Outcome {
@@ -95,7 +117,6 @@ impl Queues {
             return;
         }
         let name = (record.topic().into_owned(), record.queue_id());
-        self.names.insert(name.clone());
         let (start, time_ms) = (record.queue_offset().get(), record.store_timestamp_ms());
         let first = || Undispatched { range: start..start, times_ms: (time_ms, time_ms) };
         let queue = self.undispatched.entry(name).or_insert_with(first);
@@ -129,8 +150,17 @@ impl Queues {
         if let Some(queue) = self.undispatched.get(&(topic.to_owned(), queue_id)) {
             return Some(queue.times_ms.1);
         }
-        let last = i64::try_from(end).ok()? - 1;
-        let read = self.reader.read(&ReadRequest::new(topic, queue_id, last).max_messages(1));
-        Some(read.ok()?.messages().first()?.store_timestamp_ms())
+        Some(self.message(topic, queue_id, end.checked_sub(1)?).ok()??.store_timestamp_ms())
+    }
+
+    /// The message at a queue offset. `None` if the files of the queue do not have it.
+    pub(crate) fn message(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        offset: u64,
+    ) -> cairnlog::Result<Option<MessageView>> {
+        let request = ReadRequest::new(topic, queue_id, offset.cast_signed()).max_messages(1);
+        Ok(self.reader.read(&request)?.into_messages().pop())
     }
 }

@@ -12,6 +12,12 @@ pub(crate) const INNER_BATCH: i32 = 0x80;
 /// The prefix of light queues. RocketMQ fills them with messages of other topics.
 pub(crate) const LIGHT_QUEUE_PREFIX: &str = "%LMQ%";
 
+/// The prefix of a group's retry topic. It has the messages that wait for their next attempt, and
+/// those that had it.
+pub(crate) const RETRY_TOPIC_PREFIX: &str = "%RETRY%";
+/// The prefix of the topic with the messages that a group has given up.
+pub(crate) const DEAD_LETTER_TOPIC_PREFIX: &str = "%DLQ%";
+
 /// The topic in which delayed messages wait. The queue id is the delay level minus 1.
 pub(crate) const SCHEDULE_TOPIC: &str = "SCHEDULE_TOPIC_XXXX";
 /// The topic in which messages wait for their time.

@@ -68,12 +68,12 @@ fn whole(number: f64) -> Option<u64> {
 }
 
 /// Parses a time. If it is a day or a second, returns its first millisecond.
-pub(super) fn parse_time(text: &str) -> Result<i64, String> {
+pub(crate) fn parse_time(text: &str) -> Result<i64, String> {
     milliseconds_of(text).map(|(first, _)| first)
 }
 
 /// Parses a time. If it is a day or a second, returns its last millisecond.
-pub(super) fn parse_end_time(text: &str) -> Result<i64, String> {
+pub(crate) fn parse_end_time(text: &str) -> Result<i64, String> {
     milliseconds_of(text).map(|(_, last)| last)
 }
 
@@ -192,7 +192,7 @@ pub(super) fn parse_from(text: &str) -> Result<StartFrom, String> {
 }
 
 /// The new position of a group.
-pub(super) fn parse_reset(text: &str) -> Result<ResetTo, String> {
+pub(crate) fn parse_reset(text: &str) -> Result<ResetTo, String> {
     // No queue has as many messages as a number with date and time of day.
     let is_time = matches!(text.len(), 12 | 14) && may_be_date(text);
     let parsed = match (text, text.strip_prefix('@')) {

@@ -28,11 +28,10 @@ fn count(command: &Delays, options: &StoreOptions) -> Outcome {
         (1..).zip(delays.iter().map(|delay| delay.as_millis() as i64)).collect();
     let offsets: BTreeMap<_, _> = DelayOffsets::read(&command.dir)?.levels().into_iter().collect();
     let queues = Queues::open(&command.dir, options)?;
-    let mut files = ConsumeQueues::open(&command.dir).map_err(cannot_read(&command.dir))?.queues;
-    files.retain(|queue| queue.topic == SCHEDULE_TOPIC);
+    let files = ConsumeQueues::of_topic(&command.dir, SCHEDULE_TOPIC);
+    let mut files = files.map_err(cannot_read(&command.dir))?.queues;
     let mut levels: BTreeSet<i32> = delays_ms.keys().chain(offsets.keys()).copied().collect();
-    let waiting = queues.names.iter().filter(|(topic, _)| topic == SCHEDULE_TOPIC);
-    levels.extend(waiting.map(|(_, queue_id)| queue_id + 1));
+    levels.extend(queues.ids_of(SCHEDULE_TOPIC)?.iter().map(|queue_id| queue_id + 1));
     let mut output = Output::new();
     let mut with_level = 0;
     output.begin_table(command.json, "level delay_ms next_offset waiting next_due")?;

@@ -1,23 +1,25 @@
 //! `groups`: shows how far each group has consumed, or sets its offsets.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::Path;
 
-use cairnlog::{ConsumerOffsets, LogReader, QueueOffset, Store, StoreOptions, TimeBoundary};
+use cairnlog::{
+    ConsumerOffsets, GroupProgress, LogReader, QueueOffset, ReadableStore, Store, StoreOptions,
+    TimeBoundary,
+};
 use serde::Serialize;
 
 use crate::arguments::{Groups, ResetTo};
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
 use crate::queues::Queues;
+use crate::rocketmq::RETRY_TOPIC_PREFIX;
 use crate::{interrupt, names, open};
 
 /// Directories in `config/` where RocketMQ 5 stores offsets if `configManagerVersion` selects
 /// RocksDB.
 const OFFSET_DATABASES: [&str; 2] = ["consumerOffsets", "rdb"];
-
-/// The prefix of a group's retry topic. It has the messages that wait for their next attempt, and
-/// those that had it.
-const RETRY_TOPIC_PREFIX: &str = "%RETRY%";
 
 pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
     if let (Some(to), Some(group), Some(topic)) = (command.reset_to, &command.group, &command.topic)
@@ -52,13 +54,27 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
 fn reset(store: &Store, command: &Groups, owner: (&str, &str), to: ResetTo) -> Outcome {
     let (group, topic) = owner;
     open::wait_dispatched(store)?;
+    for (queue_id, target) in targets(store, &command.dir, topic, command.queue, to)? {
+        store.commit_offset(group, topic, queue_id, target)?;
+    }
+    Ok(store.persist_offsets()?)
+}
+
+/// The queue offsets that a position stands for, in one queue of a topic or in all.
+pub(crate) fn targets(
+    store: &ReadableStore,
+    dir: &Path,
+    topic: &str,
+    queue: Option<i32>,
+    to: ResetTo,
+) -> Result<Vec<(i32, QueueOffset)>, Failure> {
     let queues = store.queues_of(topic)?;
     if queues.is_empty() {
-        return Err(Failure::Failed(names::no_topic(&command.dir, topic)));
+        return Err(Failure::Failed(names::no_topic(dir, topic)));
     }
     let mut targets = Vec::new();
     for queue_id in queues {
-        if command.queue.is_none_or(|wanted| wanted == queue_id)
+        if queue.is_none_or(|wanted| wanted == queue_id)
             && let Some(range) = store.queue_range(topic, queue_id)?
         {
             let target = match to {
@@ -83,26 +99,30 @@ fn reset(store: &Store, command: &Groups, owner: (&str, &str), to: ResetTo) -> O
     if targets.is_empty() {
         return Err(Failure::failed(topic, "the topic has no such queue"));
     }
-    for (queue_id, target) in targets {
-        store.commit_offset(group, topic, queue_id, target)?;
-    }
-    Ok(store.persist_offsets()?)
+    Ok(targets)
 }
 
-fn list(command: &Groups, options: &StoreOptions) -> Outcome {
-    // Read the offsets before the queues. Otherwise a group could seem to be past the end of a
-    // queue.
-    let offsets = ConsumerOffsets::read(&command.dir)?;
+/// Reads the offsets of all groups. Fails if they are not in their file.
+pub(crate) fn offsets(store: &Path) -> Result<ConsumerOffsets, Failure> {
+    let offsets = ConsumerOffsets::read(store)?;
     for name in OFFSET_DATABASES {
-        let database = command.dir.join("config").join(name);
+        let database = store.join("config").join(name);
         if offsets.groups().is_empty() && database.join("CURRENT").exists() {
             let why = "RocketMQ keeps the offsets of groups in this RocksDB database, which \
                        cairnlog cannot read";
             return Err(Failure::failed(database.display(), why));
         }
     }
+    Ok(offsets)
+}
+
+fn list(command: &Groups, options: &StoreOptions) -> Outcome {
+    // Read the offsets before the queues. Otherwise a group could seem to be past the end of a
+    // queue.
+    let offsets = offsets(&command.dir)?;
     let queues = Queues::open(&command.dir, options)?;
     let retries = queues.log.as_ref().map(LogReader::waiting_retries).transpose()?;
+    let retries = retries.unwrap_or_default();
     let mut output = Output::new();
     output.begin_table(
         command.json,
@@ -115,27 +135,13 @@ fn list(command: &Groups, options: &StoreOptions) -> Outcome {
         if !is_wanted(&command.group, &group) {
             continue;
         }
-        let retry_topic = format!("{RETRY_TOPIC_PREFIX}{group}");
-        let waiting = retries.as_ref().and_then(|retries| retries.get(&retry_topic)).unwrap_or(&0);
-        let ranges_of = |topic: &str| ranges_of(&queues, topic);
-        for progress in offsets.progress(&group, *waiting, ranges_of)? {
-            if !is_wanted(&command.topic, &progress.topic)
-                || command.queue.is_some_and(|wanted| wanted != progress.queue_id)
+        for row in rows(&offsets, &queues, &retries, &group)? {
+            if is_wanted(&command.topic, &row.topic)
+                && command.queue.is_none_or(|wanted| wanted == row.queue_id)
             {
-                continue;
+                is_empty = false;
+                output.row(&row)?;
             }
-            is_empty = false;
-            // A queue that never had a message does not exist.
-            let known = |value: u64| (progress.max_offset.get() > 0).then_some(value);
-            output.row(&GroupRow {
-                group: &group,
-                topic: &progress.topic,
-                queue_id: progress.queue_id,
-                next_consumed: progress.committed.get(),
-                first_offset: known(progress.min_offset.get()),
-                next_offset: known(progress.max_offset.get()),
-                lag: known(progress.lag()),
-            })?;
         }
     }
     output.flush()?;
@@ -150,25 +156,48 @@ fn list(command: &Groups, options: &StoreOptions) -> Outcome {
     queues.check()
 }
 
+/// One row for each queue of a group. `retries` is from [`LogReader::waiting_retries`].
+pub(crate) fn rows(
+    offsets: &ConsumerOffsets,
+    queues: &Queues,
+    retries: &BTreeMap<String, u64>,
+    group: &str,
+) -> Result<Vec<GroupRow>, Failure> {
+    let waiting = retries.get(&format!("{RETRY_TOPIC_PREFIX}{group}")).unwrap_or(&0);
+    let progress = offsets.progress(group, *waiting, |topic| ranges_of(queues, topic))?;
+    let row = |progress: GroupProgress| {
+        // A queue that never had a message does not exist.
+        let known = |value: u64| (progress.max_offset.get() > 0).then_some(value);
+        GroupRow {
+            group: group.to_owned(),
+            queue_id: progress.queue_id,
+            next_consumed: progress.committed.get(),
+            first_offset: known(progress.min_offset.get()),
+            next_offset: known(progress.max_offset.get()),
+            lag: known(progress.lag()),
+            topic: progress.topic,
+        }
+    };
+    Ok(progress.into_iter().map(row).collect())
+}
+
 /// The queues of a topic, each with its first and its next queue offset.
 fn ranges_of(queues: &Queues, topic: &str) -> Result<Vec<(i32, Range<QueueOffset>)>, Failure> {
     interrupt::check()?;
-    let first = (topic.to_owned(), i32::MIN);
-    let of_topic = queues.names.range(first..).take_while(|(name, _)| name == topic);
-    let range_of = |(_, queue_id): &(String, i32)| {
-        let Range { start, end } = queues.range(topic, *queue_id)?;
-        Ok((*queue_id, QueueOffset::new(start)..QueueOffset::new(end)))
+    let range_of = |queue_id| {
+        let Range { start, end } = queues.range(topic, queue_id)?;
+        Ok((queue_id, QueueOffset::new(start)..QueueOffset::new(end)))
     };
-    of_topic.map(range_of).collect()
+    queues.ids_of(topic)?.into_iter().map(range_of).collect()
 }
 
 #[derive(Serialize)]
-struct GroupRow<'a> {
-    group: &'a str,
-    topic: &'a str,
-    queue_id: i32,
-    next_consumed: u64,
-    first_offset: Option<u64>,
+pub(crate) struct GroupRow {
+    group: String,
+    pub(crate) topic: String,
+    pub(crate) queue_id: i32,
+    pub(crate) next_consumed: u64,
+    pub(crate) first_offset: Option<u64>,
     next_offset: Option<u64>,
-    lag: Option<u64>,
+    pub(crate) lag: Option<u64>,
 }

@@ -21,3 +21,4 @@ pub(crate) mod stats;
 pub(crate) mod stock_slave;
 pub(crate) mod topics;
 pub(crate) mod verify;
+pub(crate) mod web;

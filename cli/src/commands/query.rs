@@ -18,13 +18,7 @@ pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
     let Some(log) = open::log(&command.dir, options)?.filter(|log| !log.files().is_empty()) else {
         return tell_none(command);
     };
-    let found = match find(command, options) {
-        Ok(found) => Some(found),
-        Err(error) if open::is_damage(error.status()) => None,
-        Err(error) => return Err(error.into()),
-    };
-    let damaged = found.is_none();
-    let mut found = found.map_or_else(|| search(command, &log), Ok)?;
+    let (mut found, damaged) = found(command, options, &log)?;
     let is_cut = found.len() > command.max as usize;
     if is_cut {
         found.remove(0);
@@ -43,6 +37,19 @@ pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
     // This reports the damage if the end of the log is missing.
     Queues::open(&command.dir, options)?.check()?;
     if found.is_empty() { tell_none(command) } else { Ok(()) }
+}
+
+/// The messages in the order of the log, and whether the search has met damage.
+pub(crate) fn found(
+    command: &Query,
+    options: &StoreOptions,
+    log: &LogReader,
+) -> Result<(Vec<MessageView>, bool), Failure> {
+    match find(command, options) {
+        Ok(found) => Ok((found, false)),
+        Err(error) if open::is_damage(error.status()) => Ok((search(command, log)?, true)),
+        Err(error) => Err(error.into()),
+    }
 }
 
 fn tell_none(command: &Query) -> Outcome {

@@ -60,21 +60,8 @@ fn follow(reader: &StoreReader, mut before: Metrics, json: bool, output: &mut Ou
         let Some(now) = reader.metrics()? else {
             return Ok(());
         };
-        let last = now.since(&before);
+        output.row(&SecondRow::new(&now.since(&before)))?;
         before = now;
-        output.row(&SecondRow {
-            messages: last.messages,
-            bytes: last.bytes,
-            append_p50_us: microseconds(last.append.quantile(0.5)),
-            append_p99_us: microseconds(last.append.quantile(0.99)),
-            lock_wait_p99_us: microseconds(last.lock_wait.quantile(0.99)),
-            syncs: last.sync.count(),
-            sync_p50_us: microseconds(last.sync.quantile(0.5)),
-            sync_p99_us: microseconds(last.sync.quantile(0.99)),
-            group_size_p50: last.group_size.quantile(0.5),
-            dispatch_lag_p99_us: microseconds(last.dispatch_lag.quantile(0.99)),
-            consumer_lag_p99_us: microseconds(last.consumer_lag.quantile(0.99)),
-        })?;
         output.flush()?;
     }
 }
@@ -110,8 +97,8 @@ impl MeasuredRow {
 }
 
 #[derive(Serialize)]
-struct SecondRow {
-    messages: u64,
+pub(crate) struct SecondRow {
+    pub(crate) messages: u64,
     bytes: u64,
     append_p50_us: f64,
     append_p99_us: f64,
@@ -122,4 +109,23 @@ struct SecondRow {
     group_size_p50: u64,
     dispatch_lag_p99_us: f64,
     consumer_lag_p99_us: f64,
+}
+
+impl SecondRow {
+    /// `last` is what was measured in this second.
+    pub(crate) fn new(last: &Metrics) -> Self {
+        Self {
+            messages: last.messages,
+            bytes: last.bytes,
+            append_p50_us: microseconds(last.append.quantile(0.5)),
+            append_p99_us: microseconds(last.append.quantile(0.99)),
+            lock_wait_p99_us: microseconds(last.lock_wait.quantile(0.99)),
+            syncs: last.sync.count(),
+            sync_p50_us: microseconds(last.sync.quantile(0.5)),
+            sync_p99_us: microseconds(last.sync.quantile(0.99)),
+            group_size_p50: last.group_size.quantile(0.5),
+            dispatch_lag_p99_us: microseconds(last.dispatch_lag.quantile(0.99)),
+            consumer_lag_p99_us: microseconds(last.consumer_lag.quantile(0.99)),
+        }
+    }
 }

@@ -150,6 +150,15 @@ impl ConsumeQueues {
         Ok(all)
     }
 
+    /// The names of all entries that can be the directory of a topic.
+    pub(crate) fn topics(store: &Path) -> io::Result<Vec<String>> {
+        let mut topics = Vec::new();
+        for (_, directory, _) in KINDS {
+            topics.extend(list(&store.join(directory))?.iter().map(|path| name(path)));
+        }
+        Ok(topics)
+    }
+
     /// Lists the queues of one topic.
     pub(crate) fn of_topic(store: &Path, topic: &str) -> io::Result<Self> {
         let mut all = Self::default();

@@ -31,7 +31,7 @@ pub(crate) fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     };
     let mut paths =
         entries.map(|entry| entry.map(|entry| entry.path())).collect::<io::Result<Vec<_>>>()?;
-    paths.sort();
+    paths.sort_unstable_by(|one, other| one.as_os_str().cmp(other.as_os_str()));
     Ok(paths)
 }
 

@@ -1,0 +1,97 @@
+//! Changes of a shared store. The page asks twice: first what an act will do, and then with the
+//! field `sure`.
+
+use cairnlog::{ConsumerOffsets, PROPERTY_REAL_TOPIC, QueueOffset, Store};
+use serde_json::json;
+
+use super::site::{Answer, Asked, Site};
+use super::{life, watch};
+use crate::arguments::parse_reset;
+use crate::commands::groups;
+use crate::failure::Failure;
+use crate::open;
+
+pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
+    if !Store::is_shared(&site.dir) {
+        let why = "no program has it open with `shared`. `cairnlog serve` does that";
+        return Err(Failure::failed("the store cannot be changed", why));
+    }
+    let act = match asked.needed("act")? {
+        "retry" => retry,
+        "cancel" => cancel,
+        "reset" => reset,
+        other => return Err(Failure::failed(other, "there is no such act")),
+    };
+    if asked.text("sure").is_none() {
+        return act(site, asked, None);
+    }
+    let mut options = site.options.clone();
+    options.shared = true;
+    let store = open::maintained(&site.dir, &options)?;
+    let done = act(site, asked, Some(&store));
+    store.close()?;
+    done
+}
+
+fn retry(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
+    let group = asked.needed("group")?;
+    let Some(store) = store else {
+        let count = watch::dead_letters(&groups::offsets(&site.dir)?, &*site.queues()?, group)?;
+        let will = format!(
+            "Group {group} will get its dead letters again, with all retries. Now it has {count}."
+        );
+        return Ok(json!({ "will": will }));
+    };
+    let count = store.retry_dead_letters(group)?;
+    Ok(json!({ "done": format!("Dead letters that group {group} gets again: {count}.") }))
+}
+
+fn cancel(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
+    let message = life::asked_for(site, asked)?;
+    let topic = message.property(PROPERTY_REAL_TOPIC).unwrap_or_default();
+    let Some(store) = store else {
+        let keys = message.record().keys().join(" ");
+        let keys = if keys.is_empty() { keys } else { format!(" with the keys {keys}") };
+        let series = message.property("CAIRN_EVERY").map(|_| " Its series will end.");
+        let will = format!("This message{keys} will never come to {topic}.");
+        return Ok(json!({ "will": will + series.unwrap_or_default() }));
+    };
+    match store.cancel(&topic, &message.offset_message_id())? {
+        0 => Err(Failure::failed(topic, "the message no longer waits for its time")),
+        _ => Ok(json!({ "done": "The message is cancelled." })),
+    }
+}
+
+/// The second request names the queue offsets that the first one has found. Otherwise `last` would
+/// skip more messages than the user was told.
+fn reset(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
+    let (group, topic) = (asked.needed("group")?, asked.needed("topic")?);
+    if let Some(store) = store {
+        let targets = asked.parsed("targets", |text| {
+            serde_json::from_str::<Vec<(i32, u64)>>(text).map_err(|error| error.to_string())
+        })?;
+        for (queue_id, offset) in targets.unwrap_or_default() {
+            store.commit_offset(group, topic, queue_id, QueueOffset::new(offset))?;
+        }
+        store.persist_offsets()?;
+        return Ok(json!({ "done": format!("The position of group {group} is set.") }));
+    }
+    let to =
+        parse_reset(asked.needed("position")?).map_err(|why| Failure::failed("position", why))?;
+    let (offsets, queues) = (ConsumerOffsets::read(&site.dir)?, site.queues()?);
+    let (mut skipped, mut again, mut targets) = (0, 0, Vec::new());
+    for (queue_id, target) in
+        groups::targets(&queues.reader, &site.dir, topic, asked.number("queue")?, to)?
+    {
+        let next = offsets.get(group, topic, queue_id).unwrap_or_default().get();
+        let (next, target) = (next.max(queues.range(topic, queue_id)?.start), target.get());
+        skipped += target.saturating_sub(next);
+        again += next.saturating_sub(target);
+        targets.push((queue_id, target));
+    }
+    let will = format!(
+        "Group {group} will get a new position in {topic}. Messages that it skips: {skipped}. \
+         Messages that it gets again: {again}."
+    );
+    Ok(json!({ "will": will, "targets": json!(targets).to_string() }))
+}

@@ -1,0 +1,199 @@
+//! One message, and its life: when it was stored and delivered, and what each group did with it.
+//!
+//! The store keeps no list of this. A delivered message names the record in which it waited, and a
+//! retry names the first try. The positions of the groups tell what is done.
+
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use cairnlog::{
+    ConsumerOffsets, DelayQuery, MessageView, PROPERTY_ERROR, PROPERTY_REAL_TOPIC,
+    decode_offset_message_id,
+};
+use serde::Serialize;
+use serde_json::json;
+
+use super::search::Search;
+use super::site::{Answer, Asked, Site};
+use crate::failure::{Failure, Outcome};
+use crate::open;
+use crate::record_json::MessageJson;
+use crate::rocketmq::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC};
+
+/// How long all searches for one message may take.
+const PATIENCE: Duration = Duration::from_secs(1);
+const MOST_GROUPS: usize = 20;
+/// The most waiting retries of a group among which the message is looked for.
+const MOST_WAITING: usize = 10_000;
+
+#[derive(Default, Serialize)]
+struct Event {
+    what: String,
+    time: Option<i64>,
+    group: Option<String>,
+    error: Option<String>,
+    physical_offset: Option<u64>,
+}
+
+impl Event {
+    fn of(what: impl Into<String>, message: &MessageView) -> Self {
+        Self {
+            what: what.into(),
+            time: Some(message.store_timestamp_ms()),
+            group: None,
+            error: message.property(PROPERTY_ERROR).map(Into::into),
+            physical_offset: Some(message.physical_offset().get()),
+        }
+    }
+}
+
+/// The message at the physical offset in the field `offset`.
+pub(super) fn asked_for(site: &Site, asked: &Asked) -> Result<MessageView, Failure> {
+    let offset = asked.number("offset")?.unwrap_or(u64::MAX);
+    let why = "no good message begins there. Its file may have been deleted";
+    site.message_at(offset)?
+        .ok_or_else(|| Failure::failed(format!("physical offset {offset}"), why))
+}
+
+pub(super) fn message(site: &Site, asked: &Asked) -> Answer {
+    let message = asked_for(site, asked)?;
+    let mut life = Life { site, events: Vec::new(), deadline: Instant::now() + PATIENCE };
+    let failure = life.tell(&message).err().map(super::site::text_of);
+    let content = message.content().ok().filter(|content| **content != *message.body());
+    Ok(json!({
+        "message": MessageJson::new(&message.record()),
+        "id": message.offset_message_id(),
+        "decompressed_base64": content.map(|content| STANDARD.encode(content)),
+        "life": life.events,
+        "life_failure": failure,
+    }))
+}
+
+struct Life<'a> {
+    site: &'a Site,
+    events: Vec<Event>,
+    deadline: Instant,
+}
+
+impl Life<'_> {
+    fn tell(&mut self, message: &MessageView) -> Outcome {
+        let first = first_try(message).map(|offset| self.site.message_at(offset)).transpose()?;
+        let Some(first) = self.delivered(first.flatten().unwrap_or_else(|| message.clone()))?
+        else {
+            return Ok(());
+        };
+        // Read these before the retries. A message is sent back before it counts as done.
+        let offsets = ConsumerOffsets::read(&self.site.dir)?;
+        let has_it =
+            |group: &String| offsets.get(group, &first.topic(), first.queue_id()).is_some();
+        let groups = offsets.groups().into_iter().filter(has_it);
+        groups.take(MOST_GROUPS).try_for_each(|group| self.in_group(&offsets, &group, &first))
+    }
+
+    /// Tells how a message came into its topic. Returns it as it is there, if it has arrived.
+    fn delivered(&mut self, message: MessageView) -> Result<Option<MessageView>, Failure> {
+        let (waited, delivered) = if waits(&message) {
+            let topic = message.property(PROPERTY_REAL_TOPIC).unwrap_or_default();
+            let is_copy = |other: &MessageView| is_delivery_of(&message, other);
+            let delivered = self.search(&topic, self.due_ms(&message) - 1000, &is_copy)?.0.pop();
+            (message, delivered)
+        } else {
+            let offset = message.record().prepared_transaction_offset().cast_unsigned();
+            let waited = self.site.message_at(offset)?;
+            let Some(waited) = waited.filter(|waited| is_delivery_of(waited, &message)) else {
+                self.events.push(Event::of("Stored", &message));
+                return Ok(Some(message));
+            };
+            (waited, Some(message))
+        };
+        let due = Event { time: Some(self.due_ms(&waited)), ..Event::of("Delayed until", &waited) };
+        self.events.extend([Event::of("Stored", &waited), due]);
+        self.events.extend(delivered.iter().map(|message| Event::of("Delivered", message)));
+        Ok(delivered)
+    }
+
+    fn due_ms(&self, waiting: &MessageView) -> i64 {
+        let number = |name| waiting.property(name)?.parse::<i64>().ok();
+        let of_level = || {
+            let delays = self.site.options.delays().ok()?;
+            Some(delays.get(usize::try_from(waiting.queue_id()).ok()?)?.as_millis() as i64)
+        };
+        let delay_ms = number("CAIRN_DELAY_MS").or_else(of_level).unwrap_or(0);
+        let due_ms = waiting.store_timestamp_ms().saturating_add(delay_ms);
+        number("TIMER_DELIVER_MS").unwrap_or(due_ms).max(0)
+    }
+
+    fn in_group(&mut self, offsets: &ConsumerOffsets, group: &str, first: &MessageView) -> Outcome {
+        let is_try = |other: &MessageView| first_try(other) == Some(first.physical_offset().get());
+        let retry_topic = format!("{RETRY_TOPIC_PREFIX}{group}");
+        let query = DelayQuery { topic: Some(&retry_topic), key: None, limit: MOST_WAITING };
+        let waiting = open::reader(&self.site.dir, &self.site.options)?.delays(&query)?;
+        let mut is_cut = waiting.count > MOST_WAITING as u64;
+        let waiting = waiting.first.into_iter().map(|delayed| delayed.message);
+        let mut tries: Vec<_> = waiting.filter(is_try).collect();
+        for topic in [&retry_topic, &format!("{DEAD_LETTER_TOPIC_PREFIX}{group}")] {
+            let (found, was_cut) = self.search(topic, first.store_timestamp_ms(), &is_try)?;
+            tries.extend(found);
+            is_cut |= was_cut;
+        }
+        tries.sort_by_key(MessageView::physical_offset);
+        let failed = |copy: &MessageView| match copy.reconsume_times() {
+            0 => Event::of("Taken from the dead letters", copy),
+            times => Event::of(format!("Try {times} failed"), copy),
+        };
+        let mut events: Vec<_> = tries.iter().map(failed).collect();
+        let last = tries.last().unwrap_or(first);
+        let is_dead = !tries.is_empty() && last.topic().starts_with(DEAD_LETTER_TOPIC_PREFIX);
+        let (what, time) = if waits(last) {
+            ("Next try", Some(self.due_ms(last)))
+        } else if is_dead {
+            ("Dead letter", None)
+        } else if !offsets.is_done(group, &last.topic(), last.queue_id(), last.queue_offset()) {
+            ("Waits, or is in hand", None)
+        } else if is_cut {
+            ("Acknowledged, skipped or sent back: there are too many retries to tell", None)
+        } else {
+            ("Acknowledged or skipped", None)
+        };
+        events.push(Event { what: what.to_owned(), time, ..Event::default() });
+        let of_group = |event| Event { group: Some(group.to_owned()), ..event };
+        self.events.extend(events.into_iter().map(of_group));
+        Ok(())
+    }
+
+    /// The wanted messages of a topic from a store time on, and whether there can be more.
+    fn search(
+        &self,
+        topic: &str,
+        from_ms: i64,
+        is_wanted: &dyn Fn(&MessageView) -> bool,
+    ) -> Result<(Vec<MessageView>, bool), Failure> {
+        let mut search = Search::new(is_wanted);
+        (search.times.0, search.deadline) = (from_ms, self.deadline);
+        search.run(self.site, Some(topic))?;
+        Ok((search.found, search.is_cut))
+    }
+}
+
+fn waits(message: &MessageView) -> bool {
+    [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&&*message.topic())
+}
+
+/// The field of the physical offset is 0 in other messages, too. So this compares more.
+fn is_delivery_of(waited: &MessageView, message: &MessageView) -> bool {
+    let offset = message.record().prepared_transaction_offset().cast_unsigned();
+    waits(waited)
+        && offset == waited.physical_offset().get()
+        && waited.born_timestamp_ms() == message.born_timestamp_ms()
+        && waited.body() == message.body()
+}
+
+/// The physical offset of the message of which this one is a retry or a dead letter.
+fn first_try(message: &MessageView) -> Option<u64> {
+    let (_, offset) = decode_offset_message_id(&message.property("ORIGIN_MESSAGE_ID")?)?;
+    let waits_for = message.property(PROPERTY_REAL_TOPIC).filter(|_| waits(message));
+    let topic = waits_for.unwrap_or_else(|| message.topic());
+    let prefixes = [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX];
+    prefixes.iter().any(|prefix| topic.starts_with(prefix)).then_some(offset.get())
+}

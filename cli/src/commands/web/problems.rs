@@ -1,0 +1,101 @@
+//! What is wrong with a store, and what to do about it. The worst comes first.
+
+use cairnlog::{Condition, StoreOptions};
+use jiff::{SignedDuration, Timestamp};
+use serde::Serialize;
+
+use super::site::{Group, Seen};
+
+/// A group stands still if it has not moved in a queue for this long, although messages wait.
+const STILL_MS: i64 = 30_000;
+/// The disk counts as nearly full this many per cent before the store refuses appends.
+const NEARLY: u32 = 5;
+/// The most problems of groups.
+const MOST_OF_GROUPS: usize = 10;
+
+#[derive(Serialize)]
+pub(super) struct Problem {
+    what: String,
+    advice: &'static str,
+    group: Option<String>,
+}
+
+pub(super) fn find(condition: &Condition, options: &StoreOptions, seen: &Seen) -> Vec<Problem> {
+    let mut found = Vec::new();
+    let mut add = |what, advice| found.push(Problem { what, advice, group: None });
+    if let Some(cause) = condition.metrics.as_ref().and_then(|metrics| metrics.fenced) {
+        let what = format!(
+            "The store refuses writes, because a write or a sync failed: {}.",
+            cause.text()
+        );
+        add(what, "Check the disk, then start the program again. Its log has the error.");
+    }
+    let (used, most) = (condition.used_per_cent, options.disk_space_warning_ratio);
+    if used + NEARLY > most {
+        let what = format!("The disk is {used} % full. Above {most} %, the store refuses appends.");
+        add(what, "Free some space, or delete old messages with `cairnlog retain`.");
+    }
+    let mut failures: Vec<_> = seen.failures.iter().collect();
+    failures.sort_by_key(|(_, why)| *why);
+    failures.dedup_by_key(|(_, why)| *why);
+    for (what, why) in failures {
+        add(
+            format!("Cannot read {what}: {why}"),
+            "`cairnlog verify` checks all files of the store.",
+        );
+    }
+    for damage in seen.survey.iter().flat_map(|survey| &survey.damage) {
+        let advice = "`cairnlog verify` lists all damage. The other messages can still be read.";
+        add(format!("The log is damaged: {damage}"), advice);
+    }
+    if condition.has_crashed {
+        let advice =
+            "The next opening recovers it. `cairnlog recover --dry-run` tells what it does.";
+        add(
+            "The store was not closed: its program has crashed, or it is a copy.".to_owned(),
+            advice,
+        );
+    }
+    let now = Timestamp::now().as_millisecond();
+    let ahead_ms = seen.survey.as_ref().map_or(0, |survey| survey.newest_ms.saturating_sub(now));
+    let advice = "Check the clock of this machine. The store times of messages can be wrong.";
+    if let Some(by_ms) = condition.clock_set_by_ms {
+        let to = if by_ms < 0 { "back" } else { "ahead" };
+        add(format!("The clock was set {to} by {}.", duration(by_ms.saturating_abs())), advice);
+    } else if ahead_ms > 1000 {
+        add(format!("The clock is {} behind the newest message.", duration(ahead_ms)), advice);
+    }
+    let groups = seen.groups.iter().flat_map(|groups| groups.values());
+    found.extend(groups.flat_map(|group| of_group(group, condition)).take(MOST_OF_GROUPS));
+    found
+}
+
+fn of_group(group: &Group, condition: &Condition) -> impl Iterator<Item = Problem> {
+    let name = &group.group;
+    let blocked = group.queues.iter().find_map(|queue| {
+        let what = format!("Group {name} cannot read its next message: {}", queue.damage.as_ref()?);
+        Some((what, "If the message is damaged, set the position of the group after it."))
+    });
+    let waiting = group.queues.iter().filter(|queue| condition.is_open && queue.oldest.is_some());
+    let still = waiting.min_by_key(|queue| queue.still_since).and_then(|queue| {
+        let still_ms = Timestamp::now().as_millisecond() - queue.still_since;
+        let (topic, id, time) = (&queue.row.topic, queue.row.queue_id, duration(still_ms));
+        let what =
+            format!("Group {name} has not moved in {topic}, queue {id}, for at least {time}.");
+        let advice = match condition.metrics.is_some() && queue.processes.is_empty() {
+            true => "No process consumes this queue. Start one, or delete the group.",
+            false => "Look at its oldest message, and at the log of the program that has it.",
+        };
+        (still_ms >= STILL_MS).then_some((what, advice))
+    });
+    let dead = (group.dead_letters > 0).then(|| {
+        let what = format!("Group {name} has dead letters: {}.", group.dead_letters);
+        (what, "Mend the cause of their errors, then let the group try them again.")
+    });
+    let problem = |(what, advice)| Problem { what, advice, group: Some(name.clone()) };
+    [blocked, still, dead].into_iter().flatten().map(problem)
+}
+
+fn duration(ms: i64) -> String {
+    format!("{:#}", SignedDuration::from_secs(ms.saturating_add(500) / 1000))
+}

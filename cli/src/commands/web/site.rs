@@ -1,0 +1,190 @@
+//! The store that the page shows, and the fields of a request.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fs;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
+
+use cairnlog::{Condition, LogEntry, LogReader, MessageView, StoreOptions};
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::commands::groups::GroupRow;
+use crate::failure::Failure;
+use crate::open;
+use crate::queues::Queues;
+
+pub(super) type Answer = Result<Value, Failure>;
+
+/// The most rows of a table.
+pub(super) const MOST_ROWS: usize = 50;
+
+pub(super) struct Site {
+    pub(super) dir: PathBuf,
+    pub(super) options: StoreOptions,
+    /// With the time at which the store was closed. `None` while it is open.
+    queues: Mutex<Option<(Option<SystemTime>, Arc<Queues>)>>,
+    seen: Mutex<Seen>,
+}
+
+/// What the threads that watch the store have found.
+#[derive(Default)]
+pub(super) struct Seen {
+    /// The rows of `stats --follow`, with their times.
+    pub(super) seconds: VecDeque<Value>,
+    pub(super) consumed_per_second: f64,
+    /// `None` until they were read once.
+    pub(super) groups: Option<Arc<BTreeMap<String, Group>>>,
+    /// From [`LogReader::waiting_retries`].
+    pub(super) retries: BTreeMap<String, u64>,
+    pub(super) survey: Option<Survey>,
+    /// What could not be read, by the name of the work.
+    pub(super) failures: BTreeMap<&'static str, String>,
+}
+
+#[derive(Serialize)]
+pub(super) struct Group {
+    pub(super) group: String,
+    pub(super) lag: u64,
+    pub(super) dead_letters: u64,
+    /// The store time of the oldest message that waits.
+    pub(super) oldest: Option<i64>,
+    /// Each time at which the lag changed, with the new lag.
+    pub(super) history: VecDeque<(i64, u64)>,
+    /// Those with the most lag come first.
+    #[serde(skip)]
+    pub(super) queues: Vec<GroupQueue>,
+}
+
+#[derive(Serialize)]
+pub(super) struct GroupQueue {
+    #[serde(flatten)]
+    pub(super) row: GroupRow,
+    pub(super) processes: Vec<u32>,
+    /// The store time and the physical offset of the oldest message that waits.
+    pub(super) oldest: Option<(i64, u64)>,
+    /// Why this message cannot be read.
+    pub(super) damage: Option<String>,
+    /// Since when messages wait, and the group has not moved.
+    pub(super) still_since: i64,
+}
+
+/// What fills the log.
+#[derive(Default, Serialize)]
+pub(super) struct Survey {
+    pub(super) log_bytes: u64,
+    /// If this is less, the bytes of the topics are estimates.
+    pub(super) read_bytes: u64,
+    /// The largest topics, with their bytes.
+    pub(super) topics: Vec<(String, u64)>,
+    pub(super) damage: Vec<String>,
+    pub(super) newest_ms: i64,
+}
+
+impl Site {
+    pub(super) fn new(dir: PathBuf, options: StoreOptions) -> Self {
+        Self { dir, options, queues: Mutex::default(), seen: Mutex::default() }
+    }
+
+    pub(super) fn seen(&self) -> MutexGuard<'_, Seen> {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn condition(&self) -> Result<Condition, Failure> {
+        Ok(Condition::read(&self.dir, &self.options)?)
+    }
+
+    /// The queues. They are opened again when a program has opened or closed the store, or when
+    /// they can no longer be read.
+    pub(super) fn queues(&self) -> Result<Arc<Queues>, Failure> {
+        let written = fs::metadata(self.dir.join("checkpoint")).and_then(|file| file.modified());
+        let written = written.unwrap_or(SystemTime::UNIX_EPOCH);
+        let closed = (!self.condition()?.is_open).then_some(written);
+        let mut kept = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
+        kept.take_if(|(then, queues)| {
+            *then != closed || queues.reader.scan(queues.reader.max_offset()).is_err()
+        });
+        if let Some((_, queues)) = &*kept {
+            return Ok(Arc::clone(queues));
+        }
+        let open = if closed.is_some() { Queues::open } else { Queues::dispatched };
+        let queues = Arc::new(open(&self.dir, &self.options)?);
+        *kept = Some((closed, Arc::clone(&queues)));
+        Ok(queues)
+    }
+
+    /// The log, with the physical offsets of its records. It is in parts if files are missing.
+    pub(super) fn log(&self) -> Result<Vec<(LogReader, Range<u64>)>, Failure> {
+        let end = self.queues().map(|queues| queues.reader.max_offset().get()).ok();
+        let with_range = |part: LogReader| {
+            let range = part.min_offset().get()..end.unwrap_or_else(|| end_of(&part));
+            (part, range)
+        };
+        Ok(open::log_parts(&self.dir, &self.options)?.into_iter().map(with_range).collect())
+    }
+
+    /// The message whose record begins at a physical offset.
+    pub(super) fn message_at(&self, offset: u64) -> Result<Option<MessageView>, Failure> {
+        let parts = open::log_parts(&self.dir, &self.options)?;
+        Ok(parts.iter().find_map(|part| first_in(part, offset..offset.saturating_add(1))))
+    }
+}
+
+/// The first message whose record begins between two physical offsets.
+pub(super) fn first_in(log: &LogReader, range: Range<u64>) -> Option<MessageView> {
+    match log.entries(log.first_record_in(range)?).next()? {
+        Ok(LogEntry::Message(message)) => Some(message),
+        _ => None,
+    }
+}
+
+/// Reads the newest file that has records.
+fn end_of(log: &LogReader) -> u64 {
+    let mut starts = log.files().iter().rev().map(|file| file.start_offset.get());
+    let start = starts.find_map(|start| log.first_record_in(start..start + 1));
+    let mut entries = log.entries(start.unwrap_or(log.min_offset()));
+    entries.by_ref().for_each(drop);
+    entries.offset().get()
+}
+
+/// The fields of a request that are not empty.
+pub(super) struct Asked(BTreeMap<String, String>);
+
+impl Asked {
+    pub(super) fn new(encoded: &[u8]) -> Self {
+        let fields = form_urlencoded::parse(encoded);
+        let fields = fields.map(|(name, value)| (name.into_owned(), value.trim().to_owned()));
+        Self(fields.filter(|(_, value)| !value.is_empty()).collect())
+    }
+
+    pub(super) fn text(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    pub(super) fn needed(&self, name: &str) -> Result<&str, Failure> {
+        self.text(name).ok_or_else(|| Failure::failed(name, "this field must not be empty"))
+    }
+
+    pub(super) fn parsed<T>(
+        &self,
+        name: &str,
+        parse: fn(&str) -> Result<T, String>,
+    ) -> Result<Option<T>, Failure> {
+        self.text(name).map(parse).transpose().map_err(|why| Failure::failed(name, why))
+    }
+
+    pub(super) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Failure> {
+        self.parsed(name, |text| text.parse().map_err(|_| "expected a number".to_owned()))
+    }
+}
+
+pub(super) fn text_of(failure: Failure) -> String {
+    match failure {
+        Failure::Usage(text) | Failure::Failed(text) => text,
+        Failure::Damage => "the store is damaged".to_owned(),
+        Failure::Interrupted | Failure::ClosedPipe => "the command ends".to_owned(),
+    }
+}

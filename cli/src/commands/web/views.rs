@@ -1,0 +1,154 @@
+//! The answers for the lists of the page. Their fields have the names of the commands' `--json`.
+
+use std::cmp::Reverse;
+
+use cairnlog::{DelayQuery, Filter, MessageView, PROPERTY_ERROR, Store, Topics};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::problems;
+use super::search::Search;
+use super::site::{Answer, Asked, MOST_ROWS, Site};
+use crate::arguments::{MessageShape, Query, parse_end_time, parse_time};
+use crate::commands::{query, topics};
+use crate::failure::Failure;
+use crate::open;
+use crate::rocketmq::TIMER_TOPIC;
+
+/// The most bytes of a body in a list.
+const PREVIEW_BYTES: usize = 160;
+/// The most messages with one key.
+const MOST_WITH_KEY: u32 = 1000;
+
+/// Leaves out the seconds up to the time `after`, which the page has.
+pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
+    let (condition, after) = (site.condition()?, asked.number::<i64>("after")?);
+    let state = match (condition.is_open, &condition.metrics) {
+        (false, _) => "closed",
+        (true, None) => "open in a broker",
+        _ if Store::is_shared(&site.dir) => "shared",
+        _ => "open",
+    };
+    let seen = site.seen();
+    let seconds: Vec<_> = seen.seconds.iter().filter(|row| row["time"].as_i64() > after).collect();
+    Ok(json!({
+        "store": site.dir.to_string_lossy(),
+        "state": state,
+        "time": Timestamp::now().as_millisecond(),
+        "problems": problems::find(&condition, &site.options, &seen),
+        "seconds": seconds,
+        "used_per_cent": condition.used_per_cent,
+        "available_bytes": condition.available_bytes,
+        "survey": seen.survey,
+    }))
+}
+
+/// The groups with the most lag.
+pub(super) fn groups(site: &Site, asked: &Asked) -> Answer {
+    let all = site.seen().groups.clone();
+    let all = all.ok_or_else(|| not_read(site))?;
+    let mut found: Vec<_> = all.values().filter(|group| has(&group.group, asked)).collect();
+    found.sort_by_key(|group| Reverse(group.lag));
+    let count = found.len();
+    found.truncate(MOST_ROWS);
+    Ok(json!({ "count": count, "rows": found }))
+}
+
+pub(super) fn group(site: &Site, asked: &Asked) -> Answer {
+    let (name, all) = (asked.needed("group")?, site.seen().groups.clone());
+    let all = all.ok_or_else(|| not_read(site))?;
+    let group = all.get(name).ok_or_else(|| Failure::failed(name, "there is no such group"))?;
+    let found: Vec<_> = group.queues.iter().filter(|queue| has(&queue.row.topic, asked)).collect();
+    Ok(json!({ "group": group, "count": found.len(), "rows": found[..found.len().min(MOST_ROWS)] }))
+}
+
+fn not_read(site: &Site) -> Failure {
+    let failure = site.seen().failures.get("the groups").cloned();
+    Failure::Failed(failure.unwrap_or_else(|| "The groups are being read.".to_owned()))
+}
+
+/// Whether a name has the text that was asked for.
+fn has(name: &str, asked: &Asked) -> bool {
+    asked.text("name").is_none_or(|part| name.to_lowercase().contains(&part.to_lowercase()))
+}
+
+/// The first topics after the name `after`.
+pub(super) fn topics(site: &Site, asked: &Asked) -> Answer {
+    let (queues, configs) = (site.queues()?, Topics::read(&site.dir)?);
+    let mut names = topics::names(&queues, &configs)?;
+    names.retain(|name| has(name, asked));
+    let mut later = names.iter().filter(|name| Some(name.as_str()) > asked.text("after"));
+    let (mut rows, mut last) = (Vec::new(), None);
+    while rows.len() < MOST_ROWS
+        && let Some(topic) = later.next()
+    {
+        rows.extend(topics::rows(&queues, &configs, topic)?);
+        last = Some(topic);
+    }
+    Ok(json!({ "count": names.len(), "rows": rows, "after": later.next().and(last) }))
+}
+
+pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
+    let tags = asked.text("tag").map_or(Ok(Filter::all()), Filter::tags)?;
+    let sql = asked.text("sql").map_or(Ok(Filter::all()), Filter::sql)?;
+    let is_wanted = |message: &MessageView| tags.matches(message) && sql.matches(message);
+    let mut search = Search::new(&is_wanted);
+    search.before = asked.number("before")?.unwrap_or(u64::MAX);
+    let (from, to) = (asked.parsed("from", parse_time)?, asked.parsed("to", parse_end_time)?);
+    search.times = (from.unwrap_or(0), to.unwrap_or(i64::MAX));
+    let own = |name| asked.text(name).map(str::to_owned);
+    let (topic, key, id) = (own("topic"), own("key"), own("id"));
+    if key.is_none() && id.is_none() {
+        search.run(site, topic.as_deref())?;
+    } else if topic.is_none() && id.is_none() {
+        return Err(Failure::failed("topic", "a search for a key needs it"));
+    } else if let Some(log) = open::log(&site.dir, &site.options)? {
+        let (dir, (begin, end), max) = (site.dir.clone(), search.times, MOST_WITH_KEY);
+        let shape = MessageShape { json: true, format: None };
+        let query = Query { dir, topic, key, id, begin, end, max, shape };
+        let (found, _) = query::found(&query, &site.options, &log)?;
+        found.into_iter().rev().all(|message| search.look_at(message, true));
+    }
+    let rows: Vec<_> = search.found.iter().map(row).collect();
+    let before = search.is_cut.then_some(search.before);
+    Ok(json!({ "rows": rows, "before": before, "damage": search.damage }))
+}
+
+/// The delayed messages that are due first.
+pub(super) fn delayed(site: &Site, asked: &Asked) -> Answer {
+    let query = DelayQuery { topic: asked.text("topic"), key: asked.text("key"), limit: MOST_ROWS };
+    let Some(log) = open::log(&site.dir, &site.options)? else {
+        return Ok(json!({ "count": 0, "rows": [] }));
+    };
+    let found = log.delays(&query)?;
+    let rows = found.first.iter().map(|delayed| {
+        let mut row = row(&delayed.message);
+        row["can_cancel"] = json!(delayed.message.topic() == TIMER_TOPIC);
+        (row["topic"], row["every"]) = (json!(delayed.topic), json!(delayed.every));
+        row["deliver_at"] = json!(delayed.deliver_at_ms);
+        row
+    });
+    Ok(json!({ "count": found.count, "rows": rows.collect::<Vec<_>>() }))
+}
+
+fn row(message: &MessageView) -> Value {
+    let record = message.record();
+    let content = record.content().unwrap_or(record.body().into());
+    let preview = match std::str::from_utf8(&content) {
+        Ok(text) if text.len() <= PREVIEW_BYTES => text.to_owned(),
+        Ok(text) => format!("{} ...", &text[..text.floor_char_boundary(PREVIEW_BYTES)]),
+        Err(_) => format!("({} bytes)", content.len()),
+    };
+    let short = |text: &str| text[..text.floor_char_boundary(PREVIEW_BYTES)].to_owned();
+    json!({
+        "physical_offset": record.physical_offset().get(),
+        "store_timestamp": record.store_timestamp_ms(),
+        "topic": record.topic(),
+        "queue_id": record.queue_id(),
+        "tags": record.tag().map(|tag| short(&tag)),
+        "keys": short(&record.keys().join(" ")),
+        "reconsume_times": record.reconsume_times(),
+        "error": record.property(PROPERTY_ERROR).map(|error| short(&error)),
+        "body": preview,
+    })
+}

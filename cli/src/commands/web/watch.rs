@@ -1,0 +1,211 @@
+//! Threads that read the store again and again: for the lines over time, and for what would take
+//! too long in a request.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use cairnlog::{ConsumerOffsets, LogEntry, LogReader, Metrics, PhysicalOffset};
+use jiff::Timestamp;
+use serde_json::json;
+
+use super::site::{Group, GroupQueue, Site, Survey, text_of};
+use crate::commands::groups::{self, GroupRow};
+use crate::commands::stats::SecondRow;
+use crate::failure::{Failure, Outcome};
+use crate::open;
+use crate::queues::Queues;
+use crate::rocketmq::DEAD_LETTER_TOPIC_PREFIX;
+
+/// How far back the lines go.
+const HISTORY_SECONDS: usize = 300;
+/// Work rests this many times as long as it took, so that a large store costs no more of a core.
+const REST: u32 = 10;
+/// A longer log is read in pieces that are spread evenly, and have this many bytes together.
+const SURVEYED_BYTES: u64 = 64 << 20;
+const PIECES: u64 = 256;
+const MOST_TOPICS: usize = 10;
+const MOST_DAMAGE: usize = 5;
+
+pub(super) fn start(site: &Arc<Site>) {
+    let mut before = None;
+    repeat(site, "the speed", 1, move |site| second(site, &mut before));
+    let mut read = Instant::now();
+    repeat(site, "the groups", 1, move |site| all_groups(site, &mut read));
+    repeat(site, "the retries", 1, |site| {
+        let log = open::log(&site.dir, &site.options)?;
+        let retries = log.as_ref().map(LogReader::waiting_retries).transpose()?;
+        site.seen().retries = retries.unwrap_or_default();
+        Ok(())
+    });
+    repeat(site, "the log", 5, survey);
+}
+
+fn repeat(
+    site: &Arc<Site>,
+    what: &'static str,
+    seconds: u64,
+    mut work: impl FnMut(&Site) -> Outcome + Send + 'static,
+) {
+    let site = Arc::clone(site);
+    thread::spawn(move || {
+        loop {
+            let begun = Instant::now();
+            match work(&site) {
+                Ok(()) => site.seen().failures.remove(what),
+                Err(failure) => site.seen().failures.insert(what, text_of(failure)),
+            };
+            thread::sleep(Duration::from_secs(seconds).max(begun.elapsed() * REST));
+        }
+    });
+}
+
+/// What the last look at the speed has found.
+type Look = (Instant, Option<Metrics>, PhysicalOffset);
+
+fn second(site: &Site, before: &mut Option<Look>) -> Outcome {
+    let condition = site.condition()?;
+    // A broker has no metrics. Its messages are counted in the log.
+    let of_broker = (condition.is_open && condition.metrics.is_none()).then(|| site.queues());
+    let of_broker = of_broker.transpose()?;
+    let end = of_broker.as_ref().map(|queues| queues.reader.max_offset()).unwrap_or_default();
+    let now = (Instant::now(), condition.metrics.clone(), end);
+    let Some((then, metrics, from)) = before.replace(now) else { return Ok(()) };
+    let seconds = then.elapsed().as_secs_f64();
+    let last = condition.metrics.zip(metrics).map(|(now, before)| now.since(&before));
+    let mut row = SecondRow::new(&last.unwrap_or_default());
+    if let Some(queues) = of_broker.filter(|_| from.get() > 0) {
+        let new = queues.reader.scan(from)?.map_while(Result::ok);
+        row.messages = new.take_while(|message| message.physical_offset() < end).count() as u64;
+    }
+    let mut seen = site.seen();
+    let (time, consumed) = (Timestamp::now().as_millisecond(), seen.consumed_per_second);
+    seen.seconds
+        .push_back(json!({ "time": time, "seconds": seconds, "consumed": consumed, "stats": row }));
+    if seen.seconds.len() > HISTORY_SECONDS {
+        seen.seconds.pop_front();
+    }
+    Ok(())
+}
+
+fn all_groups(site: &Site, read: &mut Instant) -> Outcome {
+    let seconds = std::mem::replace(read, Instant::now()).elapsed().as_secs_f64();
+    let (offsets, queues) = (groups::offsets(&site.dir)?, site.queues()?);
+    let retries = site.seen().retries.clone();
+    let before = site.seen().groups.clone().unwrap_or_default();
+    let (now, mut consumed, mut all) = (Timestamp::now().as_millisecond(), 0, BTreeMap::new());
+    for name in offsets.groups() {
+        let known = before.get(&name);
+        let earlier = known.into_iter().flat_map(|group| &group.queues);
+        let earlier: HashMap<_, _> =
+            earlier.map(|queue| ((&*queue.row.topic, queue.row.queue_id), queue)).collect();
+        let dead_letter_topic = format!("{DEAD_LETTER_TOPIC_PREFIX}{name}");
+        let mut own = Vec::new();
+        for row in groups::rows(&offsets, &queues, &retries, &name)? {
+            if row.topic != dead_letter_topic {
+                let earlier = earlier.get(&(&*row.topic, row.queue_id)).copied();
+                let from = earlier.map_or(u64::MAX, |earlier| earlier.row.next_consumed);
+                consumed += row.next_consumed.saturating_sub(from);
+                let still = earlier.filter(|was| from == row.next_consumed && was.oldest.is_some());
+                let processes = offsets.processes(&name, &row.topic, row.queue_id);
+                let still_since = still.map_or(now, |was| was.still_since);
+                own.push(group_queue(&queues, row, processes, still_since));
+            }
+        }
+        own.sort_by_key(|queue| Reverse(queue.row.lag));
+        let lag = own.iter().filter_map(|queue| queue.row.lag).sum();
+        let mut history = known.map(|group| group.history.clone()).unwrap_or_default();
+        if history.back().is_none_or(|(_, last)| *last != lag) {
+            history.push_back((now, lag));
+        }
+        if history.len() > HISTORY_SECONDS {
+            history.pop_front();
+        }
+        let oldest = own.iter().filter_map(|queue| Some(queue.oldest?.0)).min();
+        let dead_letters = dead_letters(&offsets, &queues, &name)?;
+        let group = Group { group: name.clone(), lag, dead_letters, oldest, history, queues: own };
+        all.insert(name, group);
+    }
+    let mut seen = site.seen();
+    (seen.groups, seen.consumed_per_second) = (Some(Arc::new(all)), consumed as f64 / seconds);
+    Ok(())
+}
+
+fn group_queue(
+    queues: &Queues,
+    row: GroupRow,
+    processes: Vec<u32>,
+    still_since: i64,
+) -> GroupQueue {
+    let next = row.next_consumed.max(row.first_offset.unwrap_or(0));
+    let read =
+        row.lag.filter(|lag| *lag > 0).map(|_| queues.message(&row.topic, row.queue_id, next));
+    let (oldest, damage) = match read.unwrap_or(Ok(None)) {
+        Ok(found) => (found.map(|at| (at.store_timestamp_ms(), at.physical_offset().get())), None),
+        Err(error) => (None, Some(error.to_string())),
+    };
+    GroupQueue { row, processes, oldest, damage, still_since }
+}
+
+/// The number of dead letters that a group has not tried again.
+pub(super) fn dead_letters(
+    offsets: &ConsumerOffsets,
+    queues: &Queues,
+    group: &str,
+) -> Result<u64, Failure> {
+    let topic = format!("{DEAD_LETTER_TOPIC_PREFIX}{group}");
+    let count = |queue_id| {
+        let range = queues.range(&topic, queue_id)?;
+        let next = offsets.get(group, &topic, queue_id).unwrap_or_default().get();
+        Ok(range.end.saturating_sub(next.max(range.start)))
+    };
+    queues.ids_of(&topic)?.into_iter().map(count).sum()
+}
+
+fn survey(site: &Site) -> Outcome {
+    let (mut found, mut topics) = (Survey::default(), HashMap::<String, u64>::new());
+    let log = site.log()?;
+    found.log_bytes = log.iter().map(|(_, range)| range.end.saturating_sub(range.start)).sum();
+    let is_whole = found.log_bytes <= SURVEYED_BYTES;
+    let (step, length) = match is_whole {
+        true => (SURVEYED_BYTES, SURVEYED_BYTES),
+        false => (found.log_bytes / PIECES, SURVEYED_BYTES / PIECES),
+    };
+    for (part, range) in &log {
+        // The pieces are counted from the end, so that the newest messages are in one.
+        for end in (range.start..=range.end).rev().step_by(step as usize) {
+            let start = end.saturating_sub(length).max(range.start);
+            let first = (start == range.start).then_some(part.min_offset());
+            let Some(first) = first.or_else(|| part.first_record_in(start..end)) else { continue };
+            let mut entries = part.entries(first);
+            // A record that is damaged can be where the log seems to end.
+            while entries.offset().get() <= end
+                && let Some(entry) = entries.next()
+            {
+                match entry {
+                    Ok(LogEntry::Message(message)) => {
+                        let record = message.record();
+                        found.newest_ms = found.newest_ms.max(record.store_timestamp_ms());
+                        let bytes = topics.entry(record.topic().into_owned()).or_default();
+                        *bytes += u64::from(record.size_bytes());
+                    }
+                    Ok(LogEntry::Blank { .. }) => {}
+                    Err(error) if found.damage.len() < MOST_DAMAGE => {
+                        found.damage.push(error.to_string());
+                    }
+                    Err(_) => {}
+                }
+            }
+        }
+    }
+    found.read_bytes = if is_whole { found.log_bytes } else { topics.values().sum() };
+    let scale = found.log_bytes as f64 / found.read_bytes.max(1) as f64;
+    let scaled = |(topic, bytes)| (topic, (bytes as f64 * scale) as u64);
+    found.topics = topics.into_iter().map(scaled).collect();
+    found.topics.sort_by(|one, other| other.1.cmp(&one.1).then_with(|| one.0.cmp(&other.0)));
+    found.topics.truncate(MOST_TOPICS);
+    site.seen().survey = Some(found);
+    Ok(())
+}
