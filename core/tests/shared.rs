@@ -389,7 +389,7 @@ fn nonsense_harms_nobody_else() {
     let one = Store::open(directory.path(), &options()).unwrap();
     let two = Store::open(directory.path(), &options()).unwrap();
     let connect = || UnixStream::connect(directory.path().join("socket")).unwrap();
-    let hello = [5, 0, 0, 0, 0, 2, 0, 0, 0];
+    let hello = [5, 0, 0, 0, 0, 3, 0, 0, 0];
     // After this one, the connection has only appends that wait for their sync.
     let gather = [1, 0, 0, 0, 4];
     let mut open = Vec::new();
