@@ -13,12 +13,12 @@ import json
 import os
 import pathlib
 import platform
-import subprocess
 import sys
 import types
 
 from suite import PARTS
 from suite.cases import Context, measure
+from suite.languages import build_outputs
 from suite.report import markdown
 from suite.syncs import counter
 
@@ -34,7 +34,7 @@ def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     amount = parser.add_mutually_exclusive_group()
     amount.add_argument(
-        "--quick", dest="amount", action="store_const", const="quick", help="under three minutes"
+        "--quick", dest="amount", action="store_const", const="quick", help="about five minutes"
     )
     amount.add_argument(
         "--smoke",
@@ -77,8 +77,7 @@ def chosen(arguments: argparse.Namespace) -> list[types.ModuleType]:
 
 def slow_down_syncs(microseconds: int, library: pathlib.Path) -> None:
     """Lets each sync of the programs that this one starts take longer."""
-    source = ROOT / "tests" / "preload" / "calls.c"
-    subprocess.run(["cc", "-shared", "-fPIC", "-O1", source, "-o", library], check=True)
+    build_outputs.calls_library(library)
     os.environ.update(LD_PRELOAD=str(library.resolve()), CALLS_SYNC_US=str(microseconds))
 
 

@@ -8,8 +8,8 @@ use super::retention::{HOUR_MS, THIRD, fill_files, removed};
 use super::scene::{Scene, fill, wait_for_queues};
 use crate::clock::Clock;
 use crate::{
-    ConsumerOptions, DelayQuery, FlushMode, Message, ReadRequest, StartFrom, Status, Store,
-    TimeBoundary,
+    Condition, ConsumerOptions, DelayQuery, FlushMode, Message, ReadRequest, StartFrom, Status,
+    Store, TimeBoundary,
 };
 
 const DAY_MS: i64 = 24 * HOUR_MS;
@@ -531,4 +531,17 @@ fn the_listed_time_of_a_message_with_a_level_does_not_depend_on_the_time_of_the_
         scene.clock.advance_wall_and_steady(pass_ms);
         assert_eq!(store.delays(&DelayQuery::default()).unwrap().first[0].deliver_at_ms, due_ms);
     }
+}
+
+#[test]
+fn other_processes_see_that_the_clock_was_set() {
+    let mut scene = Scene::new(FlushMode::Async);
+    scene.boot_id = crate::sys::boot_id().unwrap();
+    let set_by_ms = || Condition::read(scene.path(), &scene.options).unwrap().clock_set_by_ms;
+    let store = scene.open().unwrap();
+    delay(&store, b"one");
+    assert_eq!(set_by_ms(), None);
+    scene.clock.set_wall_by(-HOUR_MS);
+    delay(&store, b"two");
+    assert_eq!(set_by_ms(), Some(-HOUR_MS));
 }

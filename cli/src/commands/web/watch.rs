@@ -120,7 +120,8 @@ fn all_groups(site: &Site, read: &mut Instant) -> Outcome {
         if history.back().is_none_or(|(_, last)| *last != lag) {
             history.push_back((now, lag));
         }
-        if history.len() > HISTORY_SECONDS {
+        // The first entry has the lag at the beginning of the line.
+        while history.get(1).is_some_and(|(time, _)| now - time > HISTORY_SECONDS as i64 * 1000) {
             history.pop_front();
         }
         let oldest = own.iter().filter_map(|queue| Some(queue.oldest?.0)).min();
