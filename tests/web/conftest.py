@@ -3,6 +3,7 @@
 SPDX-License-Identifier: Apache-2.0
 """
 
+import os
 from types import SimpleNamespace
 
 import pytest
@@ -11,6 +12,8 @@ from playwright.sync_api import expect
 from scene import chromium, shop, web
 
 MARKUP = '"></td><img src=x onerror=alert(1)><script>alert(2)</script>&amp;<b>\u202e'
+# The store's machine is in another time zone than the browser.
+os.environ["TZ"] = "Asia/Tokyo"
 expect.set_options(timeout=60_000)
 
 
@@ -32,7 +35,7 @@ def browser():
 
 @pytest.fixture
 def page(browser):
-    context = browser.new_context(timezone_id="UTC")
+    context = browser.new_context(timezone_id="America/Lima")
     opened, complaints = context.new_page(), []
     opened.on("console", lambda message: complaints.append(message.text))
     opened.on("pageerror", lambda error: complaints.append(error.message))

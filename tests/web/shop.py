@@ -20,13 +20,12 @@ from cairnlog import Store
 directory, text = [*sys.argv[1:], "the card has expired"][:2]
 
 
-def work_on_orders(store, group, **retries):
+def work_on_orders(store, group, tries, **retries):
     with store.consumer(group, "orders", start_from="first", **retries) as consumer:
-        while deliveries := consumer.poll(32, 1):
-            for delivery in deliveries:
-                with suppress(ValueError), delivery:
-                    if delivery.message.tag == text:
-                        raise ValueError(text)
+        for _ in range(tries):
+            with suppress(ValueError), consumer.poll(1, 60)[0] as delivery:
+                if delivery.message.tag == text:
+                    raise ValueError(text)
 
 
 with Store.open(directory, shared=True, segment_size_bytes="16M") as store:
@@ -40,8 +39,8 @@ with Store.open(directory, shared=True, segment_size_bytes="16M") as store:
     for number in range(120):
         store.append("orders", f"order {number}")
     store.consumer("archive", "orders", start_from="first").close()
-    work_on_orders(store, "billing", max_reconsume_times=1, retry_delays=["50ms"])
-    work_on_orders(store, "mail", retry_delays=["1h"])
+    work_on_orders(store, "billing", 126, max_reconsume_times=1, retry_delays=["50ms"])
+    work_on_orders(store, "mail", 125, retry_delays=["1h"])
     with store.subscribe("statistics", "clicks", lambda _: None, start_from="first"):
         print("ready", flush=True)
         while not select.select([sys.stdin], [], [], 0.05)[0]:

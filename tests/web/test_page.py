@@ -7,8 +7,9 @@ import os
 import re
 import shutil
 import sys
-from datetime import UTC, datetime
+from datetime import datetime
 from urllib.parse import urlencode
+from zoneinfo import ZoneInfo
 
 import pytest
 from playwright.sync_api import expect
@@ -43,7 +44,8 @@ def shown(printed, *names):
 
     def text(name, value):
         if name in ("store_timestamp", "last_store_timestamp", "deliver_at"):
-            return datetime.fromtimestamp(value // 1000, UTC).strftime("%Y-%m-%d %H:%M:%S")
+            time = datetime.fromtimestamp(value // 1000, ZoneInfo(os.environ["TZ"]))
+            return time.strftime("%Y-%m-%d %H:%M:%S")
         return "" if value is None else f"{value:,}" if isinstance(value, int) else value
 
     return [tuple(text(name, row.get(name)) for name in names) for row in printed]
@@ -150,7 +152,10 @@ def test_messages_are_found_by_key_id_time_and_filter(page, site):
     assert bodies(tag="new || old") == [order(site, "json")["body"]]
     assert bodies(id=f"7F00000100002A9F{failed_order(site):016X}") == [site.markup]
     soon = order(site, "soon")["store_timestamp"]
-    assert bodies(topic="orders", **{"from": soon})[0] == "soon"
+    later = bodies(topic="orders", **{"from": soon})
+    assert "soon" in later and "packed" not in later
+    [(second,)] = shown([order(site, "soon")], "store_timestamp")
+    assert "soon" in bodies(topic="orders", to=second, **{"from": second})
     earlier = tool("cat", site.store, "--to-time", str(soon - 1))
     assert len(bodies(to=soon - 1)) == len(earlier)
     assert bodies(topic="orders", to="yesterday") == bodies(topic="../config") == []

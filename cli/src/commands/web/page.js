@@ -54,8 +54,12 @@ function scaled(value, step, units) {
 const bytes = (value) => scaled(value, 1024, ["B", "KiB", "MiB", "GiB", "TiB"]);
 /** @param {number} value */
 const microseconds = (value) => scaled(value, 1000, ["\u00b5s", "ms", "s"]);
-/** The local time, as the fields of a search take it. @param {number | null} ms */
-const time = (ms) => ms != null && make("time", {}, new Date(ms).toLocaleString("sv"));
+/**
+ * A time in the zone of the store's machine, as the fields take it. The browser may be elsewhere.
+ * @param {number | null} ms
+ */
+const time = (ms) =>
+  ms != null && make("time", {}, new Date(ms).toLocaleString("sv", { timeZone: now.zone }));
 /** @param {Child} text @param {string} view @param {Fields} fields */
 const link = (text, view, fields) =>
   make("a", { href: `#${view}?${new URLSearchParams(fields)}` }, text);
@@ -347,7 +351,7 @@ const VIEWS = {
         heading("Retries that wait"),
         ...delayed(waiting, FAILED),
         heading("Dead letters"),
-        letters.rows.length > 0 && note(`Not tried again: the newest ${number(count)}.`),
+        letters.rows.length > 0 && note(`Not yet tried again: ${number(count)}.`),
         changes &&
           count > 0 &&
           note(button("Retry dead letters", () => act({ act: "retry", group }))),
@@ -466,7 +470,7 @@ async function show() {
     const labels = {
       topic: "Topic",
       queue: "Queue (or all)",
-      position: "first, last, offset or time",
+      position: "first, last, offset, time",
     };
     parts.push(
       heading("Position"),
@@ -500,7 +504,7 @@ async function refresh() {
   );
   now = { ...answer, seconds: [...kept, ...answer.seconds] };
   document.title = `${now.store} - cairnlog`;
-  find("#store").replaceChildren(`${now.store} (${now.state})`);
+  find("#store").replaceChildren(`${now.store} (${now.state}), times in ${now.zone}`);
 }
 
 addEventListener("hashchange", () => {

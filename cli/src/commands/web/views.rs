@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use cairnlog::{DelayQuery, Filter, MessageView, PROPERTY_ERROR, Store, Topics};
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
 use super::problems;
@@ -29,12 +30,14 @@ pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
         _ if Store::is_shared(&site.dir) => "shared",
         _ => "open",
     };
-    let seen = site.seen();
+    let (time, zone, seen) = (Timestamp::now(), TimeZone::system(), site.seen());
+    let offset = time.to_zoned_datetime(zone.clone()).strftime("%:z").to_string();
     let seconds: Vec<_> = seen.seconds.iter().filter(|row| row["time"].as_i64() > after).collect();
     Ok(json!({
         "store": site.dir.to_string_lossy(),
         "state": state,
-        "time": Timestamp::now().as_millisecond(),
+        "time": time.as_millisecond(),
+        "zone": zone.iana_name().unwrap_or(&offset),
         "problems": problems::find(&condition, &site.options, &seen),
         "seconds": seconds,
         "used_per_cent": condition.used_per_cent,
