@@ -97,7 +97,7 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
     let is_wanted = |message: &MessageView| tags.matches(message) && sql.matches(message);
     let mut search = Search::new(&is_wanted);
     search.before = asked.number("before")?.unwrap_or(u64::MAX);
-    let (from, to) = (asked.parsed("from", parse_time)?, asked.parsed("to", parse_end_time)?);
+    let (from, to) = (asked.parsed("from", parse_time)?, asked.parsed("to", parse_to)?);
     search.times = (from.unwrap_or(0), to.unwrap_or(i64::MAX));
     let own = |name| asked.text(name).map(str::to_owned);
     let (topic, key, id) = (own("topic"), own("key"), own("id"));
@@ -115,6 +115,11 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
     let rows: Vec<_> = search.found.iter().map(row).collect();
     let before = search.is_cut.then_some(search.before);
     Ok(json!({ "rows": rows, "before": before, "damage": search.damage }))
+}
+
+/// The page shows whole seconds. So a time of day includes the messages that are shown with it.
+fn parse_to(text: &str) -> Result<i64, String> {
+    parse_end_time(text).map(|ms| if text.contains(':') && ms % 1000 == 0 { ms + 999 } else { ms })
 }
 
 /// The delayed messages that are due first.
