@@ -17,7 +17,7 @@ with (
     chromium() as browser,
 ):
     time.sleep(60)
-    page = browser.new_page(viewport={"width": 1100, "height": 600})
+    page = browser.new_page(viewport={"width": 1280, "height": 600})
     page.goto(address)
     page.wait_for_selector("progress")
     page.screenshot(path=CHECKOUT / "docs" / "web.png", full_page=True)
