@@ -249,9 +249,10 @@ pub unsafe extern "C" fn cairn_delivery_note_error(
 ) -> cairn_status {
     boundary!(out_error, {
         let batch = require!(batch);
+        let text = text!(text, InvalidArgument);
         let given = batch.delivered(index);
         let given = given.ok_or_else(|| invalid(format!("no consumer got message {index}")))?;
-        given.delivery.note_error(text!(text, InvalidArgument));
+        given.delivery.note_error(text);
         Ok(())
     })
 }

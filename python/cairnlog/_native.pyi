@@ -460,6 +460,15 @@ class Delivery:
         still has none.
         """
 
+    def note_error(self, text: str) -> None:
+        """Notes why this try fails. Call it before you ask for a retry. An exception in a `with`
+        statement or in a listener is noted without this call.
+
+          text: the retry or the dead letter has its first 1024 bytes, as the property
+              `CAIRN_ERROR`
+        """
+    def _note_exception(self, exception: BaseException) -> None:
+        """Notes the type and the text of an exception."""
     def acknowledge(self) -> bool:
         """Calls `Consumer.acknowledge` with this delivery."""
     def retry_later(self) -> bool:

@@ -333,7 +333,8 @@ static void the_program_sets_times_and_limits(const char *directory) {
         cairn_message_view view = view_at(next, 0);
         cairn_str why = CAIRN_STR("");
         cairn_message_view_property(&view, CAIRN_STR("CAIRN_ERROR"), &why);
-        CHECK(view.reconsume_times == 0 || (why.len == 7 && memcmp(why.ptr, "no card", 7) == 0));
+        CHECK(view.reconsume_times == 0 ||
+              (why.length == 7 && memcmp(why.data, "no card", 7) == 0));
         CHECK_OK(view.reconsume_times == 1
                      ? cairn_delivery_retry_later(consumer, next, 0, NULL, &error)
                      : cairn_delivery_acknowledge(consumer, next, 0, NULL, &error));

@@ -27,7 +27,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from purpose import MANY_THREADS, ON_PURPOSE
+from purpose import NOT_SANITIZED, ON_PURPOSE
 
 ROOT = Path(__file__).resolve().parents[2]
 HERE = Path(__file__).resolve().parent
@@ -67,7 +67,7 @@ class Test:
 
     def sanitized(self) -> bool:
         """Whether the test can run under LeakSanitizer."""
-        return self.name not in MANY_THREADS
+        return self.name not in NOT_SANITIZED
 
 
 @dataclass

@@ -15,9 +15,11 @@ ON_PURPOSE: dict[str, tuple[str, str]] = {
     ),
 }
 
-# These tests start thousands of threads, at which LeakSanitizer fails an internal check. They are
-# also the longest tests. Their threads, descriptors and mappings are still checked.
-MANY_THREADS = (
+# LeakSanitizer cannot run these. Their threads, descriptors and mappings are still checked.
+NOT_SANITIZED = (
+    # In the child, LeakSanitizer takes new threads for those of the parent, and waits for ever.
+    "core/fork/a_forked_child_goes_on_with_a_shared_store",
+    # These start thousands of threads, at which it fails an internal check.
     "core/cairnlog/tests::faults::whatever_call_fails_nothing_acknowledged_is_lost"
     "_and_nothing_hangs",
     "core/cairnlog/tests::powercut::what_was_acknowledged_survives_every_power_cut",
