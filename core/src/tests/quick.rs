@@ -4,10 +4,17 @@
 use super::scene::Scene;
 use crate::{EncodedBatch, FlushMode, Message, Status, encode_batch_item};
 
+/// Only records with their CRC take the short way.
+fn scene() -> Scene {
+    let mut scene = Scene::new(FlushMode::Async);
+    scene.options.append_record_crc = true;
+    scene
+}
+
 #[test]
 fn it_writes_and_counts_as_the_usual_way_does() {
     let logs = [false, true].map(|is_usual| {
-        let mut scene = Scene::new(FlushMode::Async);
+        let mut scene = scene();
         scene.options.wake_flush_when_append = is_usual;
         let store = scene.open().unwrap();
         let queue = store.queue("prepared", 3).unwrap();
@@ -32,7 +39,7 @@ fn it_writes_and_counts_as_the_usual_way_does() {
 
 #[test]
 fn it_refuses_what_the_usual_way_refuses() {
-    let scene = Scene::new(FlushMode::Async);
+    let scene = scene();
     let store = scene.open().unwrap();
     let mut items = Vec::new();
     encode_batch_item(&mut items, 0, b"item", b"").unwrap();
@@ -53,4 +60,17 @@ fn it_refuses_what_the_usual_way_refuses() {
     let queue = store.queue("t", 0).unwrap();
     store.close().unwrap();
     assert_eq!(queue.append(&Message::new("t", b"b")).unwrap_err().status(), Status::StoreClosed);
+}
+
+#[test]
+fn it_takes_nothing_while_the_disk_is_too_full() {
+    let mut scene = scene();
+    scene.options.retention_enable = true;
+    scene.options.clean_resource_interval_ms = 3_600_000;
+    let store = scene.open().unwrap();
+    let message = Message::new("t", b"b");
+    store.append(&message).unwrap();
+    scene.disk.fill_to("", 95);
+    store.cleaner().round(|| true).unwrap();
+    assert_eq!(store.append(&message).unwrap_err().status(), Status::DiskUsageHigh);
 }
