@@ -148,7 +148,7 @@ pub(crate) enum Command {
     /// Show a store in the browser
     ///
     /// Prints an address, and serves a page there until Ctrl-C: speed, problems, groups,
-    /// topics and messages. Whoever has the address can read all messages.
+    /// topics and messages. The address gives access to all messages.
     ///
     /// Without --allow-changes the command changes nothing. The store may be in use or
     /// damaged.
