@@ -61,11 +61,13 @@ mod message;
 mod metrics;
 mod names;
 mod offset;
+mod opened;
 mod opening;
 mod options;
 mod paths;
 mod progress;
 mod read;
+mod readable;
 mod replication;
 mod retention;
 mod service;
@@ -109,12 +111,15 @@ pub use message::{Due, EncodedBatch, Message};
 pub use metrics::{Histogram, Metrics};
 pub use offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};
 #[doc(hidden)]
+pub use opened::{Following, Opened};
+#[doc(hidden)]
 pub use opening::Condition;
 pub use options::{AppendLockKind, DamagePolicy, FlushMode, Role, StoreOptions};
 #[doc(hidden)]
 pub use options::{OptionInfo, parse_duration};
 pub use progress::RecoveryProgress;
 pub use read::{AsyncTail, QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture};
+pub use readable::{ReadableStore, StoreReader};
 #[doc(hidden)]
 pub use replication::{BrokerSettings, attach_slave, broker_settings};
 pub use replication::{ReplicationPeer, ReplicationStatus};
@@ -122,8 +127,6 @@ pub use retention::RemovedFiles;
 pub use state::{ConsumerOffsets, DelayOffsets, TopicConfig, Topics};
 pub use stats::{APPEND_LATENCY_BOUNDS_MS, StoreStats, TopicStats};
 pub use status::{ReadOutcome, RecoveryPhase, Status};
-#[doc(hidden)]
-pub use store::{Following, Opened};
-pub use store::{QueueAppender, ReadableStore, Store, StoreReader};
+pub use store::{QueueAppender, Store};
 pub use transaction::{Transaction, TransactionAnswer, TransactionCheck, TransactionChecker};
 pub use writer::{ANY_QUEUE, AppendFuture, Pending};

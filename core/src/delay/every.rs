@@ -11,8 +11,14 @@ use croner::parser::{CronParser, Seconds, Year};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
+use crate::codec::RecordView;
+use crate::codec::properties::{
+    PROPERTY_DELIVER_MS, PROPERTY_EVERY, PROPERTY_EXPIRES, PROPERTY_KEYS, PROPERTY_PRIORITY,
+    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_TAGS,
+    PROPERTY_UNIQUE_KEY, PROPERTY_WAIT, TIMER_PROPERTIES,
+};
 use crate::error::{Error, Result};
-use crate::message::milliseconds;
+use crate::message::{Message, milliseconds};
 use crate::options::parse_duration;
 use crate::status::Status;
 
@@ -20,6 +26,18 @@ use crate::status::Status;
 const LEAST_INTERVAL_MS: i64 = 1000;
 /// The number of fields of a cron expression. A time zone can follow them.
 const CRON_FIELDS: usize = 5;
+/// Besides those of the timer, the properties that a message has from its fields.
+const OF_FIELDS: [&str; 9] = [
+    PROPERTY_TAGS,
+    PROPERTY_KEYS,
+    PROPERTY_UNIQUE_KEY,
+    PROPERTY_WAIT,
+    PROPERTY_EXPIRES,
+    PROPERTY_PRIORITY,
+    PROPERTY_REAL_TOPIC,
+    PROPERTY_REAL_QUEUE_ID,
+    PROPERTY_RECORD_CRC,
+];
 
 /// When a recurring message comes. [`Store::every`](crate::Store::every) takes one of these:
 ///
@@ -128,6 +146,30 @@ impl Recurrence {
         let from = Timestamp::from_millisecond(due_ms.max(now_ms)).map_err(|_| never())?;
         let next = cron.find_next_occurrence(&from.to_zoned_datetime(zone.clone()), false);
         next.map(|next| next.timestamp().as_millisecond()).map_err(|_| never())
+    }
+
+    /// Whether a waiting message is `message` with this schedule, apart from its time.
+    pub(crate) fn has_made(&self, record: &RecordView<'_>, message: &Message<'_>) -> bool {
+        let number = |name| record.property(name).and_then(|text| text.parse::<i64>().ok());
+        let expires = number(PROPERTY_EXPIRES).zip(number(PROPERTY_DELIVER_MS));
+        let is_own = |name: &[u8]| {
+            let mut others = TIMER_PROPERTIES.iter().chain(&OF_FIELDS);
+            !others.any(|other| other.as_bytes() == name)
+        };
+        let mut stored: Vec<_> = record.properties().filter(|(name, _)| is_own(name)).collect();
+        let given = message.properties.iter();
+        let given = given.map(|(name, value)| (name.as_bytes(), value.as_bytes()));
+        let mut given: Vec<_> = given.filter(|(name, _)| is_own(name)).collect();
+        stored.sort_unstable();
+        given.sort_unstable();
+        stored == given
+            && record.property(PROPERTY_EVERY).is_some_and(|found| found == self.text)
+            && record.body() == message.body
+            && record.flag() == message.flag
+            && record.keys() == message.keys
+            && record.property(PROPERTY_TAGS).as_deref() == message.tag
+            && number(PROPERTY_PRIORITY).unwrap_or(0) == i64::from(message.priority)
+            && expires.map(|(end_ms, due_ms)| end_ms - due_ms) == message.expires.map(milliseconds)
     }
 }
 

@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use super::queues::FoundQueues;
 use crate::checkpoint::CheckpointFile;
-use crate::clock::{Clock, Jumps, SystemClock};
+use crate::clock::{Clock, Jumps, LEAST_WARNING_MS, SystemClock};
 use crate::commit_log::TopicTable;
 use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::recover::Plan;
 use crate::error::{Error, Result};
 use crate::fence::Fence;
 use crate::lock::AbortMarker;
+use crate::mapped::allocate::{AllocateMappedFileService, AllocateSettings};
 use crate::mapped::{MappedFileQueue, QueuePaths, StagingBuffer, TransientStorePool};
 use crate::metrics::Recorder;
 use crate::options::{FlushMode, Role, StoreOptions};
@@ -58,6 +59,47 @@ pub(crate) struct Recovered {
     pub(crate) jumps: Arc<Jumps>,
     pub(crate) fence: Arc<Fence>,
     pub(crate) metrics: Arc<Recorder>,
+}
+
+impl Recovered {
+    /// Starts the service that creates log files.
+    pub(crate) fn start_allocation(&self, buffers: Buffers) -> Result<AllocateMappedFileService> {
+        let Self { options, log, fence, paths, .. } = self;
+        if let Some(staging) = buffers.staging {
+            log.set_staging(staging);
+        }
+        let settings = AllocateSettings {
+            paths: paths.clone(),
+            reserve_ahead_bytes: options.reserve_ahead_bytes,
+            synced_often: options.flush_mode == FlushMode::Sync,
+            warm: options.warm_mapped_file_enable,
+            pool: buffers.pool,
+            fail_without_buffer: options.fast_fail_if_no_buffer,
+        };
+        AllocateMappedFileService::start(Arc::clone(log), settings, fence)
+    }
+
+    /// Logs the result of recovery. Warns if the store is a damaged copy, or if the clock is behind the
+    /// store time of the newest message.
+    pub(crate) fn say_opened(&self) {
+        let Self { before, plan, .. } = self;
+        let (path, report) = (self.path.display(), &plan.report);
+        tracing::info!(
+            %path, clean_stop = report.clean_stop, records = report.records, end = plan.end,
+            bytes_set_aside = report.bytes_set_aside, took = ?report.duration, "store opened"
+        );
+        if let Some(damage) = report.damage.as_ref().filter(|_| before.is_copy_of_open()) {
+            tracing::warn!(%path, "{damage}");
+        }
+        let ahead_ms = plan.last_timestamp_ms.saturating_sub(self.environment.clock.wall_ms());
+        if ahead_ms >= LEAST_WARNING_MS.cast_signed() {
+            tracing::warn!(
+                %path, ahead_ms,
+                "the clock was set back since the newest message was stored: until it has reached that \
+                 time, new messages get the same store time"
+            );
+        }
+    }
 }
 
 /// Everything of which a store is made.

@@ -1,21 +1,19 @@
 //! The delayed messages of a store that wait.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use super::Store;
 use super::shared::calls::Calls;
-use super::{Store, StoreReader};
 use crate::codec::properties::{
-    PROPERTY_CANCELS, PROPERTY_EVERY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
-    PROPERTY_UNIQUE_KEY,
+    PROPERTY_CANCELS, PROPERTY_EVERY, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY,
 };
-use crate::commit_log::{LogReader, MessageView, read_at};
-use crate::delay::{DelayQuery, DelayedMessage, DelayedMessages};
+use crate::commit_log::MessageView;
+use crate::delay::{DelayQuery, DelayedMessages};
 use crate::error::{Error, Result};
 use crate::message::Message;
-use crate::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
+use crate::names::TIMER_TOPIC;
 use crate::offset::PhysicalOffset;
-use crate::opening::schedule_of;
+use crate::readable::listed;
 use crate::status::Status;
 use crate::writer::Caller;
 
@@ -130,55 +128,4 @@ impl Store {
         }
         Ok(count)
     }
-}
-
-impl LogReader {
-    /// The messages that wait for their time or their delay level, and how many there are. Other
-    /// processes may have the store open.
-    ///
-    /// # Errors
-    ///
-    /// - [`Status::Corruption`](crate::Status::Corruption): a file is damaged.
-    /// - [`Status::Io`](crate::Status::Io): a file cannot be read.
-    pub fn delays(&self, query: &DelayQuery<'_>) -> Result<DelayedMessages> {
-        let has_waiting = |topic: &str| [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic);
-        let waiting = schedule_of(self, has_waiting)?.list(query)?;
-        listed(waiting.count, &waiting.into_first(), |offset| {
-            read_at(self.parts().1, PhysicalOffset::new(offset))
-        })
-    }
-}
-
-impl StoreReader {
-    /// The messages that wait for their time or their delay level, and how many there are. Each
-    /// call opens the files of the store anew.
-    ///
-    /// # Errors
-    ///
-    /// - [`Status::StoreClosed`]: the reader was closed.
-    /// - Those of [`LogReader::open`] and [`LogReader::delays`].
-    pub fn delays(&self, query: &DelayQuery<'_>) -> Result<DelayedMessages> {
-        self.log_now()?;
-        LogReader::open_with(self.path(), &self.options)?.delays(query)
-    }
-}
-
-fn listed(
-    count: u64,
-    first: &[(i64, u64)],
-    read_at: impl Fn(u64) -> Result<MessageView>,
-) -> Result<DelayedMessages> {
-    let message_of = |(deliver_at_ms, offset): &(i64, u64)| {
-        let message = read_at(*offset)?;
-        let record = message.record();
-        let queue_id = record.property(PROPERTY_REAL_QUEUE_ID).and_then(|id| id.parse().ok());
-        Ok(DelayedMessage {
-            deliver_at_ms: *deliver_at_ms,
-            topic: record.property(PROPERTY_REAL_TOPIC).unwrap_or_default().into_owned(),
-            queue_id: queue_id.unwrap_or(0),
-            every: record.property(PROPERTY_EVERY).map(Cow::into_owned),
-            message,
-        })
-    };
-    Ok(DelayedMessages { count, first: first.iter().map(message_of).collect::<Result<_>>()? })
 }

@@ -7,11 +7,8 @@ mod groups;
 #[cfg(test)]
 #[path = "../tests/hooks.rs"]
 mod hooks;
-mod opened;
 mod own_methods;
 mod queue_appender;
-mod readable;
-mod reader;
 mod recurring;
 mod replication;
 mod retention;
@@ -21,6 +18,7 @@ mod transactions;
 mod waits;
 
 use std::fmt;
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -28,10 +26,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-pub use opened::{Following, Opened};
 pub use queue_appender::QueueAppender;
-pub use readable::ReadableStore;
-pub use reader::StoreReader;
 use shared::Shared;
 use shared::calls::Calls;
 use shared::office::Office;
@@ -50,6 +45,7 @@ use crate::metrics::Metrics;
 use crate::offset::{PhysicalOffset, QueueOffset};
 use crate::opening::{self, Dispatching, Environment, QueueServices};
 use crate::options::StoreOptions;
+use crate::readable::{ReadableStore, StoreReader};
 use crate::replication::Replication;
 use crate::retention::Cleaner;
 use crate::service::ServiceThread;
@@ -127,6 +123,17 @@ struct Ending {
     /// Whether the `abort` file stays after a clean shutdown. `Opening` says when.
     keep_abort: bool,
     outcome: Option<Result<()>>,
+}
+
+impl Deref for Store {
+    type Target = ReadableStore;
+
+    fn deref(&self) -> &ReadableStore {
+        match &self.access {
+            Access::Own { readable, .. } => readable,
+            Access::Shared(shared) => shared.of_this_process().readable(),
+        }
+    }
 }
 
 impl fmt::Debug for Store {

@@ -4,12 +4,13 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
-use super::{ReadableStore, Store, StoreReader};
+use super::Store;
 use crate::commit_log::{Batch, MessageView, Scan};
 use crate::error::Result;
 use crate::filter::Filter;
 use crate::offset::{PhysicalOffset, QueueOffset};
 use crate::read::{QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture};
+use crate::readable::{ReadableStore, StoreReader};
 
 /// Gives [`Store`] and [`StoreReader`] methods of [`ReadableStore`] as their own. Programs may call
 /// these by path, as in `Store::read(&store, ..)`, which does not deref. New methods need no line.
@@ -26,7 +27,7 @@ macro_rules! own_methods {
             #[doc = concat!("See [`ReadableStore::", stringify!($name), "`].")]
             $(#[$attribute])*
             pub fn $name(&self, $($argument: $type),*) -> $result {
-                self.readable.$name($($argument),*)
+                ReadableStore::$name(self, $($argument),*)
             }
         )*}
     };

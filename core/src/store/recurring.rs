@@ -4,16 +4,11 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::Store;
 use super::shared::calls::Calls;
-use crate::codec::RecordView;
-use crate::codec::properties::{
-    PROPERTY_DELIVER_MS, PROPERTY_EVERY, PROPERTY_EXPIRES, PROPERTY_KEYS, PROPERTY_PRIORITY,
-    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_TAGS,
-    PROPERTY_UNIQUE_KEY, PROPERTY_WAIT, TIMER_PROPERTIES,
-};
+use crate::codec::properties::PROPERTY_EVERY;
 use crate::commit_log::MessageView;
 use crate::delay::{Recurrence, Schedule};
 use crate::error::{Error, Result};
-use crate::message::{Due, Message, milliseconds};
+use crate::message::{Due, Message};
 use crate::offset::{AppendResult, PhysicalOffset};
 use crate::sharing::{encoded_message, with_message};
 use crate::status::Status;
@@ -22,18 +17,6 @@ use crate::writer::repeated;
 /// How often to look for messages that are delivered while they are cancelled. Each of them has
 /// appended its next one.
 const MOST_LOOKS: usize = 10;
-/// The other properties that a message has from its fields.
-const OF_FIELDS: [&str; 9] = [
-    PROPERTY_TAGS,
-    PROPERTY_KEYS,
-    PROPERTY_UNIQUE_KEY,
-    PROPERTY_WAIT,
-    PROPERTY_EXPIRES,
-    PROPERTY_PRIORITY,
-    PROPERTY_REAL_TOPIC,
-    PROPERTY_REAL_QUEUE_ID,
-    PROPERTY_RECORD_CRC,
-];
 
 impl Store {
     /// Appends a message again and again, at the times of a schedule. Topic and `key` name the
@@ -113,7 +96,7 @@ impl Store {
         let message = Message { keys: &keys, ..*message };
         let _one_at_a_time = delays.changing_series.lock();
         let series = self.series(message.topic, key)?;
-        let is_same = |one: &&MessageView| is_same(&one.record(), &recurrence.text, &message);
+        let is_same = |one: &&MessageView| recurrence.has_made(&one.record(), &message);
         let placed = match series.iter().find(is_same) {
             Some(same) => repeated(&same.record()),
             None => {
@@ -163,28 +146,4 @@ impl Store {
         }
         Ok(count)
     }
-}
-
-/// Whether a waiting message is what a call would append, apart from its time.
-fn is_same(record: &RecordView<'_>, schedule: &str, message: &Message<'_>) -> bool {
-    let number = |name| record.property(name).and_then(|text| text.parse::<i64>().ok());
-    let expires = number(PROPERTY_EXPIRES).zip(number(PROPERTY_DELIVER_MS));
-    let is_own = |name: &[u8]| {
-        let mut others = TIMER_PROPERTIES.iter().chain(&OF_FIELDS);
-        !others.any(|other| other.as_bytes() == name)
-    };
-    let mut stored: Vec<_> = record.properties().filter(|(name, _)| is_own(name)).collect();
-    let given = message.properties.iter();
-    let given = given.map(|(name, value)| (name.as_bytes(), value.as_bytes()));
-    let mut given: Vec<_> = given.filter(|(name, _)| is_own(name)).collect();
-    stored.sort_unstable();
-    given.sort_unstable();
-    stored == given
-        && record.property(PROPERTY_EVERY).is_some_and(|found| found == schedule)
-        && record.body() == message.body
-        && record.flag() == message.flag
-        && record.keys() == message.keys
-        && record.property(PROPERTY_TAGS).as_deref() == message.tag
-        && number(PROPERTY_PRIORITY).unwrap_or(0) == i64::from(message.priority)
-        && expires.map(|(end_ms, due_ms)| end_ms - due_ms) == message.expires.map(milliseconds)
 }

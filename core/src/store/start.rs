@@ -7,17 +7,15 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::shared::visitors::Visitors;
-use super::{Access, Ending, Inner, ReadableStore, Store};
-use crate::clock::LEAST_WARNING_MS;
+use super::{Access, Ending, Inner, Store};
 use crate::commit_log::{CommitLog, CommitLogParts, RecordBuilder};
 use crate::copies::Copies;
 use crate::delay::Delays;
 use crate::error::Result;
 use crate::flush::{Acknowledged, FlushServices, start_checkpoint_service};
-use crate::mapped::allocate::{AllocateMappedFileService, AllocateSettings};
-use crate::opening::QueueServices;
-use crate::opening::{Buffers, Opening, Recovered};
+use crate::opening::{Opening, QueueServices, Recovered};
 use crate::options::{FlushMode, Role};
+use crate::readable::ReadableStore;
 use crate::replication::{Replication, ReplicationParts};
 use crate::retention::{Cleaner, CleanerParts, RetentionRules, start_clean_commit_log};
 use crate::stats::Counters;
@@ -28,11 +26,11 @@ use crate::writer::{Once, Room, Series, Spread, Writer, has_quick_way};
 pub(super) fn start(opening: Opening) -> Result<Store> {
     let Opening { recovered, queues: found, state, buffers, abort, keep_abort, mut reporter } =
         opening;
-    say_opened(&recovered);
+    recovered.say_opened();
     let Recovered { path, options, log, topics, checkpoint, jumps, fence, metrics, plan, .. } =
         &recovered;
     let clock = &recovered.environment.clock;
-    let allocate = start_allocation(&recovered, buffers)?;
+    let allocate = recovered.start_allocation(buffers)?;
     let acknowledged = Acknowledged {
         log: Arc::clone(log),
         waits_for_sync: options.flush_mode == FlushMode::Sync,
@@ -143,45 +141,7 @@ pub(super) fn start(opening: Opening) -> Result<Store> {
         // Report why replication did not start, and not an error of closing.
         let _ = inner.close(Duration::ZERO);
     })?;
-    let readable = ReadableStore::of_store(&inner);
+    let dispatching = inner.queues.as_ref().map(|queues| &queues.dispatching);
+    let readable = ReadableStore::of_writer(path.to_path_buf(), &inner.writer, dispatching);
     Ok(Store { access: Access::Own { readable, inner } })
-}
-
-/// Starts the service that creates log files.
-fn start_allocation(recovered: &Recovered, buffers: Buffers) -> Result<AllocateMappedFileService> {
-    let Recovered { options, log, fence, paths, .. } = recovered;
-    if let Some(staging) = buffers.staging {
-        log.set_staging(staging);
-    }
-    let settings = AllocateSettings {
-        paths: paths.clone(),
-        reserve_ahead_bytes: options.reserve_ahead_bytes,
-        synced_often: options.flush_mode == FlushMode::Sync,
-        warm: options.warm_mapped_file_enable,
-        pool: buffers.pool,
-        fail_without_buffer: options.fast_fail_if_no_buffer,
-    };
-    AllocateMappedFileService::start(Arc::clone(log), settings, fence)
-}
-
-/// Logs the result of recovery. Warns if the store is a damaged copy, or if the clock is behind the
-/// store time of the newest message.
-fn say_opened(recovered: &Recovered) {
-    let Recovered { before, plan, .. } = recovered;
-    let (path, report) = (recovered.path.display(), &plan.report);
-    tracing::info!(
-        %path, clean_stop = report.clean_stop, records = report.records, end = plan.end,
-        bytes_set_aside = report.bytes_set_aside, took = ?report.duration, "store opened"
-    );
-    if let Some(damage) = report.damage.as_ref().filter(|_| before.is_copy_of_open()) {
-        tracing::warn!(%path, "{damage}");
-    }
-    let ahead_ms = plan.last_timestamp_ms.saturating_sub(recovered.environment.clock.wall_ms());
-    if ahead_ms >= LEAST_WARNING_MS.cast_signed() {
-        tracing::warn!(
-            %path, ahead_ms,
-            "the clock was set back since the newest message was stored: until it has reached that \
-             time, new messages get the same store time"
-        );
-    }
 }

@@ -7,9 +7,10 @@ use super::calls::Calls;
 use super::office::Office;
 use crate::error::Result;
 use crate::offset::PhysicalOffset;
+use crate::readable::StoreReader;
 use crate::service::{ServiceThread, Signal, Wake};
 use crate::sharing::{choices, structs};
-use crate::store::{Store, StoreReader};
+use crate::store::Store;
 use crate::transaction::{
     CheckerThread, CountedCheck, TransactionAnswer, TransactionCheck, TransactionChecker,
 };

@@ -23,9 +23,9 @@ use crate::group::{
     Receiver, StartFrom,
 };
 use crate::offset::QueueOffset;
+use crate::readable::StoreReader;
 use crate::sharing::{Frame, new_id};
 use crate::status::Status;
-use crate::store::StoreReader;
 use crate::sys::LAST_BYTE;
 
 /// How long one request waits for messages. A writer that closes the store ends it earlier.

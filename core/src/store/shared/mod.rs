@@ -14,7 +14,6 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use super::{ReadableStore, StoreReader};
 use crate::codec::RecordView;
 use crate::commit_log::recover::RecoveryReport;
 use crate::error::{Error, Result};
@@ -22,6 +21,7 @@ use crate::flush::{CompletionSink, PendingCompletion, ended};
 use crate::message::Message;
 use crate::offset::{AppendResult, PhysicalOffset};
 use crate::options::{FlushMode, Role, StoreOptions};
+use crate::readable::{ReadableStore, StoreReader};
 use crate::sharing::{AnswerWhen, Appended, Appends, Frame, Line, Lost, Sender, malformed};
 use crate::status::Status;
 use crate::sys::{Origin, network_file_system};

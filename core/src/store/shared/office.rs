@@ -16,9 +16,10 @@ use crate::opening::Environment;
 use crate::options::StoreOptions;
 use crate::paths;
 use crate::read::SharedWriter;
+use crate::readable::{ReadableStore, StoreReader};
 use crate::sharing::{Frame, Line, Link, Lost, Positions, Server, Session, Wire};
 use crate::status::Status;
-use crate::store::{ReadableStore, Store, StoreReader};
+use crate::store::Store;
 use crate::sys::{StoreSocket, has_socket, remove_socket};
 
 /// How long to wait while the store is locked and there is no socket. After that, the process that

@@ -56,8 +56,8 @@ use crate::sys::guard;
 ///
 /// [`Status::Corruption`]: crate::Status::Corruption
 pub struct StoreReader {
-    pub(super) readable: ReadableStore,
-    pub(super) follower: Arc<Follower>,
+    readable: ReadableStore,
+    pub(crate) follower: Arc<Follower>,
     pub(super) options: Box<StoreOptions>,
 }
 
@@ -77,7 +77,7 @@ impl Deref for StoreReader {
 }
 
 impl StoreReader {
-    pub(super) fn open(path: &Path, options: &StoreOptions) -> Result<Self> {
+    pub(crate) fn open(path: &Path, options: &StoreOptions) -> Result<Self> {
         options.validate()?;
         guard::install_if(options.sigbus_guard_enable);
         let path = paths::absolute(path)?;

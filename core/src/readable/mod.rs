@@ -1,13 +1,17 @@
-//! All reading. A store that this process writes and a reader beside another process share it.
+//! The public methods that read. A store that this process writes and a reader beside another
+//! process share them.
 
-use std::ops::{Deref, Range};
+mod delayed;
+mod reader;
+
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-#[cfg(doc)]
-use super::StoreReader;
-use super::{Access, Inner, Store};
+pub(crate) use delayed::listed;
+pub use reader::StoreReader;
+
 use crate::codec::record::CrcCheck;
 use crate::commit_log::{self, Batch, FollowLog, MessageView, Scan, check_queue_id, check_topic};
 use crate::consume_queue::{ConsumeQueues, without_queues};
@@ -16,13 +20,14 @@ use crate::filter::Filter;
 use crate::index::KeyQuery;
 use crate::mapped::MappedFileQueue;
 use crate::offset::{PhysicalOffset, QueueOffset};
+use crate::opening::Dispatching;
 use crate::read::{
     Follower, QueueBatch, ReadRequest, Reading, Search, Source, Tail, TimeBoundary, WaitFuture,
 };
 use crate::status::Status;
 use crate::writer::Writer;
 
-/// The methods that read. [`Store`] and [`StoreReader`] both have them.
+/// The methods that read. [`Store`](crate::Store) and [`StoreReader`] both have them.
 ///
 /// A function that takes a `&ReadableStore` works with both, because both deref to it.
 ///
@@ -37,7 +42,7 @@ use crate::writer::Writer;
 #[derive(Debug)]
 pub struct ReadableStore {
     path: PathBuf,
-    pub(super) log: Arc<MappedFileQueue>,
+    pub(crate) log: Arc<MappedFileQueue>,
     crc: CrcCheck,
     /// `None` if `consume_queue_enable` is off.
     reading: Option<Reading>,
@@ -51,37 +56,27 @@ enum WrittenBy {
     OtherProcess(Arc<Follower>),
 }
 
-impl Deref for Store {
-    type Target = ReadableStore;
-
-    fn deref(&self) -> &ReadableStore {
-        match &self.access {
-            Access::Own { readable, .. } => readable,
-            Access::Shared(shared) => shared.of_this_process().readable(),
-        }
-    }
-}
-
 impl ReadableStore {
-    /// For a store that this process writes.
-    pub(super) fn of_store(store: &Arc<Inner>) -> Self {
-        let (log, crc) =
-            (Arc::clone(store.writer.log.queue()), store.writer.options.crc_check_on_read());
-        let dispatching = store.queues.as_ref().map(|queues| &queues.dispatching);
+    /// For a store that this process writes. Without queues, it has no `dispatching`.
+    pub(crate) fn of_writer(
+        path: PathBuf,
+        writer: &Arc<Writer>,
+        dispatching: Option<&Dispatching>,
+    ) -> Self {
+        let (log, crc) = (Arc::clone(writer.log.queue()), writer.options.crc_check_on_read());
         let reading = dispatching.map(|dispatching| Reading {
             log: Arc::clone(&log),
             queues: Arc::clone(dispatching.queues()),
             index: dispatching.index().cloned(),
             source: Source::Dispatcher(Arc::clone(&dispatching.dispatcher)),
             crc,
-            clock: Arc::clone(&store.writer.clock),
+            clock: Arc::clone(&writer.clock),
         });
-        let written_by = WrittenBy::ThisProcess(Arc::clone(&store.writer));
-        Self { path: store.path.clone(), log, crc, reading, written_by }
+        Self { path, log, crc, reading, written_by: WrittenBy::ThisProcess(Arc::clone(writer)) }
     }
 
     /// For a store that another process can write.
-    pub(super) fn of_follower(path: PathBuf, follower: Arc<Follower>, reading: Reading) -> Self {
+    fn of_follower(path: PathBuf, follower: Arc<Follower>, reading: Reading) -> Self {
         let (log, crc) = (Arc::clone(&reading.log), reading.crc);
         let written_by = WrittenBy::OtherProcess(follower);
         Self { path, log, crc, reading: Some(reading), written_by }
@@ -200,7 +195,7 @@ impl ReadableStore {
         })
     }
 
-    /// Returns a future that waits as [`ReadableStore::wait_readable`] does. In a [`Store`] it
+    /// Returns a future that waits as [`ReadableStore::wait_readable`] does. In a `Store` it
     /// needs no thread. All futures of a [`StoreReader`] share one, which looks for new messages.
     ///
     /// # Errors
@@ -223,7 +218,7 @@ impl ReadableStore {
     /// Reads messages of a queue, from a queue offset on. [`QueueBatch::outcome`] says why there
     /// are none, if there are none.
     ///
-    /// A [`Store`] finds everything whose append has returned. In a store with
+    /// A [`Store`](crate::Store) finds everything whose append has returned. In a store with
     /// [`FlushMode::Sync`](crate::FlushMode::Sync), a message must be durable first, unless
     /// `read_uncommitted` is set.
     ///
@@ -328,7 +323,7 @@ impl ReadableStore {
         Ok(is_there)
     }
 
-    /// Returns a future that waits as [`ReadableStore::wait_message`] does. In a [`Store`] it needs
+    /// Returns a future that waits as [`ReadableStore::wait_message`] does. In a `Store` it needs
     /// no thread. All futures of a [`StoreReader`] share one, which looks for new messages.
     ///
     /// # Errors
@@ -434,7 +429,7 @@ impl ReadableStore {
     }
 
     /// Fails if the store or reader was closed, or belongs to the parent process.
-    pub(super) fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> Result<()> {
         match &self.written_by {
             WrittenBy::ThisProcess(store) => store.check_readable(),
             WrittenBy::OtherProcess(follower) if follower.is_closed() => {
@@ -455,7 +450,7 @@ impl ReadableStore {
 
     /// The log. If another process writes it, looks for new messages first, and checks that the
     /// reader can go on.
-    pub(super) fn log_now(&self) -> Result<&Arc<MappedFileQueue>> {
+    fn log_now(&self) -> Result<&Arc<MappedFileQueue>> {
         self.check()?;
         if let WrittenBy::OtherProcess(follower) = &self.written_by {
             follower.look();
@@ -466,7 +461,7 @@ impl ReadableStore {
     }
 
     /// Like `log_now`, for a method that uses queues.
-    pub(super) fn reading_now(&self) -> Result<&Reading> {
+    pub(crate) fn reading_now(&self) -> Result<&Reading> {
         let reading = self.reading()?;
         reading.refresh();
         Ok(reading)
@@ -487,7 +482,7 @@ impl ReadableStore {
     }
 
     /// The queues. If another process writes them, looks for new ones first.
-    pub(super) fn queues_now(&self) -> Result<&ConsumeQueues> {
+    fn queues_now(&self) -> Result<&ConsumeQueues> {
         let reading = self.reading_now()?;
         if let WrittenBy::OtherProcess(follower) = &self.written_by {
             follower.look_for_queues()?;

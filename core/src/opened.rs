@@ -3,7 +3,6 @@
 use std::ops::Deref;
 use std::time::Duration;
 
-use super::{ReadableStore, Store, StoreReader};
 use crate::commit_log::{MessageView, Scan, check_topic};
 use crate::delay::{DelayQuery, DelayedMessages};
 use crate::error::{Error, Result};
@@ -11,8 +10,10 @@ use crate::filter::Filter;
 use crate::metrics::Metrics;
 use crate::offset::PhysicalOffset;
 use crate::read::Tail;
+use crate::readable::{ReadableStore, StoreReader};
 use crate::replication::ReplicationStatus;
 use crate::status::Status;
+use crate::store::Store;
 
 /// A store that is open for appending and reading, or for reading only.
 #[doc(hidden)]
