@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// let message = Message::new("orders", b"20 pears").queue_id(3).tag("new").keys(&["42"]);
 /// assert_eq!(message.topic, "orders");
 /// ```
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Message<'a> {
     /// The topic: 1 to 255 ASCII letters, digits, `%`, `-`, `_` and `|`. A RocketMQ broker takes at
     /// most 127 from its clients.

@@ -373,10 +373,8 @@ fn durable_append(topic: &[u8]) -> Vec<u8> {
     frame.extend(topic);
     frame.extend([0; 4]);
     frame.extend([1, 0, 0, 0, b'x']);
-    // No tag, keys, properties, flags, times, hosts and numbers, but it waits.
-    frame.extend([0; 1 + 4 + 4 + 4 + 4 + 1 + 1 + 4 + 8 + 4]);
-    frame.extend([1, 0]);
-    frame.extend([0; 8 + 1 + 1 + 4]);
+    // It has nothing else.
+    frame.push(0);
     let length = (frame.len() - 4) as u32;
     frame[..4].copy_from_slice(&length.to_le_bytes());
     frame
@@ -389,9 +387,12 @@ fn nonsense_harms_nobody_else() {
     let one = Store::open(directory.path(), &options()).unwrap();
     let two = Store::open(directory.path(), &options()).unwrap();
     let connect = || UnixStream::connect(directory.path().join("socket")).unwrap();
-    let hello = [5, 0, 0, 0, 0, 3, 0, 0, 0];
+    let hello = [5, 0, 0, 0, 0, 4, 0, 0, 0];
     // After this one, the connection has only appends that wait for their sync.
-    let gather = [1, 0, 0, 0, 4];
+    let gather = |socket: &mut UnixStream| {
+        socket.write_all(&[1, 0, 0, 0, 4]).unwrap();
+        socket.read_exact(&mut [0]).unwrap();
+    };
     let mut open = Vec::new();
     for frame in [
         &b"GET / HTTP/1.1\r\n\r\n"[..],
@@ -407,7 +408,7 @@ fn nonsense_harms_nobody_else() {
             let mut socket = connect();
             exchange(&mut socket, &hello);
             if is_gathered {
-                exchange(&mut socket, &gather);
+                gather(&mut socket);
             }
             socket.write_all(frame).unwrap();
             open.push(socket);
@@ -418,7 +419,8 @@ fn nonsense_harms_nobody_else() {
         let mut deaf = connect();
         exchange(&mut deaf, &hello);
         if frame != hello {
-            exchange(&mut deaf, &gather);
+            gather(&mut deaf);
+            exchange(&mut deaf, frame);
         }
         deaf.set_nonblocking(true).unwrap();
         let begin = Instant::now();

@@ -53,6 +53,27 @@ def test_a_store_whose_files_were_closed_writes_to_no_others(tmp_path: Path) -> 
         assert sum(1 for _ in store.scan()) >= 10
 
 
+# The writer does not notice that the sockets are closed, because they have copies, as in a child.
+UNPLUGGED = """
+import contextlib, os, stat, sys, cairnlog
+store = cairnlog.Store.open(sys.argv[1], shared=True, flush_mode="sync")
+store.append("orders", b"before")
+for number in range(3, 100):
+    with contextlib.suppress(OSError):
+        if stat.S_ISSOCK(os.fstat(number).st_mode):
+            os.dup2(number, number + 100)
+            os.close(number)
+store.append("orders", b"after")
+store.close()
+"""
+
+
+def test_a_process_whose_sockets_were_closed_appends_once(tmp_path: Path) -> None:
+    with cairnlog.Store.open(tmp_path, shared=True, flush_mode="sync") as store:
+        run(UNPLUGGED, tmp_path)
+        assert [message.body for message in store.scan()] == [b"before", b"after"]
+
+
 # A program that goes on in the background. Any library may still print something.
 SILENT = """
 import os, sys, cairnlog

@@ -174,6 +174,12 @@ impl FlushService for GroupCommitService {
         group
     }
 
+    fn wait_until_idle(&self) {
+        if self.shared.fast.load(Ordering::Relaxed) {
+            drop(self.shared.running.try_lock_for(FAST_SYNC));
+        }
+    }
+
     fn shutdown(&self) {
         self.thread.stop_and_join();
     }

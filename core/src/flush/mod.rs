@@ -51,6 +51,8 @@ pub(crate) trait FlushService: Debug + Send + Sync {
     fn request_flush_here(&self) -> Arc<FlushGroup> {
         self.request_flush()
     }
+    /// Waits for the end of the present run, if there is one and runs are short.
+    fn wait_until_idle(&self) {}
     /// Runs once more and ends.
     fn shutdown(&self);
 }

@@ -69,6 +69,7 @@ impl<'a> Appends<'a> {
     pub(crate) fn put(&self, frame: &mut Frame) {
         let (kind, batch) = match self {
             Self::Each(messages) => {
+                frame.reserve(messages.iter().map(|message| message.body.len() + 64).sum());
                 frame.put(&0u8);
                 frame.put(&(messages.len() as u32));
                 messages.iter().for_each(|message| put_message(frame, message));
@@ -91,6 +92,11 @@ impl<'a> Appends<'a> {
 fn put_message(frame: &mut Frame, message: &Message<'_>) {
     frame.put(&(message.topic, message.queue_id));
     frame.put(&message.body);
+    let has_more = has_more(message);
+    frame.put(&has_more);
+    if !has_more {
+        return;
+    }
     frame.put(&message.tag);
     frame.list(message.keys);
     frame.list(message.properties);
@@ -100,6 +106,12 @@ fn put_message(frame: &mut Frame, message: &Message<'_>) {
     frame.put(&(message.delay_level, message.wait_store_ok));
     frame.put(&(message.due, message.unique_key));
     frame.put(&(message.expires.map(milliseconds), message.priority));
+}
+
+/// Whether a message has more than a topic, a queue and a body.
+fn has_more(message: &Message<'_>) -> bool {
+    let plain = Message::new("", b"");
+    Message { topic: plain.topic, queue_id: plain.queue_id, body: plain.body, ..*message } != plain
 }
 
 impl Wire<'_> for Due {
@@ -137,6 +149,9 @@ impl<'a> ArrivedMessage<'a> {
     fn take(fields: &mut Fields<'a>) -> Result<Self> {
         let (topic, queue_id) = fields.take()?;
         let message = Message::new(topic, fields.take()?).queue_id(queue_id);
+        if !fields.take::<bool>()? {
+            return Ok(Self { message, keys: Vec::new(), properties: Vec::new() });
+        }
         let (tag, keys, properties) = (fields.take()?, fields.take()?, fields.take()?);
         let (flag, sys_flag) = fields.take()?;
         let (born_timestamp_ms, born_host) = fields.take()?;
@@ -173,7 +188,7 @@ impl<'a> ArrivedMessage<'a> {
 pub(crate) fn encoded_message(message: &Message<'_>) -> Vec<u8> {
     let mut frame = Frame::new();
     put_message(&mut frame, message);
-    frame.into_fields()
+    frame.fields().to_vec()
 }
 
 pub(crate) fn with_message<T>(
@@ -199,7 +214,7 @@ impl<'a> Arrived<'a> {
     pub(crate) fn take(fields: &mut Fields<'a>) -> Result<Self> {
         let kind: u8 = fields.take()?;
         let count = if kind == 0 { fields.take()? } else { 1u32 };
-        // A wrong count takes no more memory than the frame would for real messages.
+        // A wrong count cannot take much more memory than the frame has.
         let mut messages = Vec::with_capacity((count as usize).min(fields.0.len() / 64));
         for _ in 0..count {
             messages.push(ArrivedMessage::take(fields)?);
@@ -222,7 +237,8 @@ impl<'a> Arrived<'a> {
     ) -> T {
         // All values share one text, and all properties one list. Otherwise allocating them would
         // take longer than appending a small message.
-        let (mut senders, mut ends) = (String::new(), Vec::with_capacity(self.messages.len()));
+        let mut senders = String::with_capacity(24 * self.messages.len());
+        let mut ends = Vec::with_capacity(self.messages.len());
         for place in 0..self.messages.len() as u64 {
             Sender { session, number: first.wrapping_add(place) }.write(&mut senders);
             ends.push(senders.len());

@@ -1,12 +1,13 @@
 //! Frames on a connection between two processes.
 
+use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::sys::{Own, connect};
+use crate::sys::{Own, connect, receive_files, send_files, uninterrupted};
 
 /// How long a member waits before it looks whether the writer still lives. A child that a dead
 /// writer has forked can keep the connection open.
@@ -82,6 +83,20 @@ impl Link {
         };
         inbox.used = end;
         Ok(inbox.bytes.get(4..end))
+    }
+
+    /// Sends one byte and open files, in the place of an answer.
+    pub(super) fn send_files(&self, byte: u8, files: &[&File]) -> io::Result<()> {
+        uninterrupted(|| send_files(self.0.get()?, byte, files))
+    }
+
+    pub(super) fn receive_files(&self, goes_on: impl Fn() -> bool) -> io::Result<(u8, Vec<File>)> {
+        loop {
+            match receive_files(self.0.get()?) {
+                Err(error) => wait_after(error, &goes_on)?,
+                received => return received,
+            }
+        }
     }
 
     /// Ends all calls on this connection.

@@ -33,8 +33,8 @@ pub(crate) trait Serve: Send {
 pub(crate) enum Reply {
     Answer(Frame),
     Nothing,
-    /// The answer. After it, the connection has only appends that are gathered.
-    Gathers(Frame),
+    /// The gatherer answers, and the connection has only appends from now on.
+    Gathers,
 }
 
 type Connections = Mutex<Vec<(Arc<Link>, ServiceThread)>>;
@@ -114,14 +114,13 @@ fn serve(
         let mut inbox = Inbox::default();
         // Without a request, the member has gone.
         while let Ok(Some(request)) = own.receive(&mut inbox, || true) {
-            let send = |mut answer: Frame| {
-                let sent = own.send(answer.bytes(), || !ends.load(Ordering::Acquire));
-                sent.map_err(|source| Error::io("the answer cannot be sent", source))
-            };
             let answered = member.answer(Fields(request)).and_then(|reply| match reply {
-                Reply::Answer(answer) => send(answer).map(|()| true),
-                Reply::Gathers(answer) => {
-                    send(answer)?;
+                Reply::Answer(mut answer) => {
+                    let sent = own.send(answer.bytes(), || !ends.load(Ordering::Acquire));
+                    let sent = sent.map(|()| true);
+                    sent.map_err(|source| Error::io("the answer cannot be sent", source))
+                }
+                Reply::Gathers => {
                     let taken = gatherer.take(Arc::clone(&own)).map(|()| false);
                     taken.map_err(|source| Error::io("appends cannot be gathered", source))
                 }

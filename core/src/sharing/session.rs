@@ -8,9 +8,10 @@ use std::time::SystemTime;
 
 use parking_lot::Mutex;
 
+use super::connection::{Connection, Line};
 use super::link::{Inbox, Link};
-use super::wire::{Fields, Frame, Wire};
-use super::{GATHER, HELLO, PROTOCOL, Positions, Sender};
+use super::wire::{Frame, Wire};
+use super::{HELLO, PROTOCOL, Positions, Sender};
 use crate::error::{Error, Result};
 use crate::flush::ended;
 use crate::lock::is_locked;
@@ -29,22 +30,6 @@ pub(crate) struct Lost;
 
 /// The answer to a request, if there is one.
 pub(crate) type Asked<T> = std::result::Result<Result<T>, Lost>;
-
-/// What a connection is for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Line {
-    Calls,
-    /// Appends that wait for their sync. The writer [gathers](super::gather) them.
-    Appends,
-}
-
-/// A connection to the writer, for one request after the other.
-#[derive(Debug)]
-struct Connection {
-    line: Line,
-    link: Link,
-    inbox: Inbox,
-}
 
 /// A process that sends requests to the writer.
 #[derive(Debug)]
@@ -116,7 +101,7 @@ impl Session {
 
     fn greet(&self) -> std::result::Result<(Connection, Result<Positions>), Lost> {
         let link = Link::to_writer(&self.directory).map_err(|_| Lost)?;
-        let mut connection = Connection { line: Line::Calls, link, inbox: Inbox::default() };
+        let mut connection = Connection::new(link);
         let mut hello = Frame::new();
         hello.put(&(HELLO, PROTOCOL));
         let answer = self.exchange(&mut connection, &mut hello)?;
@@ -141,11 +126,8 @@ impl Session {
         if line == Line::Calls || answer.is_err() {
             return Ok(answer.map(|_| connection));
         }
-        let mut request = Frame::new();
-        request.put(&GATHER);
-        let answer = self.exchange::<()>(&mut connection, &mut request)?;
-        connection.line = line;
-        Ok(answer.map(|()| connection))
+        let gathered = connection.turn_to_appends(|| self.goes_on());
+        gathered.map(|()| Ok(connection)).or_else(|_| self.lost())
     }
 
     /// Sends a request, and waits for the answer.
@@ -194,20 +176,19 @@ impl Session {
     /// Sends a request on a connection, and returns the answer.
     fn exchange<T: for<'a> Wire<'a>>(
         &self,
-        Connection { link, inbox, .. }: &mut Connection,
+        connection: &mut Connection,
         request: &mut Frame,
     ) -> Asked<T> {
-        let answered = link
-            .send(request.bytes(), || self.goes_on())
-            .and_then(|()| link.receive(inbox, || self.goes_on()));
-        let Ok(Some(bytes)) = answered else {
-            // The other connections led to the same writer.
-            self.idle.lock().clear();
-            return match self.closed.load(Ordering::Acquire) {
-                true => Ok(Err(ended())),
-                false => Err(Lost),
-            };
-        };
-        Ok(Fields(bytes).take::<Result<T>>().and_then(|outcome| outcome))
+        connection.exchange(request, || self.goes_on()).or_else(|_| self.lost())
+    }
+
+    /// The outcome of a request whose connection has ended.
+    fn lost<T>(&self) -> Asked<T> {
+        // The other connections led to the same writer.
+        self.idle.lock().clear();
+        match self.closed.load(Ordering::Acquire) {
+            true => Ok(Err(ended())),
+            false => Err(Lost),
+        }
     }
 }

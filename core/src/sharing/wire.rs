@@ -8,13 +8,23 @@ use crate::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::retention::RemovedFiles;
 use crate::status::Status;
 
+/// Most frames are shorter, so they need only one allocation.
+const USUAL_BYTES: usize = 128;
+
 /// A frame that is being written. It begins with 4 bytes for its length.
 #[derive(Debug, Clone)]
 pub(crate) struct Frame(Vec<u8>);
 
 impl Frame {
     pub(crate) fn new() -> Self {
-        Self(vec![0; 4])
+        let mut frame = Self(Vec::with_capacity(USUAL_BYTES));
+        frame.put(&0u32);
+        frame
+    }
+
+    /// Makes room for so many more bytes.
+    pub(super) fn reserve(&mut self, bytes: usize) {
+        self.0.reserve(bytes);
     }
 
     pub(crate) fn put<'a>(&mut self, value: &impl Wire<'a>) {
@@ -31,10 +41,11 @@ impl Frame {
     }
 
     /// The fields without the length.
-    pub(super) fn into_fields(mut self) -> Vec<u8> {
-        self.0.split_off(4)
+    pub(super) fn fields(&self) -> &[u8] {
+        self.0.get(4..).unwrap_or_default()
     }
 
+    #[inline]
     fn extend(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);
     }
@@ -69,6 +80,7 @@ impl<'a> Fields<'a> {
 }
 
 /// The error for a frame that no version of cairnlog sends.
+#[cold]
 pub(crate) fn malformed() -> Error {
     Error::new(Status::Corruption, "another process sent something that is no frame of cairnlog")
 }
@@ -82,10 +94,12 @@ pub(crate) trait Wire<'a>: Sized {
 macro_rules! numbers {
     ($($type:ty)*) => {$(
         impl Wire<'_> for $type {
+            #[inline]
             fn put(&self, frame: &mut Frame) {
                 frame.extend(&self.to_le_bytes());
             }
 
+            #[inline]
             fn take(fields: &mut Fields<'_>) -> Result<Self> {
                 let (taken, rest) = fields.0.split_first_chunk().ok_or_else(malformed)?;
                 fields.0 = rest;

@@ -12,6 +12,7 @@ pub(crate) mod disk;
 mod futex;
 mod gate;
 pub(crate) mod guard;
+mod handed;
 mod limits;
 pub(crate) mod local_time;
 mod lock;
@@ -31,6 +32,7 @@ pub(crate) mod words;
 pub(crate) use at::{is_unfinished_copy, not_a_directory, open_directory};
 pub(crate) use clone::{clone_file, exchange, give_back};
 pub(crate) use gate::Gate;
+pub(crate) use handed::{new_memory, receive_files, send_files};
 pub(crate) use limits::{descriptor_limit, reached_mapping_limit};
 pub(crate) use lock::{
     FileLock, LAST_BYTE, LockRefused, has_open, is_first_byte_locked, is_other_byte_locked,
@@ -41,8 +43,8 @@ pub(crate) use process::{
 };
 pub(crate) use signals::{ProgramSignals, without_signals};
 pub(crate) use socket::{
-    SOCKET_FILE, StoreSocket, connect, has_socket, network_file_system, remove_socket, socket_pair,
-    wait_readable,
+    SOCKET_FILE, StoreSocket, connect, has_socket, network_file_system, readable, remove_socket,
+    socket_pair,
 };
 pub(crate) use ticks::{Moment, ticks};
 

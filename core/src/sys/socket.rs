@@ -8,7 +8,7 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
-use rustix::event::{PollFd, PollFlags, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::FileType;
 use rustix::io::Errno;
 
@@ -131,7 +131,7 @@ pub(crate) fn remove_socket(directory: &Path) {
 fn refuse_other(path: &Path) -> io::Result<()> {
     match fs::symlink_metadata(path) {
         Ok(found) if !found.file_type().is_socket() => {
-            let kind = FileType::from_raw_mode(found.mode());
+            let kind = FileType::from_raw_mode(found.mode() as _);
             Err(ForeignEntry::of(path.file_name().unwrap_or_default(), kind).into())
         }
         _ => Ok(()),
@@ -150,14 +150,16 @@ pub(crate) fn socket_pair() -> io::Result<(Own<UnixStream>, Own<UnixStream>)> {
     Ok((Own::new(one)?, Own::new(other)?))
 }
 
-/// Waits until something has arrived on one of the sockets, or until it was closed. Returns for
-/// each socket whether that is so.
-pub(crate) fn wait_readable<'s>(
+/// Returns for each socket whether something has arrived on it, or whether it was closed. If
+/// `waits`, only when that is so for one of them.
+pub(crate) fn readable<'s>(
     sockets: impl Iterator<Item = &'s Own<UnixStream>>,
+    waits: bool,
 ) -> io::Result<Vec<bool>> {
     let mut polled: Vec<_> =
         sockets.map(|socket| PollFd::from_borrowed_fd(socket.unchecked(), PollFlags::IN)).collect();
-    while let Err(error) = poll(&mut polled, None) {
+    let limit = (!waits).then(Timespec::default);
+    while let Err(error) = poll(&mut polled, limit.as_ref()) {
         if error != Errno::INTR {
             return Err(error.into());
         }

@@ -1,9 +1,10 @@
 //! Memory that several processes read and write at the same time, word by word.
 #![allow(unsafe_code, reason = "a mapping is used as atomic words")]
 
+use std::num::NonZeroU32;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 #[cfg(target_os = "linux")]
 use super::futex::{self, Flags};
@@ -37,6 +38,40 @@ impl<const N: usize> Words<N> {
         return futex::wake_all(signal.0, Flags::empty());
         #[cfg(not(target_os = "linux"))]
         false
+    }
+
+    /// Like [`Words::signal`], but wakes only the threads that wait with one of these bits.
+    pub(crate) fn signal_to(&self, word: usize, bits: u32) {
+        if let Some((signal, _bits)) = SharedSignal::new(&self.0, word).zip(NonZeroU32::new(bits)) {
+            signal.0.fetch_add(1, Ordering::Release);
+            #[cfg(target_os = "linux")]
+            futex::wake_some(signal.0, _bits);
+        }
+    }
+
+    /// Waits for signals to one of these bits, until `is_done` or until `limit` has passed. Returns
+    /// `is_done`.
+    pub(crate) fn wait_as(
+        &self,
+        word: usize,
+        bits: u32,
+        limit: Duration,
+        is_done: impl Fn() -> bool,
+    ) -> bool {
+        let begin = Instant::now();
+        while let Some((signal, _bits)) =
+            SharedSignal::new(&self.0, word).zip(NonZeroU32::new(bits))
+        {
+            let (seen, left) = (signal.count(), limit.saturating_sub(begin.elapsed()));
+            if is_done() || left.is_zero() {
+                break;
+            }
+            #[cfg(target_os = "linux")]
+            futex::wait_as(signal.0, _bits, seen, left);
+            #[cfg(not(target_os = "linux"))]
+            signal.wait(seen, left);
+        }
+        is_done()
     }
 }
 

@@ -11,15 +11,15 @@ use crate::input::Input;
 use crate::scratch;
 
 /// The first request on a connection: its length, its number, and the version of the frames.
-const HELLO: [u8; 9] = [5, 0, 0, 0, 0, 2, 0, 0, 0];
+const HELLO: [u8; 9] = [5, 0, 0, 0, 0, 4, 0, 0, 0];
 /// How long to wait for an answer. Some requests wait for messages that never come.
 const PATIENCE: Duration = Duration::from_millis(20);
 
 /// The requests and their fields: a `b`yte, a `f`lag, an `i`nteger with 32 bits or a `l`ong one, a
 /// `s`tring, an `o`ptional string, a `t`ime or an `a`ddress that may be absent, lists of `k`eys, of
-/// `p`airs, of messages in `h`and, of the `n`ext offsets in queues and of `d`elays, and `m`essages
-/// to append.
-const REQUESTS: [(u8, &str); 39] = [
+/// `p`airs, of messages in `h`and, of the `n`ext offsets in queues, of `d`elays and of
+/// `e`rrors, and `m`essages to append.
+const REQUESTS: [(u8, &str); 40] = [
     (0, "i"),
     (1, "llbm"),
     (1, "llbm"),
@@ -59,10 +59,14 @@ const REQUESTS: [(u8, &str); 39] = [
     (39, "llsilliill"),
     (40, "si"),
     (41, "sss"),
+    (42, "le"),
 ];
 
-/// The fields of a message.
-const MESSAGE: &str = "sisokpiitailifbloti";
+/// The request after which a connection has only appends. Its answer is one byte.
+const GATHER: [u8; 5] = [1, 0, 0, 0, 4];
+/// The fields of a message, and those that follow if it has more (`+`).
+const MESSAGE: &str = "sis+";
+const MORE: &str = "okpiitailifbloti";
 
 /// Sends requests, and then appends as another member.
 pub fn run(bytes: &[u8]) {
@@ -103,7 +107,8 @@ pub fn run(bytes: &[u8]) {
 /// Sends a frame and reads the answer. Returns whether the connection is still open.
 fn exchange(socket: &mut UnixStream, frame: &[u8]) -> bool {
     let mut length = [0; 4];
-    if socket.write_all(frame).is_err() || socket.read_exact(&mut length).is_err() {
+    let head = if frame == GATHER { &mut [0][..] } else { &mut length };
+    if socket.write_all(frame).is_err() || socket.read_exact(head).is_err() {
         return false;
     }
     let mut answer = vec![0; u32::from_le_bytes(length) as usize];
@@ -141,6 +146,12 @@ fn field(frame: &mut Vec<u8>, kind: char, input: &mut Input<'_>) {
         'p' => list(frame, "ss", input),
         'h' => list(frame, "silliil", input),
         'n' => list(frame, "sil", input),
+        'e' => list(frame, "ls", input),
+        '+' if input.flag() => {
+            frame.push(1);
+            fields(frame, MORE, input);
+        }
+        '+' => frame.push(0),
         'd' => list(frame, "l", input),
         'm' => {
             let kind = input.u8() % 4;

@@ -111,10 +111,7 @@ impl Serve for Serving {
                 store.own()?.visitors.acknowledge(visit, &message);
                 return Ok(Reply::Nothing);
             }
-            GATHER => {
-                frame.put(&Ok(()));
-                return Ok(Reply::Gathers(frame));
-            }
+            GATHER => return Ok(Reply::Gathers),
             number => frame = calls::answer(&store, number, fields)?,
         }
         self.check_writes(&store)?;
@@ -123,6 +120,14 @@ impl Serve for Serving {
 }
 
 impl Gather for Gathering {
+    fn wait_for_turn(&self) {
+        if let Some(store) = self.0.store.upgrade()
+            && let Ok(inner) = store.own()
+        {
+            inner.writer.flush.sync.wait_until_idle();
+        }
+    }
+
     fn store(&mut self, mut fields: Fields<'_>) -> Result<Appended> {
         let store = self.0.store.upgrade().ok_or_else(ended)?;
         let (number, (session, first)): (u8, _) = fields.take()?;

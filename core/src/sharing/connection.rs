@@ -1,0 +1,164 @@
+//! A member's connection to the writer, for one request after the other.
+
+use std::io;
+
+use super::GATHER;
+use super::link::{Inbox, Link};
+use super::ring::Seat;
+use super::wire::{Fields, Frame, Wire};
+use crate::error::Result;
+
+/// What a connection is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Line {
+    Calls,
+    /// Appends that wait for their sync. The writer [gathers](super::gather) them.
+    Appends,
+}
+
+/// Its methods fail if it has ended. While the writer is silent, `goes_on` decides whether to wait.
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub(super) line: Line,
+    pub(super) link: Link,
+    inbox: Inbox,
+    /// Only for [`Line::Appends`], and only where processes can share memory.
+    seat: Option<Seat>,
+}
+
+impl Connection {
+    pub(super) fn new(link: Link) -> Self {
+        Self { line: Line::Calls, link, inbox: Inbox::default(), seat: None }
+    }
+
+    /// Makes this a connection for [`Line::Appends`].
+    pub(super) fn turn_to_appends(&mut self, goes_on: impl Fn() -> bool) -> io::Result<()> {
+        let mut request = Frame::new();
+        request.put(&GATHER);
+        self.link.send(request.bytes(), &goes_on)?;
+        let (number, files) = self.link.receive_files(goes_on)?;
+        (self.line, self.seat) = (Line::Appends, Seat::new(number, &files));
+        Ok(())
+    }
+
+    /// Sends a request, and returns the answer.
+    pub(super) fn exchange<T: for<'a> Wire<'a>>(
+        &mut self,
+        request: &mut Frame,
+        goes_on: impl Fn() -> bool,
+    ) -> io::Result<Result<T>> {
+        let in_ring = match &self.seat {
+            Some(seat) if seat.ask(&self.link, request)? => seat.answer(&self.link, &goes_on)?,
+            _ => self.link.send(request.bytes(), &goes_on).map(|()| None)?,
+        };
+        let answer = match &in_ring {
+            Some(answer) => answer,
+            None => {
+                self.link.receive(&mut self.inbox, goes_on)?.ok_or(io::ErrorKind::UnexpectedEof)?
+            }
+        };
+        Ok(Fields(answer).take::<Result<T>>().and_then(|outcome| outcome))
+    }
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use super::*;
+    use crate::error::Error;
+    use crate::sharing::gather::Gatherer;
+    use crate::sharing::{Appended, Gather};
+    use crate::status::Status;
+    use crate::sys::socket_pair;
+
+    /// Answers with an error that has the text of the request several times.
+    struct Echo;
+
+    impl Gather for Echo {
+        fn wait_for_turn(&self) {}
+
+        fn store(&mut self, mut request: Fields<'_>) -> Result<Appended> {
+            let (times, text): (u32, &str) = request.take()?;
+            request.end()?;
+            let error = Some(Error::new(Status::Io, text.repeat(times as usize)));
+            Ok(Appended { end: 0, results: Vec::new(), error })
+        }
+
+        fn sync(&mut self) -> Result<Option<Error>> {
+            Ok(None)
+        }
+    }
+
+    fn join(gatherer: &Gatherer) -> Connection {
+        let (own, other) = socket_pair().unwrap();
+        let mut connection = Connection::new(Link::to_member(own).unwrap());
+        let other = Link::to_member(other).unwrap();
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                let mut inbox = Inbox::default();
+                assert_eq!(other.receive(&mut inbox, || true).unwrap(), Some(&[GATHER][..]));
+                gatherer.take(other.into()).unwrap();
+            });
+            connection.turn_to_appends(|| true).unwrap();
+        });
+        connection
+    }
+
+    fn check_echo(connection: &mut Connection, bytes: usize, times: u32) {
+        let text: String = ('a'..='w').cycle().take(bytes).collect();
+        let mut request = Frame::new();
+        request.put(&(times, &*text));
+        let answer: Appended = connection.exchange(&mut request, || true).unwrap().unwrap();
+        let sent = Error::new(Status::Io, text.repeat(times as usize));
+        assert!(answer.error.unwrap().to_string() == sent.to_string(), "{times} times {bytes}");
+    }
+
+    #[test]
+    fn requests_and_answers_of_any_length_arrive_with_and_without_the_ring() {
+        let gatherer = Gatherer::start(Echo).unwrap();
+        let mut connection = join(&gatherer);
+        for _ in 0..2 {
+            // Around the length of a word, and around that of a slot.
+            for bytes in (1..20).chain(65_480..65_540) {
+                check_echo(&mut connection, bytes, 1);
+            }
+            check_echo(&mut connection, 100, 1000);
+            check_echo(&mut connection, 100_000, 0);
+            connection.seat = None;
+        }
+        drop(connection);
+        gatherer.stop();
+    }
+
+    #[test]
+    fn more_members_than_bits_get_their_own_answers() {
+        let gatherer = Gatherer::start(Echo).unwrap();
+        std::thread::scope(|scope| {
+            for bytes in 1..=40 {
+                let mut connection = join(&gatherer);
+                assert!(connection.seat.is_some());
+                scope.spawn(move || {
+                    (1..200).for_each(|times| check_echo(&mut connection, bytes, times))
+                });
+            }
+        });
+        gatherer.stop();
+    }
+
+    #[test]
+    fn nonsense_in_the_ring_ends_only_its_own_connection() {
+        let gatherer = Gatherer::start(Echo).unwrap();
+        let mut good = join(&gatherer);
+        for length in [0, 3, 65_528, 65_529, u32::MAX] {
+            let mut bad = join(&gatherer);
+            // So that the gatherer sleeps, and nobody knows.
+            std::thread::sleep(std::time::Duration::from_millis(20));
+            bad.seat.as_ref().unwrap().scribble(length);
+            check_echo(&mut good, 10, 1);
+            assert_eq!(bad.link.receive(&mut bad.inbox, || true).unwrap(), None);
+            assert!(bad.exchange::<Appended>(&mut Frame::new(), || true).is_err());
+        }
+        drop(good);
+        gatherer.stop();
+    }
+}

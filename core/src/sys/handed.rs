@@ -1,0 +1,93 @@
+//! Memory without a name, which one process hands to another through a socket.
+
+use std::fs::File;
+use std::io::{self, IoSlice, IoSliceMut};
+use std::mem::MaybeUninit;
+use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream;
+
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
+    SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
+};
+
+use super::own::apart_from_streams;
+
+/// Room for the descriptors that come with one byte.
+const SPACE: usize = rustix::cmsg_space!(ScmRights(2));
+
+#[cfg(target_os = "linux")]
+const FLAGS: (SendFlags, RecvFlags) = (SendFlags::NOSIGNAL, RecvFlags::CMSG_CLOEXEC);
+#[cfg(not(target_os = "linux"))]
+const FLAGS: (SendFlags, RecvFlags) = (SendFlags::empty(), RecvFlags::empty());
+
+/// Makes memory of zeros. No process can change its length, because a shorter one would take pages
+/// from under the others. Only Linux has this.
+pub(crate) fn new_memory(bytes: usize) -> io::Result<File> {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{MemfdFlags, SealFlags, fcntl_add_seals, memfd_create};
+        super::check_file_limit(bytes as u64)?;
+        let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
+        let memory = File::from(apart_from_streams(|| Ok(memfd_create(c"cairnlog", flags)?))?);
+        memory.set_len(bytes as u64)?;
+        fcntl_add_seals(&memory, SealFlags::SHRINK | SealFlags::GROW | SealFlags::SEAL)?;
+        Ok(memory)
+    }
+    #[cfg(not(target_os = "linux"))]
+    {
+        let _ = bytes;
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
+
+/// Sends one byte, and at most two open files with it.
+pub(crate) fn send_files(socket: &UnixStream, byte: u8, files: &[&File]) -> io::Result<()> {
+    let files: Vec<_> = files.iter().map(|file| file.as_fd()).collect();
+    let mut space = [MaybeUninit::uninit(); SPACE];
+    let mut beside = SendAncillaryBuffer::new(&mut space);
+    if !files.is_empty() {
+        beside.push(SendAncillaryMessage::ScmRights(&files));
+    }
+    sendmsg(socket, &[IoSlice::new(&[byte])], &mut beside, FLAGS.0)?;
+    Ok(())
+}
+
+/// Receives what [`send_files`] has sent. Files are missing if this process may open no more.
+pub(crate) fn receive_files(socket: &UnixStream) -> io::Result<(u8, Vec<File>)> {
+    let (mut byte, mut space) = ([0], [MaybeUninit::uninit(); SPACE]);
+    let mut beside = RecvAncillaryBuffer::new(&mut space);
+    let receive = || Ok(recvmsg(socket, &mut [IoSliceMut::new(&mut byte)], &mut beside, FLAGS.1)?);
+    if apart_from_streams(receive)?.bytes == 0 {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    let mut files = Vec::new();
+    for message in beside.drain() {
+        if let RecvAncillaryMessage::ScmRights(received) = message {
+            files.extend(received.map(File::from));
+        }
+    }
+    Ok((byte[0], files))
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::os::unix::fs::FileExt;
+
+    use rustix::io::{FdFlags, fcntl_getfd};
+
+    use super::*;
+
+    #[test]
+    fn the_receiver_shares_the_memory_and_cannot_shorten_it() {
+        let ((one, other), memory) = (UnixStream::pair().unwrap(), new_memory(4096).unwrap());
+        send_files(&one, 7, &[&memory]).unwrap();
+        let (byte, files) = receive_files(&other).unwrap();
+        files[0].write_all_at(&[byte], 4095).unwrap();
+        let mut last = [0];
+        memory.read_exact_at(&mut last, 4095).unwrap();
+        assert_eq!((last, files.len()), ([7], 1));
+        assert!(files[0].set_len(0).is_err());
+        assert_eq!(fcntl_getfd(&files[0]).unwrap(), FdFlags::CLOEXEC);
+    }
+}
