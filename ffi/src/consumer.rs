@@ -36,6 +36,12 @@ impl cairn_consumer {
     }
 }
 
+/// A message of a batch that any consumer has delivered.
+fn delivery_of(batch: &cairn_batch, index: usize) -> Result<&Delivery> {
+    let delivery = batch.delivered(index).map(|given| &given.delivery);
+    delivery.ok_or_else(|| invalid(format!("no consumer got message {index}")))
+}
+
 impl Drop for cairn_consumer {
     /// Leaves the group. In a child made by `fork()`, messages cannot be given back, because the
     /// locks may be held by threads that do not exist there.
@@ -228,9 +234,7 @@ pub unsafe extern "C" fn cairn_delivery_extend(
     boundary!(out_error, {
         let out_done = optional!(out out_done);
         let batch = require!(batch);
-        let given = batch.delivered(index);
-        let given = given.ok_or_else(|| invalid(format!("no consumer got message {index}")))?;
-        let done = given.delivery.extend(wait_limit(time_ms));
+        let done = delivery_of(batch, index)?.extend(wait_limit(time_ms));
         out_done.inspect(|out_done| out_done.set(done));
         Ok(())
     })
@@ -250,9 +254,7 @@ pub unsafe extern "C" fn cairn_delivery_note_error(
     boundary!(out_error, {
         let batch = require!(batch);
         let text = text!(text, InvalidArgument);
-        let given = batch.delivered(index);
-        let given = given.ok_or_else(|| invalid(format!("no consumer got message {index}")))?;
-        given.delivery.note_error(text);
+        delivery_of(batch, index)?.note_error(text);
         Ok(())
     })
 }

@@ -79,9 +79,14 @@ impl Delivery {
         self.receiver.note_error(self.message.physical_offset(), error);
     }
 
-    /// The error that was noted. The next call returns `None`.
-    pub(crate) fn take_error(&self) -> Option<String> {
-        self.receiver.errors.lock().remove(&self.message.physical_offset())
+    /// The error that was noted.
+    pub(crate) fn error(&self) -> Option<String> {
+        self.receiver.errors.lock().get(&self.message.physical_offset()).cloned()
+    }
+
+    /// Call this when the try has ended. The next one can fail for another reason.
+    pub(crate) fn forget_error(&self) {
+        self.note_error("");
     }
 }
 

@@ -282,8 +282,7 @@ impl Near {
             if before >= tries.most {
                 self.member.give_up(delivery)?;
             } else {
-                // The next try can fail for another reason.
-                delivery.take_error();
+                delivery.forget_error();
                 failed.push(delivery.offset);
                 pause = pause.or(tries.delay(before));
             }
@@ -685,10 +684,10 @@ impl Membership {
         if begin(&mut self.group.state.lock()) != Some(true) {
             return Ok(false);
         }
-        let (message, error) = (&delivery.message, delivery.take_error());
+        let (message, error) = (&delivery.message, delivery.error());
         let sent = self.retry().send_back(&self.writer, message, &self.tries, error.as_deref());
         self.end_return(place, offset, epoch, sent.is_ok());
-        sent.map(|()| true)
+        sent.inspect(|()| delivery.forget_error()).map(|()| true)
     }
 
     fn end_return(&self, place: usize, offset: u64, epoch: u32, arrived: bool) {
@@ -706,10 +705,10 @@ impl Membership {
         if held != Some(true) {
             return Ok(());
         }
-        let error = delivery.take_error();
+        let error = delivery.error();
         let sent = self.retry().give_up(&self.writer, &delivery.message, error.as_deref());
         self.end_return(delivery.place, offset, epoch, sent.is_ok());
-        sent
+        sent.inspect(|()| delivery.forget_error())
     }
 
     fn retry(&self) -> Retry<'_> {

@@ -1,8 +1,13 @@
 //! Operations that failed once work later in the same store.
 
+use std::time::Duration;
+
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, bodies, eventually, fill, wait_for_queues};
-use crate::{ConsumerOffsets, FlushMode, Message, QueueOffset, Status};
+use crate::{
+    ConsumeOrder, ConsumerOffsets, ConsumerOptions, FlushMode, Message, PROPERTY_ERROR,
+    QueueOffset, StartFrom, Status,
+};
 
 /// If there is no space for a new log file, the store removes it again. Even if this fails, appends
 /// must work later without opening the store again.
@@ -147,5 +152,31 @@ fn a_write_that_is_interrupted_for_ever_is_an_error() {
         let outcome = store.append(&Message::new("t", b"body"));
         assert_eq!(outcome.is_err(), fails, "{outcome:?}");
         assert_eq!(store.close().is_err(), fails);
+    }
+}
+
+#[test]
+fn the_error_of_a_message_stays_until_its_copy_is_stored() {
+    for order in [ConsumeOrder::Concurrent, ConsumeOrder::Orderly] {
+        let mut scene = Scene::new(FlushMode::Async);
+        scene.options.retention_enable = true;
+        scene.options.clean_resource_interval_ms = 3_600_000;
+        let store = scene.open().unwrap();
+        store.append(&Message::new("t", b"body")).unwrap();
+        let mut options = ConsumerOptions::of_topic("t");
+        (options.start_from, options.order, options.max_reconsume_times) =
+            (StartFrom::First, order, 0);
+        let consumer = store.consumer("g", options).unwrap();
+        let delivery = consumer.poll(1, Duration::from_secs(20)).unwrap().remove(0);
+        delivery.note_error("no pears");
+        let retry_at = |per_cent| {
+            scene.disk.fill_to("", per_cent);
+            store.cleaner().round(|| true).unwrap();
+            consumer.retry_later(&delivery).map_err(|error| error.status())
+        };
+        assert_eq!([retry_at(95), retry_at(10)], [Err(Status::DiskUsageHigh), Ok(true)]);
+        let letter = store.scan(store.min_offset()).unwrap().last().unwrap().unwrap();
+        assert_eq!(letter.topic(), "%DLQ%g");
+        assert_eq!(letter.property(PROPERTY_ERROR).as_deref(), Some("no pears"));
     }
 }

@@ -265,7 +265,7 @@ impl FarConsumer {
     fn finish(&self, deliveries: &[Delivery], finish: Finish) -> Result<bool> {
         let places: Vec<_> = deliveries.iter().map(|one| place_of(&one.handed_out())).collect();
         let was_held = places.first().is_some_and(|place| self.held.lock().contains_key(place));
-        let error_of = |one: &Delivery| Some((one.message().physical_offset(), one.take_error()?));
+        let error_of = |one: &Delivery| Some((one.message().physical_offset(), one.error()?));
         let errors: Vec<_> = deliveries.iter().filter_map(error_of).collect();
         let finished = self.ask(|| {
             if finish == Finish::RetryLater && !errors.is_empty() {
@@ -282,6 +282,9 @@ impl FarConsumer {
                 false => self.office.finish_for(visit, messages, finish),
             }
         })?;
+        if !errors.is_empty() {
+            deliveries.iter().for_each(Delivery::forget_error);
+        }
         let mut held = self.held.lock();
         places.iter().for_each(|place| drop(held.remove(place)));
         Ok(finished.first().copied().unwrap_or(was_held))
