@@ -37,6 +37,12 @@ impl MessageView {
         Self { pin, layout }
     }
 
+    /// Like [`MessageView::new`], with a pin of its own.
+    #[inline(always)]
+    pub(super) fn holding(pin: &Pin, layout: RecordLayout) -> Self {
+        Self::new(pin.clone(), layout)
+    }
+
     /// The log file that contains the record.
     pub(crate) fn file(&self) -> &MappedFile {
         self.pin.file()

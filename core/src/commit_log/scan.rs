@@ -220,7 +220,7 @@ impl Scan {
                     queue.pin(at)
                 })
             };
-            let (pin, reason) = match self.cursor.read(pin) {
+            let (pin, reason) = match self.cursor.read(pin, MessageView::holding) {
                 Some(Ok(message)) => {
                     self.on_boundary = true;
                     return Some(Ok(message));

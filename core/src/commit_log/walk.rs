@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
-use super::message_view::MessageView;
-use crate::codec::record::{BLANK_BYTES, CrcCheck, Defect, Parsed, parse};
+use super::message_view::{MessageView, view};
+use crate::codec::RecordView;
+use crate::codec::record::{BLANK_BYTES, CrcCheck, Defect, Parsed, RecordLayout, parse};
 use crate::error::{Error, OrFail, Result};
 use crate::mapped::{MappedFile, MappedFileQueue, Pin};
 use crate::status::Status;
@@ -14,8 +15,8 @@ const ZERO_BLOCK: usize = 4096;
 
 /// The result of one step of a [`Walk`].
 #[derive(Debug)]
-pub(crate) enum LogItem {
-    Record(MessageView),
+pub(crate) enum LogItem<R = MessageView> {
+    Record(R),
     /// The blank that ends a file: its physical offset, and the size that it contains.
     Blank(u64, u32),
     /// The readable end of the log, or free space.
@@ -54,10 +55,11 @@ impl Cursor {
     /// and the pin that is returned begins there. `None` at the readable end of the log, where
     /// `pin` finds nothing.
     #[inline(always)]
-    pub(super) fn read(
+    pub(super) fn read<R>(
         &mut self,
         pin: impl FnOnce(u64) -> Option<Pin>,
-    ) -> Option<std::result::Result<MessageView, Box<(Pin, NoRecord)>>> {
+        take: impl FnOnce(&Pin, RecordLayout) -> R,
+    ) -> Option<std::result::Result<R, Box<(Pin, NoRecord)>>> {
         let at = self.position;
         if self.pin.is_none() {
             self.pin = pin(at);
@@ -67,7 +69,7 @@ impl Cursor {
         let reason = match (check_pages(rest, &parsed), parsed) {
             (Ok(()), Ok(Parsed::Record(layout))) => {
                 let size = layout.size as usize;
-                let message = MessageView::new(rest.clone(), layout);
+                let taken = take(rest, layout);
                 self.position += size as u64;
                 if self.crc == CrcCheck::Verify || size <= SMALL_RECORD_BYTES {
                     // Most bytes are read, so the processor can load the next ones now.
@@ -76,7 +78,7 @@ impl Cursor {
                 if !rest.advance(size) {
                     self.pin = None;
                 }
-                return Some(Ok(message));
+                return Some(Ok(taken));
             }
             (Ok(()), Ok(Parsed::Blank(size))) => NoRecord::Blank(size),
             (Ok(()), Err(defect)) => NoRecord::Defect(defect),
@@ -107,9 +109,21 @@ impl<'q> Walk<'q> {
     /// damage, the position stays.
     #[inline]
     pub(crate) fn step(&mut self) -> LogItem {
+        self.step_with(MessageView::holding)
+    }
+
+    /// Like [`Walk::step`], but only shows a record to `see`. This saves two atomic operations for
+    /// its pin.
+    #[inline(always)]
+    pub(crate) fn visit<R>(&mut self, see: impl FnOnce(&RecordView<'_>) -> R) -> LogItem<R> {
+        self.step_with(|pin, layout| see(&view(pin, layout)))
+    }
+
+    #[inline(always)]
+    fn step_with<R>(&mut self, take: impl FnOnce(&Pin, RecordLayout) -> R) -> LogItem<R> {
         let at = self.cursor.position;
-        let (pin, reason) = match self.cursor.read(|at| self.queue.pin(at)) {
-            Some(Ok(message)) => return LogItem::Record(message),
+        let (pin, reason) = match self.cursor.read(|at| self.queue.pin(at), take) {
+            Some(Ok(taken)) => return LogItem::Record(taken),
             Some(Err(other)) => *other,
             None => return LogItem::Free,
         };
@@ -129,7 +143,7 @@ impl<'q> Walk<'q> {
 }
 
 /// Checks the blank at the beginning of a pin: it must end where the file ends.
-fn blank(pin: &Pin, at: u64, size: u32) -> LogItem {
+fn blank<R>(pin: &Pin, at: u64, size: u32) -> LogItem<R> {
     let room = pin.file().end() - at;
     if u64::from(size) != room || size < BLANK_BYTES {
         let error = damage_at(pin.file(), at, "bad size of a blank");

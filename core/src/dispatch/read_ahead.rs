@@ -45,6 +45,7 @@ pub(super) struct DispatchBatch {
 impl DispatchBatch {
     /// Adds a unit to a queue, which is created if it is new. Returns false if there can be no such
     /// queue.
+    #[inline]
     fn add(
         &mut self,
         queues: &ConsumeQueues,
@@ -95,15 +96,13 @@ impl Reader {
         (batch.oldest_ms, batch.records) = (None, 0);
         let mut walk = Walk::new(&parts.log, begin, CrcCheck::Skip);
         for _ in 0..MAX_BATCH_RECORDS {
-            let found = if walk.position() < limit { walk.step() } else { break };
+            let take = |record: &RecordView<'_>| {
+                (record.end_offset().get() <= limit).then(|| self.take(parts, record, batch))
+            };
+            let found = if walk.position() < limit { walk.visit(take) } else { break };
             match found {
-                LogItem::Record(message) => {
-                    if walk.position() > limit {
-                        break;
-                    }
-                    self.take(parts, &message.record(), batch);
-                }
-                LogItem::Blank(..) => {}
+                LogItem::Record(None) => break,
+                LogItem::Record(Some(())) | LogItem::Blank(..) => {}
                 LogItem::Free | LogItem::Damaged(_) if batch.end > begin => break,
                 LogItem::Free => {
                     return Err(Error::new(Status::Corruption, "a record is missing")
@@ -120,6 +119,7 @@ impl Reader {
         Ok(())
     }
 
+    #[inline(always)]
     fn take(&self, parts: &DispatchParts, record: &RecordView<'_>, batch: &mut DispatchBatch) {
         batch.timestamp_ms = Some(record.store_timestamp_ms());
         batch.oldest_ms = batch.oldest_ms.or(batch.timestamp_ms);
