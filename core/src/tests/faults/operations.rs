@@ -38,6 +38,7 @@ operations! {
     "open_pool": pool, closed => open_and_append;
     "append_first": asynchronous, opened => append_some;
     "append": asynchronous, filled => append_some;
+    "append_quick": quick, filled => append_some;
     "append_sync": synchronous, filled => append_some;
     "append_unwaited": synchronous, filled => append_unwaited;
     "append_pool": pool, filled => append_and_flush;
@@ -51,6 +52,7 @@ operations! {
     "append_warm": warm, opened => append_and_roll;
     "flush": asynchronous, filled => append_and_flush;
     "rollover": asynchronous, filled => append_and_roll;
+    "rollover_quick": quick, filled => append_and_roll;
     "rollover_sync": synchronous, filled => append_and_roll;
     "rollover_pool": pool, filled => append_and_roll;
     "dispatch": busy_queues, filled => append_and_dispatch;
@@ -76,6 +78,13 @@ operations! {
 
 fn asynchronous() -> Scene {
     Scene::new(FlushMode::Async)
+}
+
+/// With the record CRC, messages that have only a body take the short way.
+fn quick() -> Scene {
+    let mut scene = asynchronous();
+    scene.options.append_record_crc = true;
+    scene
 }
 
 fn without_queues() -> Scene {
