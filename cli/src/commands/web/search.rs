@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use cairnlog::{LogEntry, MessageView};
+use cairnlog::MessageView;
 
-use super::site::{MOST_ROWS, Site, first_in};
+use super::site::{MOST_ROWS, Site, first_in, piece};
 use crate::failure::Outcome;
 use crate::open;
 use crate::queues::Queues;
@@ -113,19 +113,15 @@ impl<'a> Search<'a> {
             });
             while end > range.start {
                 let start = end.saturating_sub(PIECE_BYTES).max(range.start);
-                let mut piece = Vec::new();
-                let mut entries = log.first_record_in(start..end).map(|first| log.entries(first));
-                while let Some(entries) = entries.as_mut().filter(|at| at.offset().get() < end)
-                    && let Some(entry) = entries.next()
-                {
-                    match entry {
-                        Ok(LogEntry::Message(message)) => piece.push(message),
-                        Ok(LogEntry::Blank { .. }) => {}
+                let mut messages = Vec::new();
+                for found in piece(log, start..end) {
+                    match found {
+                        Ok(message) => messages.push(message),
                         Err(error) => self.damage.push(error.to_string()),
                     }
                 }
                 self.damage.truncate(MOST_ROWS);
-                for message in piece.into_iter().rev() {
+                for message in messages.into_iter().rev() {
                     let counts = topic.is_none_or(|topic| message.topic() == topic);
                     if !self.look_at(message, counts) {
                         return Ok(());

@@ -93,6 +93,13 @@ impl Site {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The groups as they were read last.
+    pub(super) fn groups(&self) -> Result<Arc<BTreeMap<String, Group>>, Failure> {
+        let seen = self.seen();
+        let why = seen.failures.get("the groups").map_or("The groups are being read.", |why| why);
+        seen.groups.clone().ok_or_else(|| Failure::Failed(why.to_owned()))
+    }
+
     pub(super) fn condition(&self) -> Result<Condition, Failure> {
         Ok(Condition::read(&self.dir, &self.options)?)
     }
@@ -131,6 +138,22 @@ impl Site {
         let parts = open::log_parts(&self.dir, &self.options)?;
         Ok(parts.iter().find_map(|part| first_in(part, offset..offset.saturating_add(1))))
     }
+}
+
+/// The messages whose records begin between two physical offsets, and the damage between them.
+pub(super) fn piece(
+    log: &LogReader,
+    range: Range<u64>,
+) -> impl Iterator<Item = cairnlog::Result<MessageView>> {
+    let has_first = range.start == log.min_offset().get();
+    let first = if has_first { Some(log.min_offset()) } else { log.first_record_in(range.clone()) };
+    let mut entries = first.map(|first| log.entries(first));
+    let next = move || entries.as_mut().filter(|at| at.offset().get() < range.end)?.next();
+    std::iter::from_fn(next).filter_map(|entry| match entry {
+        Ok(LogEntry::Message(message)) => Some(Ok(message)),
+        Ok(LogEntry::Blank { .. }) => None,
+        Err(error) => Some(Err(error)),
+    })
 }
 
 /// The first message whose record begins between two physical offsets.

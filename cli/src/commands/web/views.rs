@@ -48,8 +48,7 @@ pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
 
 /// The groups with the most lag.
 pub(super) fn groups(site: &Site, asked: &Asked) -> Answer {
-    let all = site.seen().groups.clone();
-    let all = all.ok_or_else(|| not_read(site))?;
+    let all = site.groups()?;
     let mut found: Vec<_> = all.values().filter(|group| has(&group.group, asked)).collect();
     found.sort_by_key(|group| Reverse(group.lag));
     let count = found.len();
@@ -58,16 +57,10 @@ pub(super) fn groups(site: &Site, asked: &Asked) -> Answer {
 }
 
 pub(super) fn group(site: &Site, asked: &Asked) -> Answer {
-    let (name, all) = (asked.needed("group")?, site.seen().groups.clone());
-    let all = all.ok_or_else(|| not_read(site))?;
+    let (name, all) = (asked.needed("group")?, site.groups()?);
     let group = all.get(name).ok_or_else(|| Failure::failed(name, "there is no such group"))?;
     let found: Vec<_> = group.queues.iter().filter(|queue| has(&queue.row.topic, asked)).collect();
     Ok(json!({ "group": group, "count": found.len(), "rows": found[..found.len().min(MOST_ROWS)] }))
-}
-
-fn not_read(site: &Site) -> Failure {
-    let failure = site.seen().failures.get("the groups").cloned();
-    Failure::Failed(failure.unwrap_or_else(|| "The groups are being read.".to_owned()))
 }
 
 /// Whether a name has the text that was asked for.

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cairnlog::{ConsumerOffsets, LogEntry, LogReader, Metrics, PhysicalOffset};
+use cairnlog::{ConsumerOffsets, LogReader, Metrics, PhysicalOffset};
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::site::{Group, GroupQueue, Site, Survey, text_of};
+use super::site::{Group, GroupQueue, Site, Survey, piece, text_of};
 use crate::commands::groups::{self, GroupRow};
 use crate::commands::stats::SecondRow;
 use crate::failure::{Failure, Outcome};
@@ -178,21 +178,15 @@ fn survey(site: &Site) -> Outcome {
         // The pieces are counted from the end, so that the newest messages are in one.
         for end in (range.start..=range.end).rev().step_by(step as usize) {
             let start = end.saturating_sub(length).max(range.start);
-            let first = (start == range.start).then_some(part.min_offset());
-            let Some(first) = first.or_else(|| part.first_record_in(start..end)) else { continue };
-            let mut entries = part.entries(first);
             // A record that is damaged can be where the log seems to end.
-            while entries.offset().get() <= end
-                && let Some(entry) = entries.next()
-            {
+            for entry in piece(part, start..end + 1) {
                 match entry {
-                    Ok(LogEntry::Message(message)) => {
+                    Ok(message) => {
                         let record = message.record();
                         found.newest_ms = found.newest_ms.max(record.store_timestamp_ms());
                         let bytes = topics.entry(record.topic().into_owned()).or_default();
                         *bytes += u64::from(record.size_bytes());
                     }
-                    Ok(LogEntry::Blank { .. }) => {}
                     Err(error) if found.damage.len() < MOST_DAMAGE => {
                         found.damage.push(error.to_string());
                     }
