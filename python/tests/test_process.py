@@ -55,9 +55,10 @@ def test_a_store_whose_files_were_closed_writes_to_no_others(tmp_path: Path) -> 
 
 # The writer does not notice that the sockets are closed, because they have copies, as in a child.
 UNPLUGGED = """
-import contextlib, os, stat, sys, cairnlog
+import contextlib, os, stat, sys, time, cairnlog
 store = cairnlog.Store.open(sys.argv[1], shared=True, flush_mode="sync")
 store.append("orders", b"before")
+time.sleep(0.1)  # so that the writer must be woken
 for number in range(3, 100):
     with contextlib.suppress(OSError):
         if stat.S_ISSOCK(os.fstat(number).st_mode):
