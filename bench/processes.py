@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import TypeVar
 
 import cairnlog
+from suite.cases import touch_memory
 
 ROOT = Path(__file__).resolve().parent.parent
 PEERS = ROOT / "target" / "peers"
@@ -156,9 +157,7 @@ def wait_after_kill(directory: str) -> float:
 
 
 def by_second_process(directory: str) -> float:
-    # A virtual machine is slow to give pages that it has not used lately.
-    touched = b"x" * (2 << 30)
-    del touched
+    touch_memory()
     with cairnlog.Store.open(directory, shared=True):
         return by_processes("batches", 1, directory) * BATCH
 

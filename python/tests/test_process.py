@@ -58,7 +58,7 @@ UNPLUGGED = """
 import contextlib, os, stat, sys, time, cairnlog
 store = cairnlog.Store.open(sys.argv[1], shared=True, flush_mode="sync")
 store.append("orders", b"before")
-time.sleep(0.1)  # so that the writer must be woken
+time.sleep(0.01)  # so that the writer must be woken
 for number in range(3, 100):
     with contextlib.suppress(OSError):
         if stat.S_ISSOCK(os.fstat(number).st_mode):
