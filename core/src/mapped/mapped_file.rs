@@ -278,9 +278,11 @@ impl MappedFile {
     /// become shorter, because it does not contain what was written after its new end.
     pub(crate) fn sync(&self) -> Result<()> {
         self.sync_with(|handle| match cfg!(target_os = "linux") {
-            true => handle.sync_data(),
+            true => handle.sync_data_and_measure(),
             // Other systems need not write what changed in the mapping.
-            false => handle.sync_range(&self.region, 0..self.region.len()),
+            false => {
+                handle.sync_range(&self.region, 0..self.region.len()).and_then(|()| handle.length())
+            }
         })
     }
 
@@ -293,14 +295,14 @@ impl MappedFile {
         self.sync_with(|handle| {
             // Ignores failures, because some file systems keep no times.
             let _ = handle.touch();
-            handle.sync_range(&self.region, indexes)
+            handle.sync_range(&self.region, indexes)?;
+            handle.length()
         })
     }
 
-    fn sync_with(&self, sync: impl FnOnce(&dyn DiskFile) -> io::Result<()>) -> Result<()> {
-        let handle = self.handle()?;
-        let length = sync(&*handle).and_then(|()| handle.length());
-        match length.or_fail("cannot sync", &self.path)? {
+    /// `sync` returns the length that the file has after it.
+    fn sync_with(&self, sync: impl FnOnce(&dyn DiskFile) -> io::Result<Option<u64>>) -> Result<()> {
+        match sync(&*self.handle()?).or_fail("cannot sync", &self.path)? {
             Some(length) if length < self.size_bytes() => Err(self.shortened(length)),
             _ => self.check(self.start..self.end()),
         }

@@ -229,6 +229,11 @@ pub(crate) trait DiskFile: Debug + Send + Sync {
     fn length(&self) -> io::Result<Option<u64>> {
         Ok(None)
     }
+    /// Calls [`DiskFile::sync_data`], and then [`DiskFile::length`].
+    fn sync_data_and_measure(&self) -> io::Result<Option<u64>> {
+        self.sync_data()?;
+        self.length()
+    }
 }
 
 /// How often to repeat a read or write that a signal interrupted. After that, it fails, so that a

@@ -142,9 +142,6 @@ mod tests {
 
     use super::*;
 
-    /// A store with synchronous flush checks after each sync that the log file was not shortened.
-    /// If it read the metadata for that, each sync would also write the inode. Appends with one
-    /// waiter would then reach 0.8 of the speed of bare syncs instead of 1.1.
     #[test]
     fn the_length_is_found_without_asking_for_times() {
         let mut file = tempfile::tempfile().unwrap();

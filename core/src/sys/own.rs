@@ -89,8 +89,21 @@ impl<T: AsFd> Own<T> {
         if self.is_own() {
             return Ok(&self.opened);
         }
+        Err(self.lost())
+    }
+
+    /// The length of the file. Fails as [`Own::get`] does, with one system call for both.
+    pub(super) fn length(&self) -> io::Result<u64> {
+        match look_at(self.opened.as_fd(), Wanted::Length) {
+            Ok((identity, length)) if identity == self.identity => Ok(length),
+            Err(error) if self.is_own() => Err(error),
+            _ => Err(self.lost()),
+        }
+    }
+
+    fn lost(&self) -> io::Error {
         LOST.store(true, Ordering::Relaxed);
-        Err(io::Error::other(LostDescriptor(self.opened.as_fd().as_raw_fd())))
+        io::Error::other(LostDescriptor(self.opened.as_fd().as_raw_fd()))
     }
 
     /// Reads with this function, and then makes sure that it was the right file, if there is any
@@ -123,19 +136,36 @@ impl<T: AsFd> Drop for Own<T> {
 }
 
 /// The device and the inode number of an open file.
+fn identity(opened: BorrowedFd<'_>) -> io::Result<(u64, u64)> {
+    Ok(look_at(opened, Wanted::Identity)?.0)
+}
+
+#[derive(Clone, Copy)]
+enum Wanted {
+    /// Does not ask the server of a shared folder, because the inode number stays the same.
+    Identity,
+    Length,
+}
+
+/// The [`identity`] of an open file, and its length if that is wanted.
 ///
 /// Does not ask for times. Otherwise the next write would change the inode's time again, and the
 /// sync after it would also have to write the inode (Linux since 6.13, which keeps exact times only
-/// if they are read). Does not ask the server of a shared folder either, because the number stays
-/// the same.
-fn identity(opened: BorrowedFd<'_>) -> io::Result<(u64, u64)> {
+/// if they are read).
+fn look_at(opened: BorrowedFd<'_>, wanted: Wanted) -> io::Result<((u64, u64), u64)> {
+    #[cfg(not(target_os = "linux"))]
+    let _ = wanted;
     #[cfg(target_os = "linux")]
     {
         use rustix::fs::{AtFlags, StatxFlags, makedev, statx};
-        let known = AtFlags::EMPTY_PATH | AtFlags::STATX_DONT_SYNC;
-        match statx(opened, c"", known, StatxFlags::INO) {
+        let (flags, fields) = match wanted {
+            Wanted::Identity => (AtFlags::STATX_DONT_SYNC, StatxFlags::INO),
+            Wanted::Length => (AtFlags::empty(), StatxFlags::INO | StatxFlags::SIZE),
+        };
+        match statx(opened, c"", AtFlags::EMPTY_PATH | flags, fields) {
             Ok(found) => {
-                return Ok((makedev(found.stx_dev_major, found.stx_dev_minor), found.stx_ino));
+                let device = makedev(found.stx_dev_major, found.stx_dev_minor);
+                return Ok(((device, found.stx_ino), found.stx_size));
             }
             // Old systems lack the call, and some containers forbid it.
             Err(Errno::NOSYS | Errno::PERM) => {}
@@ -143,7 +173,7 @@ fn identity(opened: BorrowedFd<'_>) -> io::Result<(u64, u64)> {
         }
     }
     let found = fstat(opened)?;
-    Ok((found.st_dev as u64, found.st_ino as u64))
+    Ok(((found.st_dev as u64, found.st_ino as u64), found.st_size as u64))
 }
 
 /// Calls `open`, which opens a descriptor, and keeps the numbers of closed standard streams busy

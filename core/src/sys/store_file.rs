@@ -72,6 +72,40 @@ impl DiskFile for StoreFile {
     }
 
     fn length(&self) -> io::Result<Option<u64>> {
-        self.get()?.length()
+        self.alarm.watch(self.file.length()).map(Some)
+    }
+
+    /// Looks only afterwards whether it was the right file, because a sync changes none. This and
+    /// the length take one system call in the place of three.
+    fn sync_data_and_measure(&self) -> io::Result<Option<u64>> {
+        self.alarm.watch(self.file.read(DiskFile::sync_data))?;
+        self.length()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Seek;
+    use std::os::fd::AsRawFd;
+
+    use super::*;
+
+    #[test]
+    #[allow(unsafe_code, reason = "takes a descriptor away, as a library can")]
+    fn a_sync_of_another_file_does_not_count() {
+        let [file, mut other] = [(); 2].map(|()| tempfile::tempfile().unwrap());
+        file.set_len(5000).unwrap();
+        other.set_len(5000).unwrap();
+        let number = file.as_raw_fd();
+        let file = StoreFile::new(file, Arc::default()).unwrap();
+        assert_eq!(file.sync_data_and_measure().unwrap(), Some(5000));
+        // SAFETY: both descriptors are open, and belong to this test.
+        assert_eq!(unsafe { libc::dup2(other.as_raw_fd(), number) }, number);
+        let error = file.sync_data_and_measure().unwrap_err();
+        assert!(error.to_string().contains("has closed descriptor"), "{error}");
+        assert_eq!(other.stream_position().unwrap(), 0);
+        drop(file);
+        // SAFETY: the store has left this descriptor open.
+        assert_eq!(unsafe { libc::close(number) }, 0);
     }
 }
