@@ -2,8 +2,8 @@
 //!
 //! One thread stores what has arrived on all their connections, waits for one sync, and answers
 //! all. What arrives during the sync is next. With a thread for each connection, this thread would
-//! have to wake twice for each append. Requests come through the [ring](super::ring), or through the
-//! socket if they are too long for it.
+//! have to wake twice for each append. Requests come through the [ring](super::ring), or through
+//! the socket if they are too long for it.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;

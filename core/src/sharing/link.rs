@@ -11,7 +11,7 @@ use crate::sys::{Own, connect, receive_files, send_files, uninterrupted};
 
 /// How long a member waits before it looks whether the writer still lives. A child that a dead
 /// writer has forked can keep the connection open.
-const PATIENCE: Duration = Duration::from_millis(100);
+pub(super) const PATIENCE: Duration = Duration::from_millis(100);
 const LEAST_BUFFER_BYTES: usize = 16 << 10;
 /// The most memory that a connection keeps for the next frame.
 const MOST_IDLE_BYTES: usize = 1 << 20;

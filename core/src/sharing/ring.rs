@@ -10,16 +10,16 @@
 use std::fs::File;
 use std::io;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, SeqCst};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use super::link::Link;
+use super::link::{Link, PATIENCE};
 use super::wire::{Frame, malformed};
 use crate::error::Result;
 use crate::sys::region::Region;
 use crate::sys::words::Words;
 use crate::sys::{Access, Own, new_memory};
 
-/// How long a member waits before it looks whether the writer has heard it and still lives.
+/// How long a member waits before it wakes the writer again. This fails if the writer has gone.
 const LOOK_AFTER: Duration = Duration::from_millis(5);
 
 /// 64 KiB. Only the pages that frames have touched take memory.
@@ -154,9 +154,10 @@ impl Seat {
             wake_writer()?;
         }
         let is_answered = || self.slot.words[0].load(Acquire) & ANSWERED != 0;
+        let mut first_look = None;
         while !self.bell.wait_as(ANSWERS, self.slot.bit(), LOOK_AFTER, is_answered) {
-            // The frame cannot be sent if the writer has gone.
-            let lives = wake_writer().is_ok() && goes_on();
+            let is_late = first_look.get_or_insert_with(Instant::now).elapsed() >= PATIENCE;
+            let lives = wake_writer().is_ok() && (!is_late || goes_on());
             if !lives && !is_answered() {
                 return Err(io::ErrorKind::BrokenPipe.into());
             }
@@ -172,7 +173,8 @@ fn map<const N: usize>(memory: &File) -> io::Result<Words<N>> {
     Words::new(region).ok_or_else(|| io::ErrorKind::InvalidData.into())
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 impl Seat {
     /// Does what no member does: asks with any length, and says that the gatherer is awake.
     pub(super) fn scribble(&self, length: u32) {

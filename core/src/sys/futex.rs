@@ -20,8 +20,8 @@ pub(super) fn wake_all(word: &AtomicU32, flags: Flags) -> bool {
     futex::wake(word, flags, all).is_ok_and(|woken| woken > 0)
 }
 
-/// Like [`wait`] on a word of several processes, but only [`wake_some`] with one of these bits wakes
-/// the thread.
+/// Like [`wait`] on a word of several processes, but only [`wake_some`] with one of these bits
+/// wakes the thread.
 pub(super) fn wait_as(word: &AtomicU32, bits: NonZeroU32, seen: u32, limit: Duration) {
     let now = clock_gettime(ClockId::Monotonic);
     let end = limit.try_into().ok().and_then(|limit| now.checked_add(limit));
