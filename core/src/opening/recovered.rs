@@ -79,8 +79,8 @@ impl Recovered {
         AllocateMappedFileService::start(Arc::clone(log), settings, fence)
     }
 
-    /// Logs the result of recovery. Warns if the store is a damaged copy, or if the clock is behind the
-    /// store time of the newest message.
+    /// Logs the result of recovery. Warns if the store is a damaged copy, or if the clock is behind
+    /// the store time of the newest message.
     pub(crate) fn say_opened(&self) {
         let Self { before, plan, .. } = self;
         let (path, report) = (self.path.display(), &plan.report);
@@ -95,8 +95,8 @@ impl Recovered {
         if ahead_ms >= LEAST_WARNING_MS.cast_signed() {
             tracing::warn!(
                 %path, ahead_ms,
-                "the clock was set back since the newest message was stored: until it has reached that \
-                 time, new messages get the same store time"
+                "the clock was set back since the newest message was stored: until it has reached \
+                 that time, new messages get the same store time"
             );
         }
     }
