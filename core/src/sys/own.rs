@@ -158,8 +158,10 @@ fn look_at(opened: BorrowedFd<'_>, wanted: Wanted) -> io::Result<((u64, u64), u6
     #[cfg(target_os = "linux")]
     {
         use rustix::fs::{AtFlags, StatxFlags, makedev, statx};
+        // `AT_STATX_DONT_SYNC`, for which rustix has no name with musl.
+        const DONT_SYNC: AtFlags = AtFlags::from_bits_retain(0x4000);
         let (flags, fields) = match wanted {
-            Wanted::Identity => (AtFlags::STATX_DONT_SYNC, StatxFlags::INO),
+            Wanted::Identity => (DONT_SYNC, StatxFlags::INO),
             Wanted::Length => (AtFlags::empty(), StatxFlags::INO | StatxFlags::SIZE),
         };
         match statx(opened, c"", AtFlags::EMPTY_PATH | flags, fields) {
