@@ -719,7 +719,8 @@ impl Membership {
     /// for the next ones.
     fn send_back_overdue(&self) -> Result<Option<Duration>> {
         self.writer.check_readable()?;
-        let overdue = self.group.state.lock().begin_returns(Instant::now());
+        let looked = Instant::now();
+        let overdue = self.group.state.lock().begin_returns(looked);
         let mut failure = None;
         for message in overdue {
             let batch = self.read_batch(&message.key, message.offset, 1, &Filter::all());
@@ -734,9 +735,9 @@ impl Membership {
             failure = failure.or(sent.err());
         }
         self.wake_others();
-        let now = Instant::now();
-        let next = self.group.state.lock().next_change(self.id, now);
-        failure.map_or(Ok(next.map(|next| next.duration_since(now))), Err)
+        // Other messages may have become overdue meanwhile.
+        let next = self.group.state.lock().next_change(self.id, looked);
+        failure.map_or(Ok(next.map(|next| next.saturating_duration_since(Instant::now()))), Err)
     }
 }
 

@@ -4,6 +4,7 @@
 use std::fs;
 use std::time::Duration;
 
+use super::fault_disk::{Call, Hits};
 use super::scene::Scene;
 use crate::{
     Consumer, ConsumerOptions, Delivery, FlushMode, Message, QueueOffset, StartFrom, Store,
@@ -164,4 +165,25 @@ fn a_pool_loses_positions_with_the_messages() {
     let delivery = consumer.poll(1, LONG).unwrap().remove(0);
     assert!(consumer.retry_later(&delivery).unwrap());
     assert_eq!(rest(&scene.copy().open().unwrap()), [0]);
+}
+
+#[test]
+fn a_time_limit_that_ends_while_another_message_goes_back_is_noticed() {
+    let scene = Scene::new(FlushMode::Sync);
+    let store = scene.open().unwrap();
+    fill(&store, 2);
+    let mut options = ConsumerOptions::of_topic("t");
+    (options.start_from, options.consume_timeout_ms) = (StartFrom::First, 3_600_000);
+    let consumer = store.consumer_for_listener("g", options).unwrap();
+    let held = consumer.poll(2, LONG).unwrap();
+    let mut retries = store.scan(store.max_offset()).unwrap();
+    let sync = scene.disk.hold(Call::SyncData, "commitlog", Hits::From(1));
+    let time = Duration::from_millis(300);
+    assert!(held[1].extend(time) && held[0].extend(Duration::from_millis(1)));
+    sync.wait_for_call();
+    std::thread::sleep(time);
+    sync.open();
+    for _ in &held {
+        assert!(retries.next_timeout(LONG).unwrap().is_some());
+    }
 }
