@@ -1,13 +1,12 @@
 //! Frames on a connection between two processes.
 
-use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::sys::{Own, connect, receive_files, send_files, uninterrupted};
+use crate::sys::{Own, SharedMemory, connect, receive_files, send_files, uninterrupted};
 
 /// How long a member waits before it looks whether the writer still lives. A child that a dead
 /// writer has forked can keep the connection open.
@@ -86,11 +85,14 @@ impl Link {
     }
 
     /// Sends one byte and open files, in the place of an answer.
-    pub(super) fn send_files(&self, byte: u8, files: &[&File]) -> io::Result<()> {
+    pub(super) fn send_files(&self, byte: u8, files: &[&SharedMemory]) -> io::Result<()> {
         uninterrupted(|| send_files(self.0.get()?, byte, files))
     }
 
-    pub(super) fn receive_files(&self, goes_on: impl Fn() -> bool) -> io::Result<(u8, Vec<File>)> {
+    pub(super) fn receive_files(
+        &self,
+        goes_on: impl Fn() -> bool,
+    ) -> io::Result<(u8, Vec<SharedMemory>)> {
         loop {
             match receive_files(self.0.get()?) {
                 Err(error) => wait_after(error, &goes_on)?,

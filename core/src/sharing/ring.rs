@@ -7,7 +7,6 @@
 //! Only its own member maps a slot, and the writer copies a request before it looks at it. All
 //! members map the *bell*, but a wrong value there only delays the others by [`LOOK_AFTER`].
 
-use std::fs::File;
 use std::io;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, SeqCst};
 use std::time::{Duration, Instant};
@@ -17,7 +16,7 @@ use super::wire::{Frame, malformed};
 use crate::error::Result;
 use crate::sys::region::Region;
 use crate::sys::words::Words;
-use crate::sys::{Access, Own, new_memory};
+use crate::sys::{Access, Own, SharedMemory, new_memory};
 
 /// How long a member waits before it wakes the writer again. This fails if the writer has gone.
 const LOOK_AFTER: Duration = Duration::from_millis(5);
@@ -36,7 +35,7 @@ type Bell = Words<2>;
 /// The writer's side.
 #[derive(Debug)]
 pub(super) struct Ring {
-    memory: Own<File>,
+    memory: Own<SharedMemory>,
     bell: Bell,
     /// The number of the last slot. Numbers only choose whom to wake, so they may repeat.
     last: u8,
@@ -130,7 +129,7 @@ impl Slot {
 
 impl Seat {
     /// Takes what [`Ring::add`] has sent. `None` if one of the processes cannot share memory.
-    pub(super) fn new(number: u8, files: &[File]) -> Option<Self> {
+    pub(super) fn new(number: u8, files: &[SharedMemory]) -> Option<Self> {
         let [slot, bell] = files else { return None };
         Some(Self { slot: Slot { words: map(slot).ok()?, number }, bell: map(bell).ok()? })
     }
@@ -168,7 +167,7 @@ impl Seat {
     }
 }
 
-fn map<const N: usize>(memory: &File) -> io::Result<Words<N>> {
+fn map<const N: usize>(memory: &SharedMemory) -> io::Result<Words<N>> {
     let region = Region::map(memory, size_of::<[u64; N]>(), Access::Write)?;
     Words::new(region).ok_or_else(|| io::ErrorKind::InvalidData.into())
 }

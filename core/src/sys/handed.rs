@@ -13,6 +13,9 @@ use rustix::net::{
 
 use super::own::apart_from_streams;
 
+/// It has a descriptor, but is on no disk.
+pub(crate) type SharedMemory = File;
+
 /// Room for the descriptors that come with one byte.
 const SPACE: usize = rustix::cmsg_space!(ScmRights(2));
 
@@ -23,7 +26,7 @@ const FLAGS: (SendFlags, RecvFlags) = (SendFlags::empty(), RecvFlags::empty());
 
 /// Makes memory of zeros. No process can change its length, because a shorter one would take pages
 /// from under the others. Only Linux has this.
-pub(crate) fn new_memory(bytes: usize) -> io::Result<File> {
+pub(crate) fn new_memory(bytes: usize) -> io::Result<SharedMemory> {
     #[cfg(target_os = "linux")]
     {
         use rustix::fs::{MemfdFlags, SealFlags, fcntl_add_seals, memfd_create};

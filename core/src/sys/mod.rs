@@ -32,7 +32,7 @@ pub(crate) mod words;
 pub(crate) use at::{is_unfinished_copy, not_a_directory, open_directory};
 pub(crate) use clone::{clone_file, exchange, give_back};
 pub(crate) use gate::Gate;
-pub(crate) use handed::{new_memory, receive_files, send_files};
+pub(crate) use handed::{SharedMemory, new_memory, receive_files, send_files};
 pub(crate) use limits::{descriptor_limit, reached_mapping_limit};
 pub(crate) use lock::{
     FileLock, LAST_BYTE, LockRefused, has_open, is_first_byte_locked, is_other_byte_locked,
