@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import sys
 import threading
@@ -33,7 +34,9 @@ class _Log(logging.LoggerAdapter[logging.Logger]):
                 raise
             # Handlers of `logging` report their own errors in this way, too.
             if logging.raiseExceptions and sys.stderr:
-                traceback.print_exc()
+                # The standard error output may be closed.
+                with contextlib.suppress(Exception):
+                    traceback.print_exc()
 
 
 # The logger has no handler. If the program configures no logging, Python prints warnings and errors

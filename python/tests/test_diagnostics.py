@@ -95,6 +95,18 @@ def test_a_handler_that_fails_costs_one_line(
     caplog.clear()
 
 
+def test_logging_goes_on_if_the_failure_of_a_handler_cannot_be_printed(directory: Path) -> None:
+    code = (
+        "import cairnlog, logging, sys\n"
+        "class Failing(logging.Handler):\n"
+        "    def emit(self, record): print(record.getMessage()); raise LookupError\n"
+        "logging.basicConfig(level=logging.INFO, handlers=[Failing()])\n"
+        "sys.stderr.close()\n"
+        "cairnlog.Store.open(sys.argv[1], segment_size_bytes='1M').close()\n"
+    )
+    assert "store closed" in run_program(code, directory).stdout
+
+
 def test_the_last_lines_are_logged_at_exit_and_none_without_a_handler(directory: Path) -> None:
     code = (
         "import cairnlog, logging, sys\n"
