@@ -21,13 +21,20 @@ const MOST_ERRORS: usize = 4096;
 #[derive(Debug, Clone)]
 pub struct Delivery {
     pub(super) message: MessageView,
-    pub(super) receiver: Arc<Receiver>,
-    pub(super) queue: Arc<QueueKey>,
+    pub(super) way: Arc<Way>,
     pub(super) place: usize,
     /// The queue offset of the message in the queue from which it was read.
     pub(super) offset: u64,
     pub(super) epoch: u32,
     pub(super) tries: i32,
+}
+
+/// From which queue to which consumer messages come. Those of one read share it, so that each
+/// counts only one reference.
+#[derive(Debug)]
+pub(super) struct Way {
+    pub(super) queue: Arc<QueueKey>,
+    pub(super) receiver: Arc<Receiver>,
 }
 
 impl Delivery {
@@ -42,7 +49,7 @@ impl Delivery {
     /// up.
     #[must_use]
     pub fn topic(&self) -> String {
-        first_topic(&self.receiver.group, &self.queue.0, &self.message)
+        first_topic(&self.way.receiver.group, &self.way.queue.0, &self.message)
     }
 
     /// The id of the message, which is the same for each try. A program that must not do the same
@@ -52,7 +59,7 @@ impl Delivery {
     /// record, whose own id is another one.
     #[must_use]
     pub fn id(&self) -> String {
-        first_id(&self.queue.0, &self.message)
+        first_id(&self.way.queue.0, &self.message)
     }
 
     /// How often the message failed before.
@@ -68,7 +75,7 @@ impl Delivery {
     /// Returns false if the consumer no longer has the message in hand, or if the store was closed.
     #[must_use = "the message may no longer be in hand"]
     pub fn extend(&self, time: Duration) -> bool {
-        let consumer = self.receiver.consumer.upgrade();
+        let consumer = self.way.receiver.consumer.upgrade();
         consumer.is_some_and(|consumer| consumer.extend(&self.handed_out(), time))
     }
 
@@ -76,12 +83,12 @@ impl Delivery {
     /// then has the first 1024 bytes of the text, as [`PROPERTY_ERROR`](crate::PROPERTY_ERROR).
     /// The panic of a listener is noted without this call.
     pub fn note_error(&self, error: &str) {
-        self.receiver.note_error(self.message.physical_offset(), error);
+        self.way.receiver.note_error(self.message.physical_offset(), error);
     }
 
     /// The error that was noted.
     pub(crate) fn error(&self) -> Option<String> {
-        self.receiver.errors.lock().get(&self.message.physical_offset()).cloned()
+        self.way.receiver.errors.lock().get(&self.message.physical_offset()).cloned()
     }
 
     /// Call this when the try has ended. The next one can fail for another reason.
@@ -143,8 +150,8 @@ pub(crate) struct HandedOut {
 impl Delivery {
     pub(crate) fn handed_out(&self) -> HandedOut {
         HandedOut {
-            topic: self.queue.0.clone(),
-            queue_id: self.queue.1,
+            topic: self.way.queue.0.clone(),
+            queue_id: self.way.queue.1,
             offset: self.offset,
             place: self.place as u64,
             epoch: self.epoch,
@@ -154,10 +161,10 @@ impl Delivery {
     }
 
     pub(crate) fn new(message: MessageView, receiver: &Arc<Receiver>, of: &HandedOut) -> Self {
+        let queue = Arc::new((of.topic.clone(), of.queue_id));
         Self {
             message,
-            receiver: Arc::clone(receiver),
-            queue: Arc::new((of.topic.clone(), of.queue_id)),
+            way: Arc::new(Way { queue, receiver: Arc::clone(receiver) }),
             place: usize::try_from(of.place).unwrap_or(usize::MAX),
             offset: of.offset,
             epoch: of.epoch,

@@ -11,6 +11,7 @@
 //! offsets and wake members.
 
 mod allocate;
+mod by_offset;
 mod consumer;
 mod delivery;
 mod groups;

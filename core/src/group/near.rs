@@ -8,13 +8,14 @@ use std::time::{Duration, Instant};
 use parking_lot::MutexGuard;
 
 use super::consumer::Member;
-use super::delivery::{Delivery, Extendable, HandedOut, Receiver};
+use super::delivery::{Delivery, Extendable, HandedOut, Receiver, Way};
 use super::groups::{Group, Groups};
 use super::options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom, Tries};
 use super::position::{MemberId, Position, Read};
 use super::retry::{Retry, first_topic};
 use super::state::{GroupState, Joining, Next, QueueKey, Turn};
 use super::wake::{ConsumerWait, Polled};
+use crate::codec::RecordView;
 use crate::codec::properties::PROPERTY_EXPIRES;
 use crate::commit_log::{MessageView, read_at};
 use crate::dispatch::Dispatcher;
@@ -592,8 +593,7 @@ impl Membership {
     fn skip_expired(&self, found: &mut Vec<Delivery>) -> usize {
         let before = found.len();
         found.retain(|one| {
-            let end = one.message.record().properties().find(PROPERTY_EXPIRES);
-            let end = end.and_then(|end| std::str::from_utf8(end).ok()?.parse::<i64>().ok());
+            let end = expires_ms(&one.message.record());
             let is_over = end.is_some_and(|end| end <= self.reading.clock.wall_ms());
             if is_over {
                 let mut state = self.group.state.lock();
@@ -630,11 +630,12 @@ impl Membership {
         read: &Read,
         tries: &[Option<i32>],
     ) -> Vec<Delivery> {
+        let (queue, receiver) = (Arc::clone(&turn.key), Arc::clone(&self.receiver));
+        let way = Arc::new(Way { queue, receiver });
         let deliver = |((message, (offsets, _)), tries): ((_, &(Range<u64>, _)), &Option<i32>)| {
             Some(Delivery {
                 message,
-                receiver: Arc::clone(&self.receiver),
-                queue: Arc::clone(&turn.key),
+                way: Arc::clone(&way),
                 place: turn.place,
                 offset: offsets.start,
                 epoch: turn.epoch,
@@ -642,7 +643,8 @@ impl Membership {
             })
         };
         let found = messages.into_iter().zip(&read.found).zip(tries).filter_map(deliver);
-        let deliveries: Vec<_> = found.collect();
+        let mut deliveries = Vec::with_capacity(tries.len());
+        deliveries.extend(found);
         if let Some(first) = deliveries.first() {
             let lag_ms = self.reading.clock.age_ms(first.message.store_timestamp_ms());
             let (lag_ns, count) = (lag_ms.saturating_mul(1_000_000), deliveries.len() as u64);
@@ -757,6 +759,14 @@ impl Extendable for Membership {
         self.timeouts.wakeup();
         was_held == Some(true)
     }
+}
+
+/// When the time of a message is over.
+fn expires_ms(record: &RecordView<'_>) -> Option<i64> {
+    // Few other properties have this letter of the name. Splitting the properties of each message
+    // makes a consumer 7 per cent slower.
+    memchr::memchr(b'X', record.properties_raw())?;
+    std::str::from_utf8(record.properties().find(PROPERTY_EXPIRES)?).ok()?.parse().ok()
 }
 
 /// The queue offset of a message in the queue from which it was read.

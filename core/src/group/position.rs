@@ -8,13 +8,13 @@
 //! 3. The offset of the group is that of its first message that is not done.
 //! 4. Whatever is done is stored at once where it survives the process ([`LivePosition`]).
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::Instant;
 
+use super::by_offset::ByOffset;
 use crate::state::LivePosition;
 
 /// A member of a group, in the order of joining.
@@ -33,7 +33,7 @@ const MOST_SAVED: usize = 10_000;
 #[derive(Debug, Default)]
 pub(super) struct Position {
     next: u64,
-    in_hand: BTreeMap<u64, InHand>,
+    in_hand: ByOffset<InHand>,
     waiting: BTreeMap<u64, Waiting>,
     /// For each interest, a queue offset before which no message waits for it.
     looked: BTreeMap<InterestId, u64>,
@@ -131,7 +131,7 @@ impl Position {
 
     /// The messages after [`Position::committed`] that are done, too.
     pub(super) fn done(&self) -> Vec<(u64, u64)> {
-        let in_hand = self.in_hand.iter().map(|(start, message)| (*start, message.end));
+        let in_hand = self.in_hand.iter().map(|(start, message)| (start, message.end));
         let waiting = self.waiting.iter().map(|(start, range)| (*start, range.end));
         let mut open: Vec<_> = in_hand.chain(waiting).collect();
         open.sort_unstable();
@@ -176,7 +176,7 @@ impl Position {
         // The program can store an offset that is after messages in hand.
         let mut in_hand = self.in_hand.iter();
         let in_hand = in_hand.find(|(_, message)| message.end > self.stored);
-        let in_hand = in_hand.map(|(offset, _)| *offset);
+        let in_hand = in_hand.map(|(offset, _)| offset);
         let waiting = self.waiting.first_key_value().map(|(offset, _)| *offset);
         debug_assert!(self.stored <= self.next, "messages are done that no member has read");
         [in_hand, waiting].into_iter().flatten().fold(self.next, u64::min).max(self.stored)
@@ -187,7 +187,7 @@ impl Position {
     }
 
     pub(super) fn is_in_hand(&self) -> bool {
-        !self.in_hand.is_empty()
+        self.in_hand.len() > 0
     }
 
     /// How many more messages a member can take in hand.
@@ -360,21 +360,18 @@ impl Position {
     /// Marks a message as done. Returns false if the member does not have it in hand.
     pub(super) fn finish(&mut self, member: MemberId, offset: u64, epoch: u32) -> bool {
         let before = if cfg!(debug_assertions) { self.committed() } else { 0 };
-        match self.in_hand.entry(offset) {
-            Entry::Occupied(held) if epoch == self.epoch && held.get().is_of(member) => {
-                let end = held.remove().end;
-                debug_assert!(before <= self.committed(), "a group goes back by itself");
-                self.save_done(offset..end);
-                true
-            }
-            _ => false,
+        let is_held = self.holds(member, offset, epoch);
+        if is_held && let Some(message) = self.in_hand.remove(offset) {
+            debug_assert!(before <= self.committed(), "a group goes back by itself");
+            self.save_done(offset..message.end);
         }
+        is_held
     }
 
     /// Hands a message out again, if the member has it in hand.
     pub(super) fn give_back(&mut self, member: MemberId, offset: u64, epoch: u32) {
         if self.holds(member, offset, epoch)
-            && let Some(message) = self.in_hand.remove(&offset)
+            && let Some(message) = self.in_hand.remove(offset)
         {
             self.wait(offset, &message, message.tries);
         }
@@ -382,7 +379,7 @@ impl Position {
 
     /// Whether a member can acknowledge a message.
     pub(super) fn holds(&self, member: MemberId, offset: u64, epoch: u32) -> bool {
-        let message = self.in_hand.get(&offset).filter(|_| epoch == self.epoch);
+        let message = self.in_hand.get(offset).filter(|_| epoch == self.epoch);
         message.is_some_and(|message| message.is_of(member))
     }
 
@@ -396,7 +393,7 @@ impl Position {
         due: Option<Instant>,
     ) -> bool {
         let is_held = self.holds(member, offset, epoch);
-        let message = self.in_hand.get_mut(&offset).filter(|_| is_held);
+        let message = self.in_hand.get_mut(offset).filter(|_| is_held);
         if let Some(message) = message.filter(|message| message.holder.due.is_some()) {
             message.holder.due = due;
             self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
@@ -408,7 +405,7 @@ impl Position {
     /// [`Position::end_return`]. Returns false if the member does not have it in hand.
     pub(super) fn begin_return(&mut self, member: MemberId, offset: u64, epoch: u32) -> bool {
         let is_held = self.holds(member, offset, epoch);
-        if let Some(message) = self.in_hand.get_mut(&offset).filter(|_| is_held) {
+        if let Some(message) = self.in_hand.get_mut(offset).filter(|_| is_held) {
             message.goes_back = true;
         }
         is_held
@@ -422,12 +419,12 @@ impl Position {
         }
         if arrived {
             // The member may have left meanwhile. Then the message waits for another one.
-            let in_hand = self.in_hand.remove(&offset).map(|message| message.end);
+            let in_hand = self.in_hand.remove(offset).map(|message| message.end);
             let end = in_hand.or_else(|| Some(self.waiting.remove(&offset)?.end));
             if let Some(end) = end {
                 self.save_done(offset..end);
             }
-        } else if let Some(message) = self.in_hand.get_mut(&offset) {
+        } else if let Some(message) = self.in_hand.get_mut(offset) {
             message.goes_back = false;
             self.overdue_from = [self.overdue_from, message.holder.due].into_iter().flatten().min();
         }
@@ -452,13 +449,11 @@ impl Position {
         which: impl Fn(u64, &InHand) -> bool,
         is_failed: impl Fn(u64) -> bool,
     ) {
-        let in_hand = std::mem::take(&mut self.in_hand);
-        for (offset, message) in in_hand {
-            if which(offset, &message) {
+        let chosen = self.in_hand.iter().filter(|(offset, message)| which(*offset, message));
+        for offset in chosen.map(|(offset, _)| offset).collect::<Vec<_>>() {
+            if let Some(message) = self.in_hand.remove(offset) {
                 let tries = message.tries.saturating_add(i32::from(is_failed(offset)));
                 self.wait(offset, &message, tries);
-            } else {
-                self.in_hand.insert(offset, message);
             }
         }
     }
@@ -483,10 +478,10 @@ impl Position {
     /// to the retry topic, and then calls [`Position::end_return`].
     pub(super) fn begin_returns(&mut self, now: Instant) -> Vec<u64> {
         let mut overdue = Vec::new();
-        for (offset, message) in &mut self.in_hand {
+        for (offset, message) in self.in_hand.iter_mut() {
             if message.holder.is_listener && message.is_due(now) {
                 message.goes_back = true;
-                overdue.push(*offset);
+                overdue.push(offset);
             }
         }
         self.find_next_due();
