@@ -11,6 +11,9 @@ use crate::error::{Error, Result};
 use crate::message::{Due, EncodedBatch, Message, milliseconds};
 use crate::offset::{AppendResult, PhysicalOffset};
 
+/// What an empty message takes in a frame.
+const LEAST_MESSAGE_BYTES: usize = 13;
+
 /// Messages to append, as the calls of [`Store`](crate::Store) take them.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Appends<'a> {
@@ -65,7 +68,7 @@ impl<'a> Appends<'a> {
         }
     }
 
-    /// Writes the messages. [`Arrived`] reads them.
+    /// Writes the messages. [`with_appends`] reads them.
     pub(crate) fn put(&self, frame: &mut Frame) {
         let (kind, batch) = match self {
             Self::Each(messages) => {
@@ -137,51 +140,48 @@ impl Wire<'_> for Due {
     }
 }
 
-/// A message from a frame, with its lists.
-#[derive(Debug)]
-struct ArrivedMessage<'a> {
-    message: Message<'a>,
+/// The keys and the properties of all messages of a frame. With lists of its own, a small message
+/// would take longer to allocate than to append.
+#[derive(Debug, Default)]
+struct Lists<'a> {
     keys: Vec<&'a str>,
     properties: Vec<(&'a str, &'a str)>,
 }
 
-impl<'a> ArrivedMessage<'a> {
-    fn take(fields: &mut Fields<'a>) -> Result<Self> {
-        let (topic, queue_id) = fields.take()?;
-        let message = Message::new(topic, fields.take()?).queue_id(queue_id);
-        if !fields.take::<bool>()? {
-            return Ok(Self { message, keys: Vec::new(), properties: Vec::new() });
-        }
-        let (tag, keys, properties) = (fields.take()?, fields.take()?, fields.take()?);
-        let (flag, sys_flag) = fields.take()?;
-        let (born_timestamp_ms, born_host) = fields.take()?;
-        let (reconsume_times, prepared_transaction_offset) = fields.take()?;
-        let (delay_level, wait_store_ok) = fields.take()?;
-        let (due, unique_key) = fields.take()?;
-        let (expires, priority): (Option<i64>, u32) = fields.take()?;
-        let expires = expires.map(|ms| Duration::from_millis(ms.unsigned_abs()));
-        let message = Message {
-            tag,
-            flag,
-            sys_flag,
-            born_timestamp_ms,
-            born_host,
-            reconsume_times,
-            prepared_transaction_offset,
-            delay_level,
-            due,
-            expires,
-            priority,
-            unique_key,
-            wait_store_ok,
-            ..message
-        };
-        Ok(Self { message, keys, properties })
+/// Reads a message without its keys and properties, which it adds to the lists.
+#[inline]
+fn take_message<'a>(fields: &mut Fields<'a>, lists: &mut Lists<'a>) -> Result<Message<'a>> {
+    let (topic, queue_id) = fields.take()?;
+    let message = Message::new(topic, fields.take()?).queue_id(queue_id);
+    if !fields.take::<bool>()? {
+        return Ok(message);
     }
-
-    fn message(&self) -> Message<'_> {
-        self.message.keys(&self.keys).properties(&self.properties)
-    }
+    let tag = fields.take()?;
+    fields.add_list(&mut lists.keys)?;
+    fields.add_list(&mut lists.properties)?;
+    let (flag, sys_flag) = fields.take()?;
+    let (born_timestamp_ms, born_host) = fields.take()?;
+    let (reconsume_times, prepared_transaction_offset) = fields.take()?;
+    let (delay_level, wait_store_ok) = fields.take()?;
+    let (due, unique_key) = fields.take()?;
+    let (expires, priority): (Option<i64>, u32) = fields.take()?;
+    let expires = expires.map(|ms| Duration::from_millis(ms.unsigned_abs()));
+    Ok(Message {
+        tag,
+        flag,
+        sys_flag,
+        born_timestamp_ms,
+        born_host,
+        reconsume_times,
+        prepared_transaction_offset,
+        delay_level,
+        due,
+        expires,
+        priority,
+        unique_key,
+        wait_store_ok,
+        ..message
+    })
 }
 
 /// A message as the argument of a call. [`with_message`] reads it.
@@ -195,74 +195,54 @@ pub(crate) fn with_message<T>(
     encoded: &[u8],
     take: impl FnOnce(&Message<'_>) -> Result<T>,
 ) -> Result<T> {
-    let mut fields = Fields(encoded);
-    let arrived = ArrivedMessage::take(&mut fields)?;
+    let (mut fields, mut lists) = (Fields(encoded), Lists::default());
+    let message = take_message(&mut fields, &mut lists)?;
     fields.end()?;
-    take(&arrived.message())
+    take(&message.keys(&lists.keys).properties(&lists.properties))
 }
 
-/// The messages of a frame.
-#[derive(Debug)]
-pub(crate) struct Arrived<'a> {
-    messages: Vec<ArrivedMessage<'a>>,
-    is_half: bool,
-    /// The items of a batch, and whether it is an inner one.
-    batch: Option<(&'a [u8], bool)>,
-}
-
-impl<'a> Arrived<'a> {
-    pub(crate) fn take(fields: &mut Fields<'a>) -> Result<Self> {
-        let kind: u8 = fields.take()?;
-        let count = if kind == 0 { fields.take()? } else { 1u32 };
-        // A wrong count cannot take much more memory than the frame has.
-        let mut messages = Vec::with_capacity((count as usize).min(fields.0.len() / 64));
-        for _ in 0..count {
-            messages.push(ArrivedMessage::take(fields)?);
-        }
-        let batch = match kind {
-            0 | 3 => None,
-            1 | 2 => Some((fields.take()?, kind == 2)),
-            _ => return Err(malformed()),
-        };
-        Ok(Self { messages, is_half: kind == 3, batch })
+/// Reads the messages at the end of a frame, and appends them with the function. Each gets a
+/// property with its sender, with a number from that of `first` on. Fails if the frame is
+/// malformed.
+pub(crate) fn with_appends<T>(
+    mut fields: Fields<'_>,
+    first: Sender,
+    append: impl FnOnce(Appends<'_>) -> Result<T>,
+) -> Result<T> {
+    let kind: u8 = fields.take()?;
+    let count = if kind == 0 { fields.take::<u32>()? as usize } else { 1 };
+    // A wrong count must not take memory.
+    if count > fields.0.len() / LEAST_MESSAGE_BYTES {
+        return Err(malformed());
     }
-
-    /// Appends the messages with the function, after it was noted in them who has sent them: their
-    /// session, and a number from `first` on.
-    pub(crate) fn append<T>(
-        self,
-        session: u64,
-        first: u64,
-        append: impl FnOnce(Appends<'_>) -> T,
-    ) -> T {
-        // All values share one text, and all properties one list. Otherwise allocating them would
-        // take longer than appending a small message.
-        let mut senders = String::with_capacity(24 * self.messages.len());
-        let mut ends = Vec::with_capacity(self.messages.len());
-        for place in 0..self.messages.len() as u64 {
-            Sender { session, number: first.wrapping_add(place) }.write(&mut senders);
-            ends.push(senders.len());
-        }
-        let (mut properties, mut begin) = (Vec::with_capacity(ends.len()), 0);
-        for (message, end) in self.messages.iter().zip(&mut ends) {
-            // A program may have copied all properties of another message.
-            let own = message.properties.iter().filter(|(name, _)| *name != PROPERTY_SENDER);
-            properties.extend(own.copied().chain([(PROPERTY_SENDER, &senders[begin..*end])]));
-            begin = std::mem::replace(end, properties.len());
-        }
-        let begins = [0].into_iter().chain(ends.iter().copied());
-        let lists = begins.zip(&ends).map(|(begin, end)| &properties[begin..*end]);
-        let messages = self.messages.iter().zip(lists);
-        let messages: Vec<_> = messages.map(|(it, list)| it.message().properties(list)).collect();
-        match (self.batch, messages.first()) {
-            (Some((items, is_inner)), Some(shared)) => {
-                let batch = EncodedBatch { shared: *shared, items };
-                append(if is_inner { Appends::InnerBatch(batch) } else { Appends::Batch(batch) })
-            }
-            (None, Some(message)) if self.is_half => append(Appends::Half(message)),
-            _ => append(Appends::Each(&messages)),
-        }
+    let senders = first.values(count);
+    // From here on, messages also borrow from `senders`.
+    let mut fields = Fields(fields.0);
+    let (mut messages, mut sizes) = (Vec::with_capacity(count), Vec::with_capacity(count));
+    let mut lists = Lists { keys: Vec::new(), properties: Vec::with_capacity(count) };
+    for sender in senders.split_terminator(' ') {
+        let (keys, properties) = (lists.keys.len(), lists.properties.len());
+        messages.push(take_message(&mut fields, &mut lists)?);
+        // A program may have copied all properties of another message.
+        let is_sender = |(name, _): &mut (&str, &str)| *name == PROPERTY_SENDER;
+        lists.properties.extract_if(properties.., is_sender).for_each(drop);
+        lists.properties.push((PROPERTY_SENDER, sender));
+        sizes.push((lists.keys.len() - keys, lists.properties.len() - properties));
     }
+    let (mut keys, mut properties) = (&*lists.keys, &*lists.properties);
+    for (message, sizes) in messages.iter_mut().zip(sizes) {
+        (message.keys, keys) = keys.split_at(sizes.0);
+        (message.properties, properties) = properties.split_at(sizes.1);
+    }
+    let appends = match (kind, &*messages) {
+        (0, messages) => Appends::Each(messages),
+        (1, &[shared]) => Appends::Batch(EncodedBatch { shared, items: fields.take()? }),
+        (2, &[shared]) => Appends::InnerBatch(EncodedBatch { shared, items: fields.take()? }),
+        (3, [message]) => Appends::Half(message),
+        _ => return Err(malformed()),
+    };
+    fields.end()?;
+    append(appends)
 }
 
 /// When the writer answers an append.
@@ -298,14 +278,19 @@ pub(crate) struct Sender {
 }
 
 impl Sender {
-    /// Adds the value of the property to a text: both numbers as hexadecimal digits.
-    fn write(self, text: &mut String) {
-        for (number, end) in [(self.session, "."), (self.number, "")] {
+    /// The values of the property for this sender and the next ones, each with a space after it. A
+    /// value has both numbers as hexadecimal digits.
+    fn values(self, count: usize) -> String {
+        let session = format!("{:x}.", self.session);
+        let mut text = String::with_capacity(24 * count);
+        for number in (0..count as u64).map(|place| self.number.wrapping_add(place)) {
+            text.push_str(&session);
             for place in (0..=number.checked_ilog2().unwrap_or(0) / 4).rev() {
                 text.push(b"0123456789abcdef"[(number >> (4 * place)) as usize % 16].into());
             }
-            text.push_str(end);
+            text.push(' ');
         }
+        text
     }
 
     /// The sender of a record, if it came from a member.
@@ -330,4 +315,43 @@ pub(crate) struct Positions {
 structs! {
     Appended { end, results, error }
     Positions { end, durable, dispatched }
+    Sender { session, number }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIRST: Sender = Sender { session: 0xab, number: 0xf };
+
+    #[test]
+    fn each_message_arrives_with_its_own_lists_and_one_sender() {
+        let plain = Message::new("", b"");
+        let sent = [
+            plain.keys(&["a", "b"]).properties(&[(PROPERTY_SENDER, "1.1"), ("to", "north")]),
+            plain,
+            plain.keys(&["c"]).tag("new"),
+        ];
+        let arrived = [
+            sent[0].properties(&[("to", "north"), (PROPERTY_SENDER, "ab.f")]),
+            sent[1].properties(&[(PROPERTY_SENDER, "ab.10")]),
+            sent[2].properties(&[(PROPERTY_SENDER, "ab.11")]),
+        ];
+        let mut frame = Frame::new();
+        Appends::Each(&sent).put(&mut frame);
+        let are_right =
+            |appends: Appends<'_>| Ok(matches!(appends, Appends::Each(all) if all == arrived));
+        assert!(with_appends(Fields(frame.fields()), FIRST, are_right).unwrap());
+    }
+
+    #[test]
+    fn a_frame_is_refused_only_if_it_has_no_room_for_its_messages() {
+        let mut frame = Frame::new();
+        Appends::Each(&[Message::new("", b""); 100]).put(&mut frame);
+        let mut fields = frame.fields().to_vec();
+        let count = |fields: &[u8]| with_appends(Fields(fields), FIRST, |all| Ok(all.numbers()));
+        assert_eq!(count(&fields).unwrap(), 100);
+        fields[1..5].fill(0xff);
+        count(&fields).unwrap_err();
+    }
 }

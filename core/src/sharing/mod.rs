@@ -26,7 +26,7 @@ mod session;
 mod wire;
 
 pub(crate) use appends::{
-    AnswerWhen, Appended, Appends, Arrived, Positions, Sender, encoded_message, with_message,
+    AnswerWhen, Appended, Appends, Positions, Sender, encoded_message, with_appends, with_message,
 };
 pub(crate) use connection::Line;
 pub(crate) use gather::Gather;

@@ -27,6 +27,7 @@ impl Frame {
         self.0.reserve(bytes);
     }
 
+    #[inline]
     pub(crate) fn put<'a>(&mut self, value: &impl Wire<'a>) {
         value.put(self);
     }
@@ -63,10 +64,21 @@ pub(crate) struct Fields<'a>(pub(super) &'a [u8]);
 
 impl<'a> Fields<'a> {
     /// The next field. Fails if there is no such value.
+    #[inline]
     pub(crate) fn take<T: Wire<'a>>(&mut self) -> Result<T> {
         T::take(self)
     }
 
+    /// Adds the values of the next field, which is a list.
+    pub(super) fn add_list<T: Wire<'a>>(&mut self, values: &mut Vec<T>) -> Result<()> {
+        // No memory is taken before the values are there, so a wrong number costs nothing.
+        for _ in 0..self.take::<u32>()? {
+            values.push(self.take()?);
+        }
+        Ok(())
+    }
+
+    #[inline]
     fn bytes(&mut self, count: usize) -> Result<&'a [u8]> {
         let (taken, rest) = self.0.split_at_checked(count).ok_or_else(malformed)?;
         self.0 = rest;
@@ -221,13 +233,8 @@ impl<'a, T: Wire<'a>> Wire<'a> for Vec<T> {
     }
 
     fn take(fields: &mut Fields<'a>) -> Result<Self> {
-        // No memory is taken before the values are there, so a wrong number costs nothing.
-        let count: u32 = fields.take()?;
         let mut values = Self::new();
-        for _ in 0..count {
-            values.push(fields.take()?);
-        }
-        Ok(values)
+        fields.add_list(&mut values).map(|()| values)
     }
 }
 

@@ -216,7 +216,7 @@ impl Shared {
         let request = |appends: Appends<'_>| {
             let mut frame = Frame::new();
             frame.put(&APPEND);
-            frame.put(&(office.session.id(), senders.start));
+            frame.put(&Sender { session: office.session.id(), number: senders.start });
             frame.put(&when);
             appends.put(&mut frame);
             frame

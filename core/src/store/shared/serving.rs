@@ -9,8 +9,8 @@ use crate::flush::ended;
 use crate::message::Message;
 use crate::offset::{AppendResult, PhysicalOffset};
 use crate::sharing::{
-    AnswerWhen, Appended, Appends, Arrived, Fields, Frame, GATHER, Gather, HELLO, PROTOCOL,
-    Positions, Reply, Serve, malformed,
+    AnswerWhen, Appended, Appends, Fields, Frame, GATHER, Gather, HELLO, PROTOCOL, Positions,
+    Reply, Serve, malformed, with_appends,
 };
 use crate::status::Status;
 use crate::store::{Inner, Store};
@@ -93,13 +93,9 @@ impl Serve for Serving {
                 frame.put(&Ok(store.own()?.positions()));
             }
             APPEND => {
-                let (session, first) = fields.take()?;
-                let when = fields.take()?;
-                let messages = Arrived::take(&mut fields)?;
-                fields.end()?;
-                let inner = store.own()?;
-                let append = |appends: Appends<'_>| inner.append_for(appends, when);
-                frame.put(&Ok(messages.append(session, first, append)));
+                let ((first, when), inner) = (fields.take()?, store.own()?);
+                let append = |appends: Appends<'_>| Ok(inner.append_for(appends, when));
+                frame.put(&Ok(with_appends(fields, first, append)?));
             }
             HOME => {
                 self.home = Some(fields.take()?);
@@ -130,11 +126,9 @@ impl Gather for Gathering {
 
     fn store(&mut self, mut fields: Fields<'_>) -> Result<Appended> {
         let store = self.0.store.upgrade().ok_or_else(ended)?;
-        let (number, (session, first)): (u8, _) = fields.take()?;
-        let (when, messages) = (fields.take()?, Arrived::take(&mut fields)?);
-        fields.end()?;
+        let (number, (first, when)): (u8, _) = fields.take()?;
         let inner = store.own()?;
-        messages.append(session, first, |appends| match (number, when, appends) {
+        with_appends(fields, first, |appends| match (number, when, appends) {
             (APPEND, AnswerWhen::Durable, Appends::Each(messages)) => {
                 let mut results = Vec::new();
                 let error = inner.writer.write_many(messages, &mut results).err();
