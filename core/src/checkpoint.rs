@@ -124,19 +124,15 @@ impl CheckpointFile {
     /// Writes and syncs the checkpoint of a store that is being opened, with the present places of
     /// the store.
     pub(crate) fn write_places(&self, places: Places) -> Result<()> {
-        let path = self.store_path.join(CHECKPOINT_FILE);
-        let mut identity = self.disk.identity(&path);
+        let identity = || self.disk.identity(&self.store_path.join(CHECKPOINT_FILE));
         loop {
             *self.places.lock() =
-                Places { identity: identity.unwrap_or_default(), ..places.clone() };
+                Places { identity: identity().unwrap_or_default(), ..places.clone() };
             self.update(|_, _| {})?;
-            // If this write created the file, the identity was still unknown. Then the file is
-            // written again.
-            let written_to = self.disk.identity(&path);
-            if written_to == identity {
+            // If this write created the file, the identity may still be missing in it.
+            if self.places.lock().identity == identity().unwrap_or_default() {
                 return Ok(());
             }
-            identity = written_to;
         }
     }
 

@@ -184,7 +184,8 @@ impl StateFile {
 
     /// From now on, keeps what groups acknowledge after each write. `None` if that is impossible.
     pub(super) fn start_live(&mut self, boot_id: u64) -> Option<Arc<LivePositions>> {
-        let made = self.make_directory();
+        // The file counts only until the next boot, so its directory needs no sync.
+        let made = self.path.parent().map_or(Ok(()), |config| self.disk.create_directory(config));
         let made =
             made.and_then(|()| LivePositions::create(&self.disk, &self.path, self.mark, boot_id));
         self.live = made

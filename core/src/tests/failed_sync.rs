@@ -277,6 +277,21 @@ fn f1_opening_syncs_only_files_that_hold_what_was_not_durable() {
     assert_eq!(scene.disk.count(Call::SyncData, "commitlog/"), 0);
 }
 
+/// Each sync takes about a tenth of the time of an opening.
+#[test]
+fn opening_makes_no_sync_twice() {
+    let scene = Scene::new(FlushMode::Sync);
+    let store = scene.open().unwrap();
+    assert_eq!(scene.disk.count(Call::SyncData, "checkpoint"), 3);
+    store.close().unwrap();
+    drop(store);
+    scene.disk.forget_calls();
+    let _store = scene.open().unwrap();
+    assert_eq!(scene.disk.count(Call::SyncData, "checkpoint"), 1);
+    // This one is for the file `abort`.
+    assert_eq!(scene.disk.count(Call::SyncDirectory, ""), 1);
+}
+
 /// An append that does not wait for a sync must survive a kill. If its write fails, it must not be
 /// acknowledged.
 #[test]

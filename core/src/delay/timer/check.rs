@@ -191,6 +191,7 @@ impl CheckFile {
         }
         if let Some(directory) = path.parent() {
             disk.create_directory(directory)?;
+            disk.sync_parent(directory)?;
         }
         let file = disk.create(path, CHECK_FILE_BYTES)?;
         file.write_all_at(&self.sector, 0)?;
