@@ -3,6 +3,9 @@
 
 use std::collections::VecDeque;
 
+/// The most slots that an empty map keeps. Each queue of each group has a map.
+const MOST_IDLE: usize = 32;
+
 /// Values by their queue offsets.
 #[derive(Debug)]
 pub(super) struct ByOffset<V> {
@@ -59,6 +62,9 @@ impl<V> ByOffset<V> {
         if self.slots.len() > 2 * self.len {
             self.slots.retain(|(_, value)| value.is_some());
         }
+        if self.len == 0 {
+            self.slots.shrink_to(MOST_IDLE);
+        }
         Some(value)
     }
 
@@ -82,6 +88,14 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn an_emptied_map_gives_its_memory_back() {
+        let mut map = ByOffset::default();
+        (0..1000).for_each(|offset| map.insert(offset, offset));
+        (0..1000).for_each(|offset| assert_eq!(map.remove(offset), Some(offset)));
+        assert!(map.slots.capacity() <= MOST_IDLE);
+    }
 
     proptest! {
         #[test]

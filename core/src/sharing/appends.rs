@@ -211,7 +211,7 @@ pub(crate) fn with_appends<T>(
 ) -> Result<T> {
     let kind: u8 = fields.take()?;
     let count = if kind == 0 { fields.take::<u32>()? as usize } else { 1 };
-    // A wrong count must not take memory.
+    // A wrong count must not take more memory than a right one.
     if count > fields.0.len() / LEAST_MESSAGE_BYTES {
         return Err(malformed());
     }
