@@ -606,6 +606,28 @@ fn a_late_consumer_keeps_its_messages() {
     check_holders(&said, 2000, &HashSet::new());
 }
 
+/// A writer that comes and goes before a late consumer has connected thinks that it was alone.
+#[test]
+fn a_late_consumer_keeps_its_messages_after_a_writer_that_it_never_met() {
+    const TEST: &str = "a_late_consumer_keeps_its_messages";
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_with_messages(directory.path(), 1000);
+    let said = Acknowledged::default();
+    let late = start_in(TEST, directory.path(), &said);
+    wait_for_more(&said, 100);
+    late.signal("-STOP");
+    store.close().unwrap();
+    Store::open(directory.path(), &options()).unwrap().close().unwrap();
+    let store = Store::open(directory.path(), &options()).unwrap();
+    let consumer = store.consumer("g", ConsumerOptions::of_topic("t")).unwrap();
+    assert!(consumer.poll(1, Duration::from_millis(200)).unwrap().is_empty());
+    consumer.close();
+    late.signal("-CONT");
+    wait_until_done(directory.path());
+    drop(late);
+    check_holders(&said, 1000, &HashSet::new());
+}
+
 fn open_with_messages(path: &Path, count: usize) -> Store {
     let store = Store::open(path, &options()).unwrap();
     store.create_topic("t", 8).unwrap();

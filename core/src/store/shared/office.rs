@@ -232,19 +232,17 @@ impl Office {
         (options.shared, options.lock_timeout_ms) = (false, 0);
         options.flush_consume_queue_interval_ms =
             NOTE_EVERY_MS.min(options.flush_consume_queue_interval_ms);
-        let (mut socket, mut had_others) = (None, false);
+        let mut socket = None;
         let listen = || {
             // Members can connect from now on. They wait until recovery is done.
-            had_others = has_socket(&self.path);
             let listening = StoreSocket::listen(&self.path);
             socket = Some(listening.or_fail("cannot listen in", &self.path)?);
             Ok(|| remove_socket(&self.path))
         };
         let environment = Environment::of_this_machine();
         let store = Store::open_when_locked(&self.path, &options, &environment, listen)?;
-        if had_others {
-            store.own()?.visitors.expect_others();
-        }
+        // Also if the last writer has removed its socket: it may have gone before they connected.
+        store.own()?.visitors.expect_others();
         let (store, socket) = (Arc::new(store), socket.ok_or_else(ended)?);
         let (shown, own) = (Arc::downgrade(&store), Weak::clone(&self.own));
         let begin = move || {
