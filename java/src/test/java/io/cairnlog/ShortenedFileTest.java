@@ -111,10 +111,10 @@ class ShortenedFileTest extends StoreTestCase {
       }
       shorten(file);
       try {
-        // The JVM throws the error some time after the access.
-        for (int i = 0; i < 1000; i++) {
-          sum(mapped);
-        }
+        mapped.get(1 << 15);
+        // After an access in compiled code, the JVM throws the error only when the thread next
+        // calls it. Further accesses may never do that. An array of arrays does.
+        Reference.reachabilityFence(new byte[1][1]);
       } catch (InternalError error) {
         return;
       }
