@@ -184,11 +184,7 @@ impl StateFile {
 
     /// From now on, keeps what groups acknowledge after each write. `None` if that is impossible.
     pub(super) fn start_live(&mut self, boot_id: u64) -> Option<Arc<LivePositions>> {
-        // The file counts only until the next boot, so its directory needs no sync.
-        let made = self.path.parent().map_or(Ok(()), |config| self.disk.create_directory(config));
-        let made =
-            made.and_then(|()| LivePositions::create(&self.disk, &self.path, self.mark, boot_id));
-        self.live = made
+        self.live = LivePositions::start(&self.disk, &self.path, self.mark, boot_id)
             .inspect_err(|error| {
                 let what = "if the process is killed, groups get messages again";
                 tracing::warn!(%error, path = %self.path.display(), "{what}");

@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 
 use super::beside;
 use crate::sys::crc;
-use crate::sys::disk::{Access, Disk, DiskFile, IfExists};
+use crate::sys::disk::{Access, Disk, IfExists};
 use crate::sys::words::Words;
 
 const SUFFIX: &str = ".live";
@@ -60,7 +60,7 @@ const DONE_WORDS: usize = 1 + RING_WORDS as usize;
 const FIRST_BYTES: usize = 64 * 1024;
 const MOST_BYTES: usize = 256 << 20;
 
-/// The open file.
+/// The file. It is made when it is first needed, because many stores have no groups.
 #[derive(Debug)]
 pub(crate) struct LivePositions {
     table: Mutex<Table>,
@@ -70,8 +70,9 @@ pub(crate) struct LivePositions {
 struct Table {
     disk: Arc<dyn Disk>,
     path: PathBuf,
+    head: [u64; HEAD_WORDS],
     /// The whole file. When it grows, older blocks keep the mapping that they have.
-    words: Arc<Words<0>>,
+    words: Option<Arc<Words<0>>>,
     /// The number of words in use.
     used: usize,
     /// Where the positions are, by key and queue id.
@@ -125,34 +126,35 @@ pub(super) fn mark_of(bytes: &[u8]) -> u64 {
 }
 
 impl LivePositions {
-    /// Makes a new file for the present content of the state file at `path`.
-    pub(super) fn create(
+    /// Begins anew for the present content of the state file at `path`.
+    pub(super) fn start(
         disk: &Arc<dyn Disk>,
         path: &Path,
         mark: u64,
         boot_id: u64,
     ) -> io::Result<Arc<Self>> {
-        let path = beside(path, SUFFIX);
+        let (disk, path) = (Arc::clone(disk), beside(path, SUFFIX));
         disk.remove(&path).if_exists()?;
-        let file = disk.create(&path, 0)?;
-        let words = grow(&*file, 0, FIRST_BYTES)?;
-        MARKS_AT.iter().for_each(|at| words.store(*at, mark));
-        words.store(BOOT_AT, boot_id);
-        words.store(MAGIC_AT, MAGIC);
-        let (places, used) = (HashMap::new(), HEAD_WORDS);
-        let disk = Arc::clone(disk);
-        let table = Mutex::new(Table { disk, path, words, used, places, is_full: false });
-        Ok(Arc::new(Self { table }))
+        let (head, places, used) = ([0; HEAD_WORDS], HashMap::new(), HEAD_WORDS);
+        let mut table = Table { disk, path, head, words: None, used, places, is_full: false };
+        MARKS_AT.iter().for_each(|at| table.set_head(*at, mark));
+        table.set_head(BOOT_AT, boot_id);
+        table.set_head(MAGIC_AT, MAGIC);
+        if mark != 0 {
+            // The store has groups. They must be able to go on if the disk gets full.
+            table.reserve(0);
+        }
+        Ok(Arc::new(Self { table: Mutex::new(table) }))
     }
 
     /// Call this before the state file gets a new content.
     pub(super) fn begin_write(&self, mark: u64) {
-        self.table.lock().words.store(MARKS_AT[1], mark);
+        self.table.lock().set_head(MARKS_AT[1], mark);
     }
 
     /// Call this when the state file has the new content.
     pub(super) fn end_write(&self, mark: u64) {
-        self.table.lock().words.store(MARKS_AT[0], mark);
+        self.table.lock().set_head(MARKS_AT[0], mark);
     }
 
     /// The position of a group in a queue. `None` if there is no room for it.
@@ -160,16 +162,16 @@ impl LivePositions {
         let mut table = self.table.lock();
         let known = table.places.get(key).and_then(|queues| queues.get(&queue_id)).copied();
         let place = known.or_else(|| table.add(key, queue_id))?;
-        let position = Block { words: Arc::clone(&table.words), place };
+        let position = Block { words: table.words.clone()?, place };
         let done = usize::try_from(position.get(DONE_AT)).ok().filter(|place| *place > 0);
-        let done = done.map(|place| Block { words: Arc::clone(&table.words), place });
+        let done = done.map(|place| Block { words: Arc::clone(&position.words), place });
         Some(LivePosition { positions: Arc::clone(self), position, done })
     }
 
     /// Forgets the positions with keys for which `is_gone` returns true.
     pub(super) fn forget(&self, is_gone: impl Fn(&str) -> bool) {
         let mut table = self.table.lock();
-        let words = Arc::clone(&table.words);
+        let Some(words) = table.words.clone() else { return };
         table.places.retain(|key, queues| {
             let is_gone = is_gone(key);
             let gone = queues.values().filter(|_| is_gone);
@@ -182,7 +184,7 @@ impl LivePositions {
     /// program still refers to then keeps neither its descriptor nor its mapping.
     pub(super) fn remove(&self) {
         let mut table = self.table.lock();
-        table.words.leave_file();
+        table.words.iter().for_each(|words| words.leave_file());
         table.is_full = true;
         if let Err(error) = table.disk.remove(&table.path).if_exists() {
             // The next opening does not need it, and replaces it.
@@ -192,6 +194,11 @@ impl LivePositions {
 }
 
 impl Table {
+    fn set_head(&mut self, at: usize, word: u64) {
+        self.head.get_mut(at).into_iter().for_each(|kept| *kept = word);
+        self.words.iter().for_each(|words| words.store(at, word));
+    }
+
     fn add(&mut self, key: &str, queue_id: i32) -> Option<usize> {
         let block = self.reserve(KEY_AT + key.len().div_ceil(8) + PROCESS_WORDS)?;
         block.set(QUEUE_AT, u64::from(queue_id.cast_unsigned()) << 32 | key.len() as u64);
@@ -207,32 +214,43 @@ impl Table {
 
     /// Takes words that are zero. The caller stores their number into the first one.
     fn reserve(&mut self, count: usize) -> Option<Block> {
-        while self.used + count > self.words.len() {
-            let bytes = self.words.len() * 8;
+        loop {
+            let bytes = self.words.as_ref().map_or(0, |words| words.len() * 8);
+            if (self.used + count) * 8 <= bytes {
+                break;
+            }
             if self.is_full || bytes >= MOST_BYTES {
                 return None;
             }
-            let file = self.disk.open(&self.path, Access::WriteShared);
-            match file.and_then(|file| grow(&*file, bytes, bytes * 2)) {
-                Ok(words) => self.words = words,
-                Err(error) => {
-                    self.is_full = true;
-                    let what = "if the process is killed, some groups get messages again";
-                    tracing::warn!(%error, "{what}");
-                }
+            if let Err(error) = self.grow(bytes) {
+                self.is_full = true;
+                let what = "if the process is killed, some groups get messages again";
+                tracing::warn!(%error, path = %self.path.display(), "{what}");
             }
         }
-        let block = Block { words: Arc::clone(&self.words), place: self.used };
+        let block = Block { words: self.words.clone()?, place: self.used };
         self.used += count;
         Some(block)
     }
-}
 
-/// Makes the file longer and maps it. Writes zeros, because an access to a mapping without space on
-/// the disk would fail.
-fn grow(file: &dyn DiskFile, from: usize, to: usize) -> io::Result<Arc<Words<0>>> {
-    file.write_all_at(&vec![0; to - from], from as u64)?;
-    Words::new(file.map(to, Access::Write)?).map(Arc::new).ok_or(io::ErrorKind::OutOfMemory.into())
+    /// Makes the file, or makes it longer, and maps it. Writes zeros, because an access to a
+    /// mapping without space on the disk would fail.
+    fn grow(&mut self, from: usize) -> io::Result<()> {
+        let file = if from > 0 {
+            self.disk.open(&self.path, Access::WriteShared)?
+        } else {
+            // The file counts only until the next boot, so its directory needs no sync.
+            self.path.parent().map_or(Ok(()), |config| self.disk.create_directory(config))?;
+            self.disk.create(&self.path, 0)?
+        };
+        let to = FIRST_BYTES.max(from * 2);
+        file.write_all_at(&vec![0; to - from], from as u64)?;
+        let words = Words::new(file.map(to, Access::Write)?).ok_or(io::ErrorKind::OutOfMemory)?;
+        // The magic number is the first word, and is stored last.
+        self.head.iter().enumerate().rev().for_each(|(at, word)| words.store(at, *word));
+        self.words = Some(Arc::new(words));
+        Ok(())
+    }
 }
 
 impl LivePosition {
@@ -358,7 +376,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("offsets.json");
         let disk: Arc<dyn Disk> = Arc::new(OsDisk);
-        let live = LivePositions::create(&disk, &path, 7, 1).unwrap();
+        let live = LivePositions::start(&disk, &path, 7, 1).unwrap();
         for number in 0..3000 {
             let name = "x".repeat(number % 200);
             live.position(&format!("{name}{number}@g"), -1).unwrap().store(number as u64);
@@ -401,5 +419,23 @@ mod tests {
         );
         live.end_write(8);
         assert_eq!(left(), []);
+    }
+
+    #[test]
+    fn a_store_without_groups_gets_the_file_with_the_first_position() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("config/offsets.json");
+        let disk: Arc<dyn Disk> = Arc::new(OsDisk);
+        let has_file = |mark| {
+            let live = LivePositions::start(&disk, &path, mark, 1).unwrap();
+            (beside(&path, SUFFIX).exists(), live)
+        };
+        assert!(has_file(7).0);
+        let (false, live) = has_file(0) else { panic!("the old file is left, or a new one made") };
+        live.begin_write(8);
+        live.end_write(8);
+        live.position("t@g", 3).unwrap().store(5);
+        assert_eq!(left_for(&OsDisk, &path, 8, 1).unwrap()[0].offset, 5);
+        assert_eq!(left_for(&OsDisk, &path, 0, 1).unwrap(), []);
     }
 }
