@@ -7,6 +7,7 @@
 mod places;
 mod set_clock;
 
+use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -105,6 +106,8 @@ pub(crate) struct CheckpointFile {
     content: Mutex<(StoreCheckpoint, Notes)>,
     places: Mutex<Places>,
     clock: Mutex<KnownClock>,
+    /// What the file has durably, if that is known.
+    written: Mutex<Vec<u8>>,
 }
 
 impl CheckpointFile {
@@ -118,22 +121,22 @@ impl CheckpointFile {
     ) -> Self {
         let store_path = store_path.to_path_buf();
         let (content, places) = (Mutex::new((fields, notes)), Mutex::default());
-        Self { disk, store_path, content, places, clock: Mutex::new(clock) }
+        Self {
+            disk,
+            store_path,
+            content,
+            places,
+            clock: Mutex::new(clock),
+            written: Mutex::default(),
+        }
     }
 
     /// Writes and syncs the checkpoint of a store that is being opened, with the present places of
     /// the store.
     pub(crate) fn write_places(&self, places: Places) -> Result<()> {
-        let identity = || self.disk.identity(&self.store_path.join(CHECKPOINT_FILE));
-        loop {
-            *self.places.lock() =
-                Places { identity: identity().unwrap_or_default(), ..places.clone() };
-            self.update(|_, _| {})?;
-            // If this write created the file, the identity may still be missing in it.
-            if self.places.lock().identity == identity().unwrap_or_default() {
-                return Ok(());
-            }
-        }
+        let identity = self.disk.identity(&self.store_path.join(CHECKPOINT_FILE));
+        *self.places.lock() = Places { identity: identity.unwrap_or_default(), ..places };
+        self.update(|_, _| {})
     }
 
     /// Sets the first offset of the log. The next write stores it.
@@ -177,17 +180,33 @@ impl CheckpointFile {
     ) -> Result<()> {
         let (mut fields, mut notes) = *content;
         change(&mut fields, &mut notes);
-        let clock = &self.clock.lock();
-        let places = &mut *self.places.lock();
-        let path = &self.store_path;
-        let encode = |places: &Places| encode(path, &fields, &notes, clock, places);
-        if write(&*self.disk, path, &encode(places))? && *places != Places::default() {
-            // Somebody removed the file while the store was open. The new one has another identity.
-            let identity = self.disk.identity(&path.join(CHECKPOINT_FILE));
-            places.identity = identity.unwrap_or_default();
-            write(&*self.disk, path, &encode(places))?;
-        }
+        let path = self.store_path.join(CHECKPOINT_FILE);
+        self.write(&path, &fields, &notes).or_fail("cannot write", &path)?;
         *content = (fields, notes);
+        Ok(())
+    }
+
+    fn write(&self, path: &Path, fields: &StoreCheckpoint, notes: &Notes) -> io::Result<()> {
+        let (clock, mut places) = (self.clock.lock(), self.places.lock());
+        let mut written = self.written.lock();
+        // After an error, nothing is known about the file.
+        let before = std::mem::take(&mut *written);
+        let opened = self.disk.open(path, Access::Write).if_exists()?;
+        let is_new = opened.is_none();
+        let file = opened.map_or_else(|| self.disk.create(path, 0), Ok)?;
+        if is_new && *places != Places::default() {
+            places.identity = self.disk.identity(path).unwrap_or_default();
+        }
+        let bytes = encode(&self.store_path, fields, notes, &clock, &places);
+        if is_new {
+            file.write_all_at(&bytes, 0)?;
+            file.sync_all()?;
+            self.disk.sync_parent(path)?;
+        } else if bytes != before {
+            file.write_all_at(&bytes, 0)?;
+            file.sync_data()?;
+        }
+        *written = bytes;
         Ok(())
     }
 }
@@ -304,29 +323,6 @@ fn encode(
     bytes
 }
 
-/// Writes the checkpoint and syncs it. Returns whether this created the file.
-fn write(disk: &dyn Disk, store_path: &Path, bytes: &[u8]) -> Result<bool> {
-    let path = store_path.join(CHECKPOINT_FILE);
-    let opened = match disk.open(&path, Access::Write) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            disk.create(&path, 0).map(|file| (file, true))
-        }
-        other => other.map(|file| (file, false)),
-    };
-    opened
-        .and_then(|(file, created)| {
-            file.write_all_at(bytes, 0)?;
-            if created {
-                file.sync_all()?;
-                disk.sync_parent(&path)?;
-            } else {
-                file.sync_data()?;
-            }
-            Ok(created)
-        })
-        .or_fail("cannot write", &path)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -347,7 +343,7 @@ mod tests {
         };
         let clock = KnownClock { boot_id: 5, ..KnownClock::default() };
         let bytes = encode(directory.path(), &fields, &notes, &clock, &Places::default());
-        write(&OsDisk, directory.path(), &bytes).unwrap();
+        std::fs::write(directory.path().join(CHECKPOINT_FILE), &bytes).unwrap();
         let read_back = || read(&OsDisk, directory.path()).unwrap();
         let written = Checkpoint { fields, notes: Some(notes), clock: clock.clone(), places: None };
         assert_eq!(read_back(), Some(written));

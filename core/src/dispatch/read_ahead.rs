@@ -207,8 +207,9 @@ impl Dispatcher {
             work.reader.light_queues_below = limit;
             work.position
         };
-        let one_core = std::thread::available_parallelism().is_ok_and(|cores| cores.get() == 1);
-        let alone = one_core || limit.saturating_sub(from) < LEAST_BYTES_AHEAD;
+        let has_one_core =
+            || std::thread::available_parallelism().is_ok_and(|cores| cores.get() == 1);
+        let alone = limit.saturating_sub(from) < LEAST_BYTES_AHEAD || has_one_core();
         std::thread::scope(|scope| {
             let (sender, ahead) = sync_channel(MAX_BATCHES_AHEAD);
             let thread = std::thread::Builder::new().name("cairn-recover".to_owned());

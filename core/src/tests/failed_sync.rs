@@ -279,10 +279,11 @@ fn f1_opening_syncs_only_files_that_hold_what_was_not_durable() {
 
 /// Each sync takes about a tenth of the time of an opening.
 #[test]
-fn opening_makes_no_sync_twice() {
+fn opening_syncs_the_checkpoint_once() {
     let scene = Scene::new(FlushMode::Sync);
     let store = scene.open().unwrap();
-    assert_eq!(scene.disk.count(Call::SyncData, "checkpoint"), 3);
+    assert_eq!(scene.disk.count(Call::SyncAll, "checkpoint"), 1);
+    assert_eq!(scene.disk.count(Call::SyncData, "checkpoint"), 0);
     store.close().unwrap();
     drop(store);
     scene.disk.forget_calls();
