@@ -48,6 +48,9 @@ const FREE_SPACE_PARTS: u64 = 4;
 /// How much memory the service populates ahead of a slow appender. It doubles the amount whenever
 /// an appender nearly catches up.
 const LEAST_POPULATED_BYTES: u64 = 1 << 20;
+/// The service populates only this much after the opening, until half of it is used. The first
+/// append waits for these pages, and its sync writes them: a megabyte takes it 0.7 ms.
+const FIRST_POPULATED_BYTES: u64 = 64 << 10;
 
 #[derive(Debug)]
 pub(crate) struct AllocateSettings {
@@ -87,6 +90,8 @@ struct NextFiles {
     /// Why the service could not do what the waiting appender wants.
     failure: Option<Error>,
     unlock_later: VecDeque<(Instant, Arc<MappedFile>)>,
+    /// The position of the first append after the opening.
+    first: Option<u64>,
     populated: u64,
     populate_ahead: u64,
     /// A file that a failed attempt to create it may have left on the disk.
@@ -211,6 +216,7 @@ impl NextFiles {
     }
 
     fn adopt(&mut self, target: AppendTarget, position: u64) {
+        self.first.get_or_insert(position);
         self.populated = position;
         self.populate_ahead = self.populate_ahead.max(LEAST_POPULATED_BYTES);
         if let Some(finished) = self.current.replace(target) {
@@ -420,12 +426,14 @@ impl Allocator {
     fn populate(&self, current: &AppendTarget, position: u64, next_is_due: bool) {
         let (from, mut ahead) = {
             let mut state = self.state.lock();
+            let used = position.saturating_sub(state.first.unwrap_or_default());
+            let first = (used < FIRST_POPULATED_BYTES / 2).then(|| FIRST_POPULATED_BYTES - used);
             // The appender nearly caught up, so it is faster than assumed.
-            if state.populated < position + state.populate_ahead / 4 {
+            if first.is_none() && state.populated < position + state.populate_ahead / 4 {
                 let most = self.settings.most_populated_bytes();
                 state.populate_ahead = (state.populate_ahead * 2).min(most);
             }
-            (state.populated.max(position), state.populate_ahead)
+            (state.populated.max(position), first.unwrap_or(state.populate_ahead))
         };
         let fast = ahead == self.settings.most_populated_bytes();
         if next_is_due && fast && !self.settings.synced_often {

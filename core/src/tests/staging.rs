@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::fault_disk::{Call, Hits};
 use super::scene::{Scene, bodies};
-use crate::{EncodedBatch, FlushMode, Message, Status, encode_batch_item};
+use crate::{EncodedBatch, FlushMode, Message, Status, Store, encode_batch_item};
 
 #[test]
 fn a_group_is_one_write() {
@@ -83,9 +83,19 @@ fn records_of_every_size_keep_their_order() {
     assert!(bodies(&scene.open().unwrap()) == expected);
 }
 
-/// The number of calls that write the first megabyte of zeros. The store writes more when half of
-/// it is used.
-const FIRST_ZEROS: usize = 8;
+/// The number of calls that write the first zeros: one after the opening, and eight for the first
+/// megabyte. The store writes more when half of that is used.
+const FIRST_ZEROS: usize = 9;
+
+/// Appends until the first megabyte of zeros is written. Returns the bodies.
+fn append_first(scene: &Scene, store: &Store) -> Vec<Vec<u8>> {
+    let bodies = vec![vec![1; 100], vec![1; 40_000]];
+    for (body, calls) in bodies.iter().zip([1, FIRST_ZEROS]) {
+        store.append(&Message::new("t", body)).unwrap();
+        wait_for_zeros(scene, calls);
+    }
+    bodies
+}
 
 fn wait_for_zeros(scene: &Scene, calls: usize) {
     let patience = Instant::now() + Duration::from_secs(20);
@@ -95,14 +105,30 @@ fn wait_for_zeros(scene: &Scene, calls: usize) {
     }
 }
 
+/// The first durable append would have to wait for them.
+#[test]
+fn few_zeros_are_written_after_an_opening() {
+    let mut scene = Scene::new(FlushMode::Sync);
+    scene.options.segment_size_bytes = 8 << 20;
+    for _ in 0..2 {
+        scene.disk.forget_calls();
+        let store = scene.open().unwrap();
+        for _ in 0..20 {
+            store.append(&Message::new("t", &[1; 1000])).unwrap();
+        }
+        wait_for_zeros(&scene, 1);
+        store.close().unwrap();
+        assert_eq!(scene.disk.count(Call::WriteZeros, "commitlog"), 1);
+    }
+}
+
 /// If a sync has much to write, the store writes no zeros ahead at the same time.
 #[test]
 fn no_zeros_are_written_ahead_of_large_groups() {
     let mut scene = Scene::new(FlushMode::Sync);
     scene.options.segment_size_bytes = 8 << 20;
     let store = scene.open().unwrap();
-    store.append(&Message::new("t", b"first")).unwrap();
-    wait_for_zeros(&scene, FIRST_ZEROS);
+    append_first(&scene, &store);
     let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::Nth(1));
     let large = vec![1; 600_000];
     let (_, pending) = store.begin_append(&Message::new("t", &large)).unwrap();
@@ -127,13 +153,12 @@ fn zeros_that_are_late_overwrite_nothing() {
         let mut scene = Scene::new(FlushMode::Sync);
         scene.options.segment_size_bytes = 4 << 20;
         let store = scene.open().unwrap();
-        let mut expected = vec![vec![1; 100], vec![2; 300_000], vec![2; 300_000]];
-        store.append(&Message::new("t", &expected[0])).unwrap();
-        wait_for_zeros(&scene, FIRST_ZEROS);
-        store.append(&Message::new("t", &expected[1])).unwrap();
+        let mut expected = append_first(&scene, &store);
+        expected.extend([vec![2; 300_000], vec![2; 300_000]]);
+        store.append(&Message::new("t", &expected[2])).unwrap();
         let gate = scene.disk.hold(Call::WriteZeros, "commitlog", Hits::Nth(1));
         // This append requests the zeros, and its own sync may have to wait for them.
-        let (_, pending) = store.begin_append(&Message::new("t", &expected[2])).unwrap();
+        let (_, pending) = store.begin_append(&Message::new("t", &expected[3])).unwrap();
         gate.wait_for_call();
         let late: Vec<_> = sizes.iter().map(|size| vec![3; *size]).collect();
         std::thread::scope(|scope| {
