@@ -135,7 +135,7 @@ fn list(command: &Groups, options: &StoreOptions) -> Outcome {
         if !is_wanted(&command.group, &group) {
             continue;
         }
-        for row in rows(&offsets, &queues, &retries, &group)? {
+        for row in rows(&offsets, &retries, &group, |topic| ranges_of(&queues, topic))? {
             if is_wanted(&command.topic, &row.topic)
                 && command.queue.is_none_or(|wanted| wanted == row.queue_id)
             {
@@ -159,12 +159,12 @@ fn list(command: &Groups, options: &StoreOptions) -> Outcome {
 /// One row for each queue of a group. `retries` is from [`LogReader::waiting_retries`].
 pub(crate) fn rows(
     offsets: &ConsumerOffsets,
-    queues: &Queues,
     retries: &BTreeMap<String, u64>,
     group: &str,
+    ranges_of: impl FnMut(&str) -> Result<QueueRanges, Failure>,
 ) -> Result<Vec<GroupRow>, Failure> {
     let waiting = retries.get(&format!("{RETRY_TOPIC_PREFIX}{group}")).unwrap_or(&0);
-    let progress = offsets.progress(group, *waiting, |topic| ranges_of(queues, topic))?;
+    let progress = offsets.progress(group, *waiting, ranges_of)?;
     let row = |progress: GroupProgress| {
         // A queue that never had a message does not exist.
         let known = |value: u64| (progress.max_offset.get() > 0).then_some(value);
@@ -182,7 +182,9 @@ pub(crate) fn rows(
 }
 
 /// The queues of a topic, each with its first and its next queue offset.
-fn ranges_of(queues: &Queues, topic: &str) -> Result<Vec<(i32, Range<QueueOffset>)>, Failure> {
+pub(crate) type QueueRanges = Vec<(i32, Range<QueueOffset>)>;
+
+pub(crate) fn ranges_of(queues: &Queues, topic: &str) -> Result<QueueRanges, Failure> {
     interrupt::check()?;
     let range_of = |queue_id| {
         let Range { start, end } = queues.range(topic, queue_id)?;

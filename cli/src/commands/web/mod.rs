@@ -8,6 +8,7 @@ mod acts;
 mod guard;
 mod life;
 mod problems;
+mod ranges;
 mod search;
 mod site;
 mod views;

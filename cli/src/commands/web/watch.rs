@@ -11,6 +11,7 @@ use cairnlog::{ConsumerOffsets, LogReader, Metrics, PhysicalOffset};
 use jiff::Timestamp;
 use serde_json::json;
 
+use super::ranges::Ranges;
 use super::site::{Group, GroupQueue, Site, Survey, piece, text_of};
 use crate::commands::groups::{self, GroupRow};
 use crate::commands::stats::SecondRow;
@@ -32,8 +33,8 @@ const MOST_DAMAGE: usize = 5;
 pub(super) fn start(site: &Arc<Site>) {
     let mut before = None;
     repeat(site, "the speed", 1, move |site| second(site, &mut before));
-    let mut read = Instant::now();
-    repeat(site, "the groups", 1, move |site| all_groups(site, &mut read));
+    let (mut read, mut ranges) = (Instant::now(), Ranges::default());
+    repeat(site, "the groups", 1, move |site| all_groups(site, &mut read, &mut ranges));
     repeat(site, "the retries", 1, |site| {
         let log = open::log(&site.dir, &site.options)?;
         let retries = log.as_ref().map(LogReader::waiting_retries).transpose()?;
@@ -90,9 +91,10 @@ fn second(site: &Site, before: &mut Option<Look>) -> Outcome {
     Ok(())
 }
 
-fn all_groups(site: &Site, read: &mut Instant) -> Outcome {
+fn all_groups(site: &Site, read: &mut Instant, ranges: &mut Ranges) -> Outcome {
     let seconds = std::mem::replace(read, Instant::now()).elapsed().as_secs_f64();
     let (offsets, queues) = (groups::offsets(&site.dir)?, site.queues()?);
+    ranges.begin_look(&queues);
     let retries = site.seen().retries.clone();
     let before = site.seen().groups.clone().unwrap_or_default();
     let (now, mut consumed, mut all) = (Timestamp::now().as_millisecond(), 0, BTreeMap::new());
@@ -103,7 +105,7 @@ fn all_groups(site: &Site, read: &mut Instant) -> Outcome {
             earlier.map(|queue| ((&*queue.row.topic, queue.row.queue_id), queue)).collect();
         let dead_letter_topic = format!("{DEAD_LETTER_TOPIC_PREFIX}{name}");
         let mut own = Vec::new();
-        for row in groups::rows(&offsets, &queues, &retries, &name)? {
+        for row in groups::rows(&offsets, &retries, &name, |topic| ranges.of(&queues, topic))? {
             if row.topic != dead_letter_topic {
                 let earlier = earlier.get(&(&*row.topic, row.queue_id)).copied();
                 let from = earlier.map_or(u64::MAX, |earlier| earlier.row.next_consumed);
@@ -111,7 +113,11 @@ fn all_groups(site: &Site, read: &mut Instant) -> Outcome {
                 let still = earlier.filter(|was| from == row.next_consumed && was.oldest.is_some());
                 let processes = offsets.processes(&name, &row.topic, row.queue_id);
                 let still_since = still.map_or(now, |was| was.still_since);
-                own.push(group_queue(&queues, row, processes, still_since));
+                let (oldest, damage) = match still.filter(|_| ranges.is_kept(&row.topic)) {
+                    Some(was) => (was.oldest, None),
+                    None => oldest(&queues, &row),
+                };
+                own.push(GroupQueue { row, processes, oldest, damage, still_since });
             }
         }
         own.sort_by_key(|queue| Reverse(queue.row.lag));
@@ -134,20 +140,16 @@ fn all_groups(site: &Site, read: &mut Instant) -> Outcome {
     Ok(())
 }
 
-fn group_queue(
-    queues: &Queues,
-    row: GroupRow,
-    processes: Vec<u32>,
-    still_since: i64,
-) -> GroupQueue {
+/// The store time and the physical offset of the oldest message that waits, or why it cannot be
+/// read.
+fn oldest(queues: &Queues, row: &GroupRow) -> (Option<(i64, u64)>, Option<String>) {
     let next = row.next_consumed.max(row.first_offset.unwrap_or(0));
     let read =
         row.lag.filter(|lag| *lag > 0).map(|_| queues.message(&row.topic, row.queue_id, next));
-    let (oldest, damage) = match read.unwrap_or(Ok(None)) {
+    match read.unwrap_or(Ok(None)) {
         Ok(found) => (found.map(|at| (at.store_timestamp_ms(), at.physical_offset().get())), None),
         Err(error) => (None, Some(error.to_string())),
-    };
-    GroupQueue { row, processes, oldest, damage, still_since }
+    }
 }
 
 /// The number of dead letters that a group has not tried again.
