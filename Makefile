@@ -197,7 +197,7 @@ replication: programs python-package stock-judge
 
 # Deploys web applications in Python 20 times with each tool, while clients send orders. ROUNDS=100
 # deploys them more often. KINDS="hup term" chooses the tools. With KINDS=together, servers, workers
-# in three languages and cron jobs share a store and get ROUNDS signals, 400 in about ten minutes.
+# in three languages and cron jobs share a store and get ROUNDS signals, 1000 in about ten minutes.
 deployments: python-package
 	CAIRNLOG_TARGET=$(debug) $(PYTHON) tests/loopback.py $(venv)/bin/python \
 		tests/deployments.py --rounds $(or $(ROUNDS),20) $(KINDS)

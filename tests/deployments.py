@@ -130,18 +130,19 @@ def main() -> None:
     if loopback.alone([]) != []:
         os.execv(sys.executable, loopback.alone([sys.executable, *sys.argv]))
     for kind in given.kinds or KINDS:
-        with tempfile.TemporaryDirectory() as folder:
-            for example in EXAMPLES.glob("web_*.py"):
-                shutil.copy(example, folder)
-            os.chdir(folder)
-            try:
-                answered, killed = KINDS[kind](given.rounds)
-                print(f"{kind}: {check(answered, AT_WORK * killed)}", flush=True)
-            except BaseException:
-                print(f"{kind}:", Path("errors").read_text()[-3000:], file=sys.stderr)
-                raise
-            finally:
-                os.chdir(ROOT)
+        folder = tempfile.mkdtemp(prefix="cairnlog-deployments-")
+        for example in EXAMPLES.glob("web_*.py"):
+            shutil.copy(example, folder)
+        os.chdir(folder)
+        try:
+            answered, killed = KINDS[kind](given.rounds)
+            print(f"{kind}: {check(answered, AT_WORK * killed)}", flush=True)
+        except BaseException:
+            print(f"{kind}:", Path("errors").read_text()[-3000:], file=sys.stderr)
+            print(f"The store and all logs are kept in {folder}.", file=sys.stderr)
+            raise
+        os.chdir(ROOT)
+        shutil.rmtree(folder)
 
 
 if __name__ == "__main__":
