@@ -52,13 +52,16 @@ fn repeat(
 ) {
     let site = Arc::clone(site);
     thread::spawn(move || {
+        let mut took = Duration::ZERO;
         loop {
             let begun = Instant::now();
             match work(&site) {
                 Ok(()) => site.seen().failures.remove(what),
                 Err(failure) => site.seen().failures.insert(what, text_of(failure)),
             };
-            thread::sleep(Duration::from_secs(seconds).max(begun.elapsed() * REST));
+            // After one long look, such as the first, the page must not stay old for minutes.
+            let before = std::mem::replace(&mut took, begun.elapsed());
+            thread::sleep(Duration::from_secs(seconds).max(took.min(before) * REST));
         }
     });
 }
