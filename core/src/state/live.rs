@@ -223,9 +223,11 @@ impl Table {
                 return None;
             }
             if let Err(error) = self.grow(bytes) {
-                self.is_full = true;
+                // Without any file, the next position tries again: the disk may have room by then.
+                self.is_full = bytes > 0;
                 let what = "if the process is killed, some groups get messages again";
                 tracing::warn!(%error, path = %self.path.display(), "{what}");
+                return None;
             }
         }
         let block = Block { words: self.words.clone()?, place: self.used };
@@ -241,6 +243,7 @@ impl Table {
         } else {
             // The file counts only until the next boot, so its directory needs no sync.
             self.path.parent().map_or(Ok(()), |config| self.disk.create_directory(config))?;
+            self.disk.remove(&self.path).if_exists()?;
             self.disk.create(&self.path, 0)?
         };
         let to = FIRST_BYTES.max(from * 2);
@@ -434,6 +437,11 @@ mod tests {
         let (false, live) = has_file(0) else { panic!("the old file is left, or a new one made") };
         live.begin_write(8);
         live.end_write(8);
+        // An attempt that fails is not the last one.
+        std::fs::create_dir(beside(&path, SUFFIX)).unwrap();
+        assert!(live.position("t@g", 3).is_none());
+        std::fs::remove_dir(beside(&path, SUFFIX)).unwrap();
+        std::fs::write(beside(&path, SUFFIX), "what the attempt has left").unwrap();
         live.position("t@g", 3).unwrap().store(5);
         assert_eq!(left_for(&OsDisk, &path, 8, 1).unwrap()[0].offset, 5);
         assert_eq!(left_for(&OsDisk, &path, 0, 1).unwrap(), []);
