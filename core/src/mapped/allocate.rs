@@ -49,7 +49,7 @@ const FREE_SPACE_PARTS: u64 = 4;
 /// an appender nearly catches up.
 const LEAST_POPULATED_BYTES: u64 = 1 << 20;
 /// The service populates only this much after the opening, until half of it is used. The first
-/// append waits for these pages, and its sync writes them: a megabyte takes it 0.7 ms.
+/// append waits for these pages, and its sync writes them.
 const FIRST_POPULATED_BYTES: u64 = 64 << 10;
 
 #[derive(Debug)]

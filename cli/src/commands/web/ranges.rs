@@ -14,7 +14,7 @@ use crate::rocketmq::{is_in_queue, message_count};
 
 /// How many topics each look reads again.
 const READ_AGAIN: usize = 1000;
-/// To read a topic takes about as long as to read this many records of the log.
+/// An estimate: to read a topic takes as long as to read this many records of the log.
 const RECORDS_FOR_A_TOPIC: usize = 200;
 
 #[derive(Default)]
