@@ -1,6 +1,6 @@
 // Leaves behind what its argument names, and ends with success. The leak test must find it.
 //
-//     leaker thread|descriptor|mapping|memory|object|directory|shortly|failing|nothing
+//     leaker thread|descriptor|mapping|memory|object|directory|shortly|sanitizer|failing|nothing
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -47,6 +47,9 @@ static void start_thread(size_t milliseconds) {
     pthread_detach(thread);
 }
 
+// It is null unless LeakSanitizer is loaded.
+__attribute__((weak)) void __lsan_disable(void);
+
 int main(int argc, char **argv) {
     const char *what = argc == 2 ? argv[1] : "";
     char path[4096];
@@ -61,6 +64,11 @@ int main(int argc, char **argv) {
     for (int left = 10; left > 0 && strcmp(what, "object") == 0; left--) object = malloc(BYTES);
     if (strcmp(what, "thread") == 0) start_thread(600000);
     if (strcmp(what, "shortly") == 0) start_thread(100);
+    // Plays a crash of LeakSanitizer. A real one needs thousands of threads, and luck.
+    if (strcmp(what, "sanitizer") == 0 && __lsan_disable) {
+        puts("#0 in __sanitizer::ThreadRegistry::GetThreadLocked(unsigned int)");
+        return 23;
+    }
     if (strcmp(what, "failing") == 0) {
         start_thread(600000);
         return 1;

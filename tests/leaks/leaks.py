@@ -24,7 +24,7 @@ import sys
 import tempfile
 import time
 from collections import Counter
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from purpose import NOT_SANITIZED, ON_PURPOSE
@@ -52,8 +52,12 @@ LEAKS = {
     "object": ["object"],
     "directory": ["directory"],
     "shortly": [],
+    "sanitizer": [],
     "nothing": [],
 }
+# LeakSanitizer reads its list of threads without a lock, and moves it when a process has had
+# about 512 threads, and again at each doubling. A thread that allocates then crashes here.
+SANITIZER_CRASH = "in __sanitizer::ThreadRegistry::GetThreadLocked"
 
 
 @dataclass(frozen=True)
@@ -64,10 +68,7 @@ class Test:
     command: tuple[str, ...]
     directory: Path
     starts_tool: bool = False
-
-    def sanitized(self) -> bool:
-        """Whether the test can run under LeakSanitizer."""
-        return self.name not in NOT_SANITIZED
+    sanitized: bool = True
 
 
 @dataclass
@@ -111,7 +112,6 @@ class Looker:
         if os.path.isabs(found):
             return Path(found).resolve()
         self.left_out["objects"] = "the C compiler has no liblsan.so"
-        print("*** LEFT OUT: objects: the C compiler has no liblsan.so ***", file=sys.stderr)
         return None
 
     def look(self, test: Test, wait_ms: int = WAIT_MS, slowly: bool = False) -> Seen:
@@ -128,7 +128,7 @@ class Looker:
             # The tool has a thread that waits for signals until the process ends.
             environment |= {"LEAKS_TOOL": "1", "LEAKS_PERMITTED_THREAD": "ctrl-c"}
         libraries = [self.hook]
-        if self.sanitizer is not None and test.sanitized():
+        if self.sanitizer is not None and test.sanitized:
             libraries.insert(0, self.sanitizer)
         environment["LD_PRELOAD"] = ":".join(map(str, libraries))
         unwinding = "fast_unwind_on_malloc=0" if slowly else "fast_unwind_on_malloc=1"
@@ -141,6 +141,15 @@ class Looker:
         finally:
             shutil.rmtree(place, ignore_errors=True)
         seen.seconds = time.monotonic() - begin
+        return seen
+
+    def again_if_failed(self, seen: Seen) -> Seen:
+        """Runs a failed test again, and without LeakSanitizer if that has crashed."""
+        if not seen.passed and SANITIZER_CRASH not in seen.said:
+            seen = self.look(seen.test)
+        if not seen.passed and SANITIZER_CRASH in seen.said:
+            self.left_out[f"objects of {seen.test.name}"] = "LeakSanitizer has crashed"
+            seen = self.look(replace(seen.test, sanitized=False))
         return seen
 
     def run(self, seen: Seen, environment: dict[str, str]) -> None:
@@ -189,9 +198,10 @@ class Looker:
             if what == "object" and self.sanitizer is None:
                 continue
             test = Test(what, (str(self.leaker), what), self.work)
-            seen = self.look(test, WAIT_MS if what == "shortly" else 300)
+            seen = self.again_if_failed(self.look(test, 300 if expected else WAIT_MS))
             if not seen.passed or seen.kinds() != expected:
-                wrong.append(f"leaker {what}: {seen.left} is seen, and {expected} was to be")
+                wrong.append(f"leaker {what}: found {seen.left}, not {expected}; {seen.said}")
+        self.left_out.pop("objects of sanitizer", None)
         failing = self.look(Test("failing", (str(self.leaker), "failing"), self.work))
         if failing.passed or failing.left:
             wrong.append(f"leaker failing: {failing.left} is seen after a test that failed")
@@ -226,6 +236,7 @@ def tests_of(message: dict[str, object]) -> list[Test]:
             (executable, "--exact", name, "--nocapture"),
             directory,
             directory.name == "cli" and "bin" not in target["kind"],
+            f"{place}/{name}" not in NOT_SANITIZED,
         )
         for name in names
     ]
@@ -243,7 +254,8 @@ def build_tests() -> list[Test]:
             continue
         if Path(message["manifest_path"]).parent.name in DIRECTORIES:
             tests += tests_of(message)
-    return tests
+    # A seed repeats a choice only if the order does not depend on cargo.
+    return sorted(tests, key=lambda test: test.name)
 
 
 def unexpected(seen: Seen) -> list[str]:
@@ -269,7 +281,7 @@ def tell(looker: Looker, seen: Seen) -> str | None:
 
 def chosen(tests: list[Test], share: float, chance: random.Random) -> list[Test]:
     """Chooses a random share of the tests, without the longest ones."""
-    short = [test for test in tests if test.sanitized()]
+    short = [test for test in tests if test.sanitized]
     return chance.sample(short, max(1, round(len(short) * share)))
 
 
@@ -301,7 +313,7 @@ def main() -> int:
         with concurrent.futures.ThreadPoolExecutor(2 * (os.cpu_count() or 1)) as pool:
             ran = list(pool.map(looker.look, tests))
         # In parallel, a test may be too slow and fail. Runs each failed test again, alone.
-        ran = [seen if seen.passed else looker.look(seen.test) for seen in ran]
+        ran = [looker.again_if_failed(seen) for seen in ran]
         for seen in ran:
             wrong = tell(looker, seen)
             if wrong:
@@ -309,6 +321,8 @@ def main() -> int:
                 print(wrong, file=sys.stderr, flush=True)
     finally:
         shutil.rmtree(work, ignore_errors=True)
+    for what, why in looker.left_out.items():
+        print(f"*** LEFT OUT: {what}: {why} ***", file=sys.stderr)
     seconds = time.monotonic() - begin
     report = {
         "tests": len(tests),
