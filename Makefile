@@ -269,10 +269,11 @@ abi:
 	BLESS=1 $(CARGO) test $(all) --test abi
 
 # Installs cairnlog for each language below target/ with the README's commands, and tries it. Does the
-# same with the commands that take a git URL.
+# same with the commands that take a git URL, but saves the minutes of optimizing the same code again.
 installed:
 	$(PYTHON) tests/installed.py $(LANGUAGES)
-	$(PYTHON) tests/installed.py docs/packages.md#from-git $(LANGUAGES)
+	CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=off \
+		$(PYTHON) tests/installed.py docs/packages.md#from-git $(LANGUAGES)
 
 # Builds packages that install without a compiler, in dist/. Tries those for this machine, and those
 # for Linux also in systems without a compiler.
