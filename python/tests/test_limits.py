@@ -23,6 +23,21 @@ for number in range(4):
 print(len(os.listdir("/proc/self/fd")))
 """
 
+SHARED = """
+import faulthandler, resource, cairnlog
+faulthandler.dump_traceback_later(120, exit=True)
+usual = resource.getrlimit(resource.RLIMIT_NOFILE)
+for limit in range(4, 40):
+    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, usual[1]))
+    try:
+        cairnlog.Store.open(str(limit), shared=True).close()
+        print("closed")
+    except cairnlog.Error as error:
+        print(error)
+    resource.setrlimit(resource.RLIMIT_NOFILE, usual)
+    cairnlog.Store.open(str(limit)).close()
+"""
+
 MAPPINGS = """
 import ctypes, cairnlog
 with cairnlog.Store.open("store", segment_size_bytes="64K", reserve_ahead_bytes="1M") as store:
@@ -60,6 +75,12 @@ def run(program: str, directory: Path) -> str:
 
 def test_stores_leave_descriptors_to_the_program(tmp_path: Path) -> None:
     assert int(run(DESCRIPTORS, tmp_path)) < 200
+
+
+def test_a_shared_store_without_descriptors_fails_and_is_free_again(tmp_path: Path) -> None:
+    outcomes = run(SHARED, tmp_path).splitlines()
+    assert all(outcome == "closed" or "Too many open files" in outcome for outcome in outcomes)
+    assert outcomes[0] != outcomes[-1] == "closed"
 
 
 def test_the_limit_of_mappings_is_named(tmp_path: Path) -> None:

@@ -131,6 +131,18 @@ mod tests {
     }
 
     #[test]
+    fn the_thread_ends_if_the_server_cannot_start() {
+        let gatherer = Gatherer::start(Echo).unwrap();
+        drop(join(&gatherer));
+        let (dropped, heard) = std::sync::mpsc::channel();
+        std::thread::spawn(move || {
+            drop(gatherer);
+            dropped.send(())
+        });
+        assert_eq!(heard.recv_timeout(std::time::Duration::from_secs(30)), Ok(()));
+    }
+
+    #[test]
     fn more_members_than_bits_get_their_own_answers() {
         let gatherer = Gatherer::start(Echo).unwrap();
         std::thread::scope(|scope| {

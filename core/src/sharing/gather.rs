@@ -93,14 +93,26 @@ impl Gatherer {
 
     /// Returns when all connections have ended.
     pub(super) fn stop(&self) {
-        self.lanes.ends.store(true, Ordering::Release);
-        // If this fails, the thread has ended.
-        let _ = self.lanes.ring();
+        self.lanes.end();
         self.thread.stop_and_join();
     }
 }
 
+impl Drop for Gatherer {
+    /// Ends the thread if the server could not start.
+    fn drop(&mut self) {
+        self.lanes.end();
+    }
+}
+
 impl Lanes {
+    fn end(&self) {
+        if !self.ends.swap(true, Ordering::AcqRel) {
+            // If this fails, the thread has ended.
+            let _ = self.ring();
+        }
+    }
+
     fn ring(&self) -> io::Result<()> {
         self.bell.get()?.write_all(&[0])
     }

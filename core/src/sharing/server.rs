@@ -39,7 +39,7 @@ pub(crate) enum Reply {
 
 type Connections = Mutex<Vec<(Arc<Link>, ServiceThread)>>;
 
-/// Takes the connections of members, until dropped.
+/// Takes the connections of members, until [`Server::end_requests`].
 #[derive(Debug)]
 pub(crate) struct Server {
     socket: Arc<StoreSocket>,

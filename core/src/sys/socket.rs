@@ -2,8 +2,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::io;
-use std::net::Shutdown;
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
@@ -11,6 +10,7 @@ use std::path::{Path, PathBuf};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::FileType;
 use rustix::io::Errno;
+use rustix::net::{Shutdown, shutdown};
 
 use super::at::open_directory;
 use super::disk::ForeignEntry;
@@ -75,8 +75,7 @@ impl StoreSocket {
     pub(crate) fn close(&self) {
         let Ok(listener) = self.listener.get() else { return };
         // On Linux this is enough. Other systems need a last connection.
-        let shut = listener.as_fd().try_clone_to_owned();
-        let _ = shut.and_then(|socket| UnixStream::from(socket).shutdown(Shutdown::Both));
+        let _ = shutdown(listener, Shutdown::Both);
         if !cfg!(target_os = "linux") {
             let _ = connect(&self.directory);
         }

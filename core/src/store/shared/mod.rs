@@ -78,7 +78,8 @@ impl Shared {
                 .advise("use a local disk, or open it without the option shared"));
         }
         office.look()?;
-        let reader = Arc::new(StoreReader::open(&office.path, options)?);
+        let reader = StoreReader::open(&office.path, options).inspect_err(|_| drop(office.close()));
+        let reader = Arc::new(reader?);
         let writer = Arc::downgrade(&office);
         reader.follower.ask_writer(writer);
         office.set_reader(&reader);
