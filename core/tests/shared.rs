@@ -16,6 +16,7 @@ use cairnlog::{
     Message, PROPERTY_ERROR, PhysicalOffset, PushOptions, QueueOffset, ReadRequest, Role,
     StartFrom, Status, Store, StoreOptions, TransactionAnswer, TransactionCheck,
 };
+use rustix::time::{ClockId, Timespec, clock_gettime};
 
 fn options() -> StoreOptions {
     let mut options = StoreOptions::default();
@@ -102,15 +103,20 @@ fn consume_until_killed(path: &Path) {
     let consumer = store.consumer("g", wanted).unwrap();
     let id = std::process::id();
     let mut out = std::io::stdout().lock();
+    // Lines of different processes can overtake each other, so each has its time.
+    let mut say = |what: &str, body: &str| {
+        let Timespec { tv_sec, tv_nsec } = clock_gettime(ClockId::Monotonic);
+        let line = format!("ack {tv_sec:012}.{tv_nsec:09} {id} {what} {body}\n");
+        out.write_all(line.as_bytes()).unwrap();
+        out.flush().unwrap();
+    };
     loop {
         for delivery in consumer.poll(8, Duration::from_secs(1)).unwrap() {
             let body = delivery.message().text().unwrap();
-            out.write_all(format!("ack {id} begins {body}\n").as_bytes()).unwrap();
-            out.flush().unwrap();
+            say("begins", &body);
             thread::sleep(Duration::from_millis(1));
             assert!(consumer.acknowledge(&delivery), "{body}");
-            out.write_all(format!("ack {id} ends {body}\n").as_bytes()).unwrap();
-            out.flush().unwrap();
+            say("ends", &body);
         }
     }
 }
@@ -387,7 +393,7 @@ fn nonsense_harms_nobody_else() {
     let one = Store::open(directory.path(), &options()).unwrap();
     let two = Store::open(directory.path(), &options()).unwrap();
     let connect = || UnixStream::connect(directory.path().join("socket")).unwrap();
-    let hello = [5, 0, 0, 0, 0, 4, 0, 0, 0];
+    let hello = [5, 0, 0, 0, 0, 5, 0, 0, 0];
     // After this one, the connection has only appends that wait for their sync.
     let gather = |socket: &mut UnixStream| {
         socket.write_all(&[1, 0, 0, 0, 4]).unwrap();
@@ -660,10 +666,12 @@ fn wait_until_done(path: &Path) {
 /// Each message was done once. Only those began again that a dead process had in hand, and none
 /// that it had acknowledged.
 fn check_holders(said: &Acknowledged, count: usize, dead: &HashSet<String>) {
-    let said = said.lock().unwrap();
+    let mut said = said.lock().unwrap();
+    said.sort();
     let mut holders: HashMap<u64, Vec<&str>> = HashMap::new();
     let mut done = HashSet::new();
     for (what, number) in &*said {
+        let (_time, what) = what.split_once(' ').unwrap();
         let (id, state) = what.split_once(' ').unwrap();
         let holders = holders.entry(*number).or_default();
         if state == "begins" {

@@ -36,7 +36,7 @@ pub(crate) use session::{Lost, Session, new_id};
 pub(crate) use wire::{Fields, Frame, Wire, choices, malformed, structs};
 
 /// The version of the frames. A member and a writer with different ones do not work together.
-pub(crate) const PROTOCOL: u32 = 4;
+pub(crate) const PROTOCOL: u32 = 5;
 /// The number of the first request on each connection.
 pub(crate) const HELLO: u8 = 0;
 /// The number of the request to send only appends on a connection from now on, which wait for their

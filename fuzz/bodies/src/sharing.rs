@@ -11,7 +11,7 @@ use crate::input::Input;
 use crate::scratch;
 
 /// The first request on a connection: its length, its number, and the version of the frames.
-const HELLO: [u8; 9] = [5, 0, 0, 0, 0, 4, 0, 0, 0];
+const HELLO: [u8; 9] = [5, 0, 0, 0, 0, 5, 0, 0, 0];
 /// How long to wait for an answer. Some requests wait for messages that never come.
 const PATIENCE: Duration = Duration::from_millis(20);
 

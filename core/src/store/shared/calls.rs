@@ -1,6 +1,6 @@
 //! The calls of a shared store that its writer answers for all processes.
 
-use super::visitors::{Finish, Visit};
+use super::visitors::{Finish, Joined, Visit};
 use crate::error::Result;
 use crate::group::{ConsumerOptions, GroupProgress, HandedOut, NextOffset};
 use crate::offset::{AppendResult, PhysicalOffset, QueueOffset};
@@ -71,7 +71,7 @@ calls! {
     28 next_check() -> Option<CountedCheck>;
     29 take_answer(half: PhysicalOffset, times: u32, answer: Option<TransactionAnswer>) -> ();
     30 join_for(names: ((u64, u32), Visit), group: &str, options: ConsumerOptions, listens: bool,
-        held: Vec<HandedOut>, next: Vec<NextOffset>) -> (Vec<HandedOut>, Vec<NextOffset>);
+        held: Vec<HandedOut>, next: Vec<NextOffset>) -> Option<Joined>;
     31 poll_for(visit: Visit, done: Vec<HandedOut>, max_messages: u64, wait_ms: u64)
         -> Option<Vec<HandedOut>>;
     32 finish_for(visit: Visit, messages: Vec<HandedOut>, finish: Finish) -> Option<Vec<bool>>;

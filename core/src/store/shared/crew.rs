@@ -74,11 +74,17 @@ impl Crew {
         self.watch.consumers.lock().remove(&id);
     }
 
-    /// Makes sure that the writer notices when this process goes. A consumer calls this before it
-    /// joins a group.
-    pub(in crate::store) fn be_known(&self) -> Result<()> {
-        self.watch.be_known()?;
-        self.wakeup()
+    /// Makes sure that the writer notices when this process goes, and then calls `join`. Repeats
+    /// both if that returns `None`, because the connection led to an earlier writer.
+    pub(in crate::store) fn join<T>(&self, join: impl Fn() -> Result<Option<T>>) -> Result<T> {
+        loop {
+            let home = self.watch.be_known()?;
+            self.wakeup()?;
+            if let Some(joined) = join()? {
+                return Ok(joined);
+            }
+            home.inspect(|home| self.watch.forget(home));
+        }
     }
 
     fn wakeup(&self) -> Result<()> {
@@ -138,12 +144,18 @@ impl Watch {
         self.consumers.lock().values().filter_map(|(consumer, _)| consumer.upgrade()).collect()
     }
 
-    fn be_known(&self) -> Result<()> {
+    fn be_known(&self) -> Result<Option<Arc<Link>>> {
         let mut home = self.home.lock();
         if home.is_none() {
             *home = self.office.stay_connected()?.map(Arc::new);
         }
-        Ok(())
+        Ok(home.clone())
+    }
+
+    /// Ends a connection to a writer that has gone.
+    fn forget(&self, home: &Arc<Link>) {
+        home.close();
+        self.home.lock().take_if(|last| Arc::ptr_eq(last, home));
     }
 
     fn serve(&self, signal: &Signal) {
@@ -151,7 +163,7 @@ impl Watch {
             let home = self.home.lock().clone();
             if let Some(home) = home {
                 self.office.wait_for_end(&home);
-                self.home.lock().take_if(|last| Arc::ptr_eq(last, &home));
+                self.forget(&home);
             } else if signal.wait(Some(LOOK_FOR_WRITER)) == Wake::Stopped {
                 return;
             } else if self.home.lock().is_some() || self.office.here().is_some() {

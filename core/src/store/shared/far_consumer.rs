@@ -132,14 +132,13 @@ impl FarConsumer {
     /// Joins the group with the present writer, and names the messages in hand. Does nothing if
     /// another thread has done that, because others could get these messages in between.
     fn join_again(&self, joins: u64) -> Result<()> {
-        self.crew.be_known()?;
         let _no_polls = self.polls.write();
         if self.has_left() || self.joins.load(Ordering::Acquire) != joins {
             return Ok(());
         }
         let (mut held, mut done) = (self.held.lock(), self.done.lock());
         let messages = held.values().map(|held| &held.message).chain(done.values());
-        let messages = messages.cloned().collect();
+        let messages: Vec<_> = messages.cloned().collect();
         let office = &self.office;
         let visit = (self.id, joins + 1);
         let names = ((office.session.id(), std::process::id()), visit);
@@ -149,9 +148,11 @@ impl FarConsumer {
             // Queues that it does not know are new.
             options.start_from = StartFrom::First;
         }
-        let known = known.into_iter().flatten().collect();
-        let (claimed, next) =
-            office.join_for(names, self.group(), options, listens, messages, known)?;
+        let known: Vec<_> = known.into_iter().flatten().collect();
+        let (claimed, next) = self.crew.join(|| {
+            let (options, messages, known) = (options.clone(), messages.clone(), known.clone());
+            office.join_for(names, self.group(), options, listens, messages, known)
+        })?;
         // The last writer may have gone before it knew that these are done.
         let (late, claimed): (Vec<_>, Vec<_>) =
             claimed.into_iter().partition(|message| done.contains_key(&place_of(message)));

@@ -243,6 +243,7 @@ impl Office {
         let store = Store::open_when_locked(&self.path, &options, &environment, listen)?;
         // Also if the last writer has removed its socket: it may have gone before they connected.
         store.own()?.visitors.expect_others();
+        store.own()?.visitors.watch(self.session.id());
         let (store, socket) = (Arc::new(store), socket.ok_or_else(ended)?);
         let (shown, own) = (Arc::downgrade(&store), Weak::clone(&self.own));
         let begin = move || {
@@ -267,13 +268,19 @@ impl Office {
 
     /// A connection by which the writer notices when this process goes. `None` if it is the writer.
     pub(in crate::store) fn stay_connected(&self) -> Result<Option<Link>> {
-        while self.here().is_none() {
-            match self.session.stay(HOME) {
-                Ok(link) => return link.map(Some),
-                Err(Lost) => self.look()?,
+        loop {
+            // Another thread may be opening the store, and listens already. What is told on a
+            // connection to this process itself would be lost with it.
+            let looking = self.looking.lock();
+            if self.here().is_some() {
+                return Ok(None);
             }
+            if let Ok(link) = self.session.stay(HOME) {
+                return link.map(Some);
+            }
+            drop(looking);
+            self.look()?;
         }
-        Ok(None)
     }
 
     /// Returns when the writer at the other end has gone.
@@ -331,13 +338,49 @@ impl Office {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Message;
+    use crate::{ConsumerOptions, Message};
+
+    fn shared() -> StoreOptions {
+        StoreOptions { shared: true, ..StoreOptions::default() }
+    }
+
+    /// Acknowledgements on such a connection would be lost with the process.
+    #[test]
+    fn a_process_that_is_becoming_the_writer_does_not_stay_connected_to_itself() {
+        let directory = tempfile::tempdir().unwrap();
+        let office = Office::new(directory.path(), &shared()).unwrap();
+        let looking = office.looking.lock();
+        let host = office.open().unwrap();
+        std::thread::scope(|scope| {
+            let home = scope.spawn(|| office.stay_connected().unwrap());
+            std::thread::sleep(Duration::from_millis(200));
+            assert!(office.hosts.set(Box::new(host)).is_ok());
+            drop(looking);
+            assert!(home.join().unwrap().is_none());
+        });
+        office.close().unwrap();
+    }
+
+    /// For the writer, this is the same as a process that is killed while it joins.
+    #[test]
+    fn a_consumer_whose_end_the_writer_would_not_notice_gets_no_queues() {
+        let directory = tempfile::tempdir().unwrap();
+        let [one, two] = [(); 2].map(|()| Store::open(directory.path(), &shared()).unwrap());
+        for queue_id in 0..4 {
+            one.queue("t", queue_id).unwrap().append(&Message::new("t", b"x")).unwrap();
+        }
+        assert!(one.wait_dispatched(one.max_offset(), Duration::from_secs(60)).unwrap());
+        let (office, wanted) = (two.office().unwrap(), ConsumerOptions::of_topic("t"));
+        let names = ((office.session.id(), 1), (1, 1));
+        office.join_for(names, "g", wanted.clone(), false, Vec::new(), Vec::new()).unwrap();
+        drop(two);
+        assert_eq!(one.consumer("g", wanted).unwrap().assigned().len(), 4);
+    }
 
     #[test]
     fn a_sync_of_the_next_writer_does_not_vouch_for_what_the_log_has_lost() {
         let directory = tempfile::tempdir().unwrap();
-        let options = StoreOptions { shared: true, ..StoreOptions::default() };
-        let [one, two] = [(); 2].map(|()| Store::open(directory.path(), &options).unwrap());
+        let [one, two] = [(); 2].map(|()| Store::open(directory.path(), &shared()).unwrap());
         let placed = two.append(&Message::new("orders", b"20 pears")).unwrap();
         one.close().unwrap();
         two.append(&Message::new("orders", b"30 pears")).unwrap();

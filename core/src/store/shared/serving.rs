@@ -98,7 +98,12 @@ impl Serve for Serving {
                 frame.put(&Ok(with_appends(fields, first, append)?));
             }
             HOME => {
-                self.home = Some(fields.take()?);
+                let session = fields.take()?;
+                if self.home.is_some() {
+                    return Err(malformed());
+                }
+                store.own()?.visitors.watch(session);
+                self.home = Some(session);
                 frame.put(&Ok(()));
             }
             DONE => {

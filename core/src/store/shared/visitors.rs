@@ -3,7 +3,7 @@
 //! 1. The writer has an ordinary member of the group for each of them. It tells where the messages
 //!    are, and the other process reads them from its own files.
 //! 2. Each process keeps one connection open while it has consumers. When this connection ends, the
-//!    process has gone, and other members get what it had in hand.
+//!    process has gone, and other members get what it had in hand. Without it, no consumer joins.
 //! 3. A process sends its acknowledgements on this connection, and waits for no answer. They arrive
 //!    also if it is killed. The next poll names the messages again, so that the writer knows that
 //!    they are done before it looks for new ones.
@@ -41,10 +41,17 @@ const LOOK_AGAIN: Duration = Duration::from_millis(2);
 /// right only for the writer with which it has joined last.
 pub(in crate::store) type Visit = (u64, u64);
 
+/// The messages in hand as the writer knows them. With [`ConsumeMode::Broadcasting`], also where
+/// the consumer is in each queue, because the writer does not save that.
+pub(in crate::store) type Joined = (Vec<HandedOut>, Vec<NextOffset>);
+
 /// The consumers of other processes, by their number.
 #[derive(Debug, Default)]
 pub(in crate::store) struct Visitors {
     consumers: Mutex<HashMap<u64, Visitor>>,
+    /// The session of this process, and that of each connection that stays open. `consumers` must
+    /// be locked before.
+    watched: Mutex<Vec<u64>>,
     /// Until when consumers of the last writer are expected. `None` if all have joined.
     expected_until: Mutex<Option<Instant>>,
     is_ending: AtomicBool,
@@ -85,6 +92,21 @@ impl Visitors {
         are_expected
     }
 
+    /// Lets the consumers of a process join, until [`Visitors::leave_all`].
+    pub(in crate::store) fn watch(&self, session: u64) {
+        self.watched.lock().push(session);
+    }
+
+    /// Returns false if nothing would remove the consumer when its process has gone.
+    fn add(&self, id: u64, visitor: Visitor) -> bool {
+        let mut consumers = self.consumers.lock();
+        let is_watched = self.watched.lock().contains(&visitor.session);
+        if is_watched {
+            consumers.insert(id, visitor);
+        }
+        is_watched
+    }
+
     fn find(&self, id: u64) -> Option<Visitor> {
         self.consumers.lock().get(&id).cloned()
     }
@@ -114,7 +136,11 @@ impl Visitors {
             return;
         }
         let gone: Vec<_> = {
-            let mut consumers = self.consumers.lock();
+            let (mut consumers, mut watched) = (self.consumers.lock(), self.watched.lock());
+            // The process may have a new connection already.
+            if let Some(at) = watched.iter().position(|known| *known == session) {
+                watched.swap_remove(at);
+            }
             consumers.extract_if(|_, visitor| visitor.session == session).collect()
         };
         gone.iter().for_each(|(_, visitor)| visitor.member.close());
@@ -130,8 +156,7 @@ impl Visitors {
 /// These are calls of other processes. They return `None` if the writer does not know the consumer,
 /// which must then join.
 impl Store {
-    /// Returns the messages in hand as this writer knows them. With [`ConsumeMode::Broadcasting`],
-    /// also returns where the consumer is in each queue, because the writer does not save that.
+    /// Returns `None` if the process has no connection to this writer that stays open.
     pub(in crate::store) fn join_for(
         &self,
         ((session, process), (id, joins)): ((u64, u32), Visit),
@@ -140,14 +165,16 @@ impl Store {
         listens: bool,
         held: Vec<HandedOut>,
         next: Vec<NextOffset>,
-    ) -> Result<(Vec<HandedOut>, Vec<NextOffset>)> {
+    ) -> Result<Option<Joined>> {
         // It joins again, if it did not hear of the first time.
         self.leave_for(id)?;
         let member = Arc::new(self.join_here(group, options, process, listens)?);
         let joined = (member.claim(held), member.skip_to(next));
-        let visitor = Visitor { session, joins, member };
-        self.own()?.visitors.consumers.lock().insert(id, visitor);
-        Ok(joined)
+        if !self.own()?.visitors.add(id, Visitor { session, joins, member: Arc::clone(&member) }) {
+            member.close();
+            return Ok(None);
+        }
+        Ok(Some(joined))
     }
 
     pub(in crate::store) fn poll_for(
