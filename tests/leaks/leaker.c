@@ -64,7 +64,7 @@ int main(int argc, char **argv) {
     for (int left = 10; left > 0 && strcmp(what, "object") == 0; left--) object = malloc(BYTES);
     if (strcmp(what, "thread") == 0) start_thread(600000);
     if (strcmp(what, "shortly") == 0) start_thread(100);
-    // Plays a crash of LeakSanitizer. A real one needs thousands of threads, and luck.
+    // Plays a crash of LeakSanitizer. A real one needs hundreds of threads, and luck.
     if (strcmp(what, "sanitizer") == 0 && __lsan_disable) {
         puts("#0 in __sanitizer::ThreadRegistry::GetThreadLocked(unsigned int)");
         return 23;

@@ -198,7 +198,7 @@ class Looker:
             if what == "object" and self.sanitizer is None:
                 continue
             test = Test(what, (str(self.leaker), what), self.work)
-            seen = self.again_if_failed(self.look(test, 300 if expected else WAIT_MS))
+            seen = self.again_if_failed(self.look(test, WAIT_MS if what == "shortly" else 300))
             if not seen.passed or seen.kinds() != expected:
                 wrong.append(f"leaker {what}: found {seen.left}, not {expected}; {seen.said}")
         self.left_out.pop("objects of sanitizer", None)
