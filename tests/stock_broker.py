@@ -28,6 +28,9 @@ _MAIN = "io.cairnlog.stock.Broker"
 # The broker runs only for some seconds, so optimizing its code would take longer than it saves.
 _SHORT_LIVED = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 
+# Whatever takes longer hangs.
+LIMIT_MS = 120_000
+
 LOG_SIZE = 64 * 1024
 QUEUE_SIZE = 2_000
 INDEX_SLOTS = 1_000
@@ -90,7 +93,7 @@ class StockBroker:
         if kind is not None:
             self.kill()
         self._process.stdin.close()
-        code = self._process.wait(60)
+        code = self._process.wait(LIMIT_MS / 1000)
         self._process.stdout.close()
         if code != 0 and not self._killed:
             raise self._failure()
@@ -111,10 +114,11 @@ class StockBroker:
         """Sets the queue offset of the next message for a group."""
         self._ask("commit", group, topic, queue, offset)
 
-    def pull(self, group: str, topic: str, queue: int, offset: int, count: int) -> list[Record]:
-        """Returns ``count`` messages from ``offset`` on, or fewer if they do not arrive within 20
-        s."""
-        pulled: list[Record] = self._ask("pull", group, topic, queue, offset, count)
+    def pull(
+        self, group: str, topic: str, queue: int, offset: int, count: int, wait_ms: int = LIMIT_MS
+    ) -> list[Record]:
+        """Returns ``count`` messages from ``offset`` on, or fewer if they do not arrive in time."""
+        pulled: list[Record] = self._ask("pull", group, topic, queue, offset, count, wait_ms)
         return pulled
 
     def send(
@@ -139,11 +143,17 @@ class StockBroker:
         self._ask("recall", topic, sent["recall_handle"])
 
     def pop(
-        self, group: str, topic: str, count: int, invisible_ms: int, *kept: str
+        self,
+        group: str,
+        topic: str,
+        count: int,
+        invisible_ms: int,
+        *kept: str,
+        wait_ms: int = LIMIT_MS,
     ) -> list[Record]:
-        """Consumes ``count`` messages with POP, or fewer if they do not arrive within 20 s.
+        """Consumes ``count`` messages with POP, or fewer if they do not arrive in time.
         Acknowledges all but those with the bodies ``kept``."""
-        popped: list[Record] = self._ask("pop", group, topic, count, invisible_ms, *kept)
+        popped: list[Record] = self._ask("pop", group, topic, count, wait_ms, invisible_ms, *kept)
         return popped
 
     def end(self, group: str, half: Record, how: str) -> None:
@@ -155,8 +165,7 @@ class StockBroker:
         self._ask("producer", group)
 
     def next_check(self) -> Record:
-        """Returns the half message that the broker asks about next. Fails if there is none within
-        20 s."""
+        """Returns the half message that the broker asks about next."""
         check: Record | None = self._ask("check")
         assert check is not None, "the broker asks about no transaction"
         return check
@@ -171,7 +180,7 @@ class StockBroker:
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
         if not line:
-            self._process.wait(60)
+            self._process.wait(LIMIT_MS / 1000)
             raise self._failure()
         return json.loads(line)
 

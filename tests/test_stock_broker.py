@@ -2,6 +2,10 @@
 
 This includes the offsets of groups, delayed messages, retries and open transactions.
 
+A broker checks open transactions at times of its own. For each check it appends the half message
+again, and only the new copy stays open. So if a check comes before the producer's decision, the
+transaction is decided and a later copy of it is open. The tests accept this at any point.
+
 SPDX-License-Identifier: Apache-2.0
 """
 
@@ -10,8 +14,11 @@ from __future__ import annotations
 import itertools
 import multiprocessing
 import time
+from functools import partial
 from pathlib import Path
 from typing import Any
+
+import pytest
 
 import cairnlog
 from cairnlog import Message, Store
@@ -59,6 +66,30 @@ def half(store: Store, body: str) -> cairnlog.Transaction:
     return store.begin_transaction(Message("sales", body.encode(), queue_id=1, properties=names))
 
 
+def open_halves(store: Store) -> dict[str, list[int]]:
+    """Returns the physical offsets of the open half messages, by their body."""
+    found: dict[str, list[int]] = {}
+    for offset in store.open_transactions():
+        found.setdefault(store.read_at(offset).text(), []).append(offset)
+    return found
+
+
+def commit_the_open_one(store: Store, body: str, decided: dict[str, Record]) -> int:
+    """Commits the one transaction that the broker left undecided, and returns its offset.
+
+    Rolls back the copies that checks have left. For a decided transaction, these must be later than
+    the half message that the decision named.
+    """
+    found = open_halves(store)
+    committed = found[body].pop()
+    store.commit_transaction(committed)
+    for other, offsets in found.items():
+        for offset in offsets:
+            assert other == body or offset > decided[other]["physical_offset"], other
+            store.rollback_transaction(offset)
+    return committed
+
+
 def test_a_broker_goes_on_with_what_cairnlog_wrote(tmp_path: Path) -> None:
     with_each_release(check_broker_goes_on, tmp_path)
 
@@ -91,7 +122,10 @@ def check_broker_goes_on(root: Path, release: BrokerRelease) -> None:
         broker.commit("billing", "orders", 2, 10)
         # The broker asks only about the transactions that cairnlog left open.
         broker.produce(PRODUCERS)
-        checks = {check["body"]: check for check in (broker.next_check(), broker.next_check())}
+        checks: dict[str, Record] = {}
+        while len(checks) < 2:
+            check = broker.next_check()
+            checks[check["body"]] = check
         assert sorted(checks) == ["unasked", "undecided"]
         check = checks["undecided"]
         assert (check["topic"], check["queue"]) == ("sales", 1)
@@ -118,31 +152,29 @@ def check_broker_goes_on(root: Path, release: BrokerRelease) -> None:
         (progress,) = (one for one in store.group_progress("billing") if one.topic == "orders")
         assert (progress.queue_id, progress.committed, progress.lag) == (2, 10, 0)
         # When the broker asked about the transaction, it appended the half message again.
-        (open_still,) = store.open_transactions()
-        assert open_still > unasked.half_offset
-        assert bytes(store.read_at(open_still).body) == b"unasked"
-        store.commit_transaction(open_still)
+        assert commit_the_open_one(store, "unasked", {"undecided": decided}) > unasked.half_offset
         assert read(store, "sales", 1, 3) == ["paid", "undecided", "unasked"]
 
 
-def wait_for_ends(broker: StockBroker, count: int) -> None:
-    """Waits until the broker has stored the ends of ``count`` transactions.
+def wait_for_ends(broker: StockBroker, *halves: Record) -> None:
+    """Waits until the broker has stored the ends of these transactions.
 
     The broker stores them a moment after its answer, several in one message.
     """
-    ended: list[str] = []
-    messages = 0
-    while len(ended) < count:
-        (message,) = broker.pull("billing", "RMQ_SYS_TRANS_OP_HALF_TOPIC", 0, messages, 1)
-        messages += 1
-        ended += filter(None, message["body"].split(","))
+    missing = {str(half["queue_offset"]) for half in halves}
+    for offset in itertools.count():
+        if not missing:
+            return
+        (message,) = broker.pull("billing", "RMQ_SYS_TRANS_OP_HALF_TOPIC", 0, offset, 1)
+        missing -= set(message["body"].split(","))
 
 
-def test_cairnlog_goes_on_with_what_a_broker_wrote(tmp_path: Path) -> None:
-    with_each_release(check_cairnlog_goes_on, tmp_path)
+@pytest.mark.parametrize("checks_first", [False, True], ids=["as-it-comes", "checked-first"])
+def test_cairnlog_goes_on_with_what_a_broker_wrote(tmp_path: Path, checks_first: bool) -> None:
+    with_each_release(partial(check_cairnlog_goes_on, checks_first=checks_first), tmp_path)
 
 
-def check_cairnlog_goes_on(root: Path, release: BrokerRelease) -> None:
+def check_cairnlog_goes_on(root: Path, release: BrokerRelease, checks_first: bool) -> None:
     with StockBroker(root, release=release) as broker:
         for number in range(10):
             broker.send("orders", 2, str(number))
@@ -154,14 +186,15 @@ def check_cairnlog_goes_on(root: Path, release: BrokerRelease) -> None:
             body: broker.send("sales", 1, body, group=PRODUCERS)
             for body in ("paid", "refused", "undecided")
         }
+        if checks_first:
+            broker.produce(PRODUCERS)
+            broker.next_check()
         broker.end(PRODUCERS, halves["paid"], "commit")
         broker.end(PRODUCERS, halves["refused"], "rollback")
-        wait_for_ends(broker, 2)
+        wait_for_ends(broker, halves["paid"], halves["refused"])
     with opened(root) as store:
         assert store.recovery_report.clean_stop
-        (open_still,) = store.open_transactions()
-        assert bytes(store.read_at(open_still).body) == b"undecided"
-        store.commit_transaction(open_still)
+        commit_the_open_one(store, "undecided", halves)
         assert read(store, "sales", 1, 2) == ["paid", "undecided"]
         with store.consumer("billing", "orders", start_from="first") as consumer:
             rest = consumer.poll(6, 30)
@@ -188,8 +221,7 @@ def check_cairnlog_goes_on(root: Path, release: BrokerRelease) -> None:
         assert read(store, "sales", 1, 3) == ["paid", "undecided", "after"]
         # To ask about a transaction, the broker appends its half message again. It was killed
         # before it had stored that the older copy is ended.
-        halves_left = map(store.read_at, store.open_transactions())
-        assert {bytes(message.body) for message in halves_left} == {b"last"}
+        assert set(open_halves(store)) == {"last"}
 
 
 def append_until_killed(root: Path) -> None:
@@ -198,6 +230,7 @@ def append_until_killed(root: Path) -> None:
             store.append("orders", b"%d" % number, queue_id=2)
 
 
+@pytest.mark.part("stock-short")
 def test_a_broker_goes_on_after_processes_that_shared_the_store(tmp_path: Path) -> None:
     root = tmp_path / "store"
     spawn = multiprocessing.get_context("spawn")

@@ -14,7 +14,7 @@ from pathlib import Path
 from build_outputs import built
 from cairnlog import Delivery, Store
 from stock_broker import BrokerRelease, StockBroker, hand_over, with_each_release
-from test_stock_broker import opened
+from test_stock_broker import bodies, opened
 from test_stock_timer import WITH_TIMER, now_ms
 
 # The messages come to another consumer after this time.
@@ -79,8 +79,8 @@ def check_store_is_continued(root: Path, release: BrokerRelease) -> None:
         assert lag(store, "packers") == 1
     assert foreign_files(root) == foreign
     with StockBroker(root, WITH_TIMER, release) as broker:
-        # Nothing else comes until the time limit of a request, which is longer than INVISIBLE_MS.
-        again = broker.pop("packers", "parcels", 2, 600_000)
+        again = broker.pop("packers", "parcels", 1, 600_000)
+        again += broker.pop("packers", "parcels", 1, 600_000, wait_ms=INVISIBLE_MS)
         assert [one["body"] for one in again] == [second]
 
 
@@ -98,5 +98,6 @@ def test_messages_of_the_rocksdb_timeline_come_once(tmp_path: Path) -> None:
     settings = hand_over(root)
     assert not (root / "rocksdbstore").exists()
     with StockBroker(root, settings | with_timeline, "550") as broker:
-        came = [one["body"] for one in broker.pull("reminders", "reminders", 0, 0, 4)]
-    assert came == ["at the broker", "at cairnlog", "at the next broker"]
+        came = broker.pull("reminders", "reminders", 0, 0, 3)
+        came += broker.pull("reminders", "reminders", 0, 3, 1, wait_ms=5_000)
+    assert bodies(came) == ["at the broker", "at cairnlog", "at the next broker"]

@@ -49,13 +49,13 @@ def check_each_message_comes_once(root: Path, release: BrokerRelease) -> None:
     with opened(root) as store:
         for body in expected:
             store.append("reminders", body, delay=0.5)
+        assert wait_until_all(store, LONG_AGO) == expected
         begin = now_ms()
         store.append("reminders", "at the broker", deliver_at=at(begin + 15_000))
         store.append("reminders", "cancelled", delay=30, keys=["away"])
+        assert store.cancel("reminders", "away") == 1
         store.append("reminders", "at cairnlog", deliver_at=at(begin + 35_000))
         store.append("reminders", "in a week", delay=604_800)
-        assert wait_until_all(store, LONG_AGO) == expected
-        assert store.cancel("reminders", "away") == 1
     with StockBroker(root, WITH_TIMER, release) as broker:
         broker.send("reminders", 0, "sent to the broker", deliver_at_ms=now_ms() + 5_000)
         broker.send("reminders", 0, "left by the broker", deliver_at_ms=now_ms() + 25_000)
@@ -83,9 +83,7 @@ def test_a_broker_delivers_retries_with_a_delay_of_their_own(tmp_path: Path) -> 
             begin = now_ms()
             assert failed.retry_later()
     with StockBroker(root, WITH_TIMER, "550") as broker:
-        # A broker on a busy machine begins late.
-        pulls = (broker.pull("billing", "%RETRY%billing", 0, 0, 1) for _ in range(6))
-        (again,) = next(filter(None, pulls))
+        (again,) = broker.pull("billing", "%RETRY%billing", 0, 0, 1)
         properties = again["properties"]
         assert (again["body"], properties["TAGS"]) == ("20 pears", "fruit")
         assert (properties["RETRY_TOPIC"], properties["ORIGIN_MESSAGE_ID"]) == ("orders", failed.id)

@@ -62,7 +62,8 @@ import org.apache.rocketmq.store.config.MessageStoreConfig;
  * broker listens on a free port of the loopback interface and has no name server.
  */
 public final class Broker implements Conversation {
-    private static final long LIMIT_MS = 20_000;
+    /** Whatever takes longer hangs. */
+    private static final long LIMIT_MS = 120_000;
     /** The number of arguments before the settings. */
     private static final int SIZES = 5;
 
@@ -102,7 +103,11 @@ public final class Broker implements Conversation {
         config.setBrokerIP1("127.0.0.1");
         config.setBrokerIP2("127.0.0.1");
         config.setNamesrvAddr(null);
+        // On a busy machine the broker would refuse requests that have waited for 200 ms.
+        config.setBrokerFastFailureEnable(false);
         config.setTransactionCheckInterval(4000);
+        // Otherwise a slow test would see the broker give up on a transaction.
+        config.setTransactionCheckMax(Integer.MAX_VALUE);
         config.setTransactionOpBatchInterval(100);
         config.setTransactionTimeOut(1);
         return config;
@@ -125,6 +130,8 @@ public final class Broker implements Conversation {
         config.setMaxIndexNum(Integer.parseInt(arguments[4]));
         config.setTimerWheelEnable(false);
         config.setHaListenPort(0);
+        // On a busy machine the broker would refuse messages for being slow.
+        config.setOsPageCacheBusyTimeOutMills(LIMIT_MS);
         // A developer's disk may be fuller than a broker normally allows.
         config.setDiskMaxUsedSpaceRatio(95);
         config.setDiskSpaceCleanForciblyRatio(97);
@@ -153,7 +160,8 @@ public final class Broker implements Conversation {
             case "commit": return commit(words[1], words[2], Integer.parseInt(words[3]),
                 Long.parseLong(words[4]));
             case "pull": return pull(words[1], words[2], Integer.parseInt(words[3]),
-                Long.parseLong(words[4]), Integer.parseInt(words[5]));
+                Long.parseLong(words[4]), Integer.parseInt(words[5]),
+                words.length > 6 ? Long.parseLong(words[6]) : LIMIT_MS);
             case "send": return send(words[1], Integer.parseInt(words[2]), words[3],
                 Integer.parseInt(words[4]), words[5], Long.parseLong(words[6]), words[7]);
             case "end":
@@ -197,10 +205,10 @@ public final class Broker implements Conversation {
     }
 
     /** Pulls {@code count} messages from an offset on, or fewer if the time runs out. */
-    private List<Object> pull(String group, String topic, int queue, long offset, int count)
-        throws Exception {
+    private List<Object> pull(String group, String topic, int queue, long offset, int count,
+        long waitMs) throws Exception {
         List<Object> pulled = new ArrayList<>();
-        long until = System.currentTimeMillis() + LIMIT_MS;
+        long until = System.currentTimeMillis() + waitMs;
         while (pulled.size() < count && System.currentTimeMillis() < until) {
             PullMessageRequestHeader header = new PullMessageRequestHeader();
             header.setConsumerGroup(group);
@@ -287,12 +295,12 @@ public final class Broker implements Conversation {
         return null;
     }
 
-    /** GROUP TOPIC COUNT INVISIBLE_MS BODY...: the consumer does not acknowledge these bodies. */
+    /** GROUP TOPIC COUNT WAIT_MS INVISIBLE_MS BODY...: these bodies are not acknowledged. */
     private List<Object> pop(String[] words) throws Exception {
         List<Object> popped = new ArrayList<>();
-        List<String> kept = Arrays.asList(words).subList(5, words.length);
-        consumer.pop(words[1], words[2], Integer.parseInt(words[3]), Long.parseLong(words[4]), kept)
-            .forEach(message -> popped.add(describe(message)));
+        List<String> kept = Arrays.asList(words).subList(6, words.length);
+        consumer.pop(words[1], words[2], Integer.parseInt(words[3]), Long.parseLong(words[4]),
+            Long.parseLong(words[5]), kept).forEach(message -> popped.add(describe(message)));
         return popped;
     }
 

@@ -27,7 +27,7 @@ import org.apache.rocketmq.remoting.protocol.header.PopMessageRequestHeader;
 
 /** A client that pops messages and acknowledges them. */
 final class PopConsumer {
-    private static final long LIMIT_MS = 20_000;
+    private static final long LIMIT_MS = 120_000;
 
     private final MQClientAPIImpl client =
         new MQClientAPIImpl(new NettyClientConfig(), null, null, new ClientConfig());
@@ -44,10 +44,10 @@ final class PopConsumer {
      * Takes {@code count} messages, or fewer if they do not arrive in time. Acknowledges all but
      * those with the bodies {@code kept}.
      */
-    List<MessageExt> pop(String group, String topic, int count, long invisibleMs, List<String> kept)
-        throws Exception {
+    List<MessageExt> pop(String group, String topic, int count, long waitMs, long invisibleMs,
+        List<String> kept) throws Exception {
         List<MessageExt> popped = new ArrayList<>();
-        long until = System.currentTimeMillis() + LIMIT_MS;
+        long until = System.currentTimeMillis() + waitMs;
         while (popped.size() < count && System.currentTimeMillis() < until) {
             PopMessageRequestHeader header = new PopMessageRequestHeader();
             header.setConsumerGroup(group);
