@@ -9,18 +9,28 @@ from __future__ import annotations
 import json
 import sys
 import threading
+import time
+from collections.abc import Callable
 from pathlib import Path
 
 import cairnlog
 
 DELAY_LEVEL = 1
+# If no message arrives for this long, the store has lost it.
+LIMIT_SECONDS = 60
 
 
-def consume(consumer: cairnlog.Consumer, seen: list[int], give_up_after: int | None) -> int:
-    """Consumes until no message comes for a second. Returns how many deliveries have no
-    acknowledgement."""
-    while deliveries := consumer.poll(64, timeout=1.0):
-        if give_up_after is not None and len(seen) >= give_up_after:
+def consume(
+    consumer: cairnlog.Consumer,
+    seen: list[int],
+    is_done: Callable[[], bool],
+    give_up_after: int | None,
+) -> int:
+    """Consumes until the group is done. Returns how many deliveries stay unacknowledged."""
+    last_delivery = time.monotonic()
+    while not is_done() and time.monotonic() - last_delivery < LIMIT_SECONDS:
+        deliveries = consumer.poll(64, timeout=0.05)
+        if deliveries and give_up_after is not None and len(seen) >= give_up_after:
             # Like a member that dies: another member gets the messages that it had not
             # acknowledged.
             consumer.close()
@@ -28,6 +38,7 @@ def consume(consumer: cairnlog.Consumer, seen: list[int], give_up_after: int | N
         for delivery in deliveries:
             seen.append(delivery.message.physical_offset)
             delivery.acknowledge()
+            last_delivery = time.monotonic()
     return 0
 
 
@@ -39,8 +50,11 @@ def main() -> None:
         seen: list[list[int]] = [[], []]
         left: list[int] = [0, 0]
 
+        def is_done() -> bool:
+            return sum(map(len, seen)) >= count
+
         def run(number: int, give_up_after: int | None) -> None:
-            left[number] = consume(members[number], seen[number], give_up_after)
+            left[number] = consume(members[number], seen[number], is_done, give_up_after)
 
         threads = [
             threading.Thread(target=run, args=(0, None)),
@@ -54,7 +68,7 @@ def main() -> None:
 
         late = store.consumer("late", "delayed", start_from="first")
         placed = store.append("delayed", b"in a second", delay_level=DELAY_LEVEL)
-        arrived = late.poll(1, timeout=60.0)
+        arrived = late.poll(1, timeout=LIMIT_SECONDS)
         waited = 0
         for delivery in arrived:
             waited = delivery.message.store_timestamp_ms - placed.store_timestamp_ms

@@ -31,14 +31,19 @@ from progress import Progress  # noqa: E402
 
 PROGRAMS = ROOT / "tests" / "languages"
 TARGET = ROOT / "target"
-RELEASE = TARGET / "release"
-TOOL = RELEASE / "cairnlog"
+DEBUG = TARGET / "debug"
+TOOL = DEBUG / "cairnlog"
 WORK = TARGET / "demo"
 STORE = WORK / "store"
 TOPIC = "lines"
 QUEUES = 4
-# The same arguments as in the Makefile, so that cargo compiles nothing twice.
-BUILD = ("build", "--release", "--workspace", "--locked")
+# The demo builds a part of what `make test` builds, so that cargo compiles nothing twice. With an
+# example among the targets, the crates get the features that they have in the tests.
+BUILD = ("build-tested", "--example", "append_messages")
+FIRST_RUN = (
+    "compiling first. On two cores the main job starts after about a minute, and the demo ends "
+    "after two"
+)
 BUILD_VARIABLES = {"PYO3_BUILD_EXTENSION_MODULE": "1", "PYO3_NO_PYTHON": "1"}
 
 
@@ -234,7 +239,7 @@ def python_package() -> dict[str, str]:
     shutil.copytree(
         ROOT / "python" / "cairnlog", package, ignore=shutil.ignore_patterns("_native*.so")
     )
-    shutil.copy(RELEASE / "lib_native.so", package / "_native.abi3.so")
+    shutil.copy(DEBUG / "lib_native.so", package / "_native.abi3.so")
     return {"PYTHONPATH": str(package.parent)}
 
 
@@ -271,10 +276,11 @@ def main() -> None:
     file = parser.parse_args().file
     shutil.rmtree(WORK, ignore_errors=True)
     WORK.mkdir(parents=True)
-    os.environ["CAIRNLOG_TARGET"] = str(RELEASE)
+    os.environ["CAIRNLOG_TARGET"] = str(DEBUG)
     lines = make_input(file)
     with Progress() as progress:
-        progress.say("building the tool (this takes a minute or two the first time)")
+        if not TOOL.exists():
+            progress.say(FIRST_RUN)
         build(progress, "building the tool", "--bin", "cairnlog")
         main_job(progress, lines)
 
@@ -299,7 +305,8 @@ def main() -> None:
     tool, store = TOOL.relative_to(ROOT), STORE.relative_to(ROOT)
     print(
         f"\nLook at the store:  {tool} topics {store}\n"
-        f"Read some of it:    {tool} cat {store} -t {TOPIC} | head"
+        f"Read some of it:    {tool} cat {store} -t {TOPIC} | head\n"
+        "This tool is not optimized. `make build` makes the fast one in target/release."
     )
 
 
