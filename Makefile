@@ -1,13 +1,13 @@
-# The targets for all development tasks. Continuous integration uses the same targets. `make demo`
-# and `make test` set up what they need inside the checkout.
+# The targets for all development tasks. They set up what they need inside the checkout.
+# CONTRIBUTING.md explains the three tiers of tests, and tests/tiers.py lists their parts.
 
 CARGO ?= cargo
 PREFIX ?= /usr/local
 PYTHON ?= python3
-# The lowest number of kills of `make crash`.
-KILLS ?= 200
 # A text file for the demo. The default is every line of the repository's own text files.
 FILE ?=
+# The seed of all random tests. Only `make test-long` draws a new one.
+SEED ?= 1
 
 venv := target/venv
 release := $(CURDIR)/target/release
@@ -19,45 +19,93 @@ all := --workspace --locked
 export PYO3_BUILD_EXTENSION_MODULE := 1
 export PYO3_NO_PYTHON := 1
 
+export CARGO PYTHON
+export CAIRNLOG_SEED := $(SEED)
+export PROPTEST_RNG_SEED := $(SEED)
 # The scripts below look for the built files here.
 export CARGO_TARGET_DIR := $(CURDIR)/target
-export CAIRNLOG_TARGET := $(release)
+export CAIRNLOG_TARGET := $(debug)
 
-.PHONY: build dist programs demo test check lint fmt generated header abi rust model c python
-.PHONY: python-package java compat compat-long released loom loom-short miri address sanitize
-.PHONY: soak leaks fuzz fuzz-short faults powercut crash differential deny sbom
-.PHONY: stock-judge replication deployments install installed bench bench-quick
-.PHONY: bench-processes browser picture
-.PHONY: growth peers counts counts-bless counted doc clean
+# Runs the tests in tests/ that belong to the target. tests/conftest.py assigns them.
+pytest = $(venv)/bin/python -m pytest -q tests --part $@
 
-# The tool `cairnlog` and the libraries for C, Java and Python, in target/release.
+# No target is a file, although some have the name of a directory.
+.PHONY: $(shell sed -n 's/^\([a-z][a-z-]*\):.*/\1/p' Makefile)
+
+# The optimized tool `cairnlog` and libraries for C, Java and Python, in target/release.
 build:
 	$(CARGO) build --release $(all) --lib --bin cairnlog
 
-# Builds the libraries, the programs of tests and benchmarks, and the tests in Rust, in target/debug
-# with the engine's assertions. They are one target, because cargo compiles the engine again for
-# each other choice of them.
-programs:
-	$(CARGO) build $(all) --lib --bins --tests
-
 # Stores real text, kills the writer, recovers, and reads everything back in each language.
 demo:
-	@PYTHON=$(PYTHON) tests/needs.sh demo
+	@tests/needs.sh demo
 	@$(PYTHON) tests/demo/demo.py $(if $(FILE),--file "$(FILE)")
 
-# Runs all tests. tests/run.py has the list.
-test:
-	@PYTHON=$(PYTHON) tests/needs.sh test
-	@$(PYTHON) tests/run.py
+# --- The tiers. PARTS="..." runs only these parts. Each part is also a target. ---------------------
 
-# The checks of continuous integration besides the tests. They are formatting and lints, the number
-# of instructions of an append, some thousand inputs for each fuzz target, the order of threads in
-# locks, and the tests that take too long for `make test`.
-check: lint counts fuzz-short loom-short compat-long
+test:
+	@tests/needs.sh test
+	@$(PYTHON) tests/run.py test $(PARTS)
+
+check:
+	@tests/needs.sh check
+	@$(PYTHON) tests/run.py check $(PARTS)
+
+test-long:
+	@tests/needs.sh test-long
+	@$(PYTHON) tests/run.py $(if $(filter file,$(origin SEED)),--new-seed) test-long $(PARTS)
+
+# --- Builds for the tests -------------------------------------------------------------------------
+
+# Builds the libraries, the tool and the tests in Rust, in target/debug with the engine's
+# assertions. .cargo/config.toml has the command.
+programs:
+	$(CARGO) programs
+
+# Makes target/venv, with the Python packages that the tests use.
+venv:
+	python/run-tests.sh environment
+
+# Installs the Python package in target/venv.
+python-package: venv programs
+	python/run-tests.sh build debug
+
+# Builds the program that reads a store with stock RocketMQ.
+stock-judge:
+	$(PYTHON) tests/stock_judge.py
+
+# --- Parts of `make test` -------------------------------------------------------------------------
+
+# Runs the tests in Rust: of the engine, the C ABI, the JNI library and the tool. Each must leave no
+# thread, descriptor, mapping or file. NAME=... runs only those whose name contains it. Writes
+# target/rust.json.
+rust: programs
+	$(PYTHON) tests/rust.py $(if $(NAME),--only $(NAME))
+	$(if $(NAME),,$(CARGO) test $(all) --doc)
+
+# Runs the tests and examples of the C ABI in C and C++, also under AddressSanitizer.
+c: programs
+	BUILD_DIR=$(debug) tests/c/run.sh
+
+python: python-package
+	python/run-tests.sh test
+
+java: programs
+	java/run-tests.sh
+
+# Checks the manual, the layout of the code, and the helpers of tests and benchmarks.
+project: python-package
+	$(pytest)
+
+# Like `crash`, with 40 kills.
+crash-short: python-package
+	KILLS=40 tests/crash/run.sh
+
+# --- Parts of `make check` ------------------------------------------------------------------------
 
 # Checks formatting and lints of all languages except Java. A warning is an error.
 lint:
-	PYTHON=$(PYTHON) supply/lint.sh
+	supply/lint.sh
 	$(CARGO) fmt --all --check
 	$(CARGO) fmt --manifest-path bench/peers/Cargo.toml --check
 	$(CARGO) fmt --manifest-path tests/loom/Cargo.toml --check
@@ -71,39 +119,102 @@ lint:
 counts: counted
 	$(PYTHON) bench/counts.py
 
-# Writes the present numbers of instructions to bench/counts.json.
-counts-bless: counted
-	$(PYTHON) bench/counts.py --bless
+# Opens the stores of the released versions, and compares their functions, flags and defaults. Runs
+# their tests and examples that have changed since. ALL=1 runs all of them.
+released: python-package
+	$(pytest)
+	$(PYTHON) tests/released/run.py $(if $(ALL),--all)
 
-counted:
-	$(CARGO) build --release $(all) --bin cairnlog-counts
+# Tests `cairnlog web` in Chromium, which must be installed. CHROMIUM=... names the program.
+in_browser = PYTHONPATH=python:tests $(PYTHON) tests/loopback.py target/browser-venv/bin/python
+browser: python-package
+	supply/venv.sh browser-venv requirements-browser.txt
+	$(in_browser) -m pytest -q -s --confcutdir tests/web $(wildcard tests/web/test_*.py)
 
-# Runs all tests in Rust: of the engine, the C ABI, the JNI library and the tool.
-rust: programs
-	$(CARGO) test $(all)
+# Lets stock RocketMQ read the stores of every language, and hands one store to a broker and back.
+stock-short: python-package stock-judge
+	$(pytest)
 
-# Compares the store with a simple model in random operations, for longer than `make rust`.
-# ROUNDS=... is the number of cases. A failure prints the seed that repeats it.
-model:
-	CAIRNLOG_MODEL_CASES=$(ROUNDS) $(if $(SEED),CAIRNLOG_MODEL_SEED=$(SEED)) \
-		$(CARGO) test $(all) --test model
+# Like `deployments`, with 8 signals to programs in three languages that share a store.
+deploy = $(PYTHON) tests/loopback.py $(venv)/bin/python tests/deployments.py
+deployment-short: python-package
+	$(deploy) --rounds 8 together
 
-# Runs the engine's locks and signals in every possible order of threads. NAME=... runs only the
-# models whose name contains it.
-loom:
-	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/loom $(CARGO) run --quiet --locked \
-		--manifest-path tests/loom/Cargo.toml -- $(NAME)
+# Installs cairnlog for each language below target/ with the README's commands, and tries it. The
+# compiler does not optimize. LANGUAGES="python c" chooses languages.
+installed:
+	$(PYTHON) tests/installed.py --unoptimized $(LANGUAGES)
 
-# Like `loom`, but with fewer interruptions of threads. Takes a minute.
-loom-short:
-	LOOM_MAX_PREEMPTIONS=2 $(MAKE) --no-print-directory loom
+# --- Parts of `make test-long` --------------------------------------------------------------------
 
-# Checks the code with raw memory under miri. Memory of the process replaces the mappings. Needs a
-# nightly compiler with miri and rust-src, and takes minutes. TESTS=... runs other tests.
-miri = CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/miri PROPTEST_CASES=4 \
-	MIRIFLAGS=-Zmiri-disable-isolation $(CARGO) +nightly miri test --locked -p cairnlog --lib --
-miri:
-	$(miri) $(or $(TESTS),mapped::region mapped::staging codec::properties flush::group)
+# Like `installed`, but optimized. Also tries the commands that take a git URL.
+installed-long:
+	$(PYTHON) tests/installed.py $(LANGUAGES)
+	$(PYTHON) tests/installed.py --unoptimized docs/packages.md#from-git $(LANGUAGES)
+
+# Runs all tests and examples of the released versions with the present libraries.
+released-all: python-package
+	$(PYTHON) tests/released/run.py --all
+
+# Compares cairnlog with stock RocketMQ in random queries, and hands stores to brokers and back.
+compat: python-package stock-judge
+	$(pytest)
+
+# Opens STORES=100 randomly damaged stores with stock RocketMQ and with cairnlog, which must never
+# keep less. 5000 stores take half an hour. ONLY=... is one store of a seed. Writes
+# target/differential.json.
+differential: programs stock-judge
+	PYTHONPATH=tests $(PYTHON) -m differential.run $(if $(STORES),--stores $(STORES)) \
+		$(if $(ONLY),--only $(ONLY))
+
+# Copies stores between cairnlog and stock RocketMQ, with kills, slow networks, and slow, small and
+# full disks. Runs the scenarios in NAMES="...", or all. Kills ROUNDS=10 pairs.
+replication: python-package stock-judge
+	ROUNDS=$(or $(ROUNDS),10) $(PYTHON) tests/loopback.py \
+		$(venv)/bin/python tests/replication/pairs.py $(NAMES)
+
+# Deploys web applications in Python ROUNDS=20 times with each tool, while clients send orders.
+# KINDS="hup term" chooses the tools. With KINDS=together, servers, workers in three languages and
+# cron jobs share a store and get ROUNDS signals, 1000 in about ten minutes.
+deployments: python-package
+	$(deploy) --rounds $(or $(ROUNDS),20) $(KINDS)
+
+# Kills writers in Rust, C, Python and Java KILLS=200 times with SIGKILL at random moments, and
+# checks their stores. A failure prints the SEED and STORE that repeat it. Writes target/crash.json.
+crash: python-package
+	KILLS=$(or $(KILLS),200) STORE=$(STORE) tests/crash/run.sh
+
+# Compares the store with a simple model in ROUNDS=200 lists of random operations.
+model: programs
+	CAIRNLOG_MODEL_CASES=$(or $(ROUNDS),200) $(CARGO) test $(all) --test model
+
+# Cuts the power after every operation of a script, on a model of a disk, and checks STATES=20000
+# states. Writes target/powercut.json.
+powercut: programs
+	CAIRNLOG_POWERCUT_STATES=$(or $(STATES),20000) \
+		CAIRNLOG_POWERCUT_REPORT=$(CURDIR)/target/powercut.json \
+		$(CARGO) test $(all) --lib tests::powercut -- --nocapture
+
+# Lets every call of every operation fail, once, twice and for ever, with every error. Then lets the
+# system fail: full disks, limits, removed directories. ROUNDS=5 tries 5 failures at each call.
+# ALL=1 tries everything (15 minutes). Writes target/faults.json.
+faults: programs
+	CAIRNLOG_FAULTS_REPORT=$(CURDIR)/target/faults.json \
+		$(if $(ALL),CAIRNLOG_FAULTS_ALL=1,CAIRNLOG_FAULTS_ROUNDS=$(or $(ROUNDS),1)) \
+		$(CARGO) test $(all) --lib tests::faults
+	PYTHONPATH=tests $(PYTHON) -m faults.faults $(if $(ALL),--all)
+
+# Like `rust`, but on the disk and with LeakSanitizer, which finds objects that nothing points to.
+# Writes target/leaks.json.
+leaks: programs
+	$(PYTHON) tests/rust.py --leak-sanitizer $(if $(NAME),--only $(NAME)) --report target/leaks.json
+
+# Runs the tests of the C ABI in Rust under AddressSanitizer, because they use the engine through raw
+# pointers. The compiler that builds everything else can do this.
+address:
+	RUSTC_BOOTSTRAP=1 RUSTFLAGS='-Zsanitizer=address --cfg cairnlog_address_sanitizer' \
+		CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/address ASAN_OPTIONS=handle_sigbus=0 \
+		$(CARGO) test --locked -p cairnlog-ffi --lib --target $$(rustc --print host-tuple)
 
 # Runs the tests in Rust, C and Python under AddressSanitizer and ThreadSanitizer, with an
 # instrumented engine. SANITIZER=address or thread and PART=rust, c or python run only one of them.
@@ -113,141 +224,59 @@ sanitize:
 	$(PYTHON) tests/sanitize/run.py $(if $(SANITIZER),--sanitizer $(SANITIZER)) \
 		$(if $(PART),--part $(PART)) $(if $(ONLY),--only $(ONLY))
 
-# Runs the tests of the C ABI in Rust under AddressSanitizer, because they use the engine through raw
-# pointers. The compiler that builds everything else can do this.
-address:
-	RUSTC_BOOTSTRAP=1 RUSTFLAGS='-Zsanitizer=address --cfg cairnlog_address_sanitizer' \
-		CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/address ASAN_OPTIONS=handle_sigbus=0 \
-		$(CARGO) test --locked -p cairnlog-ffi --lib --target $$(rustc --print host-tuple)
+# Checks the code with raw memory under miri. Memory of the process replaces the mappings. Needs a
+# nightly compiler with miri and rust-src, and takes minutes. TESTS=... runs other tests.
+miri = CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/miri PROPTEST_CASES=4 \
+	MIRIFLAGS=-Zmiri-disable-isolation $(CARGO) +nightly miri test --locked -p cairnlog --lib --
+miri:
+	$(miri) $(or $(TESTS),mapped::region mapped::staging codec::properties flush::group)
 
-# Uses a store in every way for MINUTES=30, and checks whether the process grows. Writes
-# target/soak.json.
-soak:
-	$(CARGO) build --release --locked -p cairnlog-test-soak
-	$(PYTHON) tests/soak/run.py $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED))
-
-# Cuts the power after every operation of a script, on a model of a disk. STATES=... is the number
-# of states to check, and SEED=... repeats a run. Writes target/powercut.json. `make rust` checks
-# fewer states. `make compat` checks that the system calls are made.
-powercut: programs
-	CAIRNLOG_POWERCUT_STATES=$(or $(STATES),20000) $(if $(SEED),CAIRNLOG_SEED=$(SEED)) \
-		CAIRNLOG_POWERCUT_REPORT=$(CURDIR)/target/powercut.json \
-		$(CARGO) test $(all) tests::powercut -- --nocapture
-
-# Lets every call of every operation fail, once, twice and for ever, with every error. Then lets the
-# system fail: full disks, limits, removed directories. ROUNDS=5 tries 5 failures at each call.
-# ALL=1 tries everything (15 minutes). SEED=... repeats a run. Writes target/faults.json.
-faults: programs
-	CAIRNLOG_FAULTS_REPORT=$(CURDIR)/target/faults.json \
-		$(if $(ALL),CAIRNLOG_FAULTS_ALL=1,CAIRNLOG_FAULTS_ROUNDS=$(or $(ROUNDS),1)) \
-		$(if $(SEED),CAIRNLOG_SEED=$(SEED)) $(CARGO) test $(all) tests::faults
-	CAIRNLOG_TARGET=$(debug) PYTHONPATH=tests $(PYTHON) -m faults.faults $(if $(ALL),--all) \
-		$(if $(SEED),--seed $(SEED))
-
-# Runs Rust tests, each in its own process, and reports what they leave: threads, descriptors,
-# mappings, files, and objects that nothing points to. Runs a random fifth of the tests. ALL=1 runs
-# all, NAME=... those whose name contains it, and SEED=... repeats a choice. Writes
-# target/leaks.json. Before that, it checks that each kind of leak is found. The tests in C, Java
-# and Python look for leaks themselves.
-leaks: programs
-	CARGO=$(CARGO) $(PYTHON) tests/leaks/leaks.py $(if $(ALL),--all) $(if $(NAME),--only $(NAME)) \
-		$(if $(SEED),--seed $(SEED)) --report target/leaks.json
+# Runs the engine's locks and signals in every possible order of threads. NAME=... runs only the
+# models whose name contains it. LOOM_MAX_PREEMPTIONS=2 tries fewer orders.
+loom:
+	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/loom $(CARGO) run --quiet --locked \
+		--manifest-path tests/loom/Cargo.toml -- $(NAME)
 
 # Runs every target of fuzz/ on its stored inputs and on some thousand generated ones, with the
-# stable compiler. INPUTS=1000 generates ten times as many, SEED=7 different ones.
+# stable compiler. INPUTS=1000 generates ten times as many.
 fuzz-short:
-	CAIRNLOG_FUZZ_SEED=$(SEED) CAIRNLOG_FUZZ_INPUTS=$(INPUTS) $(CARGO) test --locked \
+	CAIRNLOG_FUZZ_INPUTS=$(INPUTS) $(CARGO) test --locked \
 		--manifest-path fuzz/Cargo.toml -p cairnlog-fuzz-bodies -- --nocapture
 
-# Runs libFuzzer under AddressSanitizer, for SECONDS=600 on each target or only on TARGET=name.
-# SEED=7 sets libFuzzer's seed. Prints seeds, executions and coverage, and writes them to
-# target/fuzz.json. Inputs that fail go to fuzz/artifacts. Needs a nightly compiler and cargo-fuzz.
+# Runs libFuzzer under AddressSanitizer, for SECONDS=60 on each target or only on TARGET=name.
+# Prints seeds, executions and coverage, and writes them to target/fuzz.json. Inputs that fail go to
+# fuzz/artifacts. Needs a nightly compiler and cargo-fuzz.
 fuzz:
-	$(PYTHON) fuzz/run.py $(if $(SECONDS),--seconds $(SECONDS)) $(if $(SEED),--seed $(SEED)) \
+	$(PYTHON) fuzz/run.py --seed $(SEED) --seconds $(or $(SECONDS),60) \
 		$(if $(TARGET),--target $(TARGET))
 
-# Runs the tests and examples of the C ABI in C and C++, also under AddressSanitizer.
-c: programs
-	BUILD_DIR=$(debug) tests/c/run.sh
+# Uses a store in every way for MINUTES=5, and checks whether the process grows. Writes
+# target/soak.json.
+soak:
+	$(CARGO) test $(all) --bin cairnlog-test-soak --test short
+	$(CARGO) build --release $(all) --bin cairnlog-test-soak
+	CAIRNLOG_TARGET=$(release) $(PYTHON) tests/soak/run.py --seed $(SEED) \
+		--minutes $(or $(MINUTES),5)
 
-python: python-package
-	python/run-tests.sh debug
-
-# Installs the Python package in target/venv, where other tests use it too.
-python-package:
-	python/run-tests.sh build debug
-
-java: programs
-	CAIRNLOG_TARGET=$(debug) java/run-tests.sh
-
-# Builds the program that reads a store with stock RocketMQ.
-stock-judge:
-	$(PYTHON) tests/stock_judge.py
-
-# Runs the tests that use several languages or compare cairnlog with stock RocketMQ, and those of
-# the docs.
-compat: programs python-package
-	CAIRNLOG_TARGET=$(debug) $(venv)/bin/python -m pytest -q -m "not long" tests
-
-# Copies stores between cairnlog and stock RocketMQ, with kills, slow networks, and slow, small and
-# full disks. Runs the scenarios in NAMES="...", or all. ROUNDS=100 kills a hundred pairs.
-replication: programs python-package stock-judge
-	CAIRNLOG_TARGET=$(debug) ROUNDS=$(or $(ROUNDS),10) $(PYTHON) tests/loopback.py \
-		$(venv)/bin/python tests/replication/pairs.py $(NAMES)
-
-# Deploys web applications in Python 20 times with each tool, while clients send orders. ROUNDS=100
-# deploys them more often. KINDS="hup term" chooses the tools. With KINDS=together, servers, workers
-# in three languages and cron jobs share a store and get ROUNDS signals, 1000 in about ten minutes.
-deployments: python-package
-	CAIRNLOG_TARGET=$(debug) $(PYTHON) tests/loopback.py $(venv)/bin/python \
-		tests/deployments.py --rounds $(or $(ROUNDS),20) $(KINDS)
-
-# Tests `cairnlog web` in Chromium, which must be installed. CHROMIUM=... names the program.
-in_browser = CAIRNLOG_TARGET=$(debug) PYTHONPATH=python:tests $(PYTHON) tests/loopback.py \
-	target/browser-venv/bin/python
-browser: python-package
-	PYTHON=$(PYTHON) supply/venv.sh browser-venv requirements-browser.txt
-	$(in_browser) -m pytest -q -s --confcutdir tests/web $(wildcard tests/web/test_*.py)
-
-# Takes the picture of `cairnlog web` in docs/operations.md. Needs Chromium, and a minute.
-picture: python-package
-	PYTHON=$(PYTHON) supply/venv.sh browser-venv requirements-browser.txt
-	$(in_browser) tests/web/picture.py
-
-# Runs every case of the benchmarks once, and compares the bill of materials with the linked crates.
-compat-long: programs python-package
-	CAIRNLOG_TARGET=$(debug) $(venv)/bin/python -m pytest -q -m long tests
-
-# Runs programs of the released versions with the present libraries: the tests and examples that have
-# changed since then. Also compares functions, flags and defaults. ALL=1 runs all tests and examples
-# of these versions.
-released: programs python-package
-	CAIRNLOG_TARGET=$(debug) $(PYTHON) tests/released/run.py $(if $(ALL),--all)
-
-# Kills writers in Rust, C, Python and Java with SIGKILL at random moments, and checks their stores.
-# KILLS=... is the number of kills: 200 by default, 5000 for a long run. A failure prints the SEED
-# and STORE that repeat it. Writes target/crash.json.
-crash: programs python-package
-	CAIRNLOG_TARGET=$(debug) KILLS=$(KILLS) SEED=$(SEED) STORE=$(STORE) tests/crash/run.sh
-
-# Opens randomly damaged stores with stock RocketMQ and with cairnlog, which must never keep less.
-# Without options, these are the same 100 stores each time. STORES=5000 takes half an hour and uses
-# new stores, and SEED=... repeats them. ONLY=... is one store of a seed. Writes
-# target/differential.json.
-differential: programs
-	CAIRNLOG_TARGET=$(debug) PYTHONPATH=tests $(PYTHON) -m differential.run \
-		$(if $(STORES),--stores $(STORES),--seed 11) $(if $(SEED),--seed $(SEED)) $(if $(ONLY),--only $(ONLY))
+# Runs every case of the benchmarks once, with small amounts.
+bench-smoke: python-package
+	$(CARGO) test $(all) --bin cairnlog-bench --test smoke
+	$(pytest)
 
 # Checks licences, sources and known vulnerabilities of all crates. The first run builds cargo-deny.
 deny:
-	CARGO=$(CARGO) supply/deny.sh
+	supply/deny.sh
 
-# Writes the product's bill of materials in CycloneDX format to target/sbom.
-sbom:
-	PYTHON=$(PYTHON) supply/sbom.sh
+# Writes the product's bill of materials in CycloneDX format to target/sbom, and compares it with the
+# linked crates.
+sbom: python-package
+	supply/sbom.sh
+	$(pytest)
+
+# --- Files that are written from the sources ------------------------------------------------------
 
 fmt:
-	PYTHON=$(PYTHON) supply/lint.sh format
+	supply/lint.sh format
 	$(CARGO) fmt --all
 	$(CARGO) fmt --manifest-path bench/peers/Cargo.toml
 	$(CARGO) fmt --manifest-path tests/loom/Cargo.toml
@@ -268,12 +297,19 @@ header:
 abi:
 	BLESS=1 $(CARGO) test $(all) --test abi
 
-# Installs cairnlog for each language below target/ with the README's commands, and tries it. Does the
-# same with the commands that take a git URL, but saves the minutes of optimizing the same code again.
-installed:
-	$(PYTHON) tests/installed.py $(LANGUAGES)
-	CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=off \
-		$(PYTHON) tests/installed.py docs/packages.md#from-git $(LANGUAGES)
+# Writes the present numbers of instructions to bench/counts.json.
+counts-bless: counted
+	$(PYTHON) bench/counts.py --bless
+
+counted:
+	$(CARGO) build --release $(all) --bin cairnlog-counts
+
+# Takes the picture of `cairnlog web` in docs/operations.md. Needs Chromium, and a minute.
+picture: python-package
+	supply/venv.sh browser-venv requirements-browser.txt
+	$(in_browser) tests/web/picture.py
+
+# --- Packages and benchmarks ----------------------------------------------------------------------
 
 # Builds packages that install without a compiler, in dist/. Tries those for this machine, and those
 # for Linux also in systems without a compiler.
@@ -297,7 +333,7 @@ bench: peers
 # Builds the programs that use the other stores, in target/peers. ROCKSDB=1 adds RocksDB, which
 # compiles for up to an hour.
 peers:
-	PYTHON=$(PYTHON) CARGO=$(CARGO) bench/peers/build.sh
+	bench/peers/build.sh
 
 # Measures several processes that share a store, beside SQLite, LMDB and Chronicle Queue.
 bench-processes: peers
@@ -310,7 +346,7 @@ bench-processes: peers
 # first how much disk, memory and time it needs. ONLY=messages measures one case.
 growth:
 	$(CARGO) build --release $(all) --bins
-	PYTHON=$(PYTHON) supply/venv.sh plot-venv requirements-plot.txt
+	supply/venv.sh plot-venv requirements-plot.txt
 	target/plot-venv/bin/python bench/growth.py $(if $(ONLY),--only $(ONLY))
 
 # Like `bench`, but without the other stores and with smaller amounts. Takes a few

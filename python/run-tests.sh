@@ -5,6 +5,7 @@
 #
 #   python/run-tests.sh [debug|release] [arguments for pytest]
 #   python/run-tests.sh build [debug]    only builds and installs the package, in release
+#   python/run-tests.sh test [arguments] only tests the package that is installed
 #   python/run-tests.sh environment      only makes the virtual environment
 #
 # Nothing is installed outside the checkout. CARGO_TARGET_DIR is respected; the environment is
@@ -18,9 +19,11 @@ requirements=$root/python/requirements-dev.txt
 profile=debug
 only_build=
 only_environment=
+only_test=
 case "${1:-}" in
     debug | release) profile=$1; shift ;;
     build) profile=${2:-release}; only_build=yes; shift $# ;;
+    test) only_test=yes; shift ;;
     environment) only_environment=yes ;;
 esac
 
@@ -37,22 +40,24 @@ if ! cmp -s "$requirements" "$venv/cairnlog-requirements.txt"; then
 fi
 [ -z "$only_environment" ] || exit 0
 
-# The packages, targets and variables of the Makefile, so that nothing is compiled again.
-cd "$root"
-compile() {
-    PYO3_BUILD_EXTENSION_MODULE=1 PYO3_NO_PYTHON=1 \
-        "${CARGO:-cargo}" build --quiet --workspace --locked --lib "$@"
-}
-if [ "$profile" = debug ]; then compile --bins --tests; else compile --release; fi
+install_package() {
+    # The commands and variables of the Makefile, so that nothing is compiled again.
+    cd "$root"
+    export PYO3_BUILD_EXTENSION_MODULE=1 PYO3_NO_PYTHON=1
+    if [ "$profile" = debug ]; then
+        "${CARGO:-cargo}" programs --quiet
+    else
+        "${CARGO:-cargo}" build --quiet --workspace --locked --lib --release
+    fi
 
-# The environment imports the package from the sources. Renamed into place: it may be in use.
-module=$root/python/cairnlog/_native.abi3.so
-built=${CARGO_TARGET_DIR:-$root/target}/$profile/lib_native.so
-cmp -s "$built" "$module" || { cp "$built" "$module.new" && mv "$module.new" "$module"; }
-"$venv/bin/python" -c 'import site; print(site.getsitepackages()[0])' | {
-    read -r packages
+    # The environment imports the package from the sources. Renamed into place: it may be in use.
+    module=$root/python/cairnlog/_native.abi3.so
+    built=${CARGO_TARGET_DIR:-$root/target}/$profile/lib_native.so
+    cmp -s "$built" "$module" || { cp "$built" "$module.new" && mv "$module.new" "$module"; }
+    packages=$("$venv/bin/python" -c 'import site; print(site.getsitepackages()[0])')
     echo "$root/python" >"$packages/cairnlog.pth"
 }
+[ -n "$only_test" ] || install_package
 [ -z "$only_build" ] || exit 0
 
 cd "$root/python"

@@ -59,7 +59,7 @@ def java_program(source: Path, folder: Path, *flags: str) -> list[str]:
 def _directory() -> Path:
     if "CAIRNLOG_TARGET" in os.environ:
         return CHECKOUT / os.environ["CAIRNLOG_TARGET"]
-    command = ["cargo", "build", "--quiet", "--workspace", "--locked", "--lib", "--bins"]
+    command = ["cargo", "programs", "--quiet"]
     environment = {**os.environ, "CARGO_TARGET_DIR": str(CHECKOUT / "target")}
     subprocess.run(command, cwd=CHECKOUT, env=environment, check=True)
     return CHECKOUT / "target" / "debug"

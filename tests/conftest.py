@@ -1,21 +1,65 @@
-"""Leaves out the tests that use stock RocketMQ if it cannot run here, and reports this.
+"""Assigns each test of this directory to one target of the Makefile, which runs it with `--part`.
+
+The marker `part` names the target. Without the marker, the name of the file decides.
 
 SPDX-License-Identifier: Apache-2.0
 """
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from stock_judge import why_not
+from tiers import TIERS
 
 WITH_STOCK = ["test_compat.py", "test_differential.py", "test_languages.py", "test_stock_*.py"]
+# The first pattern that matches a file gives its part.
+PARTS_OF_FILES = {
+    "test_compat.py": "stock-short",
+    "test_languages.py": "stock-short",
+    "test_stock_backup.py": "stock-short",
+    **dict.fromkeys(["test_differential.py", "test_stock_*.py"], "compat"),
+    "test_released_*.py": "released",
+    "*": "project",
+}
 collect_ignore_glob = WITH_STOCK if why_not() else []
 # `make browser` runs these.
 collect_ignore = ["web"]
 
 
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Reports which tests were left out."""
-    if why := why_not():
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--part", help="runs only the tests of this target of the Makefile")
+
+
+def part_of(item: pytest.Item) -> str:
+    if marker := item.get_closest_marker("part"):
+        return str(marker.args[0])
+    return next(part for pattern, part in PARTS_OF_FILES.items() if item.path.match(pattern))
+
+
+def parts_that_run_pytest() -> set[str]:
+    """Returns the parts of the tiers whose recipe runs the tests of this directory."""
+    rules = (Path(__file__).parents[1] / "Makefile").read_text().split("\n\n")
+    lines = [line for rule in rules if "\t$(pytest)" in rule for line in rule.splitlines()]
+    targets = {line.partition(":")[0] for line in lines}
+    return targets & {part.name for parts in TIERS.values() for part in parts}
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    known = parts_that_run_pytest()
+    for item in items:
+        if part_of(item) not in known:
+            raise pytest.UsageError(f"no tier runs {item.nodeid}: its part is {part_of(item)}")
+    if wanted := config.getoption("part"):
+        config.hook.pytest_deselected(items=[item for item in items if part_of(item) != wanted])
+        items[:] = [item for item in items if part_of(item) == wanted]
+
+
+def pytest_terminal_summary(
+    terminalreporter: pytest.TerminalReporter, config: pytest.Config
+) -> None:
+    """Reports which tests were left out. For a part, tests/run.py does this."""
+    if not config.getoption("part") and (why := why_not()):
         terminalreporter.write_line(f"LEFT OUT: tests with stock RocketMQ: {why}")

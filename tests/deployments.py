@@ -89,8 +89,9 @@ def check(answered: list[str], most_again: int) -> str:
     answered = answered + noted("answered")
     with cairnlog.Store.open("orders", shared=True) as store:
         charged = noted("charged")
-        with store.consumer("billing", "orders", start_from="first", timeout=1) as consumer:
-            for delivery in consumer:
+        with store.consumer("billing", "orders", start_from="first") as consumer:
+            while any(queue.lag for queue in store.group_progress("billing")):
+                (delivery,) = consumer.poll(1, PATIENCE_SECONDS)
                 charged.append(delivery.message.text())
                 assert delivery.reconsume_times == 0, f"{charged[-1]} came again"
                 delivery.acknowledge()

@@ -1,10 +1,11 @@
 """Installs cairnlog for each language with the commands of a page, and runs a program with it.
 
-    python3 tests/installed.py [PAGE[#HEADING]] [LANGUAGE...]
+    python3 tests/installed.py [--unoptimized] [PAGE[#HEADING]] [LANGUAGE...]
 
 The commands are those in the first table of the page, or below its heading: README.md, or
-docs/packages.md for the packages in dist/. They use their own home directory, target/installed.
-Leaves out packages that were not built for this machine.
+docs/packages.md for the packages in dist/. They use their own home directory, target/installed, and
+their own copy of the checkout, so that they replace nothing in target/release. Leaves out packages
+that were not built for this machine.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -25,8 +26,16 @@ from progress import Progress
 ROOT = Path(__file__).resolve().parents[1]
 WORK = ROOT / "target" / "installed"
 HOME = WORK / "home"
+# It stays between two runs, with everything that was compiled in it.
+CHECKOUT = ROOT / "target" / "installed-checkout"
 M2 = ROOT / "target" / "m2"
 PAGE = next((word for word in sys.argv[1:] if ".md" in word), "README.md")
+UNOPTIMIZED = {
+    "CARGO_PROFILE_RELEASE_OPT_LEVEL": "0",
+    "CARGO_PROFILE_RELEASE_LTO": "off",
+    "CARGO_PROFILE_RELEASE_DEBUG": "false",
+    "CARGO_PROFILE_RELEASE_CODEGEN_UNITS": "16",
+}
 STORED = "20 pears"
 # Where the commands install programs, below the home directory.
 BINARIES = ("venv/bin", "bin", ".local/bin")
@@ -67,7 +76,7 @@ public class Main {
 """
 
 
-def run(command: str, directory: Path = ROOT, **variables: str) -> str:
+def run(command: str, directory: Path = CHECKOUT, **variables: str) -> str:
     """Runs a command in a shell and returns its output. If it fails, the program ends."""
     home = Path.home()
     environment = {
@@ -148,7 +157,7 @@ def python_source() -> str:
 
 def rust() -> str:
     # The README assumes that the checkout is beside the user's project.
-    (WORK / "cairnlog").symlink_to(ROOT)
+    (WORK / "cairnlog").symlink_to(CHECKOUT)
     directory = project("rust")
     (directory / "src").mkdir()
     package = '[package]\nname = "project"\nversion = "0.1.0"\nedition = "2024"\n'
@@ -226,11 +235,31 @@ PAGES: dict[str, Iterable[str]] = {
 }
 
 
+def copy_checkout() -> None:
+    """Copies the files that git knows. They keep their times, so cargo compiles only changes."""
+    CHECKOUT.mkdir(exist_ok=True)
+    for old in CHECKOUT.iterdir():
+        if old.is_symlink() or old.is_file():
+            old.unlink()
+        elif old.name != "target":
+            shutil.rmtree(old)
+    listed = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", ":!tests/fixtures"]
+    for name in os.fsdecode(subprocess.check_output(listed, cwd=ROOT)).split("\0"):
+        if (ROOT / name).is_file():
+            (CHECKOUT / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy2(ROOT / name, CHECKOUT / name)
+    (CHECKOUT / "dist").symlink_to(ROOT / "dist")
+
+
 def main() -> None:
+    if "--unoptimized" in sys.argv:
+        os.environ.update(UNOPTIMIZED)
+    wanted = [word for word in sys.argv[1:] if word not in (PAGE, "--unoptimized")]
     shutil.rmtree(WORK, ignore_errors=True)
     HOME.mkdir(parents=True)
+    copy_checkout()
     with Progress() as progress:
-        for language in [word for word in sys.argv[1:] if word != PAGE] or PAGES[PAGE]:
+        for language in wanted or PAGES[PAGE]:
             package = PACKAGES.get(language, "*") if PAGE == "docs/packages.md" else ""
             if package and not list((ROOT / "dist").glob(package)):
                 progress.say(f"LEFT OUT: {language}: dist/ has no package for this machine")

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Names all programs that `make demo` or `make test` misses here, before anything is built.
+# Names all programs that `make demo` or a tier of the tests misses here, before anything is built.
 #
-#     tests/needs.sh demo|test
+#     tests/needs.sh demo|test|check|test-long
 #
 # Ends with 1 if nothing can run without one of them. Writes the others to target/missing, a line
 # each: the part of the tests that is left out, and why, with the command that installs the program.
@@ -12,21 +12,25 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 python=${PYTHON:-python3}
 
 # program | acts | part that is left out without it, or - | Debian | Fedora | macOS | what for
-table='cargo|demo test|-|-|-|-|Rust, for everything
-cc|demo test|-|build-essential|gcc|-|a C compiler, for everything
-python3|demo test|-|python3|python3|python3|Python 3.11 or later, for everything
-c++|test|-|build-essential|gcc-c++|-|the tests in C++
-venv|test|-|python3-venv|python3|python3|the tests in Python
-git|test|-|git|git|git|the tests that look through all files
-cmake|test|-|cmake|cmake|cmake|the tests of the installed C library
-pkg-config|test|-|pkg-config|pkgconf-pkg-config|pkgconf|the tests of the installed C library
-javac|demo test|java|default-jdk|java-latest-openjdk-devel|openjdk|Java, with a JDK 11 or later
-mvn|test|java|maven|maven|maven|the tests in Java and with stock RocketMQ'
+table='cargo|all|-|-|-|-|Rust, for everything
+cc|all|-|build-essential|gcc|-|a C compiler, for everything
+python3|all|-|python3|python3|python3|Python 3.11 or later, for everything
+c++|tiers|-|build-essential|gcc-c++|-|the tests in C++
+venv|tiers|-|python3-venv|python3|python3|the tests in Python
+git|tiers|-|git|git|git|the tests that look through all files
+cmake|test test-long|-|cmake|cmake|cmake|the tests of the installed C library
+pkg-config|tiers|-|pkg-config|pkgconf-pkg-config|pkgconf|the installed C library
+npm|check|-|npm|nodejs-npm|node|the lints of the web page
+valgrind|check|-|valgrind|valgrind|valgrind|the counts of instructions
+chromium|check|-|chromium|chromium|chromium|the tests of the web page; CHROMIUM=... names another
+javac|all|java|default-jdk|java-latest-openjdk-devel|openjdk|Java, with a JDK 11 or later
+mvn|tiers|java|maven|maven|maven|the tests in Java and with stock RocketMQ'
 
 works() {
     case $1 in
     python3) "$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ;;
     venv) "$python" -c 'import ensurepip, venv' ;;
+    chromium) command -v "${CHROMIUM:-chromium}" ;;
     # "javac 17.0.15"; Java 8 says "javac 1.8.0".
     javac) [ "$(javac -version 2>&1 | sed 's/^javac \([0-9]*\).*/\1/')" -ge 11 ] ;;
     *) command -v "$1" ;;
@@ -48,7 +52,11 @@ necessary=
 optional=
 packages=
 while IFS='|' read -r program acts part debian fedora macos purpose; do
-    case " $acts " in *" $act "*) ;; *) continue ;; esac
+    case " $acts " in
+    ' all ' | *" $act "*) ;;
+    ' tiers ') [ "$act" != demo ] || continue ;;
+    *) continue ;;
+    esac
     works "$program" && continue
     case $install in
     brew*) package=$macos ;;

@@ -1,72 +1,84 @@
-"""Runs all tests, several parts at a time, and lists at the end which ones were left out.
+"""Runs a tier of the tests, several parts at a time, and lists at the end what was left out.
 
-    python3 tests/run.py [PART...]
+    python3 tests/run.py [--new-seed] test|check|test-long [PART...]
 
-A part is a target of the Makefile. Its output is in target/test/PART.log. If it fails, the end of
-the output is also shown.
+tests/tiers.py lists the parts. The output of a part is in target/TIER/PART.log. If it fails, the
+end of the output is also shown.
 
 SPDX-License-Identifier: Apache-2.0
 """
 
 from __future__ import annotations
 
+import argparse
 import os
+import random
 import re
 import subprocess
 import sys
 import threading
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from progress import Progress, clock
+from scratch import scratch
 from stock_judge import why_not as why_no_stock_store
+from tiers import BUILDS, TIERS, Part
 
 ROOT = Path(__file__).resolve().parents[1]
-LOGS = ROOT / "target" / "test"
 # The number of parts that run at a time. They often wait: for the disk, for downloads and for time
 # to pass.
 LANES = max(3, (os.cpu_count() or 2) // 2)
 SHOWN_LINES = 60
 LEFT_OUT = re.compile(r"LEFT OUT: (.*?)(?: \*\*\*)?$", re.MULTILINE)
+# For the parts with special tools: a command that fails without them, and their names.
+TOOLS = {
+    "miri": (["rustup", "run", "nightly", "cargo", "miri", "--version"], "miri"),
+    "fuzz": (["rustup", "run", "nightly", "cargo", "fuzz", "--version"], "cargo-fuzz"),
+    "sanitize": ([sys.executable, "tests/sanitize/run.py", "--find-tools"], "its clang"),
+}
 
 
 @dataclass(frozen=True)
-class Part:
-    """A target of the Makefile."""
+class Result:
+    """How a part ended."""
 
-    name: str
-    after: tuple[str, ...] = ()
-    """The parts that build something for this one. They run first."""
-    needs: str = ""
-    """If this is missing, the part is left out: "java", whose reason is in target/missing, or
-    "stock"."""
+    passed: bool
+    output: str
+    seconds: float
+    processor_seconds: float
 
 
-# The slowest parts begin first.
-PARTS = (
-    Part("programs"),
-    # It mostly waits for downloads.
-    Part("stock-judge", (), "stock"),
-    Part("python-package", ("programs",)),
-    Part("compat", ("python-package", "stock-judge")),
-    Part("rust", ("programs",)),
-    Part("released", ("python-package",)),
-    Part("address"),
-    Part("java", ("programs",), "java"),
-    Part("python", ("python-package",)),
-    Part("c", ("programs",)),
-    Part("faults", ("programs",)),
-    Part("crash", ("python-package",)),
-    Part("leaks", ("programs",)),
-    Part("differential", ("programs",), "stock"),
-)
+def make(part: Part, log: Path, variables: Sequence[str]) -> Result:
+    """Runs a part, without the builds that are complete."""
+    command = [os.environ.get("MAKE", "make"), "--no-print-directory", part.name, *variables]
+    command += [f"--assume-old={build}" for build in part.after]
+    began = time.monotonic()
+    with log.open("wb") as output, scratch(on_disk=part.on_disk) as temporary:
+        process = subprocess.Popen(
+            command,
+            cwd=ROOT,
+            env={**os.environ, "TMPDIR": str(temporary)},
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=subprocess.STDOUT,
+        )
+        _, status, usage = os.wait4(process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+    text = log.read_text("utf-8", "replace")
+    return Result(status == 0, text, time.monotonic() - began, usage.ru_utime + usage.ru_stime)
 
 
 class Run:
     """The parts that are waiting, running and done."""
 
-    def __init__(self, parts: list[Part], progress: Progress) -> None:
+    def __init__(
+        self, parts: list[Part], logs: Path, variables: Sequence[str], progress: Progress
+    ) -> None:
+        self.logs = logs
+        self.variables = variables
         self.progress = progress
         self.waiting = parts
         self.running: list[str] = []
@@ -78,14 +90,7 @@ class Run:
     def work(self) -> None:
         """Runs parts until none is left."""
         while part := self._next():
-            log = LOGS / f"{part.name}.log"
-            began = time.monotonic()
-            with log.open("wb") as output:
-                command = [os.environ.get("MAKE", "make"), "--no-print-directory", part.name]
-                status = subprocess.run(
-                    command, cwd=ROOT, stdout=output, stderr=subprocess.STDOUT, check=False
-                ).returncode
-            self._end(part, status, log.read_text("utf-8", "replace"), time.monotonic() - began)
+            self._end(part, make(part, self.logs / f"{part.name}.log", self.variables))
 
     def _next(self) -> Part | None:
         with self._changed:
@@ -100,17 +105,17 @@ class Run:
                 self._changed.wait()
         return None
 
-    def _end(self, part: Part, status: int, output: str, seconds: float) -> None:
+    def _end(self, part: Part, result: Result) -> None:
         with self._changed:
             self.running.remove(part.name)
-            self.left_out += LEFT_OUT.findall(output)
-            took = clock(seconds)
-            if status == 0:
+            self.left_out += LEFT_OUT.findall(result.output)
+            took = f"{clock(result.seconds)} (processor time {clock(result.processor_seconds)})"
+            if result.passed:
                 self.passed.append(part.name)
                 self.progress.say(f"{part.name} passed in {took}")
             else:
                 self.failed.append(part.name)
-                end = "\n".join(output.splitlines()[-SHOWN_LINES:])
+                end = "\n".join(result.output.splitlines()[-SHOWN_LINES:])
                 self.progress.say(f"{part.name} FAILED after {took}:\n{end}\n")
                 hindered = [other for other in self.waiting if part.name in other.after]
                 for other in hindered:
@@ -124,26 +129,54 @@ class Run:
         self.progress.running(" and ".join(self.running))
 
 
-def missing() -> dict[str, list[str]]:
-    """Returns why parts cannot run here, by what they need. tests/needs.sh wrote the reasons."""
+def succeeds(command: Sequence[str]) -> bool:
+    try:
+        return subprocess.run(command, cwd=ROOT, capture_output=True, check=False).returncode == 0
+    except FileNotFoundError:
+        return False
+
+
+def missing(needs: set[str]) -> dict[str, list[str]]:
+    """Returns why parts cannot run here, by what they need."""
     found: dict[str, list[str]] = {}
+    # tests/needs.sh wrote this file.
     for line in (ROOT / "target" / "missing").read_text().splitlines():
-        part, _, why = line.partition("|")
-        found.setdefault(part, []).append(why)
-    if why := why_no_stock_store():
-        found["stock"] = [f"tests with stock RocketMQ: {why}"]
-    return found
+        need, _, why = line.partition("|")
+        found.setdefault(need, []).append(why)
+    if "stock" in needs and (why_not := why_no_stock_store()):
+        found["stock"] = [f"tests with stock RocketMQ: {why_not}"]
+    for need, (probe, tool) in TOOLS.items():
+        if need in needs and not succeeds(probe):
+            found[need] = [f"make {need}: it needs a nightly compiler and {tool}"]
+    return {need: reasons for need, reasons in found.items() if need in needs}
+
+
+def with_builds(parts: Sequence[Part]) -> list[Part]:
+    """Returns the parts after the builds that they need."""
+    needed = {name for part in parts for name in part.after}
+    return [*(build for build in BUILDS if build.name in needed), *parts]
 
 
 def main() -> int:
-    LOGS.mkdir(parents=True, exist_ok=True)
-    absent = missing()
-    names = sys.argv[1:] or [part.name for part in PARTS]
-    parts = [part for part in PARTS if part.name in names and part.needs not in absent]
+    parser = argparse.ArgumentParser(description="Runs a tier of the tests.")
+    parser.add_argument("--new-seed", action="store_true", help="instead of the Makefile's seed")
+    parser.add_argument("tier", choices=TIERS)
+    parser.add_argument("parts", nargs="*", metavar="PART", help="default: all parts of the tier")
+    given = parser.parse_args()
+    known = [part.name for part in TIERS[given.tier]]
+    if unknown := [name for name in given.parts if name not in known]:
+        parser.error(f"{given.tier} has no part {unknown[0]}; its parts are {' '.join(known)}")
+    wanted = [part for part in TIERS[given.tier] if part.name in (given.parts or known)]
+    absent = missing({part.needs for part in wanted})
+    parts = with_builds([part for part in wanted if part.needs not in absent])
+    variables = [f"SEED={random.randrange(2, 1 << 30)}"] if given.new_seed else []
+    logs = ROOT / "target" / given.tier
+    logs.mkdir(exist_ok=True)
     with Progress() as progress:
-        run = Run(parts, progress)
+        run = Run(parts, logs, variables, progress)
         run.left_out = [why for reasons in absent.values() for why in reasons]
-        progress.say(f"{len(parts)} parts; the output of each is in {LOGS.relative_to(ROOT)}")
+        with_seed = "".join(f" with {variable}" for variable in variables)
+        progress.say(f"{len(parts)} parts{with_seed}; their output is in {logs.relative_to(ROOT)}")
         lanes = [threading.Thread(target=run.work) for _ in range(LANES)]
         for lane in lanes:
             lane.start()
@@ -151,8 +184,10 @@ def main() -> int:
             lane.join()
         for why in dict.fromkeys(run.left_out):
             progress.say(f"left out: {why}")
-        if run.failed:
-            progress.say(f"failed: {', '.join(run.failed)}")
+        for name in run.failed:
+            progress.say(f"failed: {' '.join(['make', name, *variables])}")
+        if given.tier == "test":
+            progress.say("a change must also pass `make check`; `make test-long` runs the rest")
     print(f"{len(run.passed)} passed, {len(run.failed)} failed")
     return 1 if run.failed else 0
 

@@ -13,7 +13,6 @@ SPDX-License-Identifier: Apache-2.0
 from __future__ import annotations
 
 import hashlib
-import os
 import random
 import shutil
 from collections.abc import Callable, Sequence
@@ -38,12 +37,6 @@ _SHOWN = 10
 _SCHEDULE_TOPIC = "SCHEDULE_TOPIC_XXXX"
 
 Answerer = Callable[[Record], Record]
-
-
-def seed() -> int:
-    """Returns the seed from CAIRNLOG_SEED, or else a new random one."""
-    given = os.environ.get("CAIRNLOG_SEED")
-    return int(given) if given else int.from_bytes(os.urandom(4), "little")
 
 
 @dataclass(frozen=True)

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import json
+import os
+import select
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -47,7 +48,7 @@ def run(directory: Path, *words: str | Path) -> tuple[dict, str]:
     return json.loads(output.read_text()), done.stdout
 
 
-@pytest.mark.long
+@pytest.mark.part("bench-smoke")
 def test_every_case_ends_in_a_row(tmp_path: Path) -> None:
     program = tmp_path / "peers" / "release" / "peer-bench"
     program.parent.mkdir(parents=True)
@@ -118,12 +119,15 @@ def test_what_hangs_is_killed_with_all_it_started(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(syncs, "TIMEOUT_SECONDS", 0.5)
-    mark = tmp_path / "mark"
-    script = f"(sleep 2; echo late > {mark}) & wait"
-    with pytest.raises(subprocess.TimeoutExpired):
-        syncs.printed(["sh", "-c", script])
-    time.sleep(2)
-    assert not mark.exists()
+    fifo = tmp_path / "fifo"
+    os.mkfifo(fifo)
+    reading = os.open(fifo, os.O_RDONLY | os.O_NONBLOCK)
+    # The pipe ends when this end is closed, and the command's child has ended.
+    with fifo.open("wb"), pytest.raises(subprocess.TimeoutExpired):
+        syncs.printed(["sh", "-c", f"sleep 300 >{fifo} & wait"])
+    has_ended = select.select([reading], [], [], 120)[0]
+    os.close(reading)
+    assert has_ended
 
 
 def test_what_prints_no_figures_has_failed() -> None:

@@ -32,6 +32,7 @@ import pytest
 
 import cairnlog
 from build_outputs import built
+from seeds import seed
 from stock_judge import Abort, Observation, Record, Release, judge_all
 from stock_queries import (
     Case,
@@ -40,7 +41,6 @@ from stock_queries import (
     case,
     compare_answers,
     open_as_asked,
-    seed,
     stock_differences,
 )
 from store_model import NO_LIMIT, Limits, Properties, StoreModel, tags_code

@@ -106,7 +106,7 @@ def by_url(bill: dict[str, Any]) -> dict[str, dict[str, Any]]:
     return {component["purl"]: component for component in bill["components"]}
 
 
-@pytest.mark.long
+@pytest.mark.part("sbom")
 @pytest.mark.parametrize("target", TARGETS)
 def test_the_bill_names_every_crate_that_is_linked(bill: dict[str, Any], target: str) -> None:
     words = ["cargo", "tree", "--locked", "--edges", "normal,no-proc-macro", "--prefix", "none"]
@@ -130,7 +130,7 @@ def test_the_bill_names_every_crate_that_is_linked(bill: dict[str, Any], target:
         assert hashes == ([checksum[1]] if checksum else []), name
 
 
-@pytest.mark.long
+@pytest.mark.part("sbom")
 def test_the_bill_tells_what_is_linked_from_what_only_builds(bill: dict[str, Any]) -> None:
     scopes = {url.partition("@")[0]: one["scope"] for url, one in by_url(bill).items()}
     for linked in (

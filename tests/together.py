@@ -15,6 +15,7 @@ from pathlib import Path
 
 import cairnlog
 from build_outputs import CHECKOUT, c_program, java_program
+from seeds import seed
 from web_server import GUNICORN, PATIENCE_SECONDS, UVICORN, WebServer
 
 PROGRAMS = CHECKOUT / "tests" / "languages"
@@ -99,7 +100,7 @@ def check_work(outputs: dict[Path, bool], stored: set[str]) -> None:
 def together(signals: int) -> tuple[list[str], int]:
     """Returns the orders that the web servers acknowledged, and how many processes were killed that
     charge for them."""
-    folder = Path.cwd()
+    folder, chance = Path.cwd(), random.Random(seed())
     with cairnlog.Store.open("orders", shared=True) as store:
         store.create_topic("orders", 8)
     workers = [
@@ -114,7 +115,7 @@ def together(signals: int) -> tuple[list[str], int]:
         for _ in range(signals):
             if not moves:
                 moves = [(program, how) for program in programs for how in ("hup", "term", "kill")]
-                random.shuffle(moves)
+                chance.shuffle(moves)
             program, how = moves.pop()
             program.wait_for_more()
             getattr(program, how)()

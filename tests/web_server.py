@@ -16,6 +16,8 @@ import threading
 import time
 from pathlib import Path
 
+from seeds import seed
+
 PATIENCE_SECONDS = 120
 CLIENTS = 4
 # The orders that must be answered before and after each deployment.
@@ -37,6 +39,7 @@ class WebServer:
         # The orders that the server has acknowledged. Each is sent only once.
         self.answered: list[str] = []
         self.killed = 0
+        self._chance = random.Random(seed())
         self._numbers = itertools.count()
         self._stopped = threading.Event()
         self._clients = [threading.Thread(target=self._send_orders) for _ in range(CLIENTS)]
@@ -102,5 +105,5 @@ class WebServer:
         workers = [
             one for one in children if helper not in Path(f"/proc/{one}/cmdline").read_bytes()
         ]
-        os.kill(int(random.choice(workers)), signal.SIGKILL)
+        os.kill(int(self._chance.choice(workers)), signal.SIGKILL)
         self.killed += 1

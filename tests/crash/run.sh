@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
 # Builds the writers in C and Java and the library that slows writers down, and runs the crash test.
 #
-#     KILLS=200 [SEED=n] [STORE=n] tests/crash/run.sh
+#     KILLS=200 [CAIRNLOG_SEED=n] [STORE=n] tests/crash/run.sh
 #
 # `make programs` must have built the writer in Rust, with the engine's assertions. CAIRNLOG_TARGET
-# is the directory of the libraries (default target/release). The Python package must be in
+# is the directory of the libraries (default target/debug). The Python package must be in
 # target/venv (python/run-tests.sh build installs it), or in the environment that CAIRNLOG_VENV
 # names. The stores are in target/crash and, if there is a /dev/shm, also there in memory.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 writers=$root/tests/languages
-built=$(cd "${CAIRNLOG_TARGET:-$root/target/release}" && pwd)
+built=$(cd "${CAIRNLOG_TARGET:-$root/target/debug}" && pwd)
 cargo_target=${CARGO_TARGET_DIR:-$root/target}
 venv=${CAIRNLOG_VENV:-$root/target/venv}
 work=$root/target/crash
@@ -55,10 +55,10 @@ fi
 
 status=0
 "$cargo_target/debug/cairnlog-crash" --kills "${KILLS:-200}" \
-  ${SEED:+--seed "$SEED"} ${STORE:+--store "$STORE"} --tool "$cargo_target/debug/cairnlog" \
+  ${STORE:+--store "$STORE"} --tool "$cargo_target/debug/cairnlog" \
   --hosts "$hosts" "${directories[@]}" --report "$root/target/crash.json" || status=$?
 "$cargo_target/debug/cairnlog-crash" delays --kills "$((${KILLS:-200} / 10))" \
-  ${SEED:+--seed "$SEED"} --directory "$work/stores" || status=$?
+  --directory "$work/stores" || status=$?
 # Keeps the directory if it has a store that failed.
 if [[ -n $memory ]] && ! compgen -G "$memory/store-*" >/dev/null; then
   rm -rf "$memory"

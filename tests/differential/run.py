@@ -1,6 +1,6 @@
 """Damages stores at random, opens each with the stock store and with cairnlog, and compares.
 
-    PYTHONPATH=tests python -m differential.run [--stores N] [--seed N] [--only N]
+    PYTHONPATH=tests python -m differential.run [--stores N] [--only N]
 
 Fails when cairnlog keeps less than RocketMQ, loses an undamaged record or returns a wrong one. Also
 fails when an outcome differs in a way that has no name in rules.py. ``--only`` repeats
@@ -13,10 +13,8 @@ from __future__ import annotations
 
 import argparse
 import json
-import os
 import shutil
 import sys
-import tempfile
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -25,7 +23,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
 
+import seeds
 from build_outputs import CHECKOUT
+from scratch import scratch
 from stock_judge import RELEASES, Record, Release, build
 
 from .bases import Base, make_bases
@@ -36,7 +36,6 @@ from .views import look_at_damage, our_view, stock_view
 
 _BATCH = 250
 _OTHER_RELEASE = 0.15
-_MEMORY = Path("/dev/shm")
 _PLACES_AT = 2560
 
 
@@ -160,10 +159,10 @@ def run(seed: int, numbers: Sequence[int], *, verbose: bool = False) -> Result:
     """Makes the stores with these numbers, opens them, and checks the outcomes."""
     build()
     result = Result(seed)
-    with tempfile.TemporaryDirectory(prefix="differential", dir=_scratch()) as directory:
-        bases = make_bases(Path(directory) / "bases")
+    with scratch() as directory:
+        bases = make_bases(directory / "bases")
         for begin in range(0, len(numbers), _BATCH):
-            work = Path(directory) / f"batch-{begin}"
+            work = directory / f"batch-{begin}"
             cases = list(make_cases(bases, seed, numbers[begin : begin + _BATCH], work))
             for case, outcome in look(cases, work):
                 result.add(case, outcome)
@@ -173,22 +172,13 @@ def run(seed: int, numbers: Sequence[int], *, verbose: bool = False) -> Result:
     return result
 
 
-def _scratch() -> str | None:
-    """Uses memory for the many small stores, because it is faster than a disk. TMPDIR overrides
-    this."""
-    if "TMPDIR" not in os.environ and os.access(_MEMORY, os.W_OK):
-        return str(_MEMORY)
-    return None
-
-
 def main() -> int:
     """Runs from the command line."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--stores", type=int, default=100)
-    parser.add_argument("--seed", type=int, default=None)
     parser.add_argument("--only", type=int, default=None)
     arguments = parser.parse_args()
-    seed = Random().randrange(1 << 32) if arguments.seed is None else arguments.seed
+    seed = seeds.seed()
     numbers = range(arguments.stores) if arguments.only is None else [arguments.only]
     began = time.monotonic()
     result = run(seed, numbers, verbose=arguments.only is not None)

@@ -5,7 +5,7 @@ system is full or read-only, the process reaches a limit, or a directory is move
 Each case is a process of its own. It must report the system's error, and must end by itself. Then
 the store is opened again without the failure, and must have every acknowledged message.
 
-    PYTHONPATH=tests python3 -m faults.faults [--all] [--seed N]
+    PYTHONPATH=tests python3 -m faults.faults [--all]
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -21,8 +21,6 @@ import resource
 import shutil
 import subprocess
 import sys
-import tempfile
-import time
 import traceback
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -31,6 +29,8 @@ from pathlib import Path
 
 from build_outputs import calls_library
 from faults.host import MODES, Host, Ledger, Wrong, verify
+from scratch import scratch
+from seeds import seed
 
 KIB = 1024
 TMPFS_KIB = 4 * KIB
@@ -333,15 +333,12 @@ def run(case: Case, directory: Path) -> str | None:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--all", action="store_true", help="all values, not two of each kind")
-    parser.add_argument("--seed", type=int, default=time.time_ns() % (1 << 32))
     given = parser.parse_args()
-    chance = random.Random(given.seed)
+    chance = random.Random(seed())
     chosen = cases(
         lambda values: values if given.all else chance.sample(values, min(2, len(values)))
     )
-    memory = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
-    with tempfile.TemporaryDirectory(prefix="cairnlog-faults-", dir=memory) as name:
-        work = Path(name)
+    with scratch() as work:
         if why := why_no_mount(work / "mount"):
             print(f"*** LEFT OUT: full and read-only file systems: {why} ***", file=sys.stderr)
             chosen = (case for case in chosen if case[0] not in (full, read_only))
@@ -353,7 +350,7 @@ def main() -> int:
             failed = [reason for result in results if (reason := result.result())]
     for reason in failed:
         print(reason, file=sys.stderr)
-    print(f"{len(results)} cases, {len(failed)} failed, seed {given.seed}")
+    print(f"{len(results)} cases, {len(failed)} failed, seed {seed()}")
     return 1 if failed else 0
 
 

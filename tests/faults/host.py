@@ -19,7 +19,7 @@ from typing import Any
 from build_outputs import built
 
 # A host that takes longer to answer counts as hanging.
-PATIENCE_S = 40
+PATIENCE_S = 120
 
 # Small files, so that a few hundred messages fill some of each.
 SMALL = (

@@ -54,6 +54,7 @@ from faults.faults import small_file_system, why_no_mount  # noqa: E402
 from hardships import a_small_slave, a_small_stock_slave, slow_link_and_slow_cold_disk  # noqa: E402
 from networks import run, two_machines, why_no_machines  # noqa: E402
 from proxy import Proxy  # noqa: E402
+from seeds import seed  # noqa: E402
 from stock_broker import LOG_SIZE, StockBroker  # noqa: E402
 from stock_judge import Release  # noqa: E402
 
@@ -90,9 +91,7 @@ def a_slave_follows(work: Path) -> None:
 
 def nothing_is_lost_with_one_machine(work: Path) -> None:
     """Kills a machine at a random moment, and looks for each message that two copies had."""
-    seed = random.randrange(1 << 32)
-    chance = random.Random(seed)
-    print(f"seed {seed}", flush=True)
+    chance = random.Random(seed())
     for number in range(int(os.environ.get("ROUNDS", "4"))):
         lose_a_machine(work / str(number), chance)
 

@@ -314,7 +314,10 @@ def main():
     parser.add_argument("--sanitizer", choices=DEFECTS, action="append")
     parser.add_argument("--part", choices=PARTS, action="append")
     parser.add_argument("--only", help="tests whose name has this in it")
+    parser.add_argument("--find-tools", action="store_true", help="only look for the compilers")
     arguments = parser.parse_args()
+    if arguments.find_tools:
+        sys.exit(find_tools("address")[1])
     report = {"machine": f"{platform.machine()}, {os.cpu_count()} processors", "runs": {}}
     for sanitizer in arguments.sanitizer or DEFECTS:
         tools, missing = find_tools(sanitizer)

@@ -60,8 +60,7 @@ pub(crate) fn library_directory() -> PathBuf {
         let tests = std::env::current_exe().unwrap().parent().unwrap().to_path_buf();
         let profile = tests.parent().unwrap();
         let mut build = Command::new(env!("CARGO"));
-        // The choice of the Makefile: for another one cargo would compile shared crates again.
-        build.args(["build", "--workspace", "--locked", "--lib", "--bins", "--tests"]);
+        build.arg("programs");
         build.arg("--target-dir").arg(profile.parent().unwrap()).current_dir(root_directory());
         if profile.ends_with("release") {
             build.arg("--release");

@@ -1,7 +1,7 @@
 //! Runs every target with the saved inputs, and with some thousand more that a generator makes from
-//! them. This is the part of fuzzing that `make test` runs, with the stable compiler.
+//! them. `make fuzz-short` runs it, with the stable compiler.
 //!
-//! - `CAIRNLOG_FUZZ_SEED`: the seed of the generator. A failure names its seed, so that it can be
+//! - `CAIRNLOG_SEED`: the seed of the generator. A failure names its seed, so that it can be
 //!   repeated.
 //! - `CAIRNLOG_FUZZ_INPUTS`: the number of generated inputs, in percent of the default.
 #![allow(missing_docs, clippy::print_stdout, reason = "a test")]
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use cairnlog_fuzz_bodies::mutate::{Random, mutated};
 use cairnlog_fuzz_bodies::{TARGETS, Target, abi, panics};
 
-const SEED: u64 = 2026;
+const SEED: u64 = 1;
 /// If an input takes longer than this, it counts as a hang.
 const MAX_TIME: Duration = Duration::from_secs(60);
 /// The most memory of the whole process in KiB, because no input may make it use any amount of
@@ -141,7 +141,7 @@ fn memory_kib() -> Option<u64> {
 
 #[test]
 fn every_target_holds_over_kept_and_made_inputs() {
-    let seed = number("CAIRNLOG_FUZZ_SEED", SEED);
+    let seed = number("CAIRNLOG_SEED", SEED);
     // The first call of the C ABI installs a panic hook, so make it before ours is installed.
     abi::run(&[]);
     panics::watch(OWN_THREADS);

@@ -14,7 +14,7 @@ use cairnlog::{DelayQuery, FlushMode, Message, Store, StoreOptions};
 use clap::Parser;
 
 use crate::content::{Random, mix};
-use crate::{Outcome, fresh_seed, say};
+use crate::{Outcome, say};
 
 const TOPIC: &str = "jobs";
 /// The number of programs that use a store one after the other.
@@ -31,9 +31,9 @@ struct Arguments {
     /// The number of kills
     #[arg(long)]
     kills: u64,
-    /// Repeats the plan of an earlier run; random by default
-    #[arg(long)]
-    seed: Option<u64>,
+    /// The same seed gives the same plan
+    #[arg(long, env = "CAIRNLOG_SEED", default_value_t = 1)]
+    seed: u64,
     /// The directory for the stores; one that failed stays there
     #[arg(long)]
     directory: PathBuf,
@@ -100,7 +100,7 @@ fn options(seed: u64) -> StoreOptions {
 /// Kills programs, and checks their stores. Returns false if a store is wrong.
 pub(crate) fn run() -> Outcome<bool> {
     let arguments = Arguments::parse_from(std::env::args().skip(1));
-    let seed = arguments.seed.unwrap_or_else(fresh_seed);
+    let seed = arguments.seed;
     let (mut kills, mut messages) = (0, 0);
     while kills < arguments.kills {
         let store = arguments.directory.join(format!("delays-{kills}"));

@@ -28,7 +28,6 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 
-use crate::content::mix;
 use crate::report::Totals;
 use crate::trial::Trial;
 
@@ -46,9 +45,9 @@ pub(crate) struct Arguments {
     /// The lowest number of kills
     #[arg(long, default_value_t = 200)]
     kills: u64,
-    /// Repeats the plan of an earlier run; random by default
-    #[arg(long)]
-    seed: Option<u64>,
+    /// The same seed gives the same plan
+    #[arg(long, env = "CAIRNLOG_SEED", default_value_t = 1)]
+    seed: u64,
     /// Tests only this store of the run, with all its kills
     #[arg(long)]
     store: Option<u64>,
@@ -87,14 +86,6 @@ fn say(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
-/// A different seed for each run.
-fn fresh_seed() -> u64 {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    let nanoseconds = now.map_or(0, |time| time.as_nanos() as u64);
-    // A short number is easy to type again.
-    mix(nanoseconds ^ u64::from(std::process::id()) << 40) % 1_000_000_000
-}
-
 /// Ends the process when no life ends for [`MAX_PAUSE`], because opening or reading a store hangs.
 fn watch(lives: &AtomicU64, seed: u64) {
     let mut last = (lives.load(Ordering::Relaxed), Instant::now());
@@ -112,7 +103,7 @@ fn watch(lives: &AtomicU64, seed: u64) {
 /// Tests stores until there are enough kills. Returns false if a store failed.
 fn run(arguments: &Arguments) -> Outcome<bool> {
     let began = Instant::now();
-    let seed = arguments.seed.unwrap_or_else(fresh_seed);
+    let seed = arguments.seed;
     let trial = Trial::new(arguments, seed)?;
     let lives = Arc::clone(&trial.lives);
     std::thread::spawn(move || watch(&lives, seed));

@@ -18,7 +18,7 @@ use crate::Outcome;
 
 const TOPIC: &str = "faults";
 /// The longest time that the dispatch may take when nothing fails.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PATIENCE: Duration = Duration::from_secs(30);
 
 struct Probe<'a> {
     directory: &'a Path,

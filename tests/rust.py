@@ -1,0 +1,144 @@
+"""Runs each Rust test in its own process, several at a time. A test also fails if it leaks.
+
+    python3 tests/rust.py [--leak-sanitizer] [--only TEXT] [--report FILE]
+
+leaks/checker.py says which leaks are found, and leaks/purpose.py which ones are intended. The
+report has the time of each test. The next run reads it, and starts the slowest tests first.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import re
+import subprocess
+import sys
+import time
+from collections import Counter
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from leaks.checker import WAIT_MS, LeakChecker, Result, Test
+from leaks.purpose import NOT_SANITIZED, ON_PURPOSE
+from scratch import scratch
+
+ROOT = Path(__file__).resolve().parents[1]
+# Many tests wait for other threads or processes.
+TESTS_PER_CORE = 3
+# LeakSanitizer slows these tests down, and they have long runs of their own.
+SMALL_AMOUNTS = {"CAIRNLOG_MODEL_CASES": "2", "CAIRNLOG_POWERCUT_STATES": "100"}
+
+
+def tests_of(executable: str, package: Path, target: str, is_bin: bool) -> Iterator[Test]:
+    """Lists the tests in a program that cargo built."""
+    command = [executable, "--list", "--format", "terse"]
+    listed = subprocess.run(command, cwd=package, check=True, stdout=subprocess.PIPE, text=True)
+    for function in re.findall(r"^(.+): test$", listed.stdout, re.MULTILINE):
+        name = f"{package.name}/{target}/{function}"
+        yield Test(
+            name,
+            (executable, "--exact", function, "--nocapture"),
+            package,
+            starts_tool=package.name == "cli" and not is_bin,
+            sanitized=name not in NOT_SANITIZED,
+            # The checker would wait in vain for the end of a thread that stays on purpose.
+            wait_ms=2000 if name in ON_PURPOSE else WAIT_MS,
+        )
+
+
+def built_tests() -> Iterator[Test]:
+    """Builds and lists all tests."""
+    command = [os.environ.get("CARGO", "cargo"), "programs", "--quiet"]
+    command += ["--message-format=json-render-diagnostics"]
+    built = subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True)
+    for message in map(json.loads, built.stdout.splitlines()):
+        if message.get("executable") and message["profile"]["test"]:
+            target, package = message["target"], Path(message["manifest_path"]).parent
+            is_bin = "bin" in target["kind"]
+            yield from tests_of(message["executable"], package, target["name"], is_bin)
+
+
+def unexpected(result: Result) -> list[str]:
+    """Returns the leaks that purpose.py does not allow."""
+    if result.test.name not in ON_PURPOSE:
+        return result.left
+    allowed = ON_PURPOSE[result.test.name][0]
+    return [line for line in result.left if not re.match(allowed, line)]
+
+
+def failure(checker: LeakChecker, result: Result) -> str | None:
+    """Describes why a test has failed. Returns None if it has passed."""
+    if not result.passed:
+        return f"FAILED {result.test.name}: {result.output}"
+    left = unexpected(result)
+    if not left:
+        return None
+    if any(line.startswith("object") for line in left):
+        # Only full stack traces show where the objects were allocated.
+        left = unexpected(checker.run(result.test, full_traces=True)) or left
+    lines = "\n".join(f"  {line}" for line in left[:20])
+    return f"FAILED {result.test.name}: it leaves behind\n{lines}"
+
+
+def known_seconds(report: Path) -> dict[str, float]:
+    """Returns the time of each test in the last run, if there was one."""
+    try:
+        return dict(json.loads(report.read_text("utf-8"))["seconds_of_tests"])
+    except (OSError, ValueError, KeyError):
+        return {}
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description="Runs each Rust test in its own process.")
+    parser.add_argument("--leak-sanitizer", action="store_true", help="also finds lost memory")
+    parser.add_argument("--only", default="", help="runs the tests whose names contain this text")
+    parser.add_argument("--report", type=Path, default=ROOT / "target" / "rust.json")
+    given = parser.parse_args()
+    if given.leak_sanitizer:
+        os.environ.update(SMALL_AMOUNTS)
+    every = {test.name: test for test in built_tests()}
+    seconds = {name: took for name, took in known_seconds(given.report).items() if name in every}
+    names = [name for name in every if given.only in name]
+    if not names:
+        sys.exit(f"no test has {given.only!r} in its name")
+    names.sort(key=lambda name: (-seconds.get(name, 0), name))
+    failures = [
+        f"{name} is in leaks/purpose.py, but is no test"
+        for name in (*ON_PURPOSE, *NOT_SANITIZED)
+        if name not in every
+    ]
+    began = time.monotonic()
+    with scratch(on_disk=given.leak_sanitizer) as work:
+        checker = LeakChecker(work, with_sanitizer=given.leak_sanitizer)
+        failures += checker.check_itself()
+        with ThreadPoolExecutor(TESTS_PER_CORE * (os.cpu_count() or 1)) as pool:
+            results = list(pool.map(checker.run, [every[name] for name in names]))
+        failed = [text for result in results if (text := failure(checker, result))]
+    failures += failed
+    for result in results:
+        for line in re.findall(r"^.*LEFT OUT: .*$", result.output, re.MULTILINE):
+            print(line)
+    for what, why in checker.left_out.items():
+        print(f"LEFT OUT: {what}: {why}")
+    print(*failures, sep="\n")
+    seconds |= {result.test.name: round(result.seconds, 2) for result in results}
+    report = {
+        "tests": len(results),
+        "processes": sum(result.processes for result in results),
+        "left": Counter(kind for result in results for kind in result.kinds()),
+        "failures": failures,
+        "left_out": checker.left_out,
+        "seconds": round(time.monotonic() - began, 1),
+        "seconds_of_tests": dict(sorted(seconds.items(), key=lambda item: -item[1])),
+    }
+    given.report.write_text(json.dumps(report, indent=2) + "\n", "utf-8")
+    print(f"rust: {len(results) - len(failed)} passed, {len(failures)} failed")
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,13 @@
+"""The seed of all random tests.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+import os
+
+
+def seed() -> int:
+    """Returns CAIRNLOG_SEED, which the Makefile sets to SEED. Without it, the seed is 1."""
+    return int(os.environ.get("CAIRNLOG_SEED") or 1)

@@ -1,0 +1,88 @@
+"""The three tiers of tests, and the targets of the Makefile that each one runs.
+
+tests/run.py runs a tier. tests/test_tiers.py checks that no target and no test is forgotten.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Part:
+    """A target of the Makefile."""
+
+    name: str
+    after: tuple[str, ...] = ()
+    """The builds that must be complete before it starts."""
+    needs: str = ""
+    """If this is missing on the machine, the part is left out. See `missing` in tests/run.py."""
+    on_disk: bool = False
+    """Keeps temporary files on the disk. Other parts keep them in memory if there is room."""
+
+
+# A tier starts the builds that its parts need, in this order. Those that download come first, so
+# that they overlap with the compiler.
+BUILDS = (
+    Part("venv"),
+    Part("stock-judge", needs="stock"),
+    Part("programs"),
+    Part("python-package", ("venv", "programs")),
+)
+
+_PROGRAMS = ("programs",)
+_PACKAGE = ("venv", "programs", "python-package")
+_STOCK = (*_PACKAGE, "stock-judge")
+
+# In each tier, the slowest parts start first.
+TIERS: dict[str, tuple[Part, ...]] = {
+    "test": (
+        Part("rust", _PROGRAMS),
+        Part("java", _PROGRAMS, needs="java"),
+        Part("python", _PACKAGE),
+        Part("c", _PROGRAMS),
+        Part("project", _PACKAGE),
+        Part("crash-short", _PACKAGE),
+    ),
+    "check": (
+        Part("installed"),
+        Part("released", _PACKAGE),
+        Part("browser", _PACKAGE),
+        Part("counts"),
+        Part("lint"),
+        Part("stock-short", _STOCK, needs="stock"),
+        Part("deployment-short", _PACKAGE, needs="java"),
+    ),
+    "test-long": (
+        Part("sanitize", needs="sanitize", on_disk=True),
+        Part("installed-long"),
+        Part("replication", _STOCK, needs="stock", on_disk=True),
+        Part("compat", _STOCK, needs="stock"),
+        Part("released-all", _PACKAGE),
+        Part("leaks", _PROGRAMS, on_disk=True),
+        Part("fuzz", needs="fuzz"),
+        Part("miri", needs="miri"),
+        Part("soak"),
+        Part("deployments", _PACKAGE, needs="java", on_disk=True),
+        Part("deny"),
+        Part("loom"),
+        Part("address"),
+        Part("fuzz-short"),
+        Part("faults", _PROGRAMS),
+        Part("powercut", _PROGRAMS),
+        Part("model", _PROGRAMS),
+        Part("crash", _PACKAGE),
+        Part("differential", _STOCK, needs="stock"),
+        Part("bench-smoke", _PACKAGE, needs="java", on_disk=True),
+        Part("sbom", _PACKAGE),
+    ),
+}
+
+# The other targets. They make or measure something, and belong to no tier.
+COMMANDS = (
+    *("demo", "build", "install", "dist", "doc", "clean"),
+    *("fmt", "generated", "header", "abi", "counts-bless", "counted", "picture"),
+    *("bench", "bench-quick", "bench-processes", "growth", "peers"),
+)
