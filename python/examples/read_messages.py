@@ -33,6 +33,7 @@ with cairnlog.Store.open(directory) as store:
     print("next time from", store.consumer_offset("report", "orders", 0))
     next_offset = tail.offset
     store.append("orders", b"7 apples")
+    store.wait_dispatched(store.max_offset)
 
     for message in store.tail("orders", 0, next_offset, timeout=1):
         handle(message)  # until nothing comes for a second

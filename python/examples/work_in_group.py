@@ -10,6 +10,7 @@ import cairnlog
 store = cairnlog.Store.open(sys.argv[1], message_delay_level="0s 0s 0s")
 for order in (b"20 pears", b"3 plums", b"1 fig"):
     store.append("orders", order, properties={"customer": "Ada"})
+store.wait_dispatched(store.max_offset)
 
 
 class CardError(Exception):

@@ -8,6 +8,7 @@ import cairnlog
 store = cairnlog.Store.open(sys.argv[1])
 for order in ("20 pears", "3 plums"):
     store.append("orders", order)
+store.wait_dispatched(store.max_offset)
 
 database = sqlite3.connect(":memory:")
 database.execute("CREATE TABLE done (id TEXT PRIMARY KEY)")
