@@ -21,6 +21,16 @@ MAPS = Path("/proc/self/maps")
 DESCRIPTORS = Path("/proc/self/fd")
 TASKS = Path("/proc/self/task")
 
+# The limit of each wait that must end, in seconds. It only guards against a hang.
+LONG = 120
+# The timeout of a call that something else must end first, in seconds.
+NEVER = 24 * 3600
+# With these options an append does not fail because the machine is slow.
+PATIENT: dict[str, Any] = {
+    "sync_flush_timeout_ms": LONG * 1000,
+    "page_cache_busy_timeout_ms": LONG * 1000,
+}
+
 OpenStore = Callable[..., cairnlog.Store]
 
 
@@ -31,15 +41,20 @@ def mapped_files(directory: Path) -> list[str]:
     return [line for line in MAPS.read_text().splitlines() if f"{directory}{os.sep}" in line]
 
 
-def open_files(directory: Path) -> list[str]:
-    """The open files below a directory. Empty if the system does not list them."""
+def descriptor_targets() -> list[str]:
+    """The files, sockets and pipes that are open. Empty if the system does not list them."""
     paths = []
     for descriptor in DESCRIPTORS.iterdir() if DESCRIPTORS.exists() else ():
         try:
             paths.append(os.readlink(descriptor))
         except OSError:
             continue
-    return [path for path in paths if path.startswith(f"{directory}{os.sep}")]
+    return paths
+
+
+def open_files(directory: Path) -> list[str]:
+    """The open files below a directory. Empty if the system does not list them."""
+    return [path for path in descriptor_targets() if path.startswith(f"{directory}{os.sep}")]
 
 
 def engine_threads() -> list[str]:
@@ -56,9 +71,9 @@ def engine_threads() -> list[str]:
 
 
 def run_program(program: str, *arguments: object) -> subprocess.CompletedProcess[str]:
-    """Runs a program in another interpreter, for at most a minute."""
+    """Runs a program in another interpreter, for at most `LONG` seconds."""
     command = [sys.executable, "-c", program, *map(str, arguments)]
-    return subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+    return subprocess.run(command, capture_output=True, text=True, check=False, timeout=LONG)
 
 
 def damage_after_crash(directory: Path, offset: int) -> None:
@@ -75,17 +90,35 @@ def damage_after_crash(directory: Path, offset: int) -> None:
 
 
 def wait_until(condition: Callable[[], object]) -> None:
-    """Waits until another thread has made the condition true, at most one minute."""
-    deadline = time.monotonic() + 60
+    """Waits until another thread has made the condition true, at most `LONG` seconds."""
+    deadline = time.monotonic() + LONG
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.005)
 
 
+def now_ms() -> int:
+    """The time of the wall clock, as the store counts it."""
+    return time.time_ns() // 1_000_000
+
+
+def take_turns(step: Callable[[], object] = lambda: None) -> None:
+    """Calls `step` many times, and lets other threads run in between.
+
+    A call of the package waits in slices of 100 ms. If another thread kept the interpreter or a
+    lock of `step` during each slice, the turns would take longer than `LONG`.
+    """
+    deadline = time.monotonic() + LONG
+    for _ in range(12 * LONG):
+        step()
+        time.sleep(1e-6)
+        assert time.monotonic() < deadline
+
+
 def settle(store: cairnlog.Store) -> None:
     """Makes everything durable, and waits until consumers find it."""
     store.flush()
-    assert store.wait_dispatched(store.positions().max_offset, 30)
+    assert store.wait_dispatched(store.positions().max_offset, LONG)
 
 
 @contextmanager
@@ -102,6 +135,12 @@ def logged(emit: Callable[[logging.LogRecord], object]) -> Iterator[None]:
     finally:
         logger.removeHandler(handler)
         logger.setLevel(level)
+
+
+def pytest_collection_finish() -> None:
+    # Otherwise the garbage collection after each test would walk through all imported modules.
+    gc.collect()
+    gc.freeze()
 
 
 @pytest.fixture(autouse=True)
@@ -129,7 +168,7 @@ def open_store(directory: Path, nothing_is_left: None) -> Iterator[OpenStore]:
 
     def open_one(path: Path = directory, **options: Any) -> cairnlog.Store:
         options.setdefault("segment_size_bytes", 1 << 20)
-        store = cairnlog.Store.open(path, **options)
+        store = cairnlog.Store.open(path, **PATIENT | options)
         opened.append(store)
         return store
 

@@ -16,6 +16,7 @@ import pytest
 import cairnlog
 from cairnlog import Message
 from cairnlog.aio import AsyncStore
+from conftest import LONG, PATIENT
 
 Work = Callable[[AsyncStore], Awaitable[None]]
 
@@ -25,6 +26,7 @@ def run(directory: Path, work: Work, **options: Any) -> None:
 
     async def main() -> None:
         options.setdefault("flush_mode", "sync")
+        options.update(PATIENT)
         async with await AsyncStore.open(directory, segment_size_bytes="1M", **options) as store:
             await work(store)
         assert store.closed
@@ -73,7 +75,7 @@ def test_tasks_take_appends(directory: Path) -> None:
         appended: Any = store.append("orders", b"x")
         appended.add_done_callback(called.append)
         assert await appended is called[0].result()  # type: ignore[attr-defined]
-        assert await asyncio.wait_for(store.append("orders", b"x"), 60)
+        assert await asyncio.wait_for(store.append("orders", b"x"), LONG)
 
     run(directory, work)
 
@@ -130,7 +132,7 @@ def test_a_tail_follows_and_runs_out(directory: Path) -> None:
                 await store.append("orders", b"%d" % n)
 
         writer = asyncio.create_task(write())
-        tail = store.tail_log(0, timeout=60)
+        tail = store.tail_log(0, timeout=LONG)
         found = [bytes((await anext(tail)).body) for _ in range(20)]
         await writer
         assert found == [b"%d" % n for n in range(20)]
@@ -145,7 +147,7 @@ def test_cancelling_a_wait_does_not_take_the_message_back(directory: Path) -> No
         waiting.cancel()
         await store.flush()
         placed = await store.append("orders", b"y")
-        await store.wait_durable(placed.end_offset, 10)
+        await store.wait_durable(placed.end_offset, LONG)
         assert [bytes(m.body) async for m in store.scan()] == [b"x", b"y"]
         assert store._waiting == {}
 
@@ -172,8 +174,11 @@ def test_a_store_that_nobody_holds_any_more_is_freed(directory: Path) -> None:
         await store.append("orders", b"x")
         gone = weakref.ref(store.store)
         del store
-        gc.collect()
-        assert gone() is None
+        # The threads that opened the store and completed the append may still be returning.
+        async with asyncio.timeout(LONG):
+            while gone() is not None:
+                await asyncio.sleep(0.005)
+                gc.collect()
 
     asyncio.run(main())
 
@@ -224,7 +229,7 @@ def test_a_queue_is_followed(directory: Path) -> None:
                 await store.append("orders", b"%d" % n)
 
         writer = asyncio.create_task(write())
-        async with store.tail("orders", 0, 5, timeout=60) as tail:
+        async with store.tail("orders", 0, 5, timeout=LONG) as tail:
             found = [bytes((await anext(tail)).body) for _ in range(5, 20)]
             assert found == [b"%d" % n for n in range(5, 20)]
             assert tail.offset == 20
@@ -254,7 +259,7 @@ def test_a_cancelled_wait_loses_no_message(directory: Path) -> None:
             assert tail.offset == len(found)
             await appending
         while len(found) < 40:
-            message = await tail.next_message(60)
+            message = await tail.next_message(LONG)
             assert message is not None
             found.append(bytes(message.body))
         assert await tail.next_message(0) is None
@@ -267,16 +272,17 @@ def test_a_cancelled_wait_loses_no_message(directory: Path) -> None:
 def test_tasks_share_a_tail(directory: Path) -> None:
     async def work(store: AsyncStore) -> None:
         await store.append_many(Message("orders", b"%d" % n) for n in range(100))
-        assert await store.wait_dispatched(store.positions().max_offset, 60)
-        tail = store.tail("orders", timeout=0.3)
+        assert await store.wait_dispatched(store.positions().max_offset, LONG)
+        tail = store.tail("orders")
 
         async def take() -> list[bytes]:
-            return [bytes(message.body) async for message in tail]
+            return [bytes((await anext(tail)).body) for _ in range(25)]
 
         found = await asyncio.gather(*(take() for _ in range(4)))
         assert sorted((body for one in found for body in one), key=int) == [
             b"%d" % n for n in range(100)
         ]
+        assert await tail.next_message(0) is None
 
     run(directory, work)
 

@@ -10,6 +10,7 @@ import pytest
 
 import cairnlog
 from cairnlog import aio
+from conftest import LONG
 
 # These calls have another name, or none: a future is what `append` returns, and `queue` makes
 # appends faster that wait on their own thread.
@@ -76,6 +77,7 @@ def test_the_calls_that_only_pass_on(directory: Path) -> None:
                 await both.wait()
                 assert (consumer.group, consumer.closed) == ("billing", False)
             assert seen == [1, 2]
+            assert await store.wait_dispatched(store.max_offset)
             async with await aio.AsyncStore.open_reader(directory) as reader:
                 assert await reader.topics() == ["inner", "orders"]
                 reader.replication_status()
@@ -84,4 +86,4 @@ def test_the_calls_that_only_pass_on(directory: Path) -> None:
         plan = await aio.AsyncStore.plan_recovery(directory, segment_size_bytes="1M")
         assert plan.end_offset > 0
 
-    asyncio.run(asyncio.wait_for(main(), 60))
+    asyncio.run(asyncio.wait_for(main(), LONG))

@@ -14,26 +14,29 @@ import pytest
 
 import cairnlog
 from cairnlog.aio import AsyncStore
+from conftest import LONG, PATIENT
 from test_consumer import NO_DELAY, number
 
 
 def run(main: Coroutine[Any, Any, None]) -> None:
-    asyncio.run(asyncio.wait_for(main, 60))
+    asyncio.run(asyncio.wait_for(main, LONG))
 
 
 async def opened(directory: Path) -> AsyncStore:
-    return await AsyncStore.open(directory, segment_size_bytes="1M", message_delay_level=NO_DELAY)
+    return await AsyncStore.open(
+        directory, segment_size_bytes="1M", message_delay_level=NO_DELAY, **PATIENT
+    )
 
 
 async def fill(store: AsyncStore, numbers: range, queues: int = 1) -> None:
     for at in numbers:
         await store.append("orders", b"%d" % at, queue_id=at % queues)
-    assert await store.wait_dispatched(store.positions().max_offset, 30)
+    assert await store.wait_dispatched(store.positions().max_offset, LONG)
 
 
 def test_members_share_the_messages(directory: Path) -> None:
     async def consume(store: AsyncStore, both: asyncio.Barrier, seen: list[int]) -> None:
-        join = store.consumer("billing", "orders", start_from="first", timeout=1)
+        join = store.consumer("billing", "orders", start_from="first", timeout=0)
         async with await join as consumer:
             await both.wait()
             assert (consumer.group, len(consumer.assigned)) == ("billing", 2)
@@ -58,9 +61,9 @@ def test_members_share_the_messages(directory: Path) -> None:
             await store.commit_offset("billing", "orders", 3, 2)
             await store.persist_offsets()
             again = await store.consumer("billing", "orders", filter="*")
-            assert len(await again.poll(timeout=30)) == 3
+            assert len(await again.poll(timeout=LONG)) == 3
             assert await again.seek("orders", 3, 4)
-            assert [number(delivery) for delivery in await again.poll(timeout=30)] == [19]
+            assert [number(delivery) for delivery in await again.poll(timeout=LONG)] == [19]
             await again.commit()
 
     run(main())
@@ -72,7 +75,7 @@ def test_retries(directory: Path) -> None:
             await fill(store, range(1))
             consumer = await store.consumer("billing", {"orders": None}, start_from="first")
             for attempt in range(3):
-                (delivery,) = await consumer.poll(timeout=30)
+                (delivery,) = await consumer.poll(timeout=LONG)
                 assert delivery.reconsume_times == attempt
                 assert await consumer.retry_later(delivery) is True
 
@@ -93,7 +96,7 @@ def test_a_cancelled_poll_loses_nothing(directory: Path) -> None:
                 with contextlib.suppress(asyncio.CancelledError):
                     seen += [number(delivery) for delivery in await waiting]
             while len(seen) < 60:
-                deliveries = await consumer.poll(2, 30)
+                deliveries = await consumer.poll(2, LONG)
                 assert 1 <= len(deliveries) <= 2
                 seen += [number(delivery) for delivery in deliveries]
             assert seen == list(range(60))
@@ -173,7 +176,8 @@ def test_each_kind_of_listener_is_called_once(
                 await listener.enough.wait()
             # Nothing is left for the next member, neither in the queue nor for a retry.
             async with await store.consumer("billing", "orders") as later:
-                assert await later.poll(timeout=0.2) == []
+                assert await later.poll(timeout=0) == []
+            assert store.stats().messages == 3
             assert await store.consumer_offset("billing", "orders", 0) == 3
         listener.threads.shutdown()
         assert sorted(listener.seen) == [0, 1, 2]
@@ -201,7 +205,7 @@ def test_what_is_no_listener(directory: Path, caplog: pytest.LogCaptureFixture) 
             async with await store.subscribe("billing", "orders", fails, start_from="first"):
                 await called.wait()
             consumer = await store.consumer("billing", "orders")
-            (delivery,) = await consumer.poll(timeout=30)
+            (delivery,) = await consumer.poll(timeout=LONG)
             assert delivery.reconsume_times > 0
         assert "yield" in caplog.text
         # The logged exceptions refer to the delivery.
@@ -237,7 +241,7 @@ def test_retention(directory: Path) -> None:
             for _ in range(100):
                 await store.append("orders", bytes(1000))
             await store.flush()
-            assert await store.wait_dispatched(store.positions().max_offset, 30)
+            assert await store.wait_dispatched(store.positions().max_offset, LONG)
             assert (await store.remove_expired()).files == 0
             assert (await store.remove_before(64 * 1024)).files == 1
 

@@ -19,11 +19,11 @@ import cairnlog
 from cairnlog import Store, _waits
 from cairnlog._native import Wakeups
 from cairnlog.aio import AsyncStore, AsyncStoreReader, AsyncTail
-from conftest import run_program
+from conftest import LONG, descriptor_targets, run_program
 
 
 def run(main: Coroutine[Any, Any, None]) -> None:
-    asyncio.run(asyncio.wait_for(main, 60))
+    asyncio.run(asyncio.wait_for(main, LONG))
 
 
 async def opened(directory: Path) -> AsyncStore:
@@ -190,7 +190,7 @@ def test_a_consumer_is_woken_by_its_group_and_by_time(directory: Path) -> None:
             (delivery,) = await first.poll()
             # The next poll is woken when the pause of the queue ends.
             assert await first.retry_later(delivery)
-            (delivery,) = await first.poll(timeout=30)
+            (delivery,) = await first.poll(timeout=LONG)
             assert await first.poll(timeout=0.05) == []
             # The next poll is woken when the member that has the queue leaves.
             second = await store.consumer("billing", "orders", **join)
@@ -232,10 +232,10 @@ def test_many_tasks_wake_a_loop_once(store: Store) -> None:
     rung.register(wakeups.fileno(), select.POLLIN)
     assert rung.poll(0) == []
     placed = store.append("orders", b"x")
-    assert store.wait_dispatched(placed.end_offset, 30)
+    assert store.wait_dispatched(placed.end_offset, LONG)
     woken: list[int] = []
     while len(woken) < 100:
-        assert rung.poll(30_000)
+        assert rung.poll(LONG * 1000)
         woken += wakeups.take()
     assert sorted(woken) == list(range(100))
     assert rung.poll(0) == []
@@ -246,21 +246,26 @@ def test_many_tasks_wake_a_loop_once(store: Store) -> None:
 def test_a_loop_leaves_nothing_behind(directory: Path) -> None:
     descriptors: list[int] = []
 
+    def sockets() -> set[str]:
+        # The threads of the store open and close files at any time.
+        return {target for target in descriptor_targets() if target.startswith("socket:")}
+
     async def main(store: Store) -> None:
         following = AsyncTail(store.tail("orders"))
         task = asyncio.ensure_future(following.next_message())
         await until(lambda: waiting() == 1)
         descriptors.append(_waits._LOOPS[asyncio.get_running_loop()].wakeups.fileno())
+        assert os.readlink(f"/proc/self/fd/{descriptors[-1]}") in sockets()
         # The task still waits. It is cancelled when the loop ends.
         assert not task.done()
 
     with Store.open(directory, segment_size_bytes="1M") as store:
-        before = len(os.listdir("/proc/self/fd"))
+        before = sockets()
         for _ in range(3):
             asyncio.run(main(store))
         gc.collect()
         assert len(descriptors) == 3
-        assert len(os.listdir("/proc/self/fd")) == before
+        assert sockets() <= before
         store.append("orders", b"x")
 
 

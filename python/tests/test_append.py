@@ -6,7 +6,11 @@ import array
 import collections
 import copy
 import pickle
+import socket
+import struct
 import zlib
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 import numpy
@@ -16,7 +20,7 @@ from prometheus_client import CollectorRegistry, generate_latest
 import cairnlog
 from cairnlog import Message, Status, Store
 from cairnlog.prometheus import StoreCollector
-from conftest import OpenStore
+from conftest import LONG, OpenStore, wait_until
 
 
 def test_every_field_comes_back(store: Store) -> None:
@@ -225,7 +229,7 @@ def test_what_a_batch_cannot_keep_of_a_message_is_refused() -> None:
 def test_a_prepared_queue_appends(store: Store) -> None:
     queue = store.queue("orders", 4)
     assert (queue.topic, queue.queue_id) == ("orders", 4)
-    placed = [queue.append(b"x", tag="t"), queue.append_async(bytearray(b"y")).result(10)]
+    placed = [queue.append(b"x", tag="t"), queue.append_async(bytearray(b"y")).result(LONG)]
     assert [p.queue_offset for p in placed] == [0, 1]
     assert [(m.topic, m.queue_id, bytes(m.body)) for m in store.scan()] == [
         ("orders", 4, b"x"),
@@ -237,35 +241,63 @@ def test_a_prepared_queue_appends(store: Store) -> None:
         store.queue("orders", -1)
 
 
-def test_a_wait_that_runs_out_has_its_own_error(store: Store) -> None:
-    failures: list[cairnlog.WaitTimeoutError] = []
-    for _ in range(200):
-        placed = store.append("orders", bytes(100_000))
-        try:
-            store.wait_durable(placed.end_offset, 0)
-        except cairnlog.WaitTimeoutError as error:
-            failures.append(error)
-            break
-    (failure,) = failures
-    assert failure.status is Status.WAIT_TIMEOUT
-    assert isinstance(failure, TimeoutError)
-    store.wait_durable(placed.end_offset, 30)
+@contextmanager
+def reserved_port() -> Iterator[int]:
+    """Reserves a port for a master, and the port before it.
+
+    The master can listen on them, because these sockets do not."""
+    while True:
+        with socket.socket() as port, socket.socket() as before:
+            for one in (port, before):
+                one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            port.bind(("127.0.0.1", 0))
+            number = port.getsockname()[1]
+            try:
+                before.bind(("127.0.0.1", number - 1))
+            except OSError:
+                continue
+            yield number
+            return
+
+
+@pytest.fixture
+def master(open_store: OpenStore) -> Iterator[tuple[Store, socket.socket]]:
+    """A store, and the connection of its only slave. Nothing is durable until the slave reports
+    it, however fast the disk is."""
+    with reserved_port() as port:
+        store = open_store(role="sync_master", ha_listen_port=port, replica_timeout_ms=1)
+    with socket.create_connection(("127.0.0.1", port)) as slave:
+        slave.sendall(struct.pack(">q", 0))
+        wait_until(lambda: store.replication_status().peers)
+        yield store, slave
+
+
+def test_a_wait_that_runs_out_has_its_own_error(master: tuple[Store, socket.socket]) -> None:
+    store, slave = master
+    placed = store.append("orders", b"x", wait_store_ok=False)
+    with pytest.raises(cairnlog.WaitTimeoutError) as caught:
+        store.wait_durable(placed.end_offset, 0)
+    assert caught.value.status is Status.WAIT_TIMEOUT
+    assert isinstance(caught.value, TimeoutError)
+    # A master accepts a report only for bytes that it has sent. They follow a header of 12 bytes.
+    with slave.makefile("rb") as sent:
+        while (size := struct.unpack(">qi", sent.read(12))[1]) == 0:
+            pass
+        assert size == len(sent.read(size)) == placed.size_bytes
+    slave.sendall(struct.pack(">q", placed.end_offset))
+    store.wait_durable(placed.end_offset, LONG)
     assert store.positions().durable_offset >= placed.end_offset
 
 
-def test_a_sync_that_is_late_tells_where_the_record_lies(open_store: OpenStore) -> None:
-    store = open_store(flush_mode="sync", sync_flush_timeout_ms=1, segment_size_bytes="64M")
-    failures: list[cairnlog.FlushTimeoutError] = []
-    for _ in range(200):
-        try:
-            store.append("orders", bytes(4_000_000))
-        except cairnlog.FlushTimeoutError as error:
-            failures.append(error)
-            break
-    (failure,) = failures
-    assert failure.status is Status.FLUSH_TIMEOUT
-    assert failure.appended is not None
-    assert len(store.read_at(failure.appended.physical_offset).body) == 4_000_000
+def test_a_sync_that_is_late_tells_where_the_record_lies(
+    master: tuple[Store, socket.socket],
+) -> None:
+    store, _ = master
+    with pytest.raises(cairnlog.FlushTimeoutError) as caught:
+        store.append("orders", b"late")
+    assert caught.value.status in (Status.REPLICA_TIMEOUT, Status.FLUSH_TIMEOUT)
+    assert caught.value.appended is not None
+    assert store.read_at(caught.value.appended.physical_offset).body == b"late"
 
 
 def test_a_wait_beyond_the_log_is_refused(store: Store) -> None:

@@ -28,7 +28,9 @@ def test_an_open_store_is_copied_again_and_again(tmp_path: Path) -> None:
 
 def test_a_log_in_another_directory_is_copied(tmp_path: Path) -> None:
     log = tmp_path / "log"
-    with cairnlog.Store.open(tmp_path / "store", commit_log_paths=log) as store:
+    with cairnlog.Store.open(
+        tmp_path / "store", commit_log_paths=log, segment_size_bytes="64K"
+    ) as store:
         store.append("orders", b"one")
         cairnlog.backup(tmp_path / "store", tmp_path / "copy", commit_log_paths=log)
     assert bodies(tmp_path / "copy") == [b"one"]
@@ -38,7 +40,7 @@ def test_what_cannot_be_written_to_is_named(tmp_path: Path) -> None:
     path = tmp_path / "store"
     with pytest.raises(cairnlog.StoreNotFoundError):
         cairnlog.backup(path, tmp_path / "copy")
-    with cairnlog.Store.open(path) as store:
+    with cairnlog.Store.open(path, segment_size_bytes="64K") as store:
         store.append("orders", b"one")
     (tmp_path / "photos").mkdir()
     (tmp_path / "photos" / "cat.jpeg").touch()

@@ -19,7 +19,7 @@ from cairnlog import (
     TransactionError,
 )
 from cairnlog.aio import AsyncStore
-from conftest import OpenStore, run_program
+from conftest import LONG, OpenStore, run_program, wait_until
 
 COMMIT, ROLLBACK, UNKNOWN = (
     TransactionAnswer.COMMIT,
@@ -32,7 +32,7 @@ COMMIT, ROLLBACK, UNKNOWN = (
 def checked(open_store: OpenStore) -> Store:
     """A store that soon asks about an open transaction, and at most three times."""
     return open_store(
-        transaction_timeout_ms=100, transaction_check_interval_ms=100, transaction_check_max=3
+        transaction_timeout_ms=20, transaction_check_interval_ms=20, transaction_check_max=3
     )
 
 
@@ -44,7 +44,7 @@ def begin(store: Store, body: bytes) -> int:
 def bodies(store: Store, topic: str, queue_id: int, count: int) -> list[bytes]:
     """Waits until a queue has `count` messages, and returns their bodies."""
     if count > 0:
-        assert store.wait_message(topic, queue_id, count - 1, 30)
+        assert store.wait_message(topic, queue_id, count - 1, LONG)
     with store.read(topic, queue_id, 0) as batch:
         return [bytes(message.body) for message in batch]
 
@@ -64,7 +64,8 @@ def test_answers(checked: Store) -> None:
         begin(checked, body)
     checked.set_transaction_checker(check)
     assert bodies(checked, "orders", 2, 2) == [b"commit", b"later"]
-    assert checked.open_transactions() == []
+    # A transaction ends shortly after its message can be read.
+    wait_until(lambda: checked.open_transactions() == [])
     assert sorted(asked) == [(b"commit", 1), (b"later", 1), (b"later", 2), (b"rollback", 1)]
 
 
@@ -85,8 +86,8 @@ def test_what_fails_is_not_known(checked: Store, caplog: pytest.LogCaptureFixtur
         for number in range(2):
             begin(checked, str(number).encode())
         checked.set_transaction_checker(check)
-        assert again.wait(30)
-        assert bodies(checked, "orders", 2, 1) in ([b"0"], [b"1"])
+        assert again.wait(LONG)
+        assert bodies(checked, "orders", 2, 1)[0] in (b"0", b"1")
         checked.close()
     logged = [record for record in caplog.records if record.levelno == logging.ERROR]
     assert len(logged) == 4
@@ -125,7 +126,7 @@ store = cairnlog.Store.open(sys.argv[1], segment_size_bytes=65536, **options)
 answers = [True, False, cairnlog.TransactionAnswer.COMMIT]
 store.set_transaction_checker(lambda check: answers.pop(0))
 store.begin_transaction(cairnlog.Message("orders", b"one"))
-assert store.wait_message("orders", 0, 0, 30)
+store.wait_message("orders", 0, 0)
 store.close()
 """
     ended = run_program(program, directory)
@@ -139,7 +140,7 @@ def test_it_may_use_the_store(checked: Store) -> None:
     def check(check: TransactionCheck) -> TransactionAnswer:
         checked.append("told", check.id.encode() if check.id else b"none")
         checked.flush()
-        assert checked.wait_message("told", 0, 0, 30)
+        assert checked.wait_message("told", 0, 0, LONG)
         for close in (checked.close, lambda: checked.__exit__(None, None, None)):
             try:
                 close()
@@ -164,13 +165,13 @@ def test_closing_waits_for_a_check(checked: Store, open_store: OpenStore) -> Non
     def check(_: TransactionCheck) -> TransactionAnswer:
         asked.set()
         # Other threads run Python code meanwhile. Otherwise the store could not be closed.
-        assert may_answer.wait(30)
+        assert may_answer.wait(LONG)
         assert checked.closed
         return COMMIT
 
     half = begin(checked, b"late")
     checked.set_transaction_checker(check)
-    assert asked.wait(30)
+    assert asked.wait(LONG)
     closing = threading.Thread(target=checked.close)
     closing.start()
     while not checked.closed:
@@ -178,7 +179,7 @@ def test_closing_waits_for_a_check(checked: Store, open_store: OpenStore) -> Non
     closing.join(0.2)
     assert closing.is_alive()
     may_answer.set()
-    closing.join(30)
+    closing.join(LONG)
     assert not closing.is_alive()
     # The answer came too late, so the transaction is still open.
     store = open_store()
@@ -208,7 +209,7 @@ def test_with_asyncio(directory: Path) -> None:
         async with await AsyncStore.open(directory, **options) as store:
             await store.begin_transaction(Message("orders", b"one", queue_id=2))
             await store.set_transaction_checker(lambda check: COMMIT)
-            assert await store.wait_message("orders", 2, 0, 30)
+            assert await store.wait_message("orders", 2, 0, LONG)
 
     asyncio.run(main())
 

@@ -6,6 +6,7 @@ import asyncio
 import gc
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +14,7 @@ import pytest
 
 import cairnlog
 from cairnlog import Consumer, Delivery, Filter, Store
-from conftest import OpenStore, wait_until
+from conftest import LONG, NEVER, OpenStore, settle, take_turns, wait_until
 
 # Messages to retry are delivered again at once.
 NO_DELAY = " ".join(["0s"] * 8)
@@ -22,7 +23,7 @@ NO_DELAY = " ".join(["0s"] * 8)
 def fill(store: Store, queues: int, numbers: range, topic: str = "orders") -> None:
     for number in numbers:
         store.append(topic, b"%d" % number, queue_id=number % queues)
-    assert store.wait_dispatched(store.positions().max_offset, 30)
+    assert store.wait_dispatched(store.positions().max_offset, LONG)
 
 
 def number(delivery: Delivery) -> int:
@@ -33,7 +34,7 @@ def take(consumer: Consumer, count: int) -> list[int]:
     """Polls until `count` messages have arrived, and acknowledges them."""
     numbers: list[int] = []
     while len(numbers) < count:
-        deliveries = consumer.poll(count - len(numbers), 30)
+        deliveries = consumer.poll(count - len(numbers), LONG)
         assert deliveries, f"only {numbers} came"
         for delivery in deliveries:
             assert delivery.acknowledge()
@@ -51,7 +52,7 @@ def test_a_delivery_keeps_its_consumer(store: Store) -> None:
     one = store.consumer("billing", "orders", start_from="first")
     two = store.consumer("billing", ["orders"], start_from="first")
     assert one.assigned == [("orders", 0), ("orders", 1)]
-    in_hand = two.poll(10, 30)
+    in_hand = two.poll(10, LONG)
     assert in_hand
     del two
     gc.collect()
@@ -66,7 +67,7 @@ def test_progress_and_offsets_across_closing(open_store: OpenStore) -> None:
     store = open_store()
     fill(store, 1, range(10))
     with store.consumer("billing", "orders", start_from="first") as consumer:
-        deliveries = consumer.poll(6, 30)
+        deliveries = consumer.poll(6, LONG)
         assert [number(delivery) for delivery in deliveries] == list(range(6))
         for delivery in (*deliveries[:3], *deliveries[4:]):
             assert consumer.acknowledge(delivery)
@@ -110,6 +111,7 @@ def test_where_a_group_begins(store: Store, caplog: pytest.LogCaptureFixture) ->
     fill(store, 1, range(3))
     time.sleep(0.02)
     middle = store.append("orders", b"3").store_timestamp_ms
+    settle(store)
     last = store.consumer("last", "orders")
     assert last.poll(timeout=0) == []
     assert take(store.consumer("timed", "orders", start_from=middle), 1) == [3]
@@ -117,18 +119,20 @@ def test_where_a_group_begins(store: Store, caplog: pytest.LogCaptureFixture) ->
     assert not last.seek("orders", 1, 2)
     assert take(last, 2) == [2, 3]
     wait_until(lambda: "skipped=4" in caplog.text)
-    assert caplog.text.count("a new group skips") == 1
+    # Lines of earlier tests may still arrive.
+    warnings = [line for line in caplog.messages if "a new group skips" in line]
+    assert [sum(group in line for line in warnings) for group in ('"last"', '"timed"')] == [1, 0]
 
 
 def test_filters_of_topics(store: Store) -> None:
     for topic in ("orders", "returns", "others"):
         for tag in ("new", "old"):
             store.append(topic, tag.encode(), tag=tag, properties={"age": tag})
-    assert store.wait_dispatched(store.positions().max_offset, 30)
+    assert store.wait_dispatched(store.positions().max_offset, LONG)
 
     def came(topics: Any, **options: Any) -> set[tuple[str, bytes]]:
         name = f"group-{len(store.groups())}"
-        with store.consumer(name, topics, start_from="first", timeout=0.2, **options) as consumer:
+        with store.consumer(name, topics, start_from="first", timeout=0, **options) as consumer:
             return {(d.topic, bytes(d.message.body)) for d in consumer if d.acknowledge()}
 
     own = {"orders": Filter.sql("age = 'old'"), "returns": "new", "others": None}
@@ -146,7 +150,7 @@ def test_failures_are_retried(open_store: OpenStore) -> None:
     consumer = store.consumer("billing", "orders", start_from="first", max_reconsume_times=1)
     ids = [message.offset_message_id for message in store.scan()]
     for attempt in range(2):
-        (delivery,) = consumer.poll(timeout=30)
+        (delivery,) = consumer.poll(timeout=LONG)
         ids.append(delivery.id)
         assert (delivery.reconsume_times, delivery.topic) == (attempt, "orders")
         assert delivery.message.topic == ("%RETRY%billing" if attempt else "orders")
@@ -163,11 +167,11 @@ def test_a_stop_is_no_failed_try(store: Store, stop: type[BaseException]) -> Non
     fill(store, 1, range(3))
     options: Any = {"start_from": "first", "max_reconsume_times": 0}
     with store.consumer("billing", "orders", **options) as consumer:
-        stopped, _ = consumer.poll(2, 30)
+        stopped, _ = consumer.poll(2, LONG)
         with pytest.raises(stop), stopped:
             raise stop
         # The group gets it again at once, and in the order of the queue.
-        (again,) = consumer.poll(1, 30)
+        (again,) = consumer.poll(1, LONG)
         assert (number(again), again.reconsume_times) == (0, 0)
         with pytest.raises(stop), again:
             # Then there is nothing to give back, and the exception goes on all the same.
@@ -181,14 +185,14 @@ def test_broadcasting_with_few_in_hand(store: Store) -> None:
     fill(store, 1, range(9))
     options: Any = {"mode": "broadcasting", "start_from": "first", "max_in_hand": 3}
     for member in [store.consumer("news", "orders", **options) for _ in range(2)]:
-        assert len(member.poll(timeout=30)) == 3
+        assert len(member.poll(timeout=LONG)) == 3
         assert member.poll(timeout=0) == []
     assert store.groups() == []
 
 
 def test_iteration_acknowledges_nothing(store: Store) -> None:
     fill(store, 1, range(3))
-    with store.consumer("billing", "orders", start_from="first", timeout=0.1) as consumer:
+    with store.consumer("billing", "orders", start_from="first", timeout=0.01) as consumer:
         assert [number(delivery) for delivery in consumer] == [0, 1, 2]
         fill(store, 1, range(3, 4))
         assert [number(delivery) for delivery in consumer] == [3]
@@ -210,11 +214,9 @@ def test_closing_ends_a_poll(store: Store, what: str) -> None:
     for thread in threads:
         thread.start()
     time.sleep(0.15)
-    started = time.monotonic()
     (consumer if what == "consumer" else store).close()
     for thread in threads:
-        thread.join(10)
-    assert time.monotonic() - started < 5
+        thread.join(LONG)
     assert [type(error) for error in ended] == [cairnlog.ClosedError] * 3
     assert all(what in str(error) for error in ended)
     assert consumer.closed
@@ -252,10 +254,7 @@ def test_wrong_use(store: Store) -> None:
 
 def test_other_threads_run_during_a_poll(store: Store) -> None:
     consumer = store.consumer("billing", "orders")
-    waiter = threading.Thread(target=lambda: consumer.poll(timeout=0.5))
-    waiter.start()
-    counted = 0
-    while waiter.is_alive():
-        counted += 1
-        assert consumer.assigned == []
-    assert counted > 100
+    with ThreadPoolExecutor(1) as waiter, consumer:
+        polled = waiter.submit(consumer.poll, timeout=NEVER)
+        take_turns(lambda: consumer.assigned)
+        assert (consumer.assigned, polled.done()) == ([], False)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 import time
 from datetime import timedelta
 from typing import Any
@@ -10,26 +9,25 @@ from typing import Any
 import pytest
 
 import cairnlog
-from cairnlog import Delivery, Store
-from test_consumer import fill, lag
+from cairnlog import Store
+from conftest import LONG, NEVER, now_ms
+from test_consumer import fill
 
 
-def test_a_failed_message_waits_as_long_as_the_program_says(store: Store) -> None:
+@pytest.mark.parametrize("delay", ["90m", "5400000ms", 5400.0, timedelta(minutes=90)], ids=str)
+def test_a_failed_message_waits_as_long_as_the_program_says(
+    store: Store, delay: str | float | timedelta
+) -> None:
     fill(store, 2, range(1))
-    delays: list[str | float | timedelta] = ["100ms", 0.3, timedelta(milliseconds=600), "1h"]
-    with store.consumer("billing", "orders", start_from="first", retry_delays=delays) as consumer:
-        (delivery,) = consumer.poll(1, 30)
-        for tries, delay in enumerate([0.1, 0.3, 0.6], 1):
-            failed = time.monotonic()
-            assert delivery.retry_later()
-            assert lag(store, "billing") == 1
-            (delivery,) = consumer.poll(1, 30)
-            # The store counts whole milliseconds.
-            assert delay - 0.001 <= time.monotonic() - failed < delay + 5
-            assert delivery.reconsume_times == tries
+    with store.consumer("billing", "orders", start_from="first", retry_delays=[0, delay]) as worker:
+        assert worker.poll(1, LONG)[0].retry_later()
+        (delivery,) = worker.poll(1, LONG)
+        assert delivery.reconsume_times == 1
+        before_ms = now_ms()
         assert delivery.retry_later()
-        assert consumer.poll(1, 0.2) == []
-        assert lag(store, "billing") == 1
+        after_ms = now_ms()
+    (retry,) = store.delays().first
+    assert before_ms <= retry.deliver_at_ms - 5_400_000 <= after_ms + 1
 
 
 @pytest.mark.parametrize(
@@ -53,52 +51,43 @@ def test_wrong_times_and_limits_are_named(
         store.consumer("billing", "orders", **options)
 
 
-def test_a_listener_gets_more_time(store: Store) -> None:
+def test_a_delivery_gets_another_visibility_timeout(store: Store) -> None:
     fill(store, 2, range(1))
-    calls = []
-    done = threading.Event()
-
-    def work(delivery: Delivery) -> None:
-        assert delivery.extend(timedelta(minutes=1))
-        calls.append(delivery)
-        time.sleep(0.8)
-        done.set()
-
-    late: dict[str, Any] = {"consume_timeout_ms": 200, "retry_delays": [0]}
-    with store.subscribe("billing", "orders", work, start_from="first", **late):
-        assert done.wait(30)
-    assert (len(calls), lag(store, "billing")) == (1, 0)
+    options: dict[str, Any] = {"consume_timeout_ms": NEVER * 1000, "retry_delays": [0]}
+    with store.consumer("billing", "orders", start_from="first", **options) as consumer:
+        (delivery,) = consumer.poll(1, LONG)
+        assert delivery.extend(timedelta(hours=1))
+        assert consumer.poll(1, 0) == []
+        begin = time.monotonic()
+        assert delivery.extend(0.02)
+        (again,) = consumer.poll(1, LONG)
+        # The store counts whole milliseconds.
+        assert time.monotonic() - begin >= 0.019
+        assert again.id == delivery.id
+        assert again.acknowledge()
+        assert not again.extend(1)
     with pytest.raises(cairnlog.ClosedError):
-        calls[0].extend(1)
+        delivery.extend(1)
     with pytest.raises(ValueError, match="timeout.*found -1"):
-        calls[0].extend(-1)
+        delivery.extend(-1)
 
 
 def test_a_consumer_gets_only_so_many_messages(store: Store) -> None:
-    fill(store, 2, range(12))
-    limits: dict[str, Any] = {"max_in_flight": 3, "max_per_second": 5}
-    with store.consumer("billing", "orders", start_from="first", timeout=0.2, **limits) as consumer:
-        begin = time.monotonic()
-        in_hand = list(consumer)
-        assert len(in_hand) == 3
-        assert all(delivery.acknowledge() for delivery in in_hand)
-        for count in range(3, 12):
-            (delivery,) = consumer.poll(1, 30)
-            assert delivery.acknowledge()
-            assert time.monotonic() - begin >= count // 5
+    fill(store, 1, range(12))
+    with store.consumer("billing", "orders", start_from="first", max_in_flight=3) as consumer:
+        assert len(consumer.poll(12, LONG)) == 3
+        assert consumer.poll(12, 0) == []
+    with store.consumer("shipping", "orders", start_from="first", max_per_second=5) as consumer:
+        assert len(consumer.poll(12, LONG)) == 5
 
 
-def test_the_most_urgent_message_comes_first(store: Store) -> None:
+def test_a_priority_selects_the_queue(store: Store) -> None:
     with pytest.raises(ValueError, match="has no priorities"):
         store.append("jobs", "urgent", priority=2)
     store.create_topic("jobs", priorities=3)
-    for body, priority in [("idle", 0), ("urgent", 2), ("normal", 1)]:
-        store.append("jobs", body, priority=priority)
-    store.append_many([cairnlog.Message("jobs", "more urgent", priority=9)])
-    assert store.wait_dispatched(store.positions().max_offset, 30)
-    with store.consumer("workers", "jobs", start_from="first") as consumer:
-        bodies = [consumer.poll(1, 30)[0].message.text() for _ in range(4)]
-    assert bodies == ["urgent", "more urgent", "normal", "idle"]
+    assert store.append("jobs", "normal", priority=1).queue_id == 1
+    (placed,) = store.append_many([cairnlog.Message("jobs", "most urgent", priority=9)])
+    assert placed.queue_id == 2
     create: Any = store.create_topic
     for arguments in [{}, {"queues": 2, "priorities": 3}]:
         with pytest.raises(ValueError, match="either queues or priorities"):

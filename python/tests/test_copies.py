@@ -13,12 +13,13 @@ import pytest
 
 import cairnlog
 from cairnlog import Filter, Message, Store, _native
-from conftest import OpenStore
+from conftest import LONG, OpenStore, settle
 
 
 def every_result(store: Store) -> list[Any]:
     """One object of each class that has only attributes."""
     store.append("orders", b"x")
+    settle(store)
     store.commit_offset("billing", "orders", 0, 1)
     told: list[cairnlog.RecoveryProgress] = []
     plan = Store.plan_recovery(store.path, on_recovery_progress=told.append)
@@ -162,7 +163,7 @@ def test_filters_can_be_pickled(store: Store) -> None:
 def test_others_say_what_to_copy(store: Store) -> None:
     store.append("orders", b"x")
     with store.consumer("billing", "orders", start_from="first") as consumer:
-        (delivery,) = consumer.poll(timeout=30)
+        (delivery,) = consumer.poll(timeout=LONG)
         objects = {"open_reader": store, "list": store.read("orders", 0, 0), "message": delivery}
         for advice, given in objects.items():
             with pytest.raises(TypeError, match=advice):

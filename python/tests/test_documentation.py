@@ -17,6 +17,7 @@ import cairnlog
 import cairnlog._aio_consumers
 import cairnlog.aio
 from cairnlog import _native, errors, outcome, progress, push, status, transaction
+from conftest import LONG
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = sorted((ROOT / "python" / "examples").glob("*.py"))
@@ -72,7 +73,7 @@ def test_examples(example: Path, tmp_path: Path) -> None:
         capture_output=True,
         text=True,
         check=False,
-        timeout=60,
+        timeout=LONG,
         cwd=tmp_path,
     )
     assert run.returncode == 0, run.stderr

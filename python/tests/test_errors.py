@@ -78,6 +78,12 @@ def test_storage_errors_are_os_errors_with_errno() -> None:
     assert full.errno == errno.ENOSPC
 
 
+@pytest.mark.parametrize("status", [Status.FLUSH_TIMEOUT, Status.REPLICA_TIMEOUT])
+def test_a_late_sync_and_a_late_slave_are_one_exception(status: Status) -> None:
+    error = errors._make_error(status, "text", None, None, None, None)
+    assert type(error) is cairnlog.FlushTimeoutError
+
+
 def test_exceptions_can_be_pickled() -> None:
     for status in (Status.TOPIC_EMPTY, Status.DISK_FULL, Status.WAIT_TIMEOUT):
         error = errors._make_error(status, "text", "file", 7, 28, None)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from conftest import OpenStore
+from conftest import LONG, OpenStore
 from test_consumer import lag
 
 BEGIN = """
@@ -22,7 +22,7 @@ store = cairnlog.Store.open(sys.argv[1], segment_size_bytes="1M")
 def run(program: str, directory: Path) -> subprocess.CompletedProcess[str]:
     """Runs a program that has not set up logging."""
     command = [sys.executable, "-X", "dev", "-c", BEGIN + program, str(directory)]
-    return subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+    return subprocess.run(command, capture_output=True, text=True, check=False, timeout=LONG)
 
 
 IN_A_THREAD = """

@@ -19,7 +19,7 @@ store.append("orders", b"parent")
 consumer = store.consumer("billing", "orders", start_from="first")
 delivery = next(consumer)
 push = store.subscribe("shipping", "orders", print)
-waiting = threading.Thread(target=lambda: consumer.poll(timeout=2))
+waiting = threading.Thread(target=consumer.poll)
 waiting.start()
 child = os.fork()
 if child == 0:
@@ -63,8 +63,8 @@ _, status = os.waitpid(child, 0)
 assert os.waitstatus_to_exitcode(status) == 0, status
 assert delivery.acknowledge()
 push.close()
-waiting.join()
 store.append("orders", b"parent again")
+waiting.join()
 assert [bytes(m.body) for m in store.scan()] == [b"parent", b"parent again"]
 store.close()
 """
@@ -80,7 +80,7 @@ with cairnlog.Store.open(sys.argv[1], segment_size_bytes="1M", flush_mode="sync"
 child = os.fork()
 if child == 0:
     with cairnlog.Store.open(sys.argv[2], segment_size_bytes="1M", flush_mode="sync") as own:
-        own.append_async("orders", b"of the child").result(30)
+        own.append_async("orders", b"of the child").result()
     sys.exit(0)
 _, status = os.waitpid(child, 0)
 assert os.waitstatus_to_exitcode(status) == 0, status

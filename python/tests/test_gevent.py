@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from conftest import run_program
+from conftest import LONG, run_program
 
 # Importing the package before the patches must work, too.
 PROGRAM = """
@@ -33,7 +33,8 @@ def listen(delivery):
 
 with cairnlog.Store.open(sys.argv[1], segment_size_bytes="1M") as store:
     store.append("orders", "1")
-    assert store.append_async("orders", "2").result(60).queue_offset == 1
+    # Without a timeout gevent finds nothing to wait for, and raises LoopExit.
+    assert store.append_async("orders", "2").result({limit}).queue_offset == 1
     with store.subscribe("billing", "orders", charge, start_from="first"):
         # The greenlets of the program go on while threads wait for the store.
         while len(got) < 2:
@@ -49,6 +50,6 @@ while not any("store closed" in line for line in logged):
 
 def test_a_store_works_with_greenlets(tmp_path: Path) -> None:
     for kind, imported in (("def", "early"), ("def", "late"), ("async def", "early")):
-        program = PROGRAM.format(kind=kind)
+        program = PROGRAM.format(kind=kind, limit=LONG)
         ended = run_program(program, tmp_path / f"{kind} {imported}", imported)
         assert (ended.returncode, ended.stdout, ended.stderr) == (0, "", "")

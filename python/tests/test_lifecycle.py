@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import itertools
 import os
 import threading
 from collections.abc import Callable
@@ -13,7 +14,7 @@ import pytest
 
 import cairnlog
 from cairnlog import Message, Status, Store
-from conftest import OpenStore, damage_after_crash, run_program
+from conftest import LONG, OpenStore, damage_after_crash, run_program, wait_until
 
 ITEMS = cairnlog.encode_batch([Message("orders", b"x")])
 
@@ -128,7 +129,7 @@ def test_closing_while_others_use_the_store_loses_nothing(
     failures: list[BaseException] = []
 
     def append(name: int) -> None:
-        for n in range(100_000):
+        for n in itertools.count():
             body = b"%d-%d" % (name, n)
             store.append("orders", body)
             acknowledged.append(body)
@@ -148,11 +149,10 @@ def test_closing_while_others_use_the_store_loses_nothing(
     threads = [threading.Thread(target=work, args=one) for one in arguments]
     for thread in threads:
         thread.start()
-    while len(acknowledged) < 20 and not failures:
-        pass
+    wait_until(lambda: len(acknowledged) >= 20 or failures)
     store.close()
     for thread in threads:
-        thread.join(30)
+        thread.join(LONG)
         assert not thread.is_alive()
     assert [type(failure) for failure in failures] == [cairnlog.ClosedError] * 4, failures
     with open_store() as again:

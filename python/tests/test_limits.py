@@ -19,7 +19,7 @@ for number in range(4):
     for queue in range(100):
         stores[-1].append("t", b"x", queue_id=queue)
     stores[-1].flush()
-    assert stores[-1].wait_dispatched(stores[-1].max_offset, 30)
+    stores[-1].wait_dispatched(stores[-1].max_offset)
 print(len(os.listdir("/proc/self/fd")))
 """
 
@@ -30,12 +30,12 @@ usual = resource.getrlimit(resource.RLIMIT_NOFILE)
 for limit in range(4, 40):
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, usual[1]))
     try:
-        cairnlog.Store.open(str(limit), shared=True).close()
+        cairnlog.Store.open(str(limit), shared=True, segment_size_bytes="64K").close()
         print("closed")
     except cairnlog.Error as error:
         print(error)
     resource.setrlimit(resource.RLIMIT_NOFILE, usual)
-    cairnlog.Store.open(str(limit)).close()
+    cairnlog.Store.open(str(limit), segment_size_bytes="64K").close()
 """
 
 MAPPINGS = """

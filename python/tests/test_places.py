@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 import cairnlog
+from conftest import LONG
 
 
 def test_a_relative_log_path_is_resolved_once(
@@ -69,7 +70,7 @@ def test_a_reader_of_a_store_without_messages_sees_the_first(tmp_path: Path) -> 
         cairnlog.Store.open_reader(tmp_path) as reader,
     ):
         store.append("t", b"first")
-        message = reader.tail("t").next_message(10)
+        message = reader.tail("t").next_message(LONG)
         assert message is not None and message.body == b"first"
 
 
@@ -89,7 +90,7 @@ def test_a_reader_notices_that_the_store_was_replaced(tmp_path: Path, same: bool
         append(b"lost")
     with cairnlog.Store.open_reader(path) as reader:
         tail = reader.tail("t")
-        while tail.next_message(0.2) is not None:
+        while tail.next_message(0.01) is not None:
             pass
         if same:
             shutil.copytree(path, backup)
@@ -97,8 +98,8 @@ def test_a_reader_notices_that_the_store_was_replaced(tmp_path: Path, same: bool
         backup.rename(path)
         append(b"two")
         if same:
-            message = tail.next_message(10)
+            message = tail.next_message(LONG)
             assert message is not None and message.body == b"two"
         else:
             with pytest.raises(cairnlog.CorruptionError, match="open the reader again"):
-                tail.next_message(10)
+                tail.next_message(LONG)

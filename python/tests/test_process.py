@@ -7,7 +7,7 @@ import signal
 from pathlib import Path
 
 import cairnlog
-from conftest import run_program
+from conftest import OpenStore, run_program
 
 # Like python-daemon, which closes everything from 3 on. The next files of the program then have the
 # numbers that the store had.
@@ -56,7 +56,7 @@ def test_a_store_whose_files_were_closed_writes_to_no_others(tmp_path: Path) -> 
 # The writer does not notice that the sockets are closed, because they have copies, as in a child.
 UNPLUGGED = """
 import contextlib, os, stat, sys, time, cairnlog
-store = cairnlog.Store.open(sys.argv[1], shared=True, flush_mode="sync")
+store = cairnlog.Store.open(sys.argv[1], shared=True, flush_mode="sync", sync_flush_timeout_ms="1h")
 store.append("orders", b"before")
 time.sleep(0.01)  # so that the writer must be woken
 for number in range(3, 100):
@@ -69,8 +69,10 @@ store.close()
 """
 
 
-def test_a_process_whose_sockets_were_closed_appends_once(tmp_path: Path) -> None:
-    with cairnlog.Store.open(tmp_path, shared=True, flush_mode="sync") as store:
+def test_a_process_whose_sockets_were_closed_appends_once(
+    open_store: OpenStore, tmp_path: Path
+) -> None:
+    with open_store(tmp_path, shared=True, flush_mode="sync") as store:
         run(UNPLUGGED, tmp_path)
         assert [message.body for message in store.scan()] == [b"before", b"after"]
 
@@ -119,10 +121,14 @@ THREADS = """
 import sys, threading, time, cairnlog
 from pathlib import Path
 with cairnlog.Store.open(sys.argv[1], segment_size_bytes="1M"):
-    for _ in range(1000):
+    while True:
         tasks = [task for task in Path("/proc/self/task").iterdir()
                  if task.name != str(threading.get_native_id())]
-        lines = [line for task in tasks for line in (task / "status").read_text().splitlines()]
+        try:
+            lines = [line for task in tasks for line in (task / "status").read_text().splitlines()]
+        except OSError:
+            # The thread that opened the store has just ended.
+            continue
         masks = {line for line in lines if line.startswith("SigBlk:")}
         if len(masks) == 1:
             break

@@ -15,7 +15,7 @@ import pytest
 import cairnlog
 from cairnlog import RecoveryPhase, RecoveryProgress, Store, _native
 from cairnlog.aio import AsyncStore
-from conftest import OpenStore
+from conftest import LONG, OpenStore
 
 MESSAGES = 200
 
@@ -116,11 +116,12 @@ def test_the_interpreter_is_free_meanwhile(open_store: OpenStore, end: int, tmp_
         # Other threads can run, and the listener can open another store.
         thread = threading.Thread(target=other_went_on.set)
         thread.start()
-        assert other_went_on.wait(30)
+        assert other_went_on.wait(LONG)
         thread.join()
         with Store.open(tmp_path / "other", segment_size_bytes=1 << 20) as other:
             other.append("told", progress.phase.name.encode())
-            opened.append(progress.phase.name)
+            if progress.is_complete:
+                opened.append(progress.phase.name)
 
     assert open_store(on_recovery_progress=listen).max_offset == end
     assert opened == ["LOG", "QUEUES"]

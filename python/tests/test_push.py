@@ -19,7 +19,7 @@ import pytest
 
 import cairnlog
 from cairnlog import Delivery, Store
-from conftest import OpenStore, wait_until
+from conftest import LONG, OpenStore, wait_until
 from test_consumer import NO_DELAY, fill, lag, number
 
 FIRST: Any = {"start_from": "first"}
@@ -50,7 +50,7 @@ def test_a_listener_gets_every_message_and_its_failures_come_again(
         running.append(0)
         most.append(len(running))
         if next(calls) < 2:
-            two.wait(60)
+            two.wait(LONG)
         time.sleep(0.001)
         running.pop()
         if number(delivery) == 13 and delivery.reconsume_times == 0:
@@ -120,7 +120,7 @@ def test_closing_waits_for_a_running_call(store: Store) -> None:
 
     push = store.subscribe("billing", "orders", listen, threads=2)
     fill(store, 1, range(1))
-    assert began.wait(30)
+    assert began.wait(LONG)
     push.close()
     assert ended.is_set()
     assert consume_threads() == []
@@ -135,7 +135,7 @@ def test_a_listener_may_close_its_consumer(store: Store) -> None:
     joined = threading.Event()
 
     def listen(delivery: Delivery) -> None:
-        joined.wait(30)
+        joined.wait(LONG)
         seen.append(number(delivery))
         push.close()
 
@@ -148,7 +148,8 @@ def test_a_listener_may_close_its_consumer(store: Store) -> None:
 
 
 def test_an_exit_waits_once(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Closing the store has waited 10 seconds for the listener. The exit must not do so again."""
+    """Closing the store has waited for the listener. The exit must not do so again."""
+    monkeypatch.setattr(cairnlog.push, "_EXIT_SECONDS", 0.05)
     began, release = threading.Event(), threading.Event()
     waits: list[float | None] = []
 
@@ -158,12 +159,15 @@ def test_an_exit_waits_once(store: Store, monkeypatch: pytest.MonkeyPatch) -> No
 
     keep = store.subscribe("billing", "orders", listen, threads=1)
     fill(store, 1, range(1))
-    assert began.wait(30)
-    store.close()
+    assert began.wait(LONG)
+    closer = threading.Thread(target=store.close)
+    closer.start()
+    wait_until(lambda: keep.consumer._closing_seconds() > 0.05)
     with monkeypatch.context() as patched:
         patched.setattr(threading.Thread, "join", lambda _, timeout=None: waits.append(timeout))
         cairnlog.push._close_all()
     release.set()
+    closer.join()
     assert waits == [0]
     wait_until(lambda: consume_threads() == [])
     assert keep.closed
@@ -181,7 +185,7 @@ def test_closing_the_store_waits_for_a_running_call(open_store: OpenStore) -> No
     store = open_store()
     push = store.subscribe("billing", "orders", listen)
     fill(store, 1, range(1))
-    assert began.wait(30)
+    assert began.wait(LONG)
     store.close()
     assert ended.is_set()
     wait_until(lambda: consume_threads() == [])
@@ -196,7 +200,7 @@ def test_a_listener_may_close_the_store(open_store: OpenStore) -> None:
 
     store = open_store()
     push = store.subscribe("billing", "orders", listen)
-    fill(store, 1, range(1))
+    store.append("orders", b"0")
     wait_until(lambda: store.closed)
     push.close()
     assert lag(open_store(), "billing") == 1
@@ -217,12 +221,13 @@ def test_a_hanging_call_keeps_one_thread(open_store: OpenStore) -> None:
     limits: Any = {"consume_timeout_ms": 100, "max_reconsume_times": 1}
     fill(store, 1, range(1))
     with store.subscribe("billing", "orders", listen, threads=3, **limits, **FIRST):
-        assert store.wait_message("%DLQ%billing", 0, 0, 30)
-        assert tried == [0, 1]
+        assert store.wait_message("%DLQ%billing", 0, 0, LONG)
+        wait_until(lambda: sorted(tried) == [0, 1])
         fill(store, 1, range(1, 9))
-        wait_until(lambda: done == [*range(1, 9)])
+        # On a slow machine these messages time out, too, and are delivered twice.
+        wait_until(lambda: set(done) == set(range(1, 9)))
         release.set()
-    assert lag(store, "billing") == 0
+        wait_until(lambda: lag(store, "billing") == 0)
 
 
 def test_a_damaged_message_stops_its_queue_alone(
@@ -248,7 +253,7 @@ def test_a_damaged_message_stops_its_queue_alone(
             store.append("orders", b"%d" % count, queue_id=1)
             # Each thread has failed to read the damaged queue several times.
             time.sleep(0.1)
-        wait_until(lambda: done == [*range(6)])
+        wait_until(lambda: sorted(done) == [*range(6)])
     (failure,) = failures()
     assert failure.exc_info and failure.exc_info[0] is cairnlog.CorruptionError
     caplog.clear()
@@ -318,7 +323,9 @@ def test_a_failed_coroutine_gets_its_messages_again(
         wait_until(lambda: len(tried) == 4)
     # The second call was stopped, which is no failed try.
     assert tried == [0, 1, 1, 2]
-    assert [record.exc_info is not None for record in caplog.records] == [True, False]
+    logged = [record for record in caplog.records if "listener of group" in record.getMessage()]
+    assert [record.exc_info is not None for record in logged] == [True, False]
+    del logged
     assert lag(store, "billing") == 0
     caplog.clear()
 
@@ -375,7 +382,7 @@ def test_a_coroutine_may_close_its_consumer(store: Store) -> None:
     async def listen(delivery: Delivery) -> None:
         left_behind.append(asyncio.create_task(stay()))
         await asyncio.sleep(0)
-        joined.wait(30)
+        joined.wait(LONG)
         push.close()
 
     left_behind: list[asyncio.Task[None]] = []
@@ -412,7 +419,7 @@ def test_a_listener_with_a_yield_fails(store: Store, caplog: pytest.LogCaptureFi
         yield number(delivery)
 
     with store.subscribe("billing", "orders", listen, max_reconsume_times=0, **FIRST):
-        assert store.wait_message("%DLQ%billing", 0, 0, 30)
+        assert store.wait_message("%DLQ%billing", 0, 0, LONG)
     assert "yield" in caplog.text
     caplog.clear()
 
@@ -424,18 +431,18 @@ def test_a_dead_letter_says_why_it_failed(store: Store, caplog: pytest.LogCaptur
         raise ValueError("no such card")
 
     def error_of(group: str) -> str | None:
-        with store.tail(f"%DLQ%{group}", 0, timeout=30) as letters:
+        with store.tail(f"%DLQ%{group}", 0, timeout=LONG) as letters:
             return next(letters).property("CAIRN_ERROR")
 
     with store.subscribe("called", "orders", fail, max_reconsume_times=0, **FIRST):
         assert error_of("called") == "ValueError: no such card"
     caplog.clear()
     with store.consumer("with", "orders", max_reconsume_times=0, **FIRST) as consumer:
-        with pytest.raises(ValueError, match="card"), consumer.poll(1, 30)[0] as delivery:
+        with pytest.raises(ValueError, match="card"), consumer.poll(1, LONG)[0] as delivery:
             fail(delivery)
         assert error_of("with") == "ValueError: no such card"
     with store.consumer("own", "orders", max_reconsume_times=0, **FIRST) as consumer:
-        [delivery] = consumer.poll(1, 30)
+        [delivery] = consumer.poll(1, LONG)
         delivery.note_error("caf\xe9 \ud800")
         assert delivery.retry_later()
         assert str(error_of("own")).startswith("caf\xe9 \ufffd")

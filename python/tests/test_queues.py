@@ -10,7 +10,7 @@ import pytest
 
 import cairnlog
 from cairnlog import Batch, Filter, MessageView, QueueRange, ReadOutcome, Status, Store
-from conftest import settle
+from conftest import LONG, settle
 
 
 def bodies(messages: Sequence[MessageView]) -> list[str]:
@@ -137,11 +137,11 @@ def test_messages_by_time_key_and_id(store: Store) -> None:
 
 def test_waits_say_whether_something_came(store: Store) -> None:
     started = time.monotonic()
-    assert not store.wait_message("orders", 0, 0, 0.15)
-    assert not store.wait_dispatched(1, 0.15)
-    assert 0.29 <= time.monotonic() - started < 10
+    assert not store.wait_message("orders", 0, 0, 0.05)
+    assert not store.wait_dispatched(1, 0.05)
+    assert time.monotonic() - started >= 0.09
     placed = store.append("orders", b"x")
-    assert store.wait_message("orders", 0, 0, 30)
+    assert store.wait_message("orders", 0, 0, LONG)
     assert store.wait_dispatched(placed.end_offset)
     assert store.dispatched_offset == placed.end_offset
     assert store.dispatch_error is None

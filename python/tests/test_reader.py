@@ -10,6 +10,7 @@ import pytest
 import cairnlog
 from cairnlog import ClosedError, OffsetError, ReadOutcome, Store, StoreNotFoundError, StoreReader
 from cairnlog.aio import AsyncStoreReader
+from conftest import LONG
 
 
 def append(store: Store, body: bytes) -> None:
@@ -22,11 +23,11 @@ def test_everything_can_be_read(store: Store) -> None:
     assert repr(reader) == f'StoreReader("{store.path}", open)'
     tail, log = reader.tail("t", 3), reader.tail_log(0)
     for follower in (tail, log):
-        message = follower.next_message(30)
+        message = follower.next_message(LONG)
         assert message is not None and bytes(message.body) == b"first"
     append(store, b"second")
     for follower in (tail, log):
-        message = follower.next_message(30)
+        message = follower.next_message(LONG)
         assert message is not None and bytes(message.body) == b"second"
     with reader.read("t", 3, 1) as batch:
         assert (len(batch), batch.next_offset, batch.max_offset) == (1, 2, 2)
@@ -78,7 +79,7 @@ def test_a_close_ends_a_wait(store: Store) -> None:
     store.append("t", b"one")
     reader = Store.open_reader(store.path)
     tail = reader.tail("t")
-    assert tail.next_message(30) is not None
+    assert tail.next_message(LONG) is not None
 
     async def main() -> None:
         waiting = asyncio.create_task(asyncio.to_thread(tail.next_message))
@@ -95,9 +96,9 @@ def test_with_asyncio(store: Store) -> None:
         append(store, b"first")
         async with await AsyncStoreReader.open(store.path) as reader:
             async with reader.tail("t", 3) as tail:
-                first = await tail.next_message(30)
-                coming = asyncio.create_task(tail.next_message(30))
-                waiting = asyncio.create_task(reader.wait_message("t", 3, 1, 30))
+                first = await tail.next_message(LONG)
+                coming = asyncio.create_task(tail.next_message(LONG))
+                waiting = asyncio.create_task(reader.wait_message("t", 3, 1, LONG))
                 await asyncio.sleep(0.05)
                 assert not coming.done() and not waiting.done()
                 append(store, b"second")

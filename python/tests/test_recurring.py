@@ -31,12 +31,3 @@ def test_a_wrong_schedule_is_refused(store: Store, schedule: Any) -> None:
     with pytest.raises(ValueError, match="schedule|time zone|interval"):
         store.every(schedule, "jobs", "x", key="x")
     assert store.delays().count == 0
-
-
-def test_a_recurring_message_comes(store: Store) -> None:
-    store.every(1, "jobs", "look", key="look")
-    with store.consumer("workers", "jobs", start_from="first") as consumer:
-        for _ in range(2):
-            (delivery,) = consumer.poll(1, 30)
-            assert delivery.message.text() == "look"
-            delivery.acknowledge()

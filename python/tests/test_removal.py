@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from conftest import OpenStore, wait_until
+from conftest import LONG, OpenStore, wait_until
 
 FILLED_BY_OTHERS = """
 import os, sys, time, cairnlog
@@ -87,7 +87,7 @@ def test_messages_that_a_group_has_missed_are_reported(
     for _ in range(100):
         store.append("orders", bytes(1000))
     store.flush()
-    assert store.wait_dispatched(store.max_offset, 30)
+    assert store.wait_dispatched(store.max_offset, LONG)
     store.commit_offset("billing", "orders", 0, 10)
     store.commit_offset("shipping", "orders", 0, 100)
     assert store.remove_before(64 * 1024).files == 1
@@ -104,6 +104,6 @@ def test_messages_that_a_group_has_missed_are_reported(
     for part in ("billing", "orders", f"missed={missed}"):
         assert part in report
     with store.consumer("billing", "orders") as consumer:
-        assert len(consumer.poll(100, 30)) > 0
+        assert len(consumer.poll(100, LONG)) > 0
     wait_until(lambda: "removed unread" in caplog.text)
     assert caplog.text.count(f"missed={missed}") == 2

@@ -11,7 +11,7 @@ import pytest
 
 import cairnlog
 from cairnlog import AppendResult, Message, ReadOutcome, Store
-from conftest import OpenStore, wait_until
+from conftest import LONG, OpenStore, now_ms, wait_until
 
 
 def bodies(store: Store, topic: str, queue_id: int = 0) -> list[bytes]:
@@ -24,11 +24,11 @@ def test_delayed_messages_come_to_their_queue(open_store: OpenStore) -> None:
     store.append("orders", b"append", delay_level=1)
     store.append_many([Message("orders", b"many", delay_level=1)])
     store.queue("orders", 0).append(b"handle", delay_level=1)
-    store.append_async("orders", b"future", delay_level=1).result(30)
+    store.append_async("orders", b"future", delay_level=1).result(LONG)
     store.append("orders", b"much later", delay_level=99)
-    assert store.wait_message("orders", 0, 3, 30)
+    assert store.wait_message("orders", 0, 3, LONG)
     assert bodies(store, "orders") == [b"append", b"many", b"handle", b"future"]
-    assert store.wait_message("SCHEDULE_TOPIC_XXXX", 1, 0, 30)
+    assert store.wait_message("SCHEDULE_TOPIC_XXXX", 1, 0, LONG)
     assert bodies(store, "SCHEDULE_TOPIC_XXXX", 1) == [b"much later"]
     # The store counts a message after it has delivered it.
     wait_until(lambda: store.stats().delayed_delivered == 4)
@@ -46,29 +46,28 @@ def due_ms(store: Store, placed: AppendResult) -> int:
 
 
 def test_messages_wait_as_long_as_their_producer_likes(store: Store) -> None:
-    begin = datetime.now()
-    soon = begin + timedelta(milliseconds=50)
     queue = store.queue("orders", 0)
-    store.append("orders", b"a", delay=0.05)
-    store.append("orders", b"b", deliver_at=soon)
-    store.append_async("orders", b"c", delay=timedelta(milliseconds=50)).result(30)
-    queue.append(b"d", deliver_at=soon.astimezone(timezone(timedelta(hours=9))))
-    queue.append_async(b"e", delay=0.05).result(30)
-    store.append_many([Message("orders", b"f", delay=0.05), Message("orders", b"g")])
-    assert store.wait_message("orders", 0, 6, 30)
-    assert datetime.now() >= soon
-    assert sorted(bodies(store, "orders")) == [b"a", b"b", b"c", b"d", b"e", b"f", b"g"]
-    placed = store.append("orders", b"x", delay=90)
-    assert abs(due_ms(store, placed) - placed.store_timestamp_ms - 90_000) < 1000
+    before_ms = now_ms()
+    delayed = [
+        store.append("orders", b"x", delay=3600),
+        store.append_async("orders", b"x", delay=timedelta(hours=1)).result(LONG),
+        queue.append_async(b"x", delay=3600.0).result(LONG),
+        *store.append_many([Message("orders", b"x", delay=3600)]),
+    ]
+    after_ms = now_ms()
+    for placed in delayed:
+        assert before_ms <= due_ms(store, placed) - 3_600_000 <= after_ms + 1
     # A time without a zone is local time.
     later = datetime(2100, 1, 2, 9)
     later_ms = int(later.timestamp()) * 1000
     for time in (later, later.astimezone(UTC), later_ms):
         assert due_ms(store, store.append("orders", b"x", deliver_at=time)) == later_ms
+    elsewhere = later.astimezone(timezone(timedelta(hours=9)))
+    assert due_ms(store, queue.append(b"x", deliver_at=elsewhere)) == later_ms
     # A time in the past means at once.
     assert due_ms(store, store.append("orders", b"h", deliver_at=datetime(1969, 1, 2))) == 0
-    assert store.wait_message("orders", 0, 7, 30)
-    assert bodies(store, "orders")[7:] == [b"h"]
+    assert store.wait_message("orders", 0, 0, LONG)
+    assert bodies(store, "orders") == [b"h"]
 
 
 def test_waiting_messages_are_listed_and_cancelled(store: Store) -> None:
@@ -76,9 +75,9 @@ def test_waiting_messages_are_listed_and_cancelled(store: Store) -> None:
     store.append("orders", b"later", queue_id=3, deliver_at=later, keys=["ada", "vip"])
     placed = store.append("orders", b"an hour", delay=3600)
     store.append("orders", b"two hours", delay_level=18)
-    store.append("other", b"soon", delay=60)
+    store.append("other", b"soon", delay=1800)
     reader = Store.open_reader(store.path)
-    assert store.wait_dispatched(store.positions().max_offset, 30)
+    assert store.wait_dispatched(store.positions().max_offset, LONG)
     for opened in (store, reader):
         found = opened.delays()
         assert [bytes(delayed.message.body) for delayed in found.first] == [
@@ -144,9 +143,9 @@ def test_a_unique_key_keeps_repetitions_out(open_store: OpenStore) -> None:
     assert not first.repeated
     again = [
         store.append("orders", b"x", unique_key="order-42"),
-        store.append_async("orders", b"x", unique_key="order-42").result(30),
+        store.append_async("orders", b"x", unique_key="order-42").result(LONG),
         queue.append(b"x", unique_key="order-42", delay=60),
-        queue.append_async(b"x", unique_key="order-42").result(30),
+        queue.append_async(b"x", unique_key="order-42").result(LONG),
         *store.append_many([message, copied]),
     ]
     for result in again:
@@ -176,7 +175,7 @@ def test_consumers_skip_a_message_after_its_end(store: Store) -> None:
         store.append("orders", b"x", expires=1, delay_level=1)
     sleep(0.005)
     with store.consumer("billing", "orders", start_from="first") as consumer:
-        (delivery,) = consumer.poll(timeout=30)
+        (delivery,) = consumer.poll(timeout=LONG)
         assert bytes(delivery.message.body) == b"order"
     assert store.stats().expired == 2
 
@@ -184,7 +183,7 @@ def test_consumers_skip_a_message_after_its_end(store: Store) -> None:
 def test_a_forwarded_message_is_not_delayed_again(open_store: OpenStore) -> None:
     store = open_store(message_delay_level="0s 10d")
     store.append("orders", b"x", delay_level=1, wait_store_ok=False, properties={"p": "v"})
-    message = store.tail("orders").next_message(timeout=30)
+    message = store.tail("orders").next_message(timeout=LONG)
     assert message is not None
     assert message.properties["p"] == "v"
     assert not {"DELAY", "WAIT"} & message.properties.keys()
@@ -196,7 +195,7 @@ def test_files_in_front_of_an_offset_go(open_store: OpenStore) -> None:
     for _ in range(200):
         store.append("orders", bytes(1000))
     store.flush()
-    assert store.wait_dispatched(store.positions().max_offset, 30)
+    assert store.wait_dispatched(store.positions().max_offset, LONG)
     first = store.read_at(0)
     assert store.remove_expired() == store.remove_before(0)
     removed = store.remove_before(2 * 64 * 1024)
@@ -218,7 +217,7 @@ def test_0_is_the_oldest_message_after_a_removal(open_store: OpenStore) -> None:
     for number in range(100):
         store.append("orders", f"{number:01000}")
     store.flush()
-    assert store.wait_dispatched(store.positions().max_offset, 30)
+    assert store.wait_dispatched(store.positions().max_offset, LONG)
     assert store.remove_before(64 * 1024).files == 1
     oldest = store.read_at(store.min_offset)
     assert store.tail_log(0, topic="orders").next_message(0) == oldest

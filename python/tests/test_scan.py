@@ -10,7 +10,7 @@ import pytest
 
 import cairnlog
 from cairnlog import Store
-from conftest import OpenStore
+from conftest import LONG, OpenStore
 
 
 def test_a_scan_goes_on_when_there_is_more(store: Store) -> None:
@@ -25,8 +25,8 @@ def test_a_scan_goes_on_when_there_is_more(store: Store) -> None:
 def test_next_message_waits_for_its_time(store: Store) -> None:
     with store.scan() as scan:
         started = time.monotonic()
-        assert scan.next_message(0.15) is None
-        assert 0.14 <= time.monotonic() - started < 5
+        assert scan.next_message(0.05) is None
+        assert time.monotonic() - started >= 0.04
         assert scan.next_message(0) is None
         store.append("orders", b"x")
         found = scan.next_message()
@@ -40,7 +40,7 @@ def test_next_message_waits_for_its_time(store: Store) -> None:
 
 def test_a_tail_gives_what_is_appended_later(store: Store) -> None:
     store.append("orders", b"before")
-    tail = store.tail_log(timeout=60)
+    tail = store.tail_log(timeout=LONG)
     writer = threading.Thread(target=lambda: [store.append("orders", b"%d" % n) for n in range(50)])
     writer.start()
     bodies = [bytes(next(tail).body) for _ in range(50)]

@@ -8,19 +8,20 @@ import threading
 import time
 import weakref
 from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 import cairnlog
 from cairnlog import Filter, Store
-from conftest import OpenStore, mapped_files, settle, wait_until
+from conftest import LONG, NEVER, OpenStore, mapped_files, settle, take_turns, wait_until
 
 
 def test_a_tail_gives_what_is_there_and_what_comes(store: Store) -> None:
     store.append("orders", b"before")
     writer = threading.Thread(target=lambda: [store.append("orders", b"%d" % n) for n in range(99)])
-    tail = store.tail("orders", timeout=30)
+    tail = store.tail("orders", timeout=LONG)
     writer.start()
     found = [bytes(next(tail).body) for _ in range(100)]
     writer.join()
@@ -37,8 +38,8 @@ def test_a_tail_stops_in_time_and_goes_on(store: Store) -> None:
     assert [bytes(message.body) for message in tail] == [b"x"]
     assert (tail.offset, repr(tail)) == (1, 'Tail("orders", 2, filter="*")')
     started = time.monotonic()
-    assert tail.next_message(0.15) is None
-    assert 0.14 <= time.monotonic() - started < 5
+    assert tail.next_message(0.05) is None
+    assert time.monotonic() - started >= 0.04
 
 
 def test_a_tail_tells_where_to_go_on(store: Store) -> None:
@@ -75,6 +76,7 @@ def test_a_filter_that_wants_little_does_not_stop_a_tail(open_store: OpenStore) 
 def test_a_tail_after_the_end_of_a_queue_begins_at_the_end(store: Store) -> None:
     """Otherwise the tail would skip all messages up to this queue offset."""
     store.append("orders", b"0")
+    settle(store)
     with store.tail("orders", 0, 2**63 - 1, timeout=0) as tail:
         assert list(tail) == []
         assert tail.offset == 1
@@ -110,7 +112,7 @@ def test_closing_the_store_ends_endless_tails(open_store: OpenStore, round: int)
     time.sleep(0.05 + round / 50)
     store.close()
     for thread in threads:
-        thread.join(10)
+        thread.join(LONG)
     assert [type(error) for error in ended] == [cairnlog.ClosedError] * 4, ended
 
 
@@ -164,18 +166,10 @@ def test_threads_share_a_tail(store: Store) -> None:
 
 def test_the_place_can_be_asked_for_during_a_wait(store: Store) -> None:
     tail = store.tail("orders", 0, 7)
-    waiter = threading.Thread(target=lambda: tail.next_message(1.0))
-    waiter.start()
-    time.sleep(0.05)
-    started = time.monotonic()
-    asked = 0
-    while time.monotonic() - started < 0.5:
-        assert tail.offset == 7
-        asked += 1
-    waiter.join()
-    # The wait runs in slices of 100 ms. If it kept `offset` locked in each, there would be only a
-    # few turns.
-    assert asked > 100
+    with ThreadPoolExecutor(1) as waiter, tail:
+        waiting = waiter.submit(tail.next_message, NEVER)
+        take_turns(lambda: tail.offset)
+        assert (tail.offset, waiting.done()) == (7, False)
 
 
 def test_a_tail_keeps_its_store_and_goes_with_it(directory: Path) -> None:
@@ -252,6 +246,7 @@ def test_a_busy_queue_does_not_hold_up_others(store: Store) -> None:
         settle(store)
         assert bodies([next(tail)]) == [0]
         store.append("orders", "1", queue_id=1)
+        settle(store)
         found = []
         while 1 not in found:
             store.append("orders", "0", queue_id=0)

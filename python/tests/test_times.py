@@ -13,7 +13,7 @@ import pytest
 import cairnlog
 from cairnlog import Store
 from cairnlog.aio import AsyncStore
-from conftest import OpenStore
+from conftest import OpenStore, settle
 from test_consumer import fill, take
 
 HOUR = timedelta(hours=1)
@@ -23,6 +23,7 @@ def test_a_time_can_be_a_datetime(store: Store) -> None:
     fill(store, 1, range(1))
     time.sleep(0.02)
     middle_ms = store.append("orders", b"1", keys=["42"]).store_timestamp_ms
+    settle(store)
     middle = datetime.fromtimestamp(middle_ms / 1000, UTC)
     elsewhere = middle.astimezone(timezone(5 * HOUR))
     # Python takes a time without a zone for local time.

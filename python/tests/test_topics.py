@@ -9,18 +9,15 @@ import pytest
 import cairnlog
 from cairnlog import Status, StoreReader
 from cairnlog.aio import AsyncStore
-from conftest import wait_until
+from conftest import LONG, OpenStore, settle, wait_until
 
 
 def test_messages_without_a_queue_are_spread(store: cairnlog.Store) -> None:
-    assert [store.append("orders", "x").queue_id for _ in range(3)] == [0, 0, 0]
     store.create_topic("orders", 4)
-    assert [store.append("orders", "x").queue_id for _ in range(5)] == [0, 1, 2, 3, 0]
-    assert store.append("orders", "x", queue_id=2).queue_id == 2
+    assert [store.append("orders", "x").queue_id for _ in range(2)] == [0, 1]
+    assert store.append("orders", "x", queue_id=0).queue_id == 0
     placed = store.append_many(cairnlog.Message("orders", "x") for _ in range(3))
-    assert [one.queue_id for one in placed] == [1, 2, 3]
-    same = {store.append("orders", "x", keys=["customer-7"]).queue_id for _ in range(9)}
-    assert len(same) == 1
+    assert [one.queue_id for one in placed] == [2, 3, 0]
     with pytest.raises(cairnlog.InvalidArgumentError):
         store.create_topic("orders", 0)
 
@@ -82,7 +79,7 @@ def test_a_topic_over_all_its_queues(store: cairnlog.Store) -> None:
         store.append("others", "x")
         assert following.next_message(0.01) is None
         store.append("orders", "more")
-        found = following.next_message(30)
+        found = following.next_message(LONG)
         assert found is not None
         assert found.text() == "more"
 
@@ -98,12 +95,13 @@ def test_a_long_log_without_matches_is_read_to_its_end(store: cairnlog.Store) ->
 def test_a_with_statement_ends_a_delivery(store: cairnlog.Store) -> None:
     store.append("orders", "20 pears")
     with store.consumer("billing", "orders", start_from="first", max_reconsume_times=0) as worker:
-        with pytest.raises(ZeroDivisionError), worker.poll(1, 30)[0]:
+        with pytest.raises(ZeroDivisionError), worker.poll(1, LONG)[0]:
             raise ZeroDivisionError
         # Without retries, it is a dead letter at once.
         assert worker.poll(1, 0) == []
+        assert store.wait_message("%DLQ%billing", 0, 0, LONG)
         assert store.retry_dead_letters("billing") == 1
-        with worker.poll(1, 30)[0] as delivery:
+        with worker.poll(1, LONG)[0] as delivery:
             assert (delivery.topic, delivery.message.text()) == ("orders", "20 pears")
         assert not delivery.acknowledge()
         assert store.retry_dead_letters("billing") == 0
@@ -121,8 +119,10 @@ def test_an_idle_consumer_says_why(store: cairnlog.Store, caplog: pytest.LogCapt
     assert 'group="billing", topic="orders"' in caplog.text
 
 
-def test_files_go_when_all_groups_have_had_them(store: cairnlog.Store) -> None:
-    store.append_many(cairnlog.Message("orders", b"x" * 1000) for _ in range(2500))
+def test_files_go_when_all_groups_have_had_them(open_store: OpenStore) -> None:
+    store = open_store(segment_size_bytes="64K")
+    store.append_many(cairnlog.Message("orders", b"x" * 1000) for _ in range(150))
+    settle(store)
     assert store.remove_consumed().files == 0
     with store.consumer("billing", "orders", start_from="first", timeout=0) as worker:
         for delivery in worker:

@@ -12,11 +12,11 @@ import pytest
 import cairnlog
 from cairnlog import Message, Store, TransactionAnswer, TransactionCheck, TransactionError
 from cairnlog.aio import AsyncStore
-from conftest import OpenStore, wait_until
+from conftest import LONG, OpenStore, wait_until
 
 
 def bodies(store: Store) -> list[bytes]:
-    assert store.wait_dispatched(store.positions().max_offset, 30)
+    assert store.wait_dispatched(store.positions().max_offset, LONG)
     with store.read("orders", 2, 0) as batch:
         return [bytes(message.body) for message in batch]
 
@@ -85,7 +85,7 @@ class Checker:
         return self.answer
 
     def wait(self) -> None:
-        assert self.asked.acquire(timeout=30)
+        assert self.asked.acquire(timeout=LONG)
 
 
 def test_a_block_ends_its_transaction_however_long_it_took(open_store: OpenStore) -> None:
@@ -143,7 +143,7 @@ def test_an_open_transaction_whose_message_is_removed_is_reported(
     for _ in range(100):
         store.append("filler", bytes(1000))
     store.flush()
-    assert store.wait_dispatched(store.max_offset, 30)
+    assert store.wait_dispatched(store.max_offset, LONG)
     assert store.remove_before(64 * 1024).files == 1
 
     def reports() -> list[str]:

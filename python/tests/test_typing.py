@@ -6,27 +6,27 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-import pytest
-
 import cairnlog
 
+# Each call, and a part of what mypy must say about it.
+CALLS = [
+    ('Store.open("data", flush_mode="sync", mappedFileSizeCommitLog="64M")', ""),
+    ('Store.open("data", flush_mod="sync")', 'argument "flush_mod"'),
+    ('Store.open("data", flush_mode="synced")', 'expected "Literal['),
+    ('Store.open_reader("data", check_crc="yes")', 'argument "check_crc"'),
+    ('aio.AsyncStore.open("data", flush_mod="sync")', 'argument "flush_mod"'),
+]
 
-@pytest.mark.parametrize(
-    ("call", "complaint"),
-    [
-        ('Store.open("data", flush_mode="sync", mappedFileSizeCommitLog="64M")', ""),
-        ('Store.open("data", flush_mod="sync")', 'argument "flush_mod"'),
-        ('Store.open("data", flush_mode="synced")', 'expected "Literal['),
-        ('Store.open_reader("data", check_crc="yes")', 'argument "check_crc"'),
-        ('aio.AsyncStore.open("data", flush_mod="sync")', 'argument "flush_mod"'),
-    ],
-)
-def test_a_wrong_option_is_an_error(call: str, complaint: str) -> None:
-    program = f"from cairnlog import Store, aio\n{call}\n"
+
+def test_a_wrong_option_is_an_error() -> None:
+    program = "\n".join(["from cairnlog import Store, aio", *(call for call, _ in CALLS)])
     command = [sys.executable, "-m", "mypy", "--config-file=", "-c", program]
     checked = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert complaint in checked.stdout
-    assert checked.returncode == (1 if complaint else 0), checked.stdout
+    errors = [line for line in checked.stdout.splitlines() if ": error: " in line]
+    assert all(error.startswith("<string>:") for error in errors), checked.stdout
+    for number, (call, complaint) in enumerate(CALLS, 2):
+        said = "\n".join(error for error in errors if error.startswith(f"<string>:{number}:"))
+        assert complaint in said and bool(complaint) == bool(said), f"{call}: {checked.stdout}"
 
 
 def names_in(nodes: Iterable[ast.AST | None]) -> set[str]:
