@@ -148,7 +148,7 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.2</version>
         <configuration>
-          <argLine>-Xcheck:jni -XX:+AllowUserSignalHandlers -Xmx256m -XX:+HeapDumpOnOutOfMemoryError -XX:HeapDumpPath=${cairnlog.output} -XX:ErrorFile=${cairnlog.output}/hs_err_%p.log</argLine>
+          <argLine>-Xcheck:jni -XX:+AllowUserSignalHandlers -XX:+UseSerialGC -Xmx256m -XX:+HeapDumpOnOutOfMemoryError -XX:HeapDumpPath=${cairnlog.output} -XX:ErrorFile=${cairnlog.output}/hs_err_%p.log</argLine>
           <redirectTestOutputToFile>false</redirectTestOutputToFile>
           <useModulePath>false</useModulePath>
           <trimStackTrace>false</trimStackTrace>

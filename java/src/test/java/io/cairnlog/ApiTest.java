@@ -35,8 +35,14 @@ class ApiTest extends StoreTestCase {
 
   @Test
   void textsHaveWhatAReaderOfALogNeeds() {
+    assertEquals(
+        "StoreOptions[segment_size_bytes=1048576, flush_mode=SYNC]",
+        StoreOptions.builder()
+            .segmentSizeBytes(1 << 20)
+            .flushMode(FlushMode.SYNC)
+            .build()
+            .toString());
     StoreOptions options = small().flushMode(FlushMode.SYNC).build();
-    assertEquals("StoreOptions[segment_size_bytes=1048576, flush_mode=SYNC]", options.toString());
     ConsumerOptions billing =
         ConsumerOptions.builder("billing").subscribe(TOPIC, Filter.tags("new || paid")).build();
     assertEquals(
@@ -47,7 +53,7 @@ class ApiTest extends StoreTestCase {
         MessageTail tail = store.tail(TOPIC, 0, 0, Filter.all());
         PushConsumer consumer =
             store.groups().pushConsumer(billing, all -> ConsumeStatus.SUCCESS)) {
-      store.append(message("x"));
+      assertTrue(store.waitDispatched(store.append(message("x")).endOffset(), LONG));
       assertTrue(tail.hasNext());
       assertEquals("MessageTail[topic=orders, offset=0, open]", tail.toString());
       tail.next();

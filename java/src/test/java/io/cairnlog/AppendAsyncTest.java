@@ -19,13 +19,11 @@ import org.junit.jupiter.api.Test;
 
 /** Futures complete once, when the message is durable, in groups on the executor, also at close. */
 class AppendAsyncTest extends StoreTestCase {
-  private static <T> T get(CompletableFuture<T> future) throws Exception {
-    return future.get(20, TimeUnit.SECONDS);
-  }
-
   @Test
   void futuresCompleteInGroupsOnTheExecutor() throws Exception {
     AtomicInteger tasks = new AtomicInteger();
+    // The first group waits for this, so that the other completions pile up, also on a fast disk.
+    CompletableFuture<Void> allDurable = new CompletableFuture<>();
     ExecutorService executor =
         Executors.newSingleThreadExecutor(task -> new Thread(task, "application"));
     StoreOptions options =
@@ -33,6 +31,7 @@ class AppendAsyncTest extends StoreTestCase {
             .flushMode(FlushMode.SYNC)
             .completionExecutor(
                 task -> {
+                  allDurable.join();
                   tasks.incrementAndGet();
                   executor.execute(task);
                 })
@@ -41,13 +40,18 @@ class AppendAsyncTest extends StoreTestCase {
         QueueAppender queue = store.queue("queue", 2)) {
       List<CompletableFuture<AppendResult>> futures = new ArrayList<>();
       List<CompletableFuture<String>> threads = new ArrayList<>();
-      for (int i = 0; i < 2000; i++) {
-        CompletableFuture<AppendResult> future =
-            i % 2 == 0
-                ? store.appendAsync(message("m" + i))
-                : queue.appendAsync(message("m" + i));
-        futures.add(future);
-        threads.add(future.thenApply(done -> Thread.currentThread().getName()));
+      try {
+        for (int i = 0; i < 2000; i++) {
+          CompletableFuture<AppendResult> future =
+              i % 2 == 0
+                  ? store.appendAsync(message("m" + i))
+                  : queue.appendAsync(message("m" + i));
+          futures.add(future);
+          threads.add(future.thenApply(done -> Thread.currentThread().getName()));
+        }
+        store.flush();
+      } finally {
+        allDurable.complete(null);
       }
       for (int i = 0; i < 2000; i++) {
         AppendResult placed = get(futures.get(i));
@@ -61,7 +65,7 @@ class AppendAsyncTest extends StoreTestCase {
       assertTrue(tasks.get() < 1000, "2000 completions took " + tasks + " tasks");
     } finally {
       executor.shutdown();
-      assertTrue(executor.awaitTermination(20, TimeUnit.SECONDS));
+      assertTrue(executor.awaitTermination(LONG.toSeconds(), TimeUnit.SECONDS));
     }
   }
 

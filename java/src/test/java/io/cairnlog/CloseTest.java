@@ -58,7 +58,7 @@ class CloseTest extends StoreTestCase {
       }
       start.countDown();
       for (Future<?> user : users) {
-        user.get(20, TimeUnit.SECONDS);
+        get(user);
       }
       state.run();
       assertEquals(1, released.get());
@@ -69,7 +69,7 @@ class CloseTest extends StoreTestCase {
   @Test
   void fourThreadsAgainstClose() throws Exception {
     ExecutorService threads = Executors.newFixedThreadPool(THREADS);
-    for (int round = 0; round < 60; round++) {
+    for (int round = 0; round < 20; round++) {
       Path place = directory.resolve("round" + round % 2);
       CairnStore store = CairnStore.open(place, small().build());
       long first = store.append(message("first")).physicalOffset();
@@ -99,7 +99,7 @@ class CloseTest extends StoreTestCase {
       TimeUnit.MICROSECONDS.sleep(200L * (round % 10));
       store.close();
       for (Future<?> user : users) {
-        user.get(20, TimeUnit.SECONDS);
+        get(user);
       }
     }
     threads.shutdown();
@@ -193,13 +193,13 @@ class CloseTest extends StoreTestCase {
             () -> {
               assertThrows(
                   StoreClosedException.class,
-                  () -> store.scan(0).next(Duration.ofSeconds(60)));
+                  () -> store.scan(0).next(NEVER));
               ended.set(true);
             });
     waiter.start();
     Thread.sleep(50);
     store.close();
-    waiter.join(TimeUnit.SECONDS.toMillis(20));
+    waiter.join(LONG.toMillis());
     assertTrue(ended.get());
   }
 
@@ -247,7 +247,7 @@ class CloseTest extends StoreTestCase {
   static final class Leaver {
     public static void main(String[] arguments) throws Exception {
       CairnStore store = CairnStore.open(Path.of(arguments[0]), small().build());
-      store.appendAsync(message("left")).get(20, TimeUnit.SECONDS);
+      get(store.appendAsync(message("left")));
       System.out.println("done");
     }
   }

@@ -90,7 +90,7 @@ class ErrorsTest extends StoreTestCase {
             .set("flushDiskType", "SYNC_FLUSH")
             .appendLock(AppendLockKind.ADAPTIVE)
             .damagePolicy(DamagePolicy.TRUNCATE)
-            .syncFlushTimeoutMs(3000)
+            .syncFlushTimeoutMs(LONG.toMillis())
             .appendRecordCrc(true)
             .commitLogPaths(directory.resolve("one"), directory.resolve("two"))
             .build();

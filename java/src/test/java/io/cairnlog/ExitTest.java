@@ -167,7 +167,7 @@ class ExitTest extends StoreTestCase {
               });
       System.gc();
       store.append(message("20 pears"));
-      assertTrue(store.waitMessage("%DLQ%billing", 0, 0, Duration.ofMinutes(1)));
+      assertTrue(store.waitMessage("%DLQ%billing", 0, 0, LONG));
       store.close();
     }
   }

@@ -10,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -17,13 +18,11 @@ import java.util.OptionalLong;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import org.junit.jupiter.api.Test;
 
 /** Consumers that poll: which member gets a message, and which messages the group gets again. */
 class GroupTest extends StoreTestCase {
-  static final Duration LONG = Duration.ofSeconds(20);
   static final Duration SHORT = Duration.ofMillis(30);
 
   /** Opens a store that delivers retries without a delay. */
@@ -222,9 +221,9 @@ class GroupTest extends StoreTestCase {
     Consumer closed = store.groups().consumer(first("g").build());
     Consumer open = store.groups().consumer(first("h").build());
     CompletableFuture<List<Delivery>> first =
-        CompletableFuture.supplyAsync(() -> closed.poll(1, LONG));
+        CompletableFuture.supplyAsync(() -> closed.poll(1, NEVER));
     CompletableFuture<List<Delivery>> second =
-        CompletableFuture.supplyAsync(() -> open.poll(1, LONG));
+        CompletableFuture.supplyAsync(() -> open.poll(1, NEVER));
     Thread.sleep(150);
     assertFalse(first.isDone() || second.isDone());
     closed.close();
@@ -238,7 +237,7 @@ class GroupTest extends StoreTestCase {
 
   private static Throwable ended(CompletableFuture<?> poll) {
     ExecutionException failed =
-        assertThrows(ExecutionException.class, () -> poll.get(10, TimeUnit.SECONDS));
+        assertThrows(ExecutionException.class, () -> get(poll));
     assertEquals(StoreClosedException.class, failed.getCause().getClass());
     return failed.getCause();
   }
@@ -251,14 +250,18 @@ class GroupTest extends StoreTestCase {
       Thread waiter =
           new Thread(
               () -> {
-                said.add(consumer.poll(1, LONG));
+                said.add(consumer.poll(1, NEVER));
                 said.add(Thread.currentThread().isInterrupted());
               });
       waiter.start();
-      Thread.sleep(150);
-      assertTrue(waiter.isAlive());
+      // A poll throws if its thread was interrupted before the call.
+      eventually(
+          "the poll does not wait",
+          () ->
+              Arrays.stream(waiter.getStackTrace())
+                  .anyMatch(frame -> frame.getClassName().equals(Waiting.class.getName())));
       waiter.interrupt();
-      waiter.join(TimeUnit.SECONDS.toMillis(10));
+      waiter.join(LONG.toMillis());
       assertEquals(List.of(List.of(), true), said);
     }
   }
@@ -320,20 +323,17 @@ class GroupTest extends StoreTestCase {
   @Test
   void theProgramSetsTimesAndLimits() {
     try (CairnStore store = openSmall()) {
-      fill(store, 2, 0, 3);
+      fill(store, 1, 0, 3);
       ConsumerOptions options =
           first("g")
               .retryDelays(Duration.ofMillis(1), Duration.ofHours(1))
-              .consumeTimeoutMs(100)
               .maxInFlight(2)
-              .maxPerSecond(100)
               .build();
       try (Consumer consumer = store.groups().consumer(options)) {
         Delivery one = consumer.poll(1, LONG).get(0);
         assertTrue(one.extend(Duration.ofDays(1)));
         Delivery other = consumer.poll(1, LONG).get(0);
-        assertTrue(other.extend(Duration.ofDays(1)));
-        assertEquals(List.of(), consumer.poll(8, Duration.ofMillis(300)), "two are enough");
+        assertEquals(List.of(), consumer.poll(8, SHORT), "two are enough");
         assertTrue(consumer.retryLater(one));
         assertFalse(one.extend(Duration.ZERO), "not in hand any more");
         refused(Status.INVALID_ARGUMENT, () -> other.extend(Duration.ofMillis(-1)));
@@ -345,11 +345,30 @@ class GroupTest extends StoreTestCase {
         }
         assertEquals(1, lag(store, "g"), "the second retry waits for an hour");
       }
+      ConsumerOptions slow = first("slow").maxPerSecond(1).build();
+      try (Consumer consumer = store.groups().consumer(slow)) {
+        assertEquals(1, consumer.poll(8, LONG).size(), "one in a second");
+      }
       ConsumerOptions.Builder wrong = first("h").retryDelays(Duration.ofMillis(-1));
       refused(Status.INVALID_ARGUMENT, () -> store.groups().consumer(wrong.build()));
       refused(
           Status.INVALID_ARGUMENT,
           () -> store.groups().consumer(first("h").maxInFlight(-1).build()));
+    }
+  }
+
+  @Test
+  void aDeliveryGetsAnotherVisibilityTimeout() {
+    ConsumerOptions options = first("g").consumeTimeout(NEVER).build();
+    try (CairnStore store = openPrompt();
+        Consumer consumer = store.groups().consumer(options)) {
+      fill(store, 1, 0, 1);
+      Delivery delivery = consumer.poll(1, LONG).get(0);
+      long begin = System.nanoTime();
+      assertTrue(delivery.extend(SHORT));
+      assertEquals(delivery.id(), consumer.poll(1, LONG).get(0).id());
+      // The store counts whole milliseconds.
+      assertTrue(System.nanoTime() - begin >= SHORT.minusMillis(1).toNanos());
     }
   }
 

@@ -12,16 +12,16 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
 import java.nio.file.Path;
-import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.logging.LogRecord;
+import java.util.stream.Collectors;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 
@@ -43,6 +43,10 @@ class PushConsumerTest extends StoreTestCase {
         .filter(thread -> thread.getName().startsWith("cairnlog-consume-" + group + "-"))
         .peek(thread -> assertTrue(thread.isDaemon()))
         .count();
+  }
+
+  private static List<Integer> sorted(List<Integer> numbers) {
+    return numbers.stream().sorted().collect(Collectors.toList());
   }
 
   /** Fails in each possible way: with an exception, an error, null, or the status for a retry. */
@@ -76,7 +80,7 @@ class PushConsumerTest extends StoreTestCase {
           most.accumulateAndGet(running.incrementAndGet(), Math::max);
           try {
             two.countDown();
-            assertTrue(two.await(20, TimeUnit.SECONDS));
+            await(two);
             Thread.sleep(1);
             assertEquals(1, deliveries.size());
             ConsumeStatus status = failOnce(deliveries.get(0));
@@ -153,9 +157,9 @@ class PushConsumerTest extends StoreTestCase {
     // Two calls of the listener close the consumer. They must not wait for each other.
     MessageListener listener =
         deliveries -> {
-          assertTrue(known.await(20, TimeUnit.SECONDS));
+          await(known);
           both.countDown();
-          assertTrue(both.await(20, TimeUnit.SECONDS));
+          await(both);
           own.get().close();
           assertFalse(own.get().isClosed(), "a call of the listener has not ended");
           return ConsumeStatus.SUCCESS;
@@ -186,10 +190,10 @@ class PushConsumerTest extends StoreTestCase {
                   GroupTest.first("g").build(),
                   deliveries -> {
                     called.countDown();
-                    assertTrue(release.await(20, TimeUnit.SECONDS));
+                    await(release);
                     return ConsumeStatus.SUCCESS;
                   });
-      assertTrue(called.await(20, TimeUnit.SECONDS));
+      await(called);
       AtomicReference<Boolean> interrupted = new AtomicReference<>();
       Thread closer =
           new Thread(
@@ -202,7 +206,7 @@ class PushConsumerTest extends StoreTestCase {
       Thread.sleep(300);
       assertTrue(closer.isAlive(), "close did not wait for the listener");
       release.countDown();
-      closer.join(TimeUnit.SECONDS.toMillis(20));
+      closer.join(LONG.toMillis());
       assertEquals(true, interrupted.get());
       assertEquals(0, GroupTest.lag(store, "g"));
     }
@@ -222,7 +226,7 @@ class PushConsumerTest extends StoreTestCase {
         };
     push(store, "g", listener);
     store.append(message("20 pears"));
-    assertTrue(called.await(20, TimeUnit.SECONDS));
+    await(called);
     store.close();
     assertEquals(1, charged.get().queueOffset());
     eventually("the threads stay", () -> threads("g") == 0);
@@ -252,13 +256,14 @@ class PushConsumerTest extends StoreTestCase {
       GroupTest.fill(store, 1, 0, 1);
       PushOptions threads = PushOptions.defaults().threads(3);
       PushConsumer consumer = store.groups().pushConsumer(options, threads, listener);
-      assertTrue(store.waitMessage("%DLQ%g", 0, 0, Duration.ofSeconds(20)));
-      assertEquals(List.of(0, 1), tried);
+      assertTrue(store.waitMessage("%DLQ%g", 0, 0, LONG));
+      eventually("an attempt is missing", () -> sorted(tried).equals(List.of(0, 1)));
       GroupTest.fill(store, 1, 1, 4);
-      eventually("no thread is left", () -> done.equals(List.of(1, 2, 3)));
+      // On a slow machine these messages time out, too, and are delivered twice.
+      eventually("no thread is left", () -> Set.copyOf(done).equals(Set.of(1, 2, 3)));
       release.countDown();
+      eventually("messages are left", () -> GroupTest.lag(store, "g") == 0);
       consumer.close();
-      assertEquals(0, GroupTest.lag(store, "g"));
     }
   }
 
@@ -289,7 +294,7 @@ class PushConsumerTest extends StoreTestCase {
         // Each thread has failed to read the damaged queue several times.
         Thread.sleep(100);
       }
-      eventually("only " + done + " came", () -> done.equals(List.of(0, 1, 2, 3, 4, 5)));
+      eventually("not all came", () -> sorted(done).equals(List.of(0, 1, 2, 3, 4, 5)));
       assertFalse(consumer.isClosed());
     }
     assertEquals(1, log.failures().size(), "the same failure is logged once");

@@ -7,7 +7,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.lang.ref.Reference;
 import java.nio.ByteBuffer;
-import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -21,8 +20,6 @@ import org.junit.jupiter.api.function.Executable;
 
 /** Reading by queue, key, id and time: outcomes, filters, and how long messages stay valid. */
 class QueueReadTest extends StoreTestCase {
-  private static final Duration LONG = Duration.ofSeconds(20);
-
   private static void settle(CairnStore store) {
     assertTrue(store.waitDispatched(store.positions().maxOffset(), LONG));
   }

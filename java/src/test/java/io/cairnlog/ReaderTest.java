@@ -15,13 +15,10 @@ import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 
 /** A reader beside the store that writes. */
 class ReaderTest extends StoreTestCase {
-  private static final Duration LONG = Duration.ofSeconds(60);
-
   @Test
   void everythingCanBeRead() {
     StoreReader reader;
@@ -72,15 +69,15 @@ class ReaderTest extends StoreTestCase {
       CompletableFuture<Boolean> waiting =
           CompletableFuture.supplyAsync(() -> reader.waitMessage(TOPIC, 0, 1, LONG));
       store.append(message("two"));
-      assertTrue(waiting.get(20, TimeUnit.SECONDS));
+      assertTrue(get(waiting));
       assertEquals("two", tail.next(LONG).orElseThrow().text());
       CompletableFuture<Optional<MessageView>> ended =
-          CompletableFuture.supplyAsync(() -> tail.next(LONG));
+          CompletableFuture.supplyAsync(() -> tail.next(NEVER));
       Thread.sleep(50);
       reader.close();
       reader.close();
       ExecutionException failed =
-          assertThrows(ExecutionException.class, () -> ended.get(20, TimeUnit.SECONDS));
+          assertThrows(ExecutionException.class, () -> get(ended));
       assertEquals(StoreClosedException.class, failed.getCause().getClass());
       assertTrue(reader.isClosed());
       assertThrows(StoreClosedException.class, () -> reader.read(ReadRequest.of(TOPIC, 0, 0)));

@@ -95,11 +95,12 @@ class RecoveryProgressTest extends StoreTestCase {
     told.clear();
     CairnStore.open(other, options).close();
     check(told, 0, RecoveryPhase.LOG, RecoveryPhase.QUEUES);
-    RecoveryProgress empty = told.get(0);
+    RecoveryProgress empty = told.get(told.size() - 1);
     told.clear();
     CairnStore.open(other, options).close();
-    assertEquals(empty, told.get(0));
-    assertEquals(empty.hashCode(), told.get(0).hashCode());
+    RecoveryProgress same = told.get(told.size() - 1);
+    assertEquals(empty, same);
+    assertEquals(empty.hashCode(), same.hashCode());
   }
 
   @Test
@@ -144,6 +145,10 @@ class RecoveryProgressTest extends StoreTestCase {
         small()
             .onRecoveryProgress(
                 progress -> {
+                  // A slow opening also reports in the middle of a phase.
+                  if (!progress.isComplete()) {
+                    return;
+                  }
                   refused.add(
                       assertThrows(StoreLockedException.class, this::openSmall).status());
                   try (CairnStore store = CairnStore.open(other, small().build())) {

@@ -15,7 +15,6 @@ import org.junit.jupiter.api.Test;
 
 /** Delayed messages, transactions, and the deletion of old files. */
 class RetentionTest extends StoreTestCase {
-  private static final Duration LONG = Duration.ofSeconds(20);
   private static final int SEGMENT = 64 * 1024;
 
   private static String body(CairnStore store, long index) {
@@ -54,13 +53,15 @@ class RetentionTest extends StoreTestCase {
   void aMessageWaitsAsLongAsItsProducerLikes() {
     try (CairnStore store = openSmall()) {
       Instant begin = Instant.now();
-      store.append(Message.builder(TOPIC, "soon").delay(Duration.ofMillis(50)).build());
-      assertTrue(store.waitMessage(TOPIC, 0, 0, LONG));
-      // The store counts whole milliseconds.
-      assertFalse(Instant.now().isBefore(begin.plusMillis(49)));
+      store.append(Message.builder(TOPIC, "later").delay(Duration.ofHours(1)).build());
+      long afterMs = System.currentTimeMillis();
+      try (DelayedMessages waiting = store.delays(1)) {
+        long fromMs = waiting.first().get(0).deliverAt().minusSeconds(3600).toEpochMilli();
+        assertTrue(begin.toEpochMilli() <= fromMs && fromMs <= afterMs + 1, begin + " " + fromMs);
+      }
       store.append(Message.builder(TOPIC, "now").deliverAt(begin).build());
-      assertTrue(store.waitMessage(TOPIC, 0, 1, LONG));
-      assertEquals("now", body(store, 1));
+      assertTrue(store.waitMessage(TOPIC, 0, 0, LONG));
+      assertEquals("now", body(store, 0));
       Instant next = Instant.parse("2100-01-01T00:00:00.000000001Z");
       AppendResult placed = store.append(Message.builder(TOPIC, "2100").deliverAt(next).build());
       try (MessageBatch batch = store.readAt(placed.physicalOffset())) {
@@ -76,7 +77,7 @@ class RetentionTest extends StoreTestCase {
       refused(Status.INVALID_ARGUMENT, () -> store.append(wrong.deliverAt(next).build()));
       wrong.delay(Duration.ZERO).delayLevel(1);
       refused(Status.INVALID_ARGUMENT, () -> store.append(wrong.build()));
-      assertEquals(new QueueRange(new long[] {0, 2}), store.queueRange(TOPIC, 0).orElseThrow());
+      assertEquals(new QueueRange(new long[] {0, 1}), store.queueRange(TOPIC, 0).orElseThrow());
     }
   }
 
@@ -239,7 +240,9 @@ class RetentionTest extends StoreTestCase {
             .fileReservedTimeHours(0);
     try (CairnStore store = openWithFiles(options)) {
       fill(store, 200);
-      assertEquals(3, store.removeExpired().files());
+      // The store's own round may delete some of the files first.
+      assertTrue(store.removeExpired().files() <= 3);
+      assertEquals(3 * SEGMENT, store.positions().minOffset());
     }
     refused(
         Status.INVALID_ARGUMENT, () -> openWithFiles(StoreOptions.builder().deleteWhen("24")));

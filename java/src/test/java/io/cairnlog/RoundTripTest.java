@@ -244,13 +244,13 @@ class RoundTripTest extends StoreTestCase {
               });
       writer.start();
       for (int i = 0; i < 100; i++) {
-        MessageView message = scan.next(Duration.ofSeconds(20)).orElseThrow();
+        MessageView message = scan.next(LONG).orElseThrow();
         assertEquals("m" + i, message.text());
       }
       writer.join();
       assertEquals(store.positions().maxOffset(), scan.offset());
       Thread.currentThread().interrupt();
-      assertFalse(store.waitReadable(scan.offset(), Duration.ofSeconds(60)));
+      assertFalse(store.waitReadable(scan.offset(), NEVER));
       assertTrue(Thread.interrupted(), "the thread stays interrupted");
     }
   }

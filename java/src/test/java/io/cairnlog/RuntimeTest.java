@@ -10,7 +10,6 @@ import java.net.URL;
 import java.net.URLClassLoader;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
@@ -35,18 +34,17 @@ class RuntimeTest extends StoreTestCase {
           (ExecutorService)
               Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
       StoreOptions options = small().flushMode(FlushMode.SYNC).build();
-      Duration limit = Duration.ofSeconds(30);
       try (CairnStore store = CairnStore.open(Path.of(arguments[0]), options);
           MessageTail tail = store.tail(TOPIC, 0, 0, Filter.all())) {
         List<Future<Boolean>> waiting = new ArrayList<>();
         for (int number = 0; number < GROUPS; number++) {
           Consumer consumer =
               store.groups().consumer(GroupTest.first("group-" + number).build());
-          waiting.add(threads.submit(() -> consumer.poll(1, limit).size() == 1));
+          waiting.add(threads.submit(() -> consumer.poll(1, LONG).size() == 1));
         }
-        waiting.add(threads.submit(() -> tail.next(limit).isPresent()));
-        waiting.add(threads.submit(() -> store.scan().next(limit).isPresent()));
-        waiting.add(threads.submit(() -> store.waitMessage(TOPIC, 0, 0, limit)));
+        waiting.add(threads.submit(() -> tail.next(LONG).isPresent()));
+        waiting.add(threads.submit(() -> store.scan().next(LONG).isPresent()));
+        waiting.add(threads.submit(() -> store.waitMessage(TOPIC, 0, 0, LONG)));
         threads.submit(() -> store.append(message("x"))).get();
         for (Future<Boolean> wait : waiting) {
           if (!wait.get()) {

@@ -14,7 +14,6 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.TimeUnit;
 import java.util.logging.ConsoleHandler;
 import java.util.logging.Handler;
 import java.util.logging.LogRecord;
@@ -106,7 +105,7 @@ class StatusTest extends StoreTestCase {
       logger.addHandler(handler);
       NativeLoader.load();
       assertThrows(CairnException.class, Native::panicForTest);
-      assertTrue(said.await(20, TimeUnit.SECONDS));
+      await(said);
     }
   }
 

@@ -6,7 +6,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.UncheckedIOException;
 import java.nio.channels.ClosedByInterruptException;
-import java.time.Duration;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CancellationException;
@@ -42,7 +41,8 @@ class StopTest extends StoreTestCase {
         }
         eventually("the workers are idle", () -> acknowledged.size() > done + 20);
         workers.shutdownNow();
-        assertTrue(workers.awaitTermination(20, TimeUnit.SECONDS), "a worker goes on");
+        assertTrue(
+            workers.awaitTermination(LONG.toSeconds(), TimeUnit.SECONDS), "a worker goes on");
       }
     }
     try (CairnStore store = openSmall()) {
@@ -63,7 +63,7 @@ class StopTest extends StoreTestCase {
     ConsumerOptions options = GroupTest.first("g").maxReconsumeTimes(0).build();
     try (Consumer consumer = store.groups().consumer(options)) {
       while (true) {
-        for (Delivery delivery : consumer.poll(8, Duration.ofSeconds(20))) {
+        for (Delivery delivery : consumer.poll(8, NEVER)) {
           TimeUnit.MICROSECONDS.sleep(100);
           if (delivery.reconsumeTimes() > 0 || acknowledged.contains(GroupTest.number(delivery))) {
             mistakes.add(delivery.toString());
@@ -88,7 +88,7 @@ class StopTest extends StoreTestCase {
     try (CairnStore store = openSmall();
         PushConsumer consumer = store.groups().pushConsumer(options, listener)) {
       GroupTest.fill(store, 1, 0, 1);
-      eventually(consumer + " has no dead letter", () -> store.topics().contains("%DLQ%g"));
+      assertTrue(store.waitMessage("%DLQ%g", 0, 0, LONG), consumer + " has no dead letter");
       MessageView letter = store.read(ReadRequest.of("%DLQ%g", 0, 0)).get(0);
       assertEquals(
           "java.lang.IllegalStateException: no such card",

@@ -9,10 +9,13 @@ import java.io.IOException;
 import java.lang.ProcessBuilder.Redirect;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.AfterEach;
@@ -26,6 +29,12 @@ import org.junit.jupiter.api.io.TempDir;
  */
 abstract class StoreTestCase {
   static final String TOPIC = "orders";
+
+  /** The limit of each wait that must end. It only guards against a hang. */
+  static final Duration LONG = Duration.ofMinutes(2);
+
+  /** The limit of a call that something else must end first. */
+  static final Duration NEVER = Duration.ofDays(1);
 
   @TempDir Path directory;
 
@@ -47,7 +56,7 @@ abstract class StoreTestCase {
         });
     assertEquals(waitingBefore, Completions.waiting(), "futures were left");
     // A thread can need a moment to end.
-    long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(20);
+    long deadline = System.nanoTime() + LONG.toNanos();
     while (!Leftovers.of(directory).isEmpty() && System.nanoTime() < deadline) {
       pause();
     }
@@ -55,7 +64,7 @@ abstract class StoreTestCase {
   }
 
   static void eventually(String otherwise, BooleanSupplier condition) {
-    long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(20);
+    long deadline = System.nanoTime() + LONG.toNanos();
     while (!condition.getAsBoolean()) {
       assertTrue(System.nanoTime() < deadline, otherwise);
       pause();
@@ -77,8 +86,22 @@ abstract class StoreTestCase {
     assertTrue(thrown.getMessage().length() > 10, thrown.getMessage());
   }
 
+  /** Waits for a future that must complete. */
+  static <T> T get(Future<T> future) throws Exception {
+    return future.get(LONG.toSeconds(), TimeUnit.SECONDS);
+  }
+
+  /** Waits for a latch that must open. */
+  static void await(CountDownLatch latch) throws InterruptedException {
+    assertTrue(latch.await(LONG.toSeconds(), TimeUnit.SECONDS), "the latch stays closed");
+  }
+
+  /** Options for small files. With them an append does not fail because the machine is slow. */
   static StoreOptions.Builder small() {
-    return StoreOptions.builder().segmentSizeBytes(1 << 20);
+    return StoreOptions.builder()
+        .segmentSizeBytes(1 << 20)
+        .syncFlushTimeoutMs(LONG.toMillis())
+        .pageCacheBusyTimeoutMs(LONG.toMillis());
   }
 
   CairnStore openSmall() {
@@ -143,7 +166,10 @@ abstract class StoreTestCase {
   /** Runs another JVM for at most 5 minutes, checks its exit code, and returns its output. */
   static Said runJvm(int expectedExit, List<String> options, Class<?> main, String... arguments)
       throws IOException, InterruptedException {
-    return runJvm(JAVA, expectedExit, options, main, arguments);
+    // These options make a short-lived JVM cheaper.
+    List<String> java = new ArrayList<>(JAVA);
+    java.addAll(List.of("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"));
+    return runJvm(java, expectedExit, options, main, arguments);
   }
 
   /** Like the method above, with another command that starts a JVM. */

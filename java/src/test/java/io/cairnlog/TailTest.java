@@ -19,7 +19,6 @@ import org.junit.jupiter.api.function.Executable;
 
 /** Following a queue. A message, closing, an interrupt and the time limit end a wait. */
 class TailTest extends StoreTestCase {
-  private static final Duration LONG = Duration.ofSeconds(60);
   /** The longest and the shortest {@link Duration}. Both are valid limits. */
   private static final Duration LONGEST = Duration.ofSeconds(Long.MAX_VALUE, 999_999_999);
 
@@ -50,7 +49,7 @@ class TailTest extends StoreTestCase {
         assertEquals("m" + i, message.text());
         assertEquals(i + 1, tail.offset());
       }
-      writer.get(20, TimeUnit.SECONDS);
+      get(writer);
       assertFalse(tail.hasNext());
       // The next loop continues where the last one ended.
       append(store, 300, 303);
@@ -66,16 +65,16 @@ class TailTest extends StoreTestCase {
   void aWaitEndsByTheMessageOrTheTime() throws Exception {
     try (CairnStore store = openSmall()) {
       long start = System.nanoTime();
-      assertFalse(store.waitMessage(TOPIC, 0, 0, Duration.ofMillis(150)));
-      assertFalse(store.waitDispatched(1, Duration.ofMillis(150)));
-      assertTrue(System.nanoTime() - start >= TimeUnit.MILLISECONDS.toNanos(300));
+      assertFalse(store.waitMessage(TOPIC, 0, 0, Duration.ofMillis(50)));
+      assertFalse(store.waitDispatched(1, Duration.ofMillis(50)));
+      assertTrue(System.nanoTime() - start >= TimeUnit.MILLISECONDS.toNanos(100));
       CompletableFuture<Boolean> waiter =
           CompletableFuture.supplyAsync(() -> store.waitMessage(TOPIC, 0, 1, LONGEST));
       append(store, 0, 1);
       assertTrue(store.waitMessage(TOPIC, 0, 0, LONG));
       assertFalse(waiter.isDone());
       append(store, 1, 2);
-      assertTrue(waiter.get(20, TimeUnit.SECONDS));
+      assertTrue(get(waiter));
       assertTrue(store.waitMessage(TOPIC, 0, 1, SHORTEST), "it is there already");
       assertFalse(store.waitMessage(TOPIC, 0, Long.MAX_VALUE, Duration.ZERO));
       assertFalse(store.waitDispatched(Long.MAX_VALUE, SHORTEST));
@@ -117,10 +116,10 @@ class TailTest extends StoreTestCase {
               }
             });
     waiter.start();
-    Thread.sleep(150);
+    Thread.sleep(50);
     assertTrue(waiter.isAlive(), "the wait did not wait: " + thrown.get());
     disturbance.of(waiter);
-    waiter.join(TimeUnit.SECONDS.toMillis(20));
+    waiter.join(LONG.toMillis());
     assertFalse(waiter.isAlive(), "the wait goes on");
     return thrown.get();
   }
@@ -133,14 +132,14 @@ class TailTest extends StoreTestCase {
   void closingTheTailOrTheStoreEndsTheWait() throws Exception {
     CairnStore store = openSmall();
     MessageTail closed = store.tail(TOPIC, 0, 0, Filter.all());
-    Throwable byTail = disturbed(() -> closed.next(LONG), waiter -> closed.close());
+    Throwable byTail = disturbed(() -> closed.next(NEVER), waiter -> closed.close());
     assertEquals(StoreClosedException.class, byTail.getClass());
     assertEquals("the tail was closed", byTail.getMessage());
     MessageTail open = store.tail(TOPIC, 0, 0, Filter.all());
-    Executable wait = () -> store.waitMessage(TOPIC, 0, 0, LONG);
+    Executable wait = () -> store.waitMessage(TOPIC, 0, 0, NEVER);
     Throwable byStore =
         disturbed(
-            () -> open.next(LONG),
+            () -> open.next(NEVER),
             waiter -> {
               Throwable byWait = disturbed(wait, other -> store.close());
               assertEquals(StoreClosedException.class, byWait.getClass());
@@ -163,11 +162,11 @@ class TailTest extends StoreTestCase {
         MessageTail tail = store.tail(TOPIC, 0, 0, Filter.all())) {
       List<Executable> waits =
           List.of(
-              () -> assertEquals(Optional.empty(), tail.next(LONG)),
-              () -> assertEquals(Optional.empty(), store.scan(0).next(LONG)),
-              () -> assertFalse(store.waitMessage(TOPIC, 0, 0, LONG)),
-              () -> assertFalse(store.waitDispatched(1, LONG)),
-              () -> assertFalse(store.waitReadable(0, LONG)));
+              () -> assertEquals(Optional.empty(), tail.next(NEVER)),
+              () -> assertEquals(Optional.empty(), store.scan(0).next(NEVER)),
+              () -> assertFalse(store.waitMessage(TOPIC, 0, 0, NEVER)),
+              () -> assertFalse(store.waitDispatched(1, NEVER)),
+              () -> assertFalse(store.waitReadable(0, NEVER)));
       for (Executable wait : waits) {
         Executable both =
             () -> {
@@ -203,8 +202,8 @@ class TailTest extends StoreTestCase {
         store.close();
         tail.close();
       }
-      reader.get(20, TimeUnit.SECONDS);
-      batches.get(20, TimeUnit.SECONDS);
+      get(reader);
+      get(batches);
     }
   }
 
@@ -213,7 +212,7 @@ class TailTest extends StoreTestCase {
         StoreClosedException.class,
         () -> {
           while (true) {
-            tail.next(LONG).ifPresent(message -> assertEquals("odd", message.tag().orElse("")));
+            tail.next(NEVER).ifPresent(message -> assertEquals("odd", message.tag().orElse("")));
           }
         });
   }

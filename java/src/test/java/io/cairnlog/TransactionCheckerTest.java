@@ -6,7 +6,6 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -21,13 +20,11 @@ import org.junit.jupiter.api.Test;
 
 /** Checks of open transactions: answers, failures, and closing the store during a check. */
 class TransactionCheckerTest extends StoreTestCase {
-  private static final Duration LONG = Duration.ofSeconds(60);
-
-  /** Opens a store that asks after 100 ms, and at most three times. */
+  /** Opens a store that asks after 20 ms, and at most three times. */
   private CairnStore openChecked() {
     StoreOptions.Builder options = small();
-    options.set("transaction_timeout_ms", "100");
-    options.set("transaction_check_interval_ms", "100");
+    options.set("transaction_timeout_ms", "20");
+    options.set("transaction_check_interval_ms", "20");
     options.set("transaction_check_max", "3");
     return CairnStore.open(directory, options.build());
   }
@@ -87,7 +84,8 @@ class TransactionCheckerTest extends StoreTestCase {
       }
       transactions.setChecker(checker);
       assertEquals(List.of("commit", "later"), bodies(store, TOPIC, 2, 2));
-      assertEquals(List.of(), transactions.open());
+      // A transaction ends shortly after its message can be read.
+      eventually("a transaction stays open", () -> transactions.open().isEmpty());
     }
     assertEquals(List.of("commit1", "later1", "later2", "rollback1"), List.copyOf(asked));
   }
@@ -168,7 +166,7 @@ class TransactionCheckerTest extends StoreTestCase {
       begin(store, "own");
       assertEquals(List.of("own"), bodies(store, TOPIC, 2, 1));
       assertEquals(List.of("id-7"), bodies(store, "told", 0, 1));
-      CairnException failure = refused.get(20, TimeUnit.SECONDS);
+      CairnException failure = get(refused);
       assertEquals(Status.INVALID_ARGUMENT, failure.status());
       assertTrue(failure.getMessage().contains("wait for itself"), failure.getMessage());
       assertFalse(store.isClosed());
@@ -189,12 +187,12 @@ class TransactionCheckerTest extends StoreTestCase {
               mayAnswer.await();
               return TransactionAnswer.COMMIT;
             });
-    assertTrue(isAsked.await(20, TimeUnit.SECONDS));
+    await(isAsked);
     CompletableFuture<Void> closing = CompletableFuture.runAsync(store::close);
     eventually("closing does not begin", store::isClosed);
     assertThrows(TimeoutException.class, () -> closing.get(200, TimeUnit.MILLISECONDS));
     mayAnswer.countDown();
-    closing.get(20, TimeUnit.SECONDS);
+    get(closing);
     // The answer was too late, so the transaction is still open.
     try (CairnStore again = openSmall()) {
       assertEquals(1, again.transactions().open().size());
