@@ -11,8 +11,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
+#include <time.h>
 
 #include "cairnlog.h"
+
+// The limit of each wait that must end. It only guards against a hang.
+enum { LONG_MS = 60000 };
 
 #define CHECK(condition) check_true((condition), #condition, __FILE__, __LINE__)
 
@@ -67,6 +71,20 @@ static inline void check_status(cairn_status expected, cairn_status status, cons
 #define INVALID(call) CHECK_FAILS(CAIRN_STATUS_INVALID_ARGUMENT, call)
 #define INVALID_STATUS(call) CHECK_STATUS(CAIRN_STATUS_INVALID_ARGUMENT, call)
 
+static inline void sleep_ms(long ms) {
+    struct timespec pause = {ms / 1000, ms % 1000 * 1000 * 1000};
+    nanosleep(&pause, NULL);
+}
+
+// Waits until another thread has made the condition true, for at least `LONG_MS`.
+#define WAIT_UNTIL(condition) \
+    do { \
+        for (int waited_ms = 0; !(condition); waited_ms++) { \
+            check_true(waited_ms < LONG_MS, #condition, __FILE__, __LINE__); \
+            sleep_ms(1); \
+        } \
+    } while (0)
+
 // Waits for a child process, which must end with success.
 static inline void check_child(pid_t child) {
     int ended = -1;
@@ -93,12 +111,20 @@ static inline cairn_message message_of(const char *topic, const char *body) {
     return message;
 }
 
-// Options for small files, so that tests fill several log files and use little disk.
+static inline void set_option(cairn_options *options, const char *name, const char *value) {
+    cairn_error *error = NULL;
+    CHECK_OK(cairn_options_set(options, cairn_str_from(name), cairn_str_from(value), &error));
+}
+
+// Options for small files, so that tests fill several log files and use little disk. With them
+// an append does not fail because the machine is slow.
 static inline cairn_options *small_options(void) {
     cairn_options *options = cairn_options_new();
     CHECK(options != NULL);
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_options_set_segment_size_bytes(options, 64 * 1024));
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_options_set_reserve_ahead_bytes(options, 1 << 20));
+    CHECK_STATUS(CAIRN_STATUS_OK, cairn_options_set_sync_flush_timeout_ms(options, LONG_MS));
+    set_option(options, "page_cache_busy_timeout_ms", "60s");
     return options;
 }
 
@@ -112,11 +138,6 @@ static inline cairn_store *open_with(const char *directory, const char *name,
     CHECK_OK(cairn_store_open(cairn_str_from(path), options, &store, &error));
     CHECK(store != NULL);
     return store;
-}
-
-static inline void set_option(cairn_options *options, const char *name, const char *value) {
-    cairn_error *error = NULL;
-    CHECK_OK(cairn_options_set(options, cairn_str_from(name), cairn_str_from(value), &error));
 }
 
 // Opens a store with small files. `option` is the name of another option, or NULL.

@@ -7,6 +7,9 @@
 
 using namespace std::chrono_literals;
 
+// The limit of each wait that must end. It only guards against a hang.
+constexpr auto LONG = 60s;
+
 static void check(bool holds, const char *text, int line) {
     if (!holds) {
         std::cerr << "classes.cc:" << line << ": does not hold: " << text << '\n';
@@ -17,7 +20,10 @@ static void check(bool holds, const char *text, int line) {
 
 int main(int argc, char **argv) {
     CHECK(argc == 2);
-    cairnlog::Store store(argv[1], {{"flush_mode", "sync"}, {"segment_size_bytes", "64K"}});
+    cairnlog::Store store(argv[1], {{"flush_mode", "sync"},
+                                    {"segment_size_bytes", "64K"},
+                                    {"sync_flush_timeout_ms", "60s"},
+                                    {"page_cache_busy_timeout_ms", "60s"}});
     const auto placed = store.append("orders", "20 pears");
     CHECK(placed.queue_id == 0 && placed.queue_offset == 0);
     for (int number = 0; number < 600; number++) {
@@ -38,19 +44,24 @@ int main(int argc, char **argv) {
     }
     CHECK(count == 601);
     auto tail = store.follow("orders");
-    const auto first = tail.next(10s);
+    const auto first = tail.next(LONG);
     CHECK(first.has_value() && first->body() == "20 pears");
     CHECK(!tail.next(0ms).has_value());
 
+    // Waits until consumers find the first messages, because a poll below needs two at once.
+    auto numbers = store.consumer("first", "numbers", CAIRN_START_FROM_FIRST);
+    for (size_t seen = 0; seen < 3; seen++) {
+        CHECK(numbers.poll(1, LONG).at(0).acknowledge());
+    }
     auto worker = store.consumer("billing", "numbers", CAIRN_START_FROM_FIRST);
-    const auto deliveries = worker.poll(2, 10s);
+    const auto deliveries = worker.poll(2, LONG);
     CHECK(deliveries.size() == 2 && deliveries[0].keys() == "all 0");
     CHECK(deliveries[0].acknowledge() && !deliveries[0].acknowledge());
     deliveries[1].retry_later();
-    const auto stopped = worker.poll(1, 10s);
+    const auto stopped = worker.poll(1, LONG);
     CHECK(stopped[0].extend(1h) && !deliveries[0].extend(1h));
     CHECK(stopped.size() == 1 && stopped[0].give_back() && !stopped[0].give_back());
-    const auto again = worker.poll(1, 10s);
+    const auto again = worker.poll(1, LONG);
     CHECK(again.size() == 1 && !again[0].id().empty() && again[0].id() == stopped[0].id());
     CHECK(again[0].get().reconsume_times == 0 && again[0].id() != deliveries[0].id());
 
@@ -80,7 +91,7 @@ int main(int argc, char **argv) {
     cairnlog::Message timed{"reminders", "call Bob"};
     timed.delay = 50ms;
     store.append(timed);
-    const auto called = store.follow("reminders").next(10s);
+    const auto called = store.follow("reminders").next(LONG);
     CHECK(called.has_value() && called->body() == "call Bob");
     // The store counts whole milliseconds.
     CHECK(std::chrono::system_clock::now() - now >= 49ms);

@@ -53,7 +53,7 @@ int main(int argc, char **argv) {
     good = good &&
            cairn_filter_from_sql(CAIRN_STR("TAGS IS NULL"), &filter, nullptr) == CAIRN_STATUS_OK &&
            cairn_tail_open(store, request.topic, 0, 0, filter, &tail, nullptr) == CAIRN_STATUS_OK &&
-           cairn_tail_next(tail, 1, 10000, &batch, nullptr) == CAIRN_STATUS_OK &&
+           cairn_tail_next(tail, 1, 60000, &batch, nullptr) == CAIRN_STATUS_OK &&
            cairn_batch_outcome(batch) == CAIRN_READ_OUTCOME_FOUND;
     cairn_batch_free(batch);
     batch = nullptr;

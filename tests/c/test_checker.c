@@ -1,9 +1,7 @@
 // The transaction checker: its answers, the limit of checks, calls that it makes itself, its
 // replacement, and closing the store while it runs.
 #include <pthread.h>
-#include <sched.h>
 #include <stdatomic.h>
-#include <time.h>
 
 #include "check.h"
 
@@ -24,8 +22,8 @@ static void released(void *user_data) {
 
 static cairn_store *open_checked(const char *directory, const char *name) {
     cairn_options *options = small_options();
-    set_option(options, "transaction_timeout_ms", "100");
-    set_option(options, "transaction_check_interval_ms", "100");
+    set_option(options, "transaction_timeout_ms", "20");
+    set_option(options, "transaction_check_interval_ms", "20");
     set_option(options, "transaction_check_max", "3");
     cairn_store *store = open_with(directory, name, options);
     cairn_options_free(options);
@@ -55,7 +53,7 @@ static const char *letters(cairn_store *store, const char *topic, int32_t queue,
     request.queue_id = queue;
     request.max_messages = 15;
     if (count > 0) {
-        CHECK_OK(cairn_store_wait_message(store, request.topic, queue, count - 1, 30000, &error));
+        CHECK_OK(cairn_store_wait_message(store, request.topic, queue, count - 1, LONG_MS, &error));
     }
     CHECK_OK(cairn_store_read(store, &request, &batch, &error));
     memset(found, 0, sizeof found);
@@ -131,7 +129,8 @@ static void answers(const char *directory) {
     // "never" stays unknown: after the highest number of checks, its message goes to this topic.
     CHECK(strcmp(letters(own.store, "TRANS_CHECK_MAX_TIME_TOPIC", 0, 1), "n") == 0);
     CHECK(strcmp(letters(own.store, "orders", 2, 3), "col") == 0);
-    CHECK(open_count(own.store) == 0);
+    // A transaction ends shortly after its message can be read.
+    WAIT_UNTIL(open_count(own.store) == 0);
     CHECK(atomic_load(&own.asked) == 3 + 2 + MAX_CHECKS && atomic_load(&own.released) == 0);
     // The checker is also asked about transactions that begin later.
     begin(own.store, "commit");
@@ -168,9 +167,7 @@ static int32_t slow(const cairn_transaction_check *check, void *user_data) {
     application *own = user_data;
     (void)check;
     atomic_fetch_add(&own->asked, 1);
-    while (!atomic_load(&own->may_answer)) {
-        sched_yield();
-    }
+    WAIT_UNTIL(atomic_load(&own->may_answer));
     // The store is already closed for new calls, but closing waits for this answer.
     CHECK(cairn_store_is_closed(own->store) && atomic_load(&own->released) == 0);
     return CAIRN_TRANSACTION_ANSWER_COMMIT;
@@ -191,13 +188,9 @@ static void closing_waits_for_a_check(const char *directory) {
     application own = {.store = open_checked(directory, "closing")};
     int64_t half = begin(own.store, "commit");
     CHECK_OK(cairn_store_set_transaction_checker(own.store, slow, released, &own, &error));
-    while (atomic_load(&own.asked) == 0) {
-        sched_yield();
-    }
+    WAIT_UNTIL(atomic_load(&own.asked) != 0);
     CHECK(pthread_create(&closing, NULL, close_other, &own) == 0);
-    while (!cairn_store_is_closed(own.store)) {
-        sched_yield();
-    }
+    WAIT_UNTIL(cairn_store_is_closed(own.store));
     atomic_store(&own.may_answer, true);
     CHECK(pthread_join(closing, NULL) == 0);
     CHECK(atomic_load(&own.asked) == 1 && atomic_load(&own.released) == 1);

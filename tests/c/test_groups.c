@@ -3,12 +3,11 @@
 // store, which also ends waiting polls.
 #include <pthread.h>
 #include <stdatomic.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "check.h"
 
-enum { QUEUES = 4, COUNT = 40, LONG_MS = 20000 };
+enum { QUEUES = 4, COUNT = 40 };
 
 static void fill(cairn_store *store, const char *topic, int begin, int end) {
     cairn_error *error = NULL;
@@ -305,9 +304,7 @@ static void the_program_sets_times_and_limits(const char *directory) {
     cairn_consumer_options *options = from_first("t");
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_consumer_options_add_retry_delay_ms(options, 1));
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_consumer_options_add_retry_delay_ms(options, 3600000));
-    CHECK_STATUS(CAIRN_STATUS_OK, cairn_consumer_options_set_consume_timeout_ms(options, 200));
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_consumer_options_set_max_in_flight(options, 2));
-    CHECK_STATUS(CAIRN_STATUS_OK, cairn_consumer_options_set_max_per_second(options, 100));
     fill(store, "t", 0, 3);
     cairn_consumer *consumer = join(store, options);
     cairn_batch *got[2];
@@ -318,7 +315,7 @@ static void the_program_sets_times_and_limits(const char *directory) {
         CHECK(done);
         INVALID(cairn_delivery_extend(got[index], 1, 1, &done, &error));
     }
-    cairn_batch *none = poll(consumer, 9, 500);
+    cairn_batch *none = poll(consumer, 9, 20);
     CHECK(cairn_batch_len(none) == 0);
     cairn_batch_free(none);
     CHECK_OK(cairn_delivery_acknowledge(consumer, got[0], 0, NULL, &error));
@@ -341,13 +338,39 @@ static void the_program_sets_times_and_limits(const char *directory) {
         cairn_batch_free(next);
         cairn_batch_free(got[index]);
     }
-    none = poll(consumer, 9, 100);
+    none = poll(consumer, 9, 20);
     CHECK(cairn_batch_len(none) == 0);
     cairn_batch_free(none);
     cairn_group_progress *progress = NULL;
     CHECK_OK(cairn_store_group_progress(store, CAIRN_STR("g"), &progress, &error));
     CHECK(cairn_group_progress_lag(progress) == 1);
     cairn_group_progress_free(progress);
+    cairn_consumer_free(consumer);
+    close_store(store);
+}
+
+static void a_rate_and_a_shorter_visibility_timeout(const char *directory) {
+    cairn_error *error = NULL;
+    bool done = false;
+    cairn_store *store = open_quick(directory, "rate");
+    fill(store, "t", 0, 1);
+    fill(store, "t", QUEUES, QUEUES + 1);
+    cairn_consumer_options *options = from_first("t");
+    CHECK_STATUS(CAIRN_STATUS_OK, cairn_consumer_options_set_max_per_second(options, 1));
+    cairn_consumer *consumer = join(store, options);
+    cairn_batch *batch = poll(consumer, 9, LONG_MS);
+    CHECK(cairn_batch_len(batch) == 1);
+    cairn_batch_free(batch);
+    cairn_consumer_free(consumer);
+
+    consumer = join(store, from_first("t"));
+    batch = poll(consumer, 9, LONG_MS);
+    CHECK(cairn_batch_len(batch) == 2);
+    CHECK_OK(cairn_delivery_extend(batch, 1, 1, &done, &error));
+    cairn_batch *again = poll(consumer, 9, LONG_MS);
+    CHECK(done && cairn_batch_len(again) == 1 && number_at(again, 0) == QUEUES);
+    cairn_batch_free(again);
+    cairn_batch_free(batch);
     cairn_consumer_free(consumer);
     close_store(store);
 }
@@ -384,10 +407,8 @@ static void closing_ends_a_poll(const char *directory, bool close_the_store) {
     waiter own = {join(store, from_first("none")), false};
     pthread_t thread;
     CHECK(pthread_create(&thread, NULL, poll_until_closed, &own) == 0);
-    while (!atomic_load(&own.waiting)) {
-    }
-    struct timespec pause = {0, 20 * 1000 * 1000};
-    nanosleep(&pause, NULL);
+    WAIT_UNTIL(atomic_load(&own.waiting));
+    sleep_ms(20);
     if (close_the_store) {
         cairn_store_free(store);
     } else {
@@ -424,8 +445,7 @@ static void closing_ends_a_wait_for_dispatch(const char *directory) {
     cairn_store *store = open_quick(directory, "dispatch");
     pthread_t thread;
     CHECK(pthread_create(&thread, NULL, wait_for_dispatch, store) == 0);
-    struct timespec pause = {0, 20 * 1000 * 1000};
-    nanosleep(&pause, NULL);
+    sleep_ms(20);
     CHECK_OK(cairn_store_close(store, &error));
     CHECK(pthread_join(thread, NULL) == 0);
     cairn_store_free(store);
@@ -464,6 +484,7 @@ int main(int argc, char **argv) {
     offsets_are_told_set_and_kept(directory);
     options_are_kept_and_checked(directory);
     the_program_sets_times_and_limits(directory);
+    a_rate_and_a_shorter_visibility_timeout(directory);
     closing_ends_a_poll(directory, false);
     closing_ends_a_poll(directory, true);
     closing_ends_a_wait_for_dispatch(directory);

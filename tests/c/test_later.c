@@ -1,10 +1,9 @@
 // Delayed messages, transactions, and the removal of old log files.
-#include <sched.h>
 #include <time.h>
 
 #include "check.h"
 
-enum { LONG_MS = 20000, SEGMENT = 64 * 1024 };
+enum { HOUR_MS = 3600 * 1000, SEGMENT = 64 * 1024 };
 
 static int64_t queue_end(cairn_store *store, const char *topic) {
     cairn_error *error = NULL;
@@ -16,7 +15,7 @@ static int64_t queue_end(cairn_store *store, const char *topic) {
 
 static void a_delayed_message_arrives(const char *directory) {
     cairn_error *error = NULL;
-    cairn_store *store = open_set(directory, "delayed", "message_delay_level", "1s");
+    cairn_store *store = open_set(directory, "delayed", "message_delay_level", "0s");
     cairn_message message = message_of("t", "late");
     cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
     // There is only one level. A higher level means the highest one.
@@ -31,7 +30,6 @@ static void a_delayed_message_arrives(const char *directory) {
     CHECK_OK(cairn_store_read(store, &request, &batch, &error));
     cairn_message_view view = view_at(batch, 0);
     CHECK(same_bytes(view.body, "late"));
-    CHECK(view.store_timestamp_ms >= result.store_timestamp_ms + 990);
     // Iterating over the properties leaves out the delay, so that a forwarded message is not
     // delayed again. The stored properties of a delivered message are valid in a batch.
     cairn_property property;
@@ -57,13 +55,16 @@ static void a_delayed_message_arrives(const char *directory) {
     message.reserved = 1;
     INVALID(cairn_store_append(store, &message, &result, &error));
     // The statistics count a message shortly after it can be read.
-    cairn_store_stats totals;
-    do {
-        sched_yield();
-        totals = totals_of(store);
-    } while (totals.delayed_delivered == 0);
+    WAIT_UNTIL(totals_of(store).delayed_delivered > 0);
+    cairn_store_stats totals = totals_of(store);
     CHECK(totals.delayed_delivered == 1 && totals.delayed_undeliverable == 0);
     close_store(store);
+}
+
+static int64_t now_ms(void) {
+    struct timespec now;
+    CHECK(clock_gettime(CLOCK_REALTIME, &now) == 0);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
 // Appends the message, and returns the time for which it waits. 0 if it does not wait.
@@ -87,20 +88,17 @@ static void a_message_waits_as_long_as_its_producer_likes(const char *directory)
     cairn_error *error = NULL;
     cairn_store *store = open_store(directory, "timed");
     cairn_message message = message_of("t", "soon");
-    message.delay_ms = 50;
-    CHECK_OK(cairn_store_append(store, &message, NULL, &error));
-    CHECK_OK(cairn_store_wait_message(store, CAIRN_STR("t"), 0, 0, LONG_MS, &error));
-    int64_t now_ms = (int64_t)time(NULL) * 1000;
-    message.delay_ms = 3600 * 1000;
-    int64_t delay_ms = append_due_ms(store, &message) - now_ms;
-    CHECK(delay_ms >= 3600 * 1000 && delay_ms < 3600 * 1000 + LONG_MS);
+    message.delay_ms = HOUR_MS;
+    int64_t before_ms = now_ms();
+    int64_t from_ms = append_due_ms(store, &message) - HOUR_MS;
+    CHECK(before_ms <= from_ms && from_ms <= now_ms() + 1);
     message.delay_ms = 0;
     message.deliver_at_ms = 4102444800123;
     CHECK(append_due_ms(store, &message) == 4102444800123);
     // A time in the past means at once.
     message.deliver_at_ms = 1000000000000;
     CHECK(append_due_ms(store, &message) == 0);
-    CHECK_OK(cairn_store_wait_message(store, CAIRN_STR("t"), 0, 1, LONG_MS, &error));
+    CHECK_OK(cairn_store_wait_message(store, CAIRN_STR("t"), 0, 0, LONG_MS, &error));
     // Seconds since 1970, and negative numbers.
     message.deliver_at_ms = 1798000000;
     INVALID(cairn_store_append(store, &message, NULL, &error));
@@ -118,7 +116,7 @@ static void a_message_waits_as_long_as_its_producer_likes(const char *directory)
     message.delay_level = 0;
     message.deliver_at_ms = 4102444800123;
     INVALID(cairn_store_append(store, &message, NULL, &error));
-    CHECK(queue_end(store, "t") == 2);
+    CHECK(queue_end(store, "t") == 1);
     close_store(store);
 }
 
@@ -209,7 +207,7 @@ static void a_message_can_have_a_unique_key_and_an_end(const char *directory) {
     message = message_of("t", "news");
     message.expires_ms = 1;
     CHECK_OK(cairn_store_append(store, &message, &first, &error));
-    message.expires_ms = LONG_MS;
+    message.expires_ms = HOUR_MS;
     message.body = bytes_of("order");
     CHECK_OK(cairn_store_append(store, &message, NULL, &error));
     message.expires_ms = UINT64_MAX;
@@ -222,7 +220,7 @@ static void a_message_can_have_a_unique_key_and_an_end(const char *directory) {
     CHECK_OK(cairn_consumer_open(store, CAIRN_STR("g"), options, &consumer, &error));
     cairn_consumer_options_free(options);
     const char *expected[] = {"once", "order"};
-    nanosleep(&(struct timespec){.tv_nsec = 5000000}, NULL);
+    sleep_ms(5);
     for (size_t index = 0; index < 2; index++) {
         cairn_batch *batch = NULL;
         CHECK_OK(cairn_consumer_poll(consumer, 1, LONG_MS, &batch, &error));

@@ -57,7 +57,7 @@ int main(int argc, char **argv) {
     OK(cairn_options_set_flush_mode(options, CAIRN_FLUSH_MODE_SYNC));
     OK(cairn_options_set_append_lock(options, CAIRN_APPEND_LOCK_SPIN));
     OK(cairn_options_set_damage_policy(options, CAIRN_DAMAGE_POLICY_TRUNCATE));
-    OK(cairn_options_set_sync_flush_timeout_ms(options, 10000));
+    OK(cairn_options_set_sync_flush_timeout_ms(options, LONG_MS));
     OK(cairn_options_set_max_message_size_bytes(options, 100));
     OK(cairn_options_set_transient_store_pool_enable(options, 0));
     OK(cairn_options_set_append_record_crc(options, 1));

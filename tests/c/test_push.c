@@ -1,9 +1,7 @@
 // Push consumers: a message whose callback fails is delivered again. A callback may call the
 // library and may take long, but cannot close its own consumer. No callback runs after the end.
 #include <pthread.h>
-#include <sched.h>
 #include <stdatomic.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "check.h"
@@ -30,9 +28,7 @@ static int32_t process(const cairn_batch *batch, void *user_data) {
     cairn_message_view view = view_at(batch, 0);
     int number = number_at(batch, 0);
     CHECK(same_text(cairn_delivery_topic(batch, 0), "t"));
-    while (atomic_load(&own->push) == NULL) {
-        sched_yield();
-    }
+    WAIT_UNTIL(atomic_load(&own->push) != NULL);
     INVALID(cairn_push_consumer_close(atomic_load(&own->push), &error));
     if (view.reconsume_times == 0) {
         // Every number other than success is a failure.
@@ -69,9 +65,7 @@ static void what_fails_comes_again(const char *directory, size_t threads) {
     for (int number = 0; number < COUNT; number++) {
         append_number(store, "t", number % 3, number);
     }
-    while (atomic_load(&own->done) < COUNT) {
-        sched_yield();
-    }
+    WAIT_UNTIL(atomic_load(&own->done) >= COUNT);
     CHECK_OK(cairn_push_consumer_close(atomic_load(&own->push), &error));
     CHECK_OK(cairn_push_consumer_close(atomic_load(&own->push), &error));
     atomic_store(&own->ended, true);
@@ -120,11 +114,9 @@ static int32_t take_long(const cairn_batch *batch, void *user_data) {
     worker *own = user_data;
     cairn_message_view view = view_at(batch, 0);
     atomic_fetch_add(&own->calls, 1);
-    while (view.body.data[0] == '0' && !atomic_load(&own->may_go_on)) {
-        sched_yield();
-    }
+    WAIT_UNTIL(view.body.data[0] != '0' || atomic_load(&own->may_go_on));
     if (view.body.data[0] == '2') {
-        nanosleep(&(struct timespec){0, 200 * 1000 * 1000}, NULL);
+        sleep_ms(200);
     }
     atomic_fetch_add(&own->done, 1);
     return CAIRN_CONSUME_STATUS_SUCCESS;
@@ -139,25 +131,25 @@ static void a_callback_may_take_long(const char *directory) {
     int64_t committed = -1;
     cairn_store *store = open_quick(directory, "long");
     cairn_consumer_options *options = from_first("t");
-    CHECK_STATUS(CAIRN_STATUS_OK, cairn_consumer_options_set_consume_timeout_ms(options, 1000));
+    CHECK_STATUS(CAIRN_STATUS_OK, cairn_consumer_options_set_consume_timeout_ms(options, 20));
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_consumer_options_set_max_reconsume_times(options, 0));
     CHECK_OK(cairn_push_consumer_start(store, CAIRN_STR("g"), options, take_long, &own, 2, 1, &push,
                                        &error));
     cairn_consumer_options_free(options);
     append_number(store, "t", 0, 0);
-    CHECK_OK(cairn_store_wait_message(store, CAIRN_STR("%DLQ%g"), 0, 0, 20000, &error));
+    CHECK_OK(cairn_store_wait_message(store, CAIRN_STR("%DLQ%g"), 0, 0, LONG_MS, &error));
     append_number(store, "t", 1, 1);
-    while (atomic_load(&own.done) < 1) {
-        sched_yield();
-    }
+    WAIT_UNTIL(atomic_load(&own.done) >= 1);
     atomic_store(&own.may_go_on, true);
-    while (atomic_load(&own.done) < 2) {
-        sched_yield();
-    }
+    WAIT_UNTIL(atomic_load(&own.done) >= 2);
+    cairn_push_consumer_free(push);
+    // This consumer has the default timeout, so only an acknowledgement can move its offset.
+    options = from_first("t");
+    CHECK_OK(cairn_push_consumer_start(store, CAIRN_STR("g"), options, take_long, &own, 2, 1, &push,
+                                       &error));
+    cairn_consumer_options_free(options);
     append_number(store, "t", 2, 2);
-    while (atomic_load(&own.calls) < 3) {
-        sched_yield();
-    }
+    WAIT_UNTIL(atomic_load(&own.calls) >= 3);
     close_store(store);
     CHECK(atomic_load(&own.done) == 3);
     cairn_push_consumer_free(push);
@@ -186,9 +178,7 @@ static void a_stop_is_no_failed_try(const char *directory) {
                                        &push, &error));
     cairn_consumer_options_free(options);
     append_number(store, "t", 0, 0);
-    while (atomic_load(&calls) < 3) {
-        sched_yield();
-    }
+    WAIT_UNTIL(atomic_load(&calls) >= 3);
     CHECK_OK(cairn_push_consumer_close(push, &error));
     cairn_push_consumer_free(push);
     close_store(store);

@@ -12,7 +12,7 @@ static void settle(cairn_store *store) {
     cairn_error *error = NULL;
     cairn_positions positions = CAIRN_POSITIONS_INIT;
     CHECK_OK(cairn_store_positions(store, &positions, &error));
-    CHECK_OK(cairn_store_wait_dispatched(store, positions.max_offset, 10000, &error));
+    CHECK_OK(cairn_store_wait_dispatched(store, positions.max_offset, LONG_MS, &error));
     CHECK_OK(cairn_store_positions(store, &positions, &error));
     CHECK(positions.dispatched_offset == positions.max_offset);
     CHECK_OK(cairn_store_check_dispatch(store, &error));

@@ -5,8 +5,6 @@
 
 #define READ_ONLY(call) CHECK_FAILS(CAIRN_STATUS_READ_ONLY, call)
 
-enum { WAIT_MS = 30000 };
-
 static void append(cairn_store *store, const char *body) {
     cairn_error *error = NULL;
     cairn_message message = message_of("t", body);
@@ -19,7 +17,7 @@ static void append(cairn_store *store, const char *body) {
 static void follow(cairn_tail *tail, const char *body) {
     cairn_error *error = NULL;
     cairn_batch *batch = NULL;
-    CHECK_OK(cairn_tail_next(tail, 100, WAIT_MS, &batch, &error));
+    CHECK_OK(cairn_tail_next(tail, 100, LONG_MS, &batch, &error));
     cairn_message_view view = view_at(batch, 0);
     CHECK(cairn_batch_len(batch) == 1 && same_bytes(view.body, body));
     cairn_batch_free(batch);

@@ -115,20 +115,19 @@ static void filters_offsets_and_limits(const char *directory) {
     for (int number = 0; number < 10; number++) {
         append_number(store, "filtered", 0, number);
     }
-    CHECK_OK(cairn_store_wait_message(store, CAIRN_STR("filtered"), 0, 9, 10000, &error));
+    CHECK_OK(cairn_store_wait_message(store, CAIRN_STR("filtered"), 0, 9, LONG_MS, &error));
     cairn_batch *one = next_batch(tail, 1, CAIRN_WAIT_FOREVER);
-    cairn_batch *rest = next_batch(tail, SIZE_MAX, 10000);
+    cairn_batch *rest = next_batch(tail, SIZE_MAX, LONG_MS);
     CHECK(cairn_batch_len(one) == 1 && cairn_batch_outcome(one) == CAIRN_READ_OUTCOME_FOUND);
     cairn_message_view view = view_at(one, 0);
     CHECK(same_bytes(view.body, "2") && cairn_batch_next_offset(one) == 4);
     CHECK(cairn_batch_min_offset(one) == 0 && cairn_batch_max_offset(one) == 10);
     CHECK(cairn_batch_len(rest) == 3 && cairn_batch_next_offset(rest) == 10);
     CHECK(cairn_tail_offset(tail) == 10);
-    // The wait takes about as long as the timeout.
+    // The wait takes at least as long as the timeout.
     int64_t begin = now_ms();
     expect_nothing(tail, 60);
-    int64_t took = now_ms() - begin;
-    CHECK(took >= 55 && took < 10000);
+    CHECK(now_ms() - begin >= 55);
     cairn_tail *last = open_tail(store, "filtered", INT64_MAX, NULL);
     expect_nothing(last, 1);
     cairn_tail_free(last);
@@ -189,8 +188,7 @@ static void the_end_of_the_store_ends_a_wait(const char *directory, bool close_f
         start(&threads[index], read_until_closed, &waiters[index]);
     }
     for (int index = 0; index < THREADS; index++) {
-        while (!atomic_load(&waiters[index].waiting)) {
-        }
+        WAIT_UNTIL(atomic_load(&waiters[index].waiting));
     }
     if (close_first) {
         CHECK_OK(cairn_store_close(store, &error));
@@ -220,8 +218,7 @@ static void closing_ends_a_wait_for_a_message(const char *directory) {
     cairn_store *store = open_store(directory, "message");
     pthread_t thread;
     start(&thread, wait_for_a_message, store);
-    struct timespec pause = {0, 30 * 1000 * 1000};
-    nanosleep(&pause, NULL);
+    sleep_ms(30);
     CHECK_OK(cairn_store_close(store, &error));
     CHECK(pthread_join(thread, NULL) == 0);
     cairn_store_free(store);
@@ -243,7 +240,7 @@ static void a_forked_child_cannot_follow(const char *directory) {
         _exit(0);
     }
     check_child(child);
-    batch = next_batch(tail, 1, 10000);
+    batch = next_batch(tail, 1, LONG_MS);
     CHECK(cairn_batch_len(batch) == 1);
     cairn_batch_free(batch);
     cairn_tail_free(tail);

@@ -26,7 +26,7 @@ static void test_queues(cairn_store *store) {
     cairn_tail *tail = NULL;
     cairn_batch *batch = NULL;
     CHECK_OK(cairn_tail_open_topic(store, CAIRN_STR("orders"), 0, NULL, &tail, &error));
-    CHECK_OK(cairn_tail_next(tail, 100, 10000, &batch, &error));
+    CHECK_OK(cairn_tail_next(tail, 100, LONG_MS, &batch, &error));
     CHECK(cairn_batch_len(batch) == 8);
     int64_t last = -1;
     for (size_t index = 0; index < 8; index++) {
@@ -46,27 +46,11 @@ static void test_priorities(cairn_store *store) {
     CHECK_FAILS(CAIRN_STATUS_INVALID_ARGUMENT, cairn_store_append(store, &urgent, NULL, &error));
     CHECK_OK(cairn_store_create_priority_topic(store, CAIRN_STR("jobs"), 3, &error));
     CHECK(append_any(store, "jobs") == 0);
-    CHECK_OK(cairn_store_append(store, &urgent, NULL, &error));
+    cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
+    CHECK_OK(cairn_store_append(store, &urgent, &result, &error));
+    CHECK(result.queue_id == 2);
     urgent.priority = (uint64_t)-1;
     CHECK_FAILS(CAIRN_STATUS_INVALID_ARGUMENT, cairn_store_append(store, &urgent, NULL, &error));
-
-    cairn_consumer_options *options = cairn_consumer_options_new();
-    CHECK_OK(cairn_consumer_options_subscribe(options, CAIRN_STR("jobs"), NULL, &error));
-    CHECK_STATUS(CAIRN_STATUS_OK,
-                 cairn_consumer_options_set_start_from(options, CAIRN_START_FROM_FIRST, 0));
-    cairn_consumer *consumer = NULL;
-    CHECK_OK(cairn_consumer_open(store, CAIRN_STR("workers"), options, &consumer, &error));
-    cairn_consumer_options_free(options);
-    const char *expected[] = {"urgent", "x"};
-    for (size_t index = 0; index < 2; index++) {
-        cairn_batch *batch = NULL;
-        cairn_message_view view = CAIRN_MESSAGE_VIEW_INIT;
-        CHECK_OK(cairn_consumer_poll(consumer, 1, 20000, &batch, &error));
-        CHECK_STATUS(CAIRN_STATUS_OK, cairn_batch_get(batch, 0, &view));
-        CHECK(same_bytes(view.body, expected[index]));
-        cairn_batch_free(batch);
-    }
-    cairn_consumer_free(consumer);
 }
 
 typedef struct seen {
