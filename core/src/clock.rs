@@ -8,6 +8,9 @@
 //!    [`Clock::age_ms`].
 //! 3. Waits in an open store use [`Clock::steady_ms`]. If there are only wall clock times,
 //!    [`Jumps`] says how far they are off.
+//!
+//! Consumer groups measure their timeouts, pauses and rate limits with [`Clock::now`]. The timeout
+//! of a call that blocks, such as a poll, is always real time.
 
 mod jumps;
 
@@ -38,6 +41,11 @@ pub(crate) trait Clock: Debug + Send + Sync {
     fn monotonic_ms(&self) -> u64;
     /// Like [`Clock::monotonic_ms`], but also counts the time while the machine is suspended.
     fn steady_ms(&self) -> u64;
+    /// The present time of consumer groups. This clock never goes back.
+    fn now(&self) -> Instant;
+    /// The real time at which [`Clock::now`] reaches `time`, if this clock runs normally from now
+    /// on. Threads sleep until then, and read the clock again.
+    fn real_time(&self, time: Instant) -> Instant;
     /// The age of a wall clock time, in milliseconds. 0 for a time in the future.
     fn age_ms(&self, time_ms: i64) -> u64 {
         u64::try_from(self.wall_ms().saturating_sub(time_ms)).unwrap_or(0)
@@ -123,6 +131,14 @@ impl Clock for SystemClock {
 
     fn steady_ms(&self) -> u64 {
         steady_ms().unwrap_or_else(since_start_ms)
+    }
+
+    fn now(&self) -> Instant {
+        Instant::now()
+    }
+
+    fn real_time(&self, time: Instant) -> Instant {
+        time
     }
 }
 

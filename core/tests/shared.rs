@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use cairnlog::{
     ANY_QUEUE, ConsumeMode, ConsumeStatus, ConsumerOffsets, ConsumerOptions, Delivery, FlushMode,
     Message, PROPERTY_ERROR, PhysicalOffset, PushOptions, QueueOffset, ReadRequest, Role,
-    StartFrom, Status, Store, StoreOptions, TransactionAnswer, TransactionCheck,
+    StartFrom, Status, Store, StoreOptions,
 };
 use rustix::time::{ClockId, Timespec, clock_gettime};
 
@@ -522,46 +522,6 @@ fn a_transaction_ends_with_the_next_writer() {
     assert_eq!(two.next_queue_offset("t", 0).get(), 1);
     assert!(two.open_transactions().unwrap().is_empty());
     two.close().unwrap();
-}
-
-/// The writer has no checker, and goes after the first check.
-#[test]
-fn a_checker_in_another_process_is_asked() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut options = options();
-    (options.transaction_timeout_ms, options.transaction_check_interval_ms) = (100, 100);
-    let one = Store::open(directory.path(), &options).unwrap();
-    let two = Store::open(directory.path(), &options).unwrap();
-    for body in [b"yes", b"no!"] {
-        drop(two.begin_transaction(&Message::new("t", body)).unwrap());
-    }
-    let (sender, asked) = channel();
-    let decide = move |check: &TransactionCheck| {
-        let body = check.message().body().to_vec();
-        assert_eq!((check.topic(), check.queue_id()), ("t", 0));
-        let answer = match (check.times(), &body[..]) {
-            (1, _) => TransactionAnswer::Unknown,
-            (_, b"yes") => TransactionAnswer::Commit,
-            _ => TransactionAnswer::Rollback,
-        };
-        sender.send((body, check.times())).unwrap();
-        answer
-    };
-    two.set_transaction_checker(Arc::new(decide)).unwrap();
-    let next = || asked.recv_timeout(Duration::from_secs(20)).unwrap();
-    assert_eq!([next(), next()], [(b"yes".to_vec(), 1), (b"no!".to_vec(), 1)]);
-    one.close().unwrap();
-    let mut second = [next(), next()];
-    second.sort();
-    assert_eq!(second, [(b"no!".to_vec(), 2), (b"yes".to_vec(), 2)]);
-    let begin = Instant::now();
-    while !two.open_transactions().unwrap().is_empty() {
-        assert!(begin.elapsed() < Duration::from_secs(20));
-        thread::sleep(Duration::from_millis(1));
-    }
-    assert_eq!(two.next_queue_offset("t", 0).get(), 1);
-    two.close().unwrap();
-    assert!(asked.recv().is_err(), "the checker was not dropped");
 }
 
 /// Whichever consumer dies, each message is done once. Only what a dead process had in hand begins

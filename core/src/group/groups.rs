@@ -232,7 +232,7 @@ impl Groups {
         let mut state = group.state.lock();
         let begun = self.begin(&group, &mut state, options, (writer, reading))?;
         if keeps_offsets && state.is_empty() && self.offsets.is_mixed(name) {
-            state.expect_others(wants.topics.keys(), Instant::now());
+            state.expect_others(wants.topics.keys(), reading.clock.now());
         }
         let member = state.join(wants);
         let without_queue = state.topics_without_queue(member);
@@ -384,10 +384,10 @@ impl Groups {
 
     /// Removes a member. A group without members is dropped from memory. Its next member goes on at
     /// the saved offsets.
-    pub(super) fn leave(&self, group: &Group, member: MemberId) {
+    pub(super) fn leave(&self, group: &Group, member: MemberId, now: Instant) {
         let mut active = self.active.lock();
         let mut state = group.state.lock();
-        state.leave(member, Instant::now());
+        state.leave(member, now);
         self.take_offsets(group, &mut state);
         if state.is_empty() {
             active.remove(&group.key());

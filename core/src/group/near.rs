@@ -135,7 +135,7 @@ impl Near {
     /// Takes messages in hand that the consumer got from an earlier writer of the store. Returns
     /// them as this writer knows them, without those that it cannot have.
     pub(crate) fn claim(&self, held: Vec<HandedOut>) -> Vec<HandedOut> {
-        let (member, now) = (&self.member, Instant::now());
+        let (member, now) = (&self.member, self.member.now());
         let mut state = member.group.state.lock();
         let claim = |mut one: HandedOut| {
             let key = (one.topic.clone(), one.queue_id);
@@ -219,7 +219,7 @@ impl Near {
         ServiceThread::start("cairn-timeouts", signal, body, on_panic)
     }
 
-    /// Messages of the first queue that has any.
+    /// Messages of the first queue that has any. `now` is the store's time, `deadline` real time.
     pub(super) fn take(
         &self,
         max_messages: usize,
@@ -232,7 +232,7 @@ impl Near {
             let mut is_busy = false;
             let round = group.state.lock().round(id, now);
             for step in round {
-                let next = group.state.lock().next_turn(id, step, Instant::now());
+                let next = group.state.lock().next_turn(id, step, self.member.now());
                 match next {
                     Next::Turn(turn) => match self.member.read(turn, max_messages) {
                         Ok(found) if found.is_empty() => {}
@@ -290,7 +290,7 @@ impl Near {
         }
         // The messages after the first failed one must wait, too.
         let pause = pause.unwrap_or(Duration::from_millis(self.options.suspend_queue_ms));
-        let until = Instant::now() + pause;
+        let until = self.member.now() + pause;
         let mut state = group.state.lock();
         state.change(first.place, |position| position.fail(id, first.offset, &failed));
         if !failed.is_empty() {
@@ -323,11 +323,11 @@ impl Near {
         let state = group.state.lock();
         waits.push(WaitFuture::new(Arc::clone(&group.changed), state.generation() + 1));
         let assigned = state.assigned(self.member.id);
-        let due = state.next_change(self.member.id, Instant::now());
+        let due = state.next_change(self.member.id, self.member.now());
         drop(state);
         let ends = assigned.iter().filter_map(|(topic, queue_id)| queues.end_of(topic, *queue_id));
         waits.extend(ends.map(|end| next(end).watching(&self.member.dispatcher)));
-        ConsumerWait::new(waits, due)
+        ConsumerWait::new(waits, due.map(|due| self.member.reading.clock.real_time(due)))
     }
 }
 
@@ -341,9 +341,10 @@ impl Member for Near {
     }
 
     fn poll(&self, max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>> {
+        let clock = &*self.member.reading.clock;
         // Each wait must notice what happens after this time.
-        let mut looked = Instant::now();
-        let deadline = looked.checked_add(timeout);
+        let mut looked = clock.now();
+        let deadline = clock.real_time(looked).checked_add(timeout);
         let (group, id) = (&self.member.group, self.member.id);
         let dispatcher = &self.member.dispatcher;
         let mut was_blocked = false;
@@ -364,14 +365,14 @@ impl Member for Near {
                 return Ok(found);
             }
             let blocked = dispatcher.blocked();
-            let now = Instant::now();
+            let now = clock.now();
             if group.state.lock().is_forgetful(id, now) {
                 let (group, max_in_hand) = (&*group.name, self.options.max_in_hand);
                 let what = "a consumer gets no more messages until it acknowledges some of those \
                             that it has in hand";
                 tracing::warn!(group, max_in_hand, "{what}");
             }
-            if was_blocked || deadline.is_some_and(|deadline| deadline <= now) {
+            if was_blocked || deadline.is_some_and(|deadline| deadline <= clock.real_time(now)) {
                 let error = group.state.lock().error(id).or(blocked);
                 return error.map_or(Ok(Vec::new()), Err);
             }
@@ -381,7 +382,8 @@ impl Member for Near {
                 false => group.state.lock().next_change(id, looked),
             };
             looked = now;
-            let until = [deadline, change].into_iter().flatten().min();
+            let until =
+                [deadline, change.map(|time| clock.real_time(time))].into_iter().flatten().min();
             dispatcher.wait_past(dispatched, seen, until, || {
                 self.is_closed()
                     || self.member.groups.is_ending()
@@ -427,7 +429,7 @@ impl Member for Near {
             for one in deliveries {
                 let (id, offset) = (self.member.id, one.offset);
                 state.change(one.place, |position| position.give_back(id, offset, one.epoch));
-                state.pause(one.place, Instant::now() + PAUSE_AFTER_ERROR);
+                state.pause(one.place, self.member.now() + PAUSE_AFTER_ERROR);
             }
             self.member.unlock(state);
             self.member.wake_others();
@@ -461,7 +463,7 @@ impl Member for Near {
             timeouts.stop_and_join();
         }
         if !self.left.swap(true, Ordering::AcqRel) {
-            self.member.groups.leave(&self.member.group, self.member.id);
+            self.member.groups.leave(&self.member.group, self.member.id, self.member.now());
             self.member.wake_others();
         }
     }
@@ -496,7 +498,7 @@ impl Member for Near {
             let what = if self.is_closed() { "consumer" } else { "store" };
             return Err(Error::new(Status::StoreClosed, format!("the {what} was closed")));
         }
-        let found = self.take(max_messages, Instant::now(), None)?;
+        let found = self.take(max_messages, self.member.now(), None)?;
         Ok(if found.is_empty() { Polled::Nothing(wait) } else { Polled::Messages(found) })
     }
 }
@@ -511,6 +513,10 @@ impl Drop for Near {
 }
 
 impl Membership {
+    fn now(&self) -> Instant {
+        self.reading.clock.now()
+    }
+
     fn wake_others(&self) {
         self.group.wake_tasks();
         self.dispatcher.interrupt();
@@ -531,7 +537,7 @@ impl Membership {
         loop {
             let wanted = max_messages.min(turn.room);
             let batch = self.read_batch(&turn.key, turn.free.start, wanted, &turn.filter);
-            let now = Instant::now();
+            let now = self.now();
             let batch = match batch {
                 Ok(batch) => batch,
                 Err(error) => {
@@ -721,7 +727,7 @@ impl Membership {
     /// for the next ones.
     fn send_back_overdue(&self) -> Result<Option<Duration>> {
         self.writer.check_readable()?;
-        let looked = Instant::now();
+        let looked = self.now();
         let overdue = self.group.state.lock().begin_returns(looked);
         let mut failure = None;
         for message in overdue {
@@ -739,7 +745,7 @@ impl Membership {
         self.wake_others();
         // Other messages may have become overdue meanwhile.
         let next = self.group.state.lock().next_change(self.id, looked);
-        failure.map_or(Ok(next.map(|next| next.saturating_duration_since(Instant::now()))), Err)
+        failure.map_or(Ok(next.map(|next| next.saturating_duration_since(self.now()))), Err)
     }
 }
 
@@ -750,7 +756,7 @@ impl Extendable for Membership {
         }
         let (offset, epoch) = (message.offset, message.epoch);
         let place = usize::try_from(message.place).unwrap_or(usize::MAX);
-        let due = Instant::now().checked_add(time);
+        let due = self.now().checked_add(time);
         let mut state = self.group.state.lock();
         let was_held = state.change(place, |position| position.extend(self.id, offset, epoch, due));
         self.unlock(state);

@@ -33,6 +33,7 @@ use shared::office::Office;
 use shared::visitors::Visitors;
 
 use crate::checkpoint::{CheckpointFile, UNTRUSTED_CACHE};
+use crate::clock::{Clock, SystemClock};
 use crate::commit_log::next_offsets;
 use crate::commit_log::recover::RecoveryReport;
 use crate::consume_queue::without_queues;
@@ -177,9 +178,7 @@ impl Store {
     ///   [`Status::FileTooLarge`]: a system call failed.
     pub fn open(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Self> {
         if options.shared {
-            return Ok(Self {
-                access: Access::Shared(Arc::new(Shared::open(path.as_ref(), options)?)),
-            });
+            return Self::open_shared(path.as_ref(), options, Arc::new(SystemClock));
         }
         Self::open_in(path.as_ref(), options, &Environment::of_this_machine())
     }
@@ -236,6 +235,14 @@ impl Store {
                 Err(Error::new(Status::InvalidArgument, what))
             }
         }
+    }
+
+    pub(crate) fn open_shared(
+        path: &Path,
+        options: &StoreOptions,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self> {
+        Ok(Self { access: Access::Shared(Arc::new(Shared::open(path, options, clock)?)) })
     }
 
     pub(crate) fn open_in(

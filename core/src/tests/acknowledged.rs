@@ -178,10 +178,10 @@ fn a_time_limit_that_ends_while_another_message_goes_back_is_noticed() {
     let held = consumer.poll(2, LONG).unwrap();
     let mut retries = store.scan(store.max_offset()).unwrap();
     let sync = scene.disk.hold(Call::SyncData, "commitlog", Hits::From(1));
-    let time = Duration::from_millis(300);
-    assert!(held[1].extend(time) && held[0].extend(Duration::from_millis(1)));
+    assert!(held[1].extend(Duration::from_secs(600)) && held[0].extend(Duration::from_millis(1)));
+    scene.clock.advance_monotonic(1);
     sync.wait_for_call();
-    std::thread::sleep(time);
+    scene.clock.advance_monotonic(600_000);
     sync.open();
     for _ in &held {
         assert!(retries.next_timeout(LONG).unwrap().is_some());

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::thread::{self, ThreadId};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::{Condvar, Mutex};
 
@@ -447,6 +447,7 @@ pub(super) struct TestClock {
     monotonic_ms: AtomicU64,
     steady_ms: AtomicU64,
     local_hour: AtomicU32,
+    now: Mutex<Instant>,
 }
 
 impl TestClock {
@@ -457,6 +458,7 @@ impl TestClock {
             monotonic_ms: AtomicU64::new(1000),
             steady_ms: AtomicU64::new(5000),
             local_hour: AtomicU32::new(12),
+            now: Mutex::new(Instant::now()),
         }
     }
 
@@ -483,9 +485,11 @@ impl TestClock {
         self.local_hour.store(hour, Ordering::SeqCst);
     }
 
-    /// Advances the monotonic clock.
+    /// Advances the monotonic clock, and with it the time of consumer groups. This wakes no thread.
+    /// A thread that waits for a timeout sleeps for the time that was left when it last looked.
     pub(super) fn advance_monotonic(&self, by_ms: u64) {
         self.monotonic_ms.fetch_add(by_ms, Ordering::SeqCst);
+        *self.now.lock() += Duration::from_millis(by_ms);
     }
 }
 
@@ -500,6 +504,14 @@ impl Clock for TestClock {
 
     fn steady_ms(&self) -> u64 {
         self.steady_ms.load(Ordering::SeqCst)
+    }
+
+    fn now(&self) -> Instant {
+        *self.now.lock()
+    }
+
+    fn real_time(&self, time: Instant) -> Instant {
+        Instant::now() + time.saturating_duration_since(self.now())
     }
 
     fn local_hour(&self) -> Option<u32> {

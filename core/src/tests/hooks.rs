@@ -24,12 +24,12 @@ impl Store {
     }
 
     fn schedule(&self) -> Option<&ScheduleMessageService> {
-        self.own().unwrap().delays.as_ref()?.made().map(|delays| &**delays)
+        self.here().unwrap().delays.as_ref()?.made().map(|delays| &**delays)
     }
 
     /// Delivers the delayed messages that are due, as the service thread does.
     pub(crate) fn deliver_due(&self) -> Option<Duration> {
-        self.schedule()?.round(&self.own().unwrap().writer)
+        self.schedule()?.round(&self.here().unwrap().writer)
     }
 
     /// Whether the thread that delivers delayed messages was started.

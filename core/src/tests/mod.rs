@@ -16,6 +16,7 @@ mod faults;
 mod following;
 mod foreign_files;
 mod group_commit;
+mod group_timeouts;
 mod groups;
 mod impossible;
 mod index;
@@ -51,3 +52,6 @@ mod transaction_checks;
 mod transactions;
 mod tried_again;
 mod unwaited;
+
+/// How long a test waits for something that must happen. Only a hang takes so long.
+pub(crate) const PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);

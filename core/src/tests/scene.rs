@@ -76,6 +76,12 @@ impl Scene {
         Store::open_in(self.path(), &self.options, &environment)
     }
 
+    /// Opens the store with the option `shared`, on the clock of the scene and on the real disk.
+    pub(super) fn open_shared(&self) -> Store {
+        let options = StoreOptions { shared: true, ..self.options.clone() };
+        Store::open_shared(self.path(), &options, self.clock.clone()).unwrap()
+    }
+
     /// Returns a scene with a copy of the directory as it is now. This is the state after a kill of
     /// the process.
     pub(super) fn copy(&self) -> Self {

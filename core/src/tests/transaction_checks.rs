@@ -618,3 +618,41 @@ fn the_end_of_work_commits_or_fails() {
     }
     assert_eq!(bodies(&store, "orders", 3), [&b"committed"[..], b"open"]);
 }
+
+/// The leader of a shared store has no checker, and closes after the first check.
+#[test]
+fn a_checker_in_another_process_is_asked() {
+    let mut scene = Scene::new(FlushMode::Sync);
+    scene.options.transaction_timeout_ms = 100;
+    scene.options.transaction_check_interval_ms = 100;
+    let [one, two] = [(); 2].map(|()| scene.open_shared());
+    for body in [b"yes", b"no!"] {
+        drop(two.begin_transaction(&Message::new("t", body)).unwrap());
+    }
+    let (sender, asked) = mpsc::channel();
+    let decide = move |check: &TransactionCheck| {
+        let body = check.message().body().to_vec();
+        assert_eq!((check.topic(), check.queue_id()), ("t", 0));
+        let answer = match (check.times(), &body[..]) {
+            (1, _) => TransactionAnswer::Unknown,
+            (_, b"yes") => TransactionAnswer::Commit,
+            _ => TransactionAnswer::Rollback,
+        };
+        sender.send((body, check.times())).unwrap();
+        answer
+    };
+    two.set_transaction_checker(Arc::new(decide)).unwrap();
+    let next = || asked.recv_timeout(PATIENCE).unwrap();
+    wait(&scene, 100);
+    assert_eq!([next(), next()], [(b"yes".to_vec(), 1), (b"no!".to_vec(), 1)]);
+    one.close().unwrap();
+    assert_eq!(two.open_transactions().unwrap().len(), 2);
+    wait(&scene, 100);
+    let mut second = [next(), next()];
+    second.sort();
+    assert_eq!(second, [(b"no!".to_vec(), 2), (b"yes".to_vec(), 2)]);
+    super::scene::eventually("both have ended", || two.open_transactions().unwrap().is_empty());
+    assert_eq!(two.next_queue_offset("t", 0).get(), 1);
+    two.close().unwrap();
+    assert!(asked.recv().is_err(), "the checker was not dropped");
+}

@@ -379,38 +379,6 @@ fn wait_until(mut is_true: impl FnMut() -> bool) {
     }
 }
 
-#[test]
-fn what_a_listener_hangs_on_is_sent_back_and_the_others_go_on() {
-    let directory = tempfile::tempdir().unwrap();
-    let store = open(directory.path());
-    append(&store, 0, &["hangs"]);
-    let (gate, calls) = (Arc::new(Gate::default()), Arc::new(Mutex::new(Vec::new())));
-    let listener = {
-        let (gate, calls) = (Arc::clone(&gate), Arc::clone(&calls));
-        move |deliveries: &[Delivery]| {
-            let delivery = &deliveries[0];
-            calls.lock().unwrap().push((body(delivery), delivery.reconsume_times()));
-            if body(delivery) == "hangs" {
-                gate.pass();
-            }
-            ConsumeStatus::Success
-        }
-    };
-    let mut options = first("t");
-    options.consume_timeout_ms = 50;
-    options.max_reconsume_times = 1;
-    let push = PushOptions { threads: 3, max_batch: 1 };
-    let consumer = store.push_consumer("g", options, push, Arc::new(listener)).unwrap();
-    let dead = store.consumer("undertaker", first("%DLQ%g")).unwrap();
-    assert_eq!(drain_one(&dead), "hangs");
-    append(&store, 0, &["a"]);
-    wait_until(|| calls.lock().unwrap().len() == 3);
-    let expected = [("hangs", 0), ("hangs", 1), ("a", 0)].map(|(body, n)| (body.to_owned(), n));
-    assert_eq!(*calls.lock().unwrap(), expected);
-    gate.open();
-    consumer.close();
-}
-
 fn drain_one(consumer: &Consumer) -> String {
     let delivery = consumer.poll(1, LONG).unwrap().remove(0);
     assert!(consumer.acknowledge(&delivery));

@@ -167,7 +167,7 @@ impl FarConsumer {
         let mut before = std::mem::take(&mut *held);
         for message in claimed {
             if let Some(known) = before.remove(&place_of(&message)) {
-                if let Some(left) = known.until.map(|until| until - Instant::now()) {
+                if let Some(left) = known.until.map(|until| until - office.clock.now()) {
                     office.extend_for(visit, message.clone(), milliseconds(left))?;
                 }
                 held.insert(place_of(&message), Held { message, ..known });
@@ -183,7 +183,7 @@ impl FarConsumer {
         if self.is_at_end() {
             return Ok(Some(Vec::new()));
         }
-        let (since, wait_ms) = (Instant::now(), wait.min(LONGEST_WAIT).as_millis() as u64);
+        let (since, wait_ms) = (self.office.clock.now(), wait.min(LONGEST_WAIT).as_millis() as u64);
         let (visit, done) = self.done();
         let found = self.office.poll_for(visit, done.clone(), max_messages as u64, wait_ms)?;
         let Some(found) = found else { return Ok(None) };
@@ -226,7 +226,7 @@ impl FarConsumer {
         };
         let Held { message, since, until, .. } = known.get();
         let limit = Duration::from_millis(self.options.consume_timeout_ms);
-        if until.is_some() || !limit.is_zero() && since.elapsed() > limit / 2 {
+        if until.is_some() || !limit.is_zero() && self.office.clock.now() - *since > limit / 2 {
             return false;
         }
         let mut request = Frame::new();
@@ -344,7 +344,7 @@ impl Extendable for FarConsumer {
         });
         let is_extended = extended.unwrap_or(false);
         if let Some(held) = self.held.lock().get_mut(&place).filter(|_| is_extended) {
-            held.until = Instant::now().checked_add(time);
+            held.until = self.office.clock.now().checked_add(time);
         }
         is_extended
     }

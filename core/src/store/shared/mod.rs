@@ -14,6 +14,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use crate::clock::Clock;
 use crate::codec::RecordView;
 use crate::commit_log::recover::RecoveryReport;
 use crate::error::{Error, Result};
@@ -63,14 +64,18 @@ impl std::fmt::Debug for Shared {
 }
 
 impl Shared {
-    pub(in crate::store) fn open(path: &Path, options: &StoreOptions) -> Result<Self> {
+    pub(in crate::store) fn open(
+        path: &Path,
+        options: &StoreOptions,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self> {
         options.validate()?;
         if options.role != Role::None {
             let what = "a store that processes share has no role in replication";
             return Err(Error::new(Status::InvalidArgument, what)
                 .advise("open it without the option shared, or copy it with `cairnlog backup`"));
         }
-        let office = Office::new(path, options)?;
+        let office = Office::new(path, options, clock)?;
         if let Some(name) = network_file_system(&office.path) {
             let what = format!("processes cannot share a store on a network file system ({name})");
             return Err(Error::new(Status::InvalidArgument, what)
@@ -101,7 +106,11 @@ impl Shared {
             return self;
         }
         if self.child.get().is_none() {
-            match Self::open(&self.office.path, &self.office.options) {
+            match Self::open(
+                &self.office.path,
+                &self.office.options,
+                Arc::clone(&self.office.clock),
+            ) {
                 Ok(opened) => drop(self.child.set(Arc::new(opened))),
                 Err(error) => tracing::error!(%error, "a forked child cannot go on with a store"),
             }

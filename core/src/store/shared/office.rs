@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use super::calls::Calls;
 use super::serving::{Gathering, HOME, Serving};
+use crate::clock::Clock;
 use crate::error::{Error, OrFail, Result};
 use crate::flush::ended;
 use crate::offset::AppendResult;
@@ -53,6 +54,7 @@ pub(in crate::store) struct Office {
     pub(in crate::store) path: PathBuf,
     pub(in crate::store) options: StoreOptions,
     pub(in crate::store) session: Session,
+    pub(in crate::store) clock: Arc<dyn Clock>,
     /// Empty if this process was never the writer.
     hosts: OnceLock<Box<Host>>,
     /// How often this process has looked for a new writer.
@@ -128,13 +130,18 @@ impl SharedWriter for Office {
 }
 
 impl Office {
-    pub(in crate::store) fn new(path: &Path, options: &StoreOptions) -> Result<Arc<Self>> {
+    pub(in crate::store) fn new(
+        path: &Path,
+        options: &StoreOptions,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Arc<Self>> {
         let path = paths::absolute(path)?;
         Ok(Arc::new_cyclic(|own| Self {
             own: Weak::clone(own),
             session: Session::new(path.clone()),
             path,
             options: options.clone(),
+            clock,
             hosts: OnceLock::new(),
             changes: AtomicU64::new(0),
             looking: Mutex::default(),
@@ -239,10 +246,11 @@ impl Office {
             socket = Some(listening.or_fail("cannot listen in", &self.path)?);
             Ok(|| remove_socket(&self.path))
         };
-        let environment = Environment::of_this_machine();
+        let environment =
+            Environment { clock: Arc::clone(&self.clock), ..Environment::of_this_machine() };
         let store = Store::open_when_locked(&self.path, &options, &environment, listen)?;
         // Also if the last writer has removed its socket: it may have gone before they connected.
-        store.own()?.visitors.expect_others();
+        store.own()?.visitors.expect_others(&*self.clock);
         store.own()?.visitors.watch(self.session.id());
         let (store, socket) = (Arc::new(store), socket.ok_or_else(ended)?);
         let (shown, own) = (Arc::downgrade(&store), Weak::clone(&self.own));
@@ -338,6 +346,7 @@ impl Office {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clock::SystemClock;
     use crate::{ConsumerOptions, Message};
 
     fn shared() -> StoreOptions {
@@ -348,7 +357,7 @@ mod tests {
     #[test]
     fn a_process_that_is_becoming_the_writer_does_not_stay_connected_to_itself() {
         let directory = tempfile::tempdir().unwrap();
-        let office = Office::new(directory.path(), &shared()).unwrap();
+        let office = Office::new(directory.path(), &shared(), Arc::new(SystemClock)).unwrap();
         let looking = office.looking.lock();
         let host = office.open().unwrap();
         std::thread::scope(|scope| {

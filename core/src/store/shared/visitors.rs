@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::clock::Clock;
 use crate::error::Result;
 use crate::filter::Filter;
 use crate::group::{
@@ -76,16 +77,16 @@ pub(in crate::store) enum Finish {
 impl Visitors {
     /// Hands out nothing until all living consumers have joined, because they have messages in
     /// hand.
-    pub(in crate::store) fn expect_others(&self) {
-        *self.expected_until.lock() = Some(Instant::now() + TIME_TO_JOIN);
+    pub(in crate::store) fn expect_others(&self, clock: &dyn Clock) {
+        *self.expected_until.lock() = Some(clock.now() + TIME_TO_JOIN);
     }
 
-    fn are_others_expected(&self, store_path: &Path) -> bool {
+    fn are_others_expected(&self, store_path: &Path, clock: &dyn Clock) -> bool {
         let mut expected_until = self.expected_until.lock();
         let Some(until) = *expected_until else { return false };
         let mut joined: Vec<_> = self.consumers.lock().keys().copied().collect();
         joined.sort_unstable();
-        let are_expected = Instant::now() < until && has_other_consumer(store_path, &joined);
+        let are_expected = clock.now() < until && has_other_consumer(store_path, &joined);
         if !are_expected {
             *expected_until = None;
         }
@@ -190,7 +191,7 @@ impl Store {
             visitor.member.acknowledge_at(message);
         }
         let (begin, wait) = (Instant::now(), Duration::from_millis(wait_ms));
-        while inner.visitors.are_others_expected(&inner.path) {
+        while inner.visitors.are_others_expected(&inner.path, &*inner.writer.clock) {
             if begin.elapsed() >= wait {
                 return Ok(Some(Vec::new()));
             }
