@@ -197,14 +197,26 @@ impl Random {
         (self.0 >> 11) % limit
     }
 
-    /// Takes the seed from the environment, or a new one for each run. Prints it, so that a failed
-    /// test shows it.
-    #[allow(clippy::print_stdout, reason = "a test that fails shows how to repeat it")]
-    pub(super) fn seeded() -> Self {
-        let given = std::env::var("CAIRNLOG_SEED").ok().and_then(|seed| seed.parse().ok());
-        let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
-        let seed = given.unwrap_or(now.as_nanos() as u64 | 1);
-        println!("CAIRNLOG_SEED={seed}");
-        Self(seed)
+    /// Takes any seed, also 0. Seeds that differ little give unrelated numbers (SplitMix64).
+    pub(super) fn new(seed: u64) -> Self {
+        let mut state = seed.wrapping_add(0x9E37_79B9_7F4A_7C15);
+        state = (state ^ state >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+        state = (state ^ state >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
+        // Xorshift never leaves the state 0.
+        Self((state ^ state >> 31).max(1))
     }
+
+    /// Begins with [`seed`].
+    pub(super) fn seeded() -> Self {
+        Self::new(seed())
+    }
+}
+
+/// The value of `CAIRNLOG_SEED`, or 1. Prints it, so that a failed test shows it.
+#[allow(clippy::print_stdout, reason = "a test that fails shows how to repeat it")]
+pub(super) fn seed() -> u64 {
+    let given = std::env::var("CAIRNLOG_SEED");
+    let seed = given.map_or(1, |seed| seed.parse().expect("CAIRNLOG_SEED is a whole number"));
+    println!("CAIRNLOG_SEED={seed}");
+    seed
 }

@@ -1,9 +1,8 @@
 //! Runs random operations on a store and compares it with a plain list of messages.
 //!
 //! A seed decides everything. A failure prints its seed and the command that runs it again.
-//! `CAIRNLOG_MODEL_SEED` is the first seed, by default a random one. `CAIRNLOG_MODEL_CASES` is the
-//! number of seeds to run from there. Every fifth seed has the same kind of store. `make model`
-//! runs many seeds.
+//! `CAIRNLOG_SEED` is the first seed, by default 1. `CAIRNLOG_MODEL_CASES` is the number of seeds
+//! to run from there. Every fifth seed has the same kind of store. `make model` runs many seeds.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -21,7 +20,6 @@ mod operations;
 mod pair;
 mod progress;
 
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -35,7 +33,7 @@ use crate::pair::{Pair, SEGMENT};
 use crate::progress::GroupModel;
 
 const CASES: &str = "CAIRNLOG_MODEL_CASES";
-const SEED: &str = "CAIRNLOG_MODEL_SEED";
+const SEED: &str = "CAIRNLOG_SEED";
 const HOUR_MS: u64 = 3_600_000;
 const THREADS: usize = 4;
 
@@ -137,7 +135,7 @@ fn run_seed(seed: u64) -> Option<String> {
 #[test]
 fn the_store_holds_what_a_plain_list_holds() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
-    let first = number(SEED).unwrap_or_else(|| RandomState::new().hash_one(std::process::id()));
+    let first = number(SEED).unwrap_or(1);
     let cases = number(CASES).unwrap_or(20);
     let (next, failure) = (AtomicU64::new(0), Mutex::new(None));
     let work = || {

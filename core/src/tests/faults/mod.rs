@@ -147,7 +147,7 @@ fn number(name: &str) -> Option<u64> {
 }
 
 /// Returns the cases to run.
-fn cases(random: &mut Random) -> Vec<Case> {
+fn cases(seed: u64) -> Vec<Case> {
     let all = std::env::var_os("CAIRNLOG_FAULTS_ALL").is_some();
     let rounds = number("CAIRNLOG_FAULTS_ROUNDS");
     let only = std::env::var("CAIRNLOG_FAULTS_ONLY").ok();
@@ -162,6 +162,11 @@ fn cases(random: &mut Random) -> Vec<Case> {
             for nth in 1..=count + u64::from(all) {
                 let mut failures = failures(call);
                 if !all {
+                    // Each call has its own numbers. Otherwise one call more, which a thread made
+                    // in time for the count, would change the choice for all later ones.
+                    let name = format!("{} {call:?} {nth}", operation.name);
+                    let mut random =
+                        Random::new(seed ^ u64::from(crc32fast::hash(name.as_bytes())) << 32);
                     let skipped = rounds.is_none() && random.below(STRIDE) != 0;
                     let wanted = if skipped { 0 } else { rounds.unwrap_or(1) };
                     while failures.len() as u64 > wanted {
@@ -238,10 +243,9 @@ fn run_all(cases: &[Case]) -> Outcome {
 
 #[test]
 fn whatever_call_fails_nothing_acknowledged_is_lost_and_nothing_hangs() {
-    let mut random = Random::seeded();
-    let seed = random.0;
+    let seed = super::scene::seed();
     let begin = Instant::now();
-    let cases = cases(&mut random);
+    let cases = cases(seed);
     let outcome = run_all(&cases);
     let hit = outcome.hit.into_inner();
     let failed = outcome.failed.into_inner();

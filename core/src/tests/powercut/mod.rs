@@ -43,7 +43,6 @@ mod workloads;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use super::scene::Random;
 use check::{Depth, check};
 use explore::{Explorer, bases};
 use session::Recorded;
@@ -98,7 +97,7 @@ fn what_was_acknowledged_survives_every_power_cut() {
         return repeat(&cut);
     }
     let begin = Instant::now();
-    let seed = Random::seeded().0;
+    let seed = super::scene::seed();
     let most = number_of("CAIRNLOG_POWERCUT_STATES");
     let explorer = Explorer::new(seed, if most.is_some() { 1 } else { STRIDE });
     let most = most.unwrap_or(0);
