@@ -146,9 +146,9 @@ mod tests {
     fn a_listener_is_told_ten_times_a_second_and_at_the_end() {
         let (sender, told) = mpsc::channel();
         let listener = RecoveryListener::new(move |progress| sender.send(progress).unwrap());
+        let started = Instant::now();
         let mut reporter = Reporter::new(&listener);
         reporter.begin(RecoveryPhase::Log, 1000);
-        let started = Instant::now();
         for done in 0..=1000 {
             reporter.look(done);
             std::thread::sleep(Duration::from_micros(300));

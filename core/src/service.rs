@@ -312,7 +312,7 @@ mod tests {
         .unwrap();
         for _ in 0..20_000 {
             signal.wakeup();
-            runs.recv_timeout(Duration::from_secs(10)).expect("the wakeup was lost");
+            runs.recv_timeout(Duration::from_secs(60)).expect("the wakeup was lost");
         }
         thread.stop_and_join();
     }

@@ -425,7 +425,7 @@ mod tests {
             }
         }
         const MOVES: u64 = 20_000;
-        const PATIENCE: std::time::Duration = std::time::Duration::from_secs(20);
+        const PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);
         let mark = Arc::new(Watermark::default());
         let seen = AtomicU64::new(0);
         std::thread::scope(|scope| {

@@ -2,14 +2,17 @@
 //! because it replaces the allocator with one that counts.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod common;
 mod counting;
 
 use std::cell::Cell;
 use std::time::Duration;
 
-use cairnlog::{FlushMode, Message, Store, StoreOptions};
+use cairnlog::{FlushMode, Message, Store};
 
 use counting::Counting;
+
+use crate::common::patient_options;
 
 thread_local! {
     static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
@@ -37,7 +40,7 @@ fn wait_once() {
 }
 
 fn open(directory: &tempfile::TempDir, mode: FlushMode, record_crc: bool, pool: bool) -> Store {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 16 << 20;
     options.flush_mode = mode;
     options.append_record_crc = record_crc;

@@ -3,20 +3,22 @@
 //! test binary of its own because it replaces the allocator with one that counts.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod common;
 mod counting;
 
 use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use cairnlog::{
     AppendResult, Completion, CompletionSink, FlushMode, Message, QueueAppender, Result, Store,
-    StoreOptions,
 };
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use counting::Counting;
+
+use crate::common::{LONG, patient_options};
 
 /// The number of counted messages if appends do not wait for a sync.
 const MANY: u64 = 3_000;
@@ -24,8 +26,6 @@ const MANY: u64 = 3_000;
 const SYNCED: u64 = 400;
 /// The number of completions that a test awaits together.
 const WINDOW: u64 = 256;
-/// Longer than any step of these tests takes.
-const LONG: Duration = Duration::from_secs(60);
 
 /// Whether a thread appends, belongs to a store, or neither.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -146,7 +146,7 @@ struct Scene {
 impl Scene {
     fn new(mode: FlushMode) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let mut options = StoreOptions::default();
+        let mut options = patient_options();
         options.segment_size_bytes = 64 << 20;
         options.flush_mode = mode;
         let store = Store::open(directory.path(), &options).unwrap();

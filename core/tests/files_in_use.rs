@@ -1,6 +1,8 @@
 //! Users move, remove, link and copy the files of an open store.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
+mod common;
+
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
@@ -8,8 +10,10 @@ use std::time::{Duration, Instant};
 
 use cairnlog::{Message, Status, Store, StoreOptions};
 
+use crate::common::{LONG, patient_options};
+
 fn options() -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 65_536;
     options
 }
@@ -47,9 +51,9 @@ fn a_moved_store_goes_on_in_its_own_files() {
     assert_eq!((count(&moved), count(&path)), (310, 1));
 }
 
-/// Appends until the store refuses, for at most ten seconds.
+/// Appends until the store refuses, at most for [`LONG`].
 fn refusal(store: &Store) -> cairnlog::Error {
-    let end = Instant::now() + Duration::from_secs(10);
+    let end = Instant::now() + LONG;
     while Instant::now() < end {
         if let Err(error) = store.append(&Message::new("t", b"small")) {
             return error;
@@ -155,7 +159,7 @@ fn files_are_as_open_to_others_as_their_directory() {
     fs::set_permissions(&path, fs::Permissions::from_mode(0o770)).unwrap();
     let store = Store::open(&path, &options()).unwrap();
     append(&store, 1);
-    store.wait_dispatched(store.max_offset(), Duration::from_secs(10)).unwrap();
+    store.wait_dispatched(store.max_offset(), LONG).unwrap();
     store.commit_offset("group", "t", 0, cairnlog::QueueOffset::new(1)).unwrap();
     store.close().unwrap();
     assert_eq!(mode(&path.join("commitlog")), 0o770);
@@ -166,7 +170,7 @@ fn files_are_as_open_to_others_as_their_directory() {
 #[test]
 fn a_message_may_be_larger_than_the_space_reserved_ahead() {
     let directory = tempfile::tempdir().unwrap();
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 8 << 20;
     options.reserve_ahead_bytes = 1 << 20;
     options.max_message_size_bytes = 7 << 20;

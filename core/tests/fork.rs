@@ -3,10 +3,16 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![allow(unsafe_code, reason = "fork, waitpid and _exit are C calls")]
 
+mod common;
+
+use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use cairnlog::{FlushMode, Message, PhysicalOffset, Status, Store, StoreOptions};
+use cairnlog::{FlushMode, Message, PhysicalOffset, Status, Store};
+
+use crate::common::{LONG, patient_options};
 
 /// Runs `body` in a child and returns the index of the first check that failed there.
 fn first_failure_in_child(body: impl FnOnce() -> Vec<bool>) -> Option<i32> {
@@ -57,7 +63,7 @@ fn a_forked_child_is_refused_and_the_parent_goes_on() {
     for mode in [FlushMode::Async, FlushMode::Sync] {
         let directory = tempfile::tempdir().unwrap();
         let elsewhere = tempfile::tempdir().unwrap();
-        let mut options = StoreOptions::default();
+        let mut options = patient_options();
         options.segment_size_bytes = 64 * 1024;
         options.flush_mode = mode;
         let store = Store::open(directory.path(), &options).unwrap();
@@ -115,7 +121,7 @@ fn a_forked_child_is_refused_and_the_parent_goes_on() {
 fn a_forked_child_goes_on_with_a_shared_store() {
     let _alone = ALONE.lock();
     let directory = tempfile::tempdir().unwrap();
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.shared = true;
     options.segment_size_bytes = 1 << 20;
     let store = Store::open(directory.path(), &options).unwrap();
@@ -129,13 +135,17 @@ fn a_forked_child_goes_on_with_a_shared_store() {
     let placed = store.append(&Message::new("t", b"parent again")).unwrap();
     assert_eq!(placed.queue_offset.get(), 2);
     // The parent closes the store, and its child goes on alone.
+    let (mut parent, mut child) = UnixStream::pair().unwrap();
+    child.set_read_timeout(Some(LONG)).unwrap();
     let failed = std::thread::scope(|scope| {
         scope.spawn(|| {
-            std::thread::sleep(Duration::from_millis(200));
+            parent.read_exact(&mut [0]).unwrap();
             store.close().unwrap();
+            parent.write_all(&[0]).unwrap();
         });
         first_failure_in_child(|| {
-            std::thread::sleep(Duration::from_millis(500));
+            child.write_all(&[0]).unwrap();
+            child.read_exact(&mut [0]).unwrap();
             let appended = store.append(&Message::new("t", b"child"));
             let is_next = appended.is_ok_and(|placed| placed.queue_offset.get() == 3);
             vec![is_next, store.close().is_ok()]

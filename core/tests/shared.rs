@@ -1,6 +1,8 @@
 //! Several processes that append to one store, and go at any time.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod common;
+
 use std::collections::{HashMap, HashSet};
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -16,11 +18,16 @@ use cairnlog::{
     Message, PROPERTY_ERROR, PhysicalOffset, PushOptions, QueueOffset, ReadRequest, Role,
     StartFrom, Status, Store, StoreOptions,
 };
+use rustix::process::{Pid, WaitOptions, waitpid};
 use rustix::time::{ClockId, Timespec, clock_gettime};
 
+use crate::common::{LONG, patient_options};
+
 fn options() -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.shared = true;
+    // A process can stall after it has taken the lock, and before it listens.
+    options.lock_timeout_ms = LONG.as_millis() as u64;
     options.flush_mode = FlushMode::Sync;
     options.segment_size_bytes = 1 << 24;
     options
@@ -62,7 +69,7 @@ fn the_panic_of_a_listener_in_another_process_gets_into_the_dead_letter() {
     (wanted.start_from, wanted.max_reconsume_times) = (StartFrom::First, 0);
     let fail = |_: &[Delivery]| -> ConsumeStatus { panic!("no such card") };
     let consumer = two.push_consumer("g", wanted, PushOptions::default(), Arc::new(fail)).unwrap();
-    assert!(one.wait_message("%DLQ%g", 0, QueueOffset::new(0), Duration::from_secs(60)).unwrap());
+    assert!(one.wait_message("%DLQ%g", 0, QueueOffset::new(0), LONG).unwrap());
     let dead = one.read(&ReadRequest::new("%DLQ%g", 0, 0)).unwrap();
     assert_eq!(dead.messages()[0].property(PROPERTY_ERROR).unwrap(), "no such card");
     let seen = || ConsumerOffsets::read(directory.path()).unwrap().processes("g", "t", 0);
@@ -128,6 +135,13 @@ struct Member {
 }
 
 impl Member {
+    /// Returns when all threads of the process have stopped.
+    fn stop(&self) {
+        self.signal("-STOP");
+        let changed = waitpid(Some(Pid::from_child(&self.child)), WaitOptions::UNTRACED).unwrap();
+        assert!(changed.is_some_and(|(_, status)| status.stopped()));
+    }
+
     fn signal(&self, name: &str) {
         let id = self.child.id().to_string();
         assert!(Command::new("kill").args([name, &id]).status().unwrap().success());
@@ -181,7 +195,7 @@ fn killed_processes_lose_and_repeat_nothing() {
         let begin = Instant::now();
         while acknowledged.lock().unwrap().len() < before + 50 {
             thread::sleep(Duration::from_millis(1));
-            assert!(begin.elapsed() < Duration::from_secs(30), "nobody appends any more");
+            assert!(begin.elapsed() < LONG, "nobody appends any more");
         }
         members[number % 4] = start(directory.path(), &acknowledged);
     }
@@ -224,7 +238,7 @@ fn groups_go_on_in_another_process() {
     let mut seen = Vec::new();
     let mut held = Vec::new();
     for consumer in [&first, &second] {
-        let found = consumer.poll(5, Duration::from_secs(10)).unwrap();
+        let found = consumer.poll(5, LONG).unwrap();
         assert_eq!(found.len(), 5);
         for (at, delivery) in found.into_iter().enumerate() {
             seen.push(delivery.message().text().unwrap().into_owned());
@@ -239,7 +253,7 @@ fn groups_go_on_in_another_process() {
     one.close().unwrap();
     assert!(held.iter().all(|delivery| second.acknowledge(delivery)));
     let begin = Instant::now();
-    while seen.len() < 43 && begin.elapsed() < Duration::from_secs(20) {
+    while seen.len() < 43 && begin.elapsed() < LONG {
         for delivery in second.poll(32, Duration::from_secs(1)).unwrap() {
             seen.push(delivery.message().text().unwrap().into_owned());
             assert!(second.acknowledge(&delivery));
@@ -270,7 +284,7 @@ fn a_broadcasting_consumer_goes_on_with_the_next_writer() {
     let next = |count: usize| {
         let mut found = Vec::new();
         while found.len() < count {
-            let more = consumer.poll(count - found.len(), Duration::from_secs(20)).unwrap();
+            let more = consumer.poll(count - found.len(), LONG).unwrap();
             assert!(!more.is_empty(), "{} of {count} came", found.len());
             found.extend(more);
         }
@@ -313,7 +327,7 @@ fn a_writer_that_closes_takes_nothing_out_of_hand() {
     let mut wanted = ConsumerOptions::of_topic("t");
     wanted.start_from = StartFrom::First;
     let busy = two.consumer("g", wanted.clone()).unwrap();
-    let held = busy.poll(1, Duration::from_secs(20)).unwrap();
+    let held = busy.poll(1, LONG).unwrap();
     let idle = three.consumer("g", wanted).unwrap();
     thread::scope(|scope| {
         let polled = scope.spawn(|| idle.poll(1, Duration::from_secs(1)).unwrap());
@@ -458,7 +472,7 @@ fn a_stopped_writer_is_waited_for() {
         thread::sleep(Duration::from_millis(1));
     }
     let store = Store::open(directory.path(), &options()).unwrap();
-    writer.signal("-STOP");
+    writer.stop();
     let appended = thread::scope(|scope| {
         let append = scope.spawn(|| store.append(&Message::new("t", b"patient")));
         thread::sleep(Duration::from_secs(2));
@@ -485,7 +499,7 @@ fn many_processes_open_a_new_store_at_once() {
         ids.len()
     };
     while count() < members.len() {
-        assert!(begin.elapsed() < Duration::from_secs(60), "only {} processes append", count());
+        assert!(begin.elapsed() < LONG, "only {} processes append", count());
         thread::sleep(Duration::from_millis(10));
     }
 }
@@ -493,9 +507,11 @@ fn many_processes_open_a_new_store_at_once() {
 #[test]
 fn a_store_is_shared_only_if_all_want_it() {
     let directory = tempfile::tempdir().unwrap();
-    let mut alone = options();
+    let mut shared = options();
+    shared.lock_timeout_ms = 0;
+    let mut alone = shared.clone();
     alone.shared = false;
-    for (first, second) in [(&alone, &options()), (&options(), &alone)] {
+    for (first, second) in [(&alone, &shared), (&shared, &alone)] {
         let store = Store::open(directory.path(), first).unwrap();
         let error = Store::open(directory.path(), second).unwrap_err();
         assert_eq!(error.status(), Status::StoreLocked);
@@ -538,10 +554,11 @@ fn killed_consumers_leave_their_messages_to_others() {
     let said = Acknowledged::default();
     let mut members: Vec<_> = (0..4).map(|_| start_in(TEST, directory.path(), &said)).collect();
     let mut dead = HashSet::new();
-    wait_for_more(&said, 100);
+    wait_for_more(&said, 100, 1000);
     store.close().unwrap();
     for number in 0..12 {
-        wait_for_more(&said, 150);
+        // Each kill can hide the end of one message.
+        wait_for_more(&said, 150, 3000 - number);
         let new = start_in(TEST, directory.path(), &said);
         dead.insert(std::mem::replace(&mut members[number % 4], new).child.id().to_string());
     }
@@ -562,8 +579,8 @@ fn a_late_consumer_keeps_its_messages() {
     let store = open_with_messages(directory.path(), 2000);
     let said = Acknowledged::default();
     let members = [(); 2].map(|()| start_in(TEST, directory.path(), &said));
-    wait_for_more(&said, 100);
-    members[0].signal("-STOP");
+    wait_for_more(&said, 100, 1000);
+    members[0].stop();
     store.close().unwrap();
     thread::sleep(Duration::from_secs(1));
     members[0].signal("-CONT");
@@ -580,8 +597,8 @@ fn a_late_consumer_keeps_its_messages_after_a_writer_that_it_never_met() {
     let store = open_with_messages(directory.path(), 1000);
     let said = Acknowledged::default();
     let late = start_in(TEST, directory.path(), &said);
-    wait_for_more(&said, 100);
-    late.signal("-STOP");
+    wait_for_more(&said, 100, 1000);
+    late.stop();
     store.close().unwrap();
     Store::open(directory.path(), &options()).unwrap().close().unwrap();
     let store = Store::open(directory.path(), &options()).unwrap();
@@ -604,12 +621,12 @@ fn open_with_messages(path: &Path, count: usize) -> Store {
     store
 }
 
-/// Waits until consumers have done so many more messages.
-fn wait_for_more(said: &Acknowledged, count: usize) {
+/// Waits until consumers have done so many more messages, or `most` altogether.
+fn wait_for_more(said: &Acknowledged, count: usize, most: usize) {
     let ends = || said.lock().unwrap().iter().filter(|(what, _)| what.ends_with("ends")).count();
-    let (begin, enough) = (Instant::now(), ends() + count);
+    let (begin, enough) = (Instant::now(), most.min(ends() + count));
     while ends() < enough {
-        assert!(begin.elapsed() < Duration::from_secs(30), "{} are done", ends());
+        assert!(begin.elapsed() < LONG, "{} are done", ends());
         thread::sleep(Duration::from_millis(1));
     }
 }
@@ -618,7 +635,7 @@ fn wait_until_done(path: &Path) {
     let store = Store::open(path, &options()).unwrap();
     let begin = Instant::now();
     while store.group_progress("g").unwrap().iter().any(|queue| queue.lag() > 0) {
-        assert!(begin.elapsed() < Duration::from_secs(30));
+        assert!(begin.elapsed() < LONG);
         thread::sleep(Duration::from_millis(10));
     }
 }

@@ -5,24 +5,27 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 #![allow(unsafe_code, reason = "handlers and mappings of a host are C calls")]
 
+mod common;
+
 use std::fs::File;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use cairnlog::{
     DamagePolicy, FlushMode, LogReader, Message, PhysicalOffset, ReadRequest, Status, Store,
     StoreOptions,
 };
 
+use crate::common::{LONG, patient_options, wait_until};
+
 const CASE: &str = "CAIRNLOG_SIGBUS_CASE";
 const DIRECTORY: &str = "CAIRNLOG_SIGBUS_DIRECTORY";
 const SEGMENT_BYTES: u64 = 64 * 1024;
 
 fn options() -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = SEGMENT_BYTES;
     options
 }
@@ -42,7 +45,7 @@ fn filled(path: &Path, options: &StoreOptions) -> (Store, Vec<PhysicalOffset>) {
     let append = |_| store.append(&Message::new("t", &body)).unwrap();
     let placed: Vec<_> = (0..10).map(append).collect();
     let end = placed.last().unwrap().end_offset();
-    assert!(store.wait_dispatched(end, Duration::from_secs(20)).unwrap());
+    assert!(store.wait_dispatched(end, LONG).unwrap());
     (store, placed.iter().map(|placed| placed.physical_offset).collect())
 }
 
@@ -132,14 +135,10 @@ fn appending(path: &Path) {
 /// Waits until the file has no holes, that is, no part that is reserved but not written.
 fn wait_until_written(path: &Path) {
     let file = std::fs::File::open(path).unwrap();
-    for _ in 0..1000 {
+    wait_until(|| {
         let hole = rustix::fs::seek(&file, rustix::fs::SeekFrom::Hole(0)).unwrap();
-        if hole == file.metadata().unwrap().len() {
-            return;
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    panic!("{} was not written ahead", path.display());
+        hole == file.metadata().unwrap().len()
+    });
 }
 
 /// A synchronous store writes with system calls. These make the file longer again, but the sync

@@ -2,13 +2,16 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![cfg(target_os = "linux")]
 
+mod common;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cairnlog::{
     ConsumeStatus, ConsumerOptions, Delivery, FlushMode, Message, PushOptions, QueueOffset, Store,
-    StoreOptions,
 };
+
+use crate::common::{LONG, patient_options};
 
 /// Returns the names of cairnlog's threads in this process.
 fn threads() -> Vec<String> {
@@ -18,10 +21,10 @@ fn threads() -> Vec<String> {
     names.map(|name| name.trim().to_owned()).filter(|name| name.starts_with("cairn-")).collect()
 }
 
-/// Returns these names as soon as their number is right, or after ten seconds. A thread gets its
+/// Returns these names as soon as their number is right, or after [`LONG`]. A thread gets its
 /// name only when it first runs. The system still lists a thread for a moment after it was joined.
 fn threads_when(right: impl Fn(usize) -> bool) -> Vec<String> {
-    let deadline = Instant::now() + Duration::from_secs(10);
+    let deadline = Instant::now() + LONG;
     loop {
         let names = threads();
         if right(names.len()) || Instant::now() > deadline {
@@ -35,7 +38,7 @@ fn threads_when(right: impl Fn(usize) -> bool) -> Vec<String> {
 /// file.
 fn no_lookout_is_left_behind() {
     let directory = tempfile::tempdir().unwrap();
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 64 * 1024;
     Store::open(directory.path(), &options).unwrap().close().unwrap();
     let reader = Store::open_reader(directory.path(), &options).unwrap();
@@ -61,7 +64,7 @@ fn no_thread_is_left_behind() {
         for gone in [false, true] {
             let directory = tempfile::tempdir().unwrap();
             let path = directory.path().join("store");
-            let mut options = StoreOptions::default();
+            let mut options = patient_options();
             options.segment_size_bytes = 64 * 1024;
             options.flush_mode = mode;
             options.retention_enable = true;

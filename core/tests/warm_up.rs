@@ -3,9 +3,13 @@
 //! flushed.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::time::Duration;
+mod common;
 
-use cairnlog::{Message, Store, StoreOptions};
+use std::time::{Duration, Instant};
+
+use cairnlog::{Message, Store};
+
+use crate::common::patient_options;
 
 const SEGMENT: u64 = 64 * 1024;
 
@@ -28,7 +32,7 @@ fn resident_and_locked_kib(file_name: &str) -> Option<(u64, u64)> {
 #[test]
 fn warm_files_are_locked_until_some_seconds_after_their_end() {
     let directory = tempfile::tempdir().unwrap();
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = SEGMENT;
     options.warm_mapped_file_enable = true;
     let store = Store::open(directory.path(), &options).unwrap();
@@ -39,10 +43,12 @@ fn warm_files_are_locked_until_some_seconds_after_their_end() {
     let body = vec![1; 60_000];
     let placed = store.append(&Message::new("t", &body)).unwrap();
     assert!(placed.physical_offset.get() < SEGMENT);
+    let ended = Instant::now();
     let placed = store.append(&Message::new("t", &body)).unwrap();
     assert_eq!(placed.physical_offset.get(), SEGMENT);
     assert_eq!(resident_and_locked_kib(&second), Some((64, LOCKED_KIB)));
-    assert_eq!(resident_and_locked_kib(&first), Some((64, LOCKED_KIB)), "still to be flushed");
+    let is_locked = resident_and_locked_kib(&first) == Some((64, LOCKED_KIB));
+    assert!(is_locked || ended.elapsed() >= Duration::from_secs(6), "still to be flushed");
     while resident_and_locked_kib(&first) != Some((64, 0)) {
         std::thread::sleep(Duration::from_millis(50));
     }

@@ -12,8 +12,10 @@ use cairnlog::{Store, StoreOptions};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// The longest wait for something that must happen.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+/// The longest wait for something that must happen. Only a hang takes so long.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+/// The same as a value of `--timeout`.
+pub(crate) const PATIENCE_MS: &str = "60000";
 
 pub(crate) fn cairnlog<I, S>(arguments: I) -> Command
 where
@@ -191,6 +193,13 @@ pub(crate) fn fixture_conf(name: &str, directory: &TempDir) -> String {
         .collect();
     let path = directory.path().join("broker.conf");
     fs::write(&path, lines.concat()).unwrap();
+    text(&path)
+}
+
+/// Writes a `broker.conf` with these lines into a directory, and returns its path.
+pub(crate) fn conf_with(directory: &TempDir, lines: &str) -> String {
+    let path = directory.path().join("broker.conf");
+    fs::write(&path, lines).unwrap();
     text(&path)
 }
 

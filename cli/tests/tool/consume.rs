@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::ChildStdout;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::common::*;
 use cairnlog::{ConsumerOptions, GroupProgress, StartFrom, Store, StoreOptions};
@@ -64,11 +64,13 @@ fn next(output: &mut BufReader<ChildStdout>) -> String {
 #[test]
 fn a_message_that_waits_for_its_next_try_is_lag() {
     let (_directory, path) = shop();
-    let store = Store::open(&path, &StoreOptions::default()).unwrap();
+    let mut slow = StoreOptions::default();
+    slow.message_delay_level = "1h 1h 1h".to_owned();
+    let store = Store::open(&path, &slow).unwrap();
     let mut options = ConsumerOptions::of_topic("other");
     options.start_from = StartFrom::First;
     let consumer = store.consumer("g", options).unwrap();
-    let failed = consumer.poll(1, Duration::from_secs(20)).unwrap();
+    let failed = consumer.poll(1, PATIENCE).unwrap();
     assert!(consumer.retry_later(&failed[0]).unwrap());
     consumer.commit().unwrap();
     let shown = || stdout_of(&run(&["groups", &path, "--group", "g"]));
@@ -294,10 +296,23 @@ fn a_killed_follower_has_committed_what_it_printed_before_it_waited() {
     assert!(consumed(&store, "g", &[]).is_empty());
 }
 
+/// Consumes three messages. Checks their bodies, and that each reached its topic no earlier than
+/// so many milliseconds after `begun`.
+fn assert_delayed(store: &str, begun: SystemTime, expected: [(&str, u64); 3]) {
+    let consume = ["consume", store, "-g", "g", "-t", "orders", "--json", "--max", "3"];
+    let output = run(&[&consume[..], &["--timeout", PATIENCE_MS]].concat());
+    let found = json_lines(stdout_of(&output).as_bytes());
+    let begun_ms = begun.duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
+    for (body, delay_ms) in expected {
+        let message = found.iter().find(|message| message["body"] == body).expect(body);
+        assert!(message["store_timestamp"].as_u64().unwrap() >= begun_ms + delay_ms, "{message}");
+    }
+}
+
 #[test]
 fn delayed_messages_come_when_their_time_has_come() {
-    let (_directory, store) = new_store();
-    let begun = Instant::now();
+    let (directory, store) = new_store();
+    let begun = SystemTime::now();
     let arguments = ["append", &store, "-t", "orders", "--segment-size", "64K", "--delay-level"];
     // The highest level is a delay of two hours, so this message is not delivered during the test.
     stdout_of(&run_with_input(&[&arguments[..], &["18"]].concat(), b"m3\n"));
@@ -310,13 +325,10 @@ fn delayed_messages_come_when_their_time_has_come() {
         json!({"body": "m2", "delay_level": 2}),
         json!({"body": "m1"}),
     ];
-    let jsonl = [&arguments[..], &["1", "--format", "jsonl"]].concat();
+    let conf = conf_with(&directory, "messageDelayLevel=1s 2s\n");
+    let jsonl = [&arguments[..], &["1", "--format", "jsonl", "--conf", &conf]].concat();
     stdout_of(&run_with_input(&jsonl, input.map(|line| format!("{line}\n")).concat().as_bytes()));
-    assert_eq!(consumed(&store, "g", &["--max", "1", "--timeout", "20000"]), ["m0"]);
-    assert_eq!(consumed(&store, "g", &["--max", "1", "--timeout", "20000"]), ["m1"]);
-    assert!(begun.elapsed() >= Duration::from_secs(1), "{:?}", begun.elapsed());
-    assert_eq!(consumed(&store, "g", &["--max", "1", "--timeout", "20000"]), ["m2"]);
-    assert!(begun.elapsed() >= Duration::from_secs(5), "{:?}", begun.elapsed());
+    assert_delayed(&store, begun, [("m0", 0), ("m1", 1000), ("m2", 2000)]);
     assert_eq!(waiting(&store), 1);
     let too_much = [&arguments[..], &["x"]].concat();
     assert_fails(&run_with_input(&too_much, b"x\n"), 2, &["delay-level"]);
@@ -325,7 +337,7 @@ fn delayed_messages_come_when_their_time_has_come() {
 #[test]
 fn messages_wait_as_long_as_their_producer_likes() {
     let (_directory, store) = new_store();
-    let begun = Instant::now();
+    let begun = SystemTime::now();
     let arguments = ["append", &store, "-t", "orders", "--segment-size", "64K"];
     let append = |more: &[&str], input: &[u8]| {
         stdout_of(&run_with_input(&[&arguments, more].concat(), input));
@@ -338,10 +350,7 @@ fn messages_wait_as_long_as_their_producer_likes() {
         &["--delay", "1h", "--format", "jsonl"],
         b"{\"body\":\"too\",\"deliver_at\":\"in 2s\"}\n",
     );
-    assert_eq!(consumed(&store, "g", &["--max", "1", "--timeout", "20000"]), ["now"]);
-    assert_eq!(consumed(&store, "g", &["--max", "1", "--timeout", "20000"]), ["soon"]);
-    assert!(begun.elapsed() >= Duration::from_millis(1500), "{:?}", begun.elapsed());
-    assert_eq!(consumed(&store, "g", &["--max", "1", "--timeout", "20000"]), ["too"]);
+    assert_delayed(&store, begun, [("now", 0), ("soon", 1500), ("too", 2000)]);
     assert!(consumed(&store, "g", &[]).is_empty());
 }
 
@@ -398,11 +407,13 @@ fn a_message_can_have_a_unique_key_and_an_end() {
 
 #[test]
 fn looking_after_a_store_delivers_nothing() {
-    let (_directory, store) = new_store();
+    let (directory, store) = new_store();
     let arguments = ["append", &store, "-t", "orders", "--segment-size", "64K"];
     stdout_of(&run_with_input(&arguments, b"m0\n"));
-    stdout_of(&run_with_input(&[&arguments[..], &["--delay-level", "1"]].concat(), b"m1\n"));
-    thread::sleep(Duration::from_millis(1200));
+    // The message is due at once, but the command that appends it does not deliver it.
+    let conf = conf_with(&directory, "messageDelayLevel=0s\nschedule_enable=false\n");
+    let delayed = [&arguments[..], &["--delay-level", "1", "--conf", &conf]].concat();
+    stdout_of(&run_with_input(&delayed, b"m1\n"));
     for maintenance in [
         &["recover", &store][..],
         &["recover", &store, "--dry-run"],
@@ -416,5 +427,5 @@ fn looking_after_a_store_delivers_nothing() {
         assert_eq!(waiting(&store), 1, "{maintenance:?}");
     }
     assert_eq!(records(&store).len(), 2);
-    assert_eq!(consumed(&store, "g", &["--max", "2", "--timeout", "20000"]), ["m0", "m1"]);
+    assert_eq!(consumed(&store, "g", &["--max", "2", "--timeout", PATIENCE_MS]), ["m0", "m1"]);
 }

@@ -1,18 +1,21 @@
 //! `append --format jsonl` stores everything that `cat --json` prints, and stores it once.
 
 use std::collections::BTreeMap;
-use std::thread;
-use std::time::Duration;
 
 use crate::common::*;
 use serde_json::{Value, json};
 
 /// Appends the output of `cat --json` to a new store.
 fn copy(store: &str, options: &[&str]) -> (tempfile::TempDir, String) {
+    copy_with(store, options, &[])
+}
+
+/// Makes a copy with options for `cat` and for `append`.
+fn copy_with(store: &str, options: &[&str], appending: &[&str]) -> (tempfile::TempDir, String) {
     let (directory, new) = new_store();
     let printed = run(&[&["cat", store, "--json"], options].concat());
     let arguments = ["append", &new, "--format", "jsonl", "--segment-size", "256K"];
-    stdout_of(&run_with_input(&arguments, stdout_of(&printed).as_bytes()));
+    stdout_of(&run_with_input(&[&arguments, appending].concat(), stdout_of(&printed).as_bytes()));
     (directory, new)
 }
 
@@ -49,8 +52,10 @@ fn bodies(store: &str) -> Vec<String> {
     stdout_of(&run(&["cat", store, "-t", "T"])).lines().map(str::to_owned).collect()
 }
 
-fn consumed(store: &str, timeout: &str) -> String {
-    stdout_of(&run(&["consume", store, "-g", "g", "-t", "T", "--timeout", timeout]))
+/// Waits for so many messages, and returns them.
+fn consumed(store: &str, count: &str) -> String {
+    let consume = ["consume", store, "-g", "g", "-t", "T", "--max", count];
+    stdout_of(&run(&[&consume[..], &["--timeout", PATIENCE_MS]].concat()))
 }
 
 #[test]
@@ -108,23 +113,28 @@ fn records_of_other_kinds_stay_what_they_are() {
 
 #[test]
 fn a_delayed_message_is_copied_once() {
-    let (_directory, store) = new_store();
-    let arguments = ["append", &store, "-t", "T", "--segment-size", "64K", "--delay-level"];
+    let (directory, store) = new_store();
+    // Messages are due at once, but only `consume` delivers them.
+    let conf = conf_with(&directory, "messageDelayLevel=0s 0s\nschedule_enable=false\n");
+    let conf = ["--conf", &conf];
+    let append = ["append", &store, "-t", "T", "--segment-size", "64K"];
+    let arguments = [&append[..], &conf, &["--delay-level"]].concat();
     stdout_of(&run_with_input(&[&arguments[..], &["1"]].concat(), b"one\none\n"));
-    assert_eq!(consumed(&store, "1500"), "one\none\n");
+    assert_eq!(consumed(&store, "2"), "one\none\n");
     stdout_of(&run_with_input(&[&arguments[..], &["2"]].concat(), b"late\n"));
     // Copy the whole store, and the topic alone.
-    let (_whole_directory, whole) = copy(&store, &[]);
-    let (_topic_directory, topic) = copy(&store, &["-t", "T"]);
+    let (_whole_directory, whole) = copy_with(&store, &[], &conf);
+    let (_topic_directory, topic) = copy_with(&store, &["-t", "T"], &conf);
     for copy in [&whole, &topic] {
         assert_eq!(bodies(copy), ["one", "one"]);
         assert_eq!(records(copy)[0]["properties"]["DELAY"], "1");
     }
     assert_eq!(records(&whole).len(), 3);
     // A message that waits in the store also waits in its copy.
-    thread::sleep(Duration::from_secs(5));
-    assert_eq!(consumed(&whole, "1500"), "one\none\nlate\n");
-    assert_eq!(consumed(&topic, "100"), "one\none\n");
+    assert_eq!(consumed(&whole, "3"), "one\none\nlate\n");
+    assert_eq!(bodies(&whole), ["one", "one", "late"]);
+    assert_eq!(consumed(&topic, "2"), "one\none\n");
+    assert_eq!(records(&topic).len(), 2);
 }
 
 #[test]
@@ -135,7 +145,7 @@ fn a_message_with_a_time_is_copied_once() {
         stdout_of(&run_with_input(&[&arguments, options].concat(), text));
     };
     append(b"done\n", &["--delay", "1s"]);
-    assert_eq!(consumed(&store, "1500"), "done\n");
+    assert_eq!(consumed(&store, "1"), "done\n");
     append(b"cancelled\n", &["--delay", "1h", "--keys", "a"]);
     append(b"late\n", &["--delay", "1h", "--keys", "b"]);
     stdout_of(&run(&["cancel", &store, "T", "a"]));

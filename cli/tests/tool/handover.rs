@@ -18,7 +18,7 @@ fn a_broker_gets_the_sizes_of_the_files_and_all_groups() {
     let store = Store::open(&path, &options).unwrap();
     let consumer = store.consumer("billing", ConsumerOptions::of_topic("orders")).unwrap();
     store.append(&Message::new("orders", b"20 pears").keys(&["42"])).unwrap();
-    for delivery in consumer.poll(1, Duration::from_secs(10)).unwrap() {
+    for delivery in consumer.poll(1, PATIENCE).unwrap() {
         consumer.acknowledge(&delivery);
     }
     consumer.close();

@@ -5,7 +5,7 @@ use std::fs::{self, OpenOptions};
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::common::*;
 use serde_json::{Value, json};
@@ -123,7 +123,7 @@ fn an_index_file_that_was_cut_short_is_noticed_soon() {
         let verified = stdout(&run(&["verify", &store]));
         assert!(verified.contains(finding), "{verified}");
     }
-    assert!(started.elapsed() < Duration::from_secs(60), "{:?}", started.elapsed());
+    assert!(started.elapsed() < PATIENCE, "{:?}", started.elapsed());
 }
 
 fn stdout(output: &std::process::Output) -> String {

@@ -64,7 +64,7 @@ fn without_delay_offsets_nothing_comes_twice() {
     let (_directory, store) = new_store();
     let delayed = ["append", &store, "-t", "t", "--segment-size", "64K", "--delay-level", "1"];
     stdout_of(&run_with_input(&delayed, b"same\nsame\nsame\n"));
-    let wait = ["consume", &store, "-g", "g", "-t", "t", "--max", "3", "--timeout", "30000"];
+    let wait = ["consume", &store, "-g", "g", "-t", "t", "--max", "3", "--timeout", PATIENCE_MS];
     assert_eq!(stdout_of(&run(&wait)), "same\nsame\nsame\n");
     for name in ["delayOffset.json", "delayOffset.json.bak"] {
         let _ = fs::remove_file(config(&store, name));

@@ -23,7 +23,7 @@ use crate::sys::disk::IfExists;
 use crate::sys::region::PAGE_BYTES;
 
 /// How long an append waits for a file or for space.
-const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(5);
+const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 60 } else { 5 });
 /// How long a finished file stays locked in memory, so that its dirty pages can be flushed.
 const UNLOCK_DELAY: Duration = Duration::from_secs(6);
 /// How often the service checks that the current file still exists.

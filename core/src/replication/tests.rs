@@ -16,6 +16,8 @@ use crate::clock::{Clock, SystemClock};
 use crate::delay::take_timer_state;
 use crate::service::{ServiceThread, Signal};
 use crate::sys::disk::{Disk, OsDisk};
+use crate::tests::PATIENCE;
+use crate::tests::eventually;
 use crate::{FlushMode, Message, QueueOffset, ReadRequest, Role, Status, Store, StoreOptions};
 
 const SEGMENT: u64 = 64 * 1024;
@@ -48,7 +50,7 @@ fn options(role: Role) -> StoreOptions {
     options.set("segment_size_bytes", "64K").unwrap();
     options.flush_mode = FlushMode::Sync;
     options.role = role;
-    options.replica_timeout_ms = 2000;
+    options.replica_timeout_ms = 60_000;
     options.sync_flush_timeout_ms = 60_000;
     // No name of a host has this port, so the slave's own thread connects to nothing.
     options.ha_master_address = "test:none".to_owned();
@@ -104,7 +106,7 @@ fn connected(master: &Machine, (slave, copier): (&Machine, &Copier), act: impl F
         scope.spawn(|| senders.serve(Arc::new(one), None));
         let copying = scope.spawn(|| copier.copy(&slave.store.own_log(), || Ok(Arc::new(other))));
         act();
-        let deadline = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + PATIENCE;
         while !copying.is_finished() && slave.store.durable_offset() != master.store.max_offset() {
             assert!(Instant::now() < deadline, "the slave has {:?}", slave.store);
             std::thread::sleep(Duration::from_millis(1));
@@ -124,7 +126,7 @@ fn a_slave_has_the_same_bytes_and_builds_its_own_queues() {
     connected(&master, (&slave, &Copier::new()), || master.append(100)).unwrap();
     assert!(master.log() == slave.log());
     let end = slave.store.max_offset();
-    assert!(slave.store.wait_dispatched(end, Duration::from_secs(60)).unwrap());
+    assert!(slave.store.wait_dispatched(end, PATIENCE).unwrap());
     let last = ReadRequest::new("orders", 0, 399);
     assert_eq!(slave.store.read(&last).unwrap().messages().len(), 1);
     assert_eq!(slave.store.next_queue_offset("orders", 0).get(), 400);
@@ -233,7 +235,7 @@ fn retention_of_a_slave_keeps_what_waits() {
         master.append(300);
         connected(&master, (&slave, &Copier::new()), || ()).unwrap();
         let end = slave.store.max_offset();
-        assert!(slave.store.wait_dispatched(end, Duration::from_secs(60)).unwrap());
+        assert!(slave.store.wait_dispatched(end, PATIENCE).unwrap());
         let removed = slave.store.remove_before(end).unwrap();
         assert_eq!(removed.files > 0, waits == 0, "{waits}: {removed:?}");
     }
@@ -247,12 +249,12 @@ fn retention_of_a_slave_removes_what_was_delivered_or_cancelled() {
     master.store.append(&reminder.delay(Duration::from_millis(20))).unwrap();
     master.store.append(&reminder.keys(&["later"]).delay(Duration::from_secs(3600))).unwrap();
     let first = QueueOffset::new(0);
-    assert!(master.store.wait_message("reminders", 0, first, Duration::from_secs(60)).unwrap());
+    assert!(master.store.wait_message("reminders", 0, first, PATIENCE).unwrap());
     assert_eq!(master.store.cancel("reminders", "later").unwrap(), 1);
     master.append(300);
     connected(&master, (&slave, &Copier::new()), || ()).unwrap();
     let end = slave.store.max_offset();
-    assert!(slave.store.wait_dispatched(end, Duration::from_secs(60)).unwrap());
+    assert!(slave.store.wait_dispatched(end, PATIENCE).unwrap());
     assert!(slave.store.remove_before(end).unwrap().files > 0);
 }
 
@@ -297,7 +299,7 @@ fn a_promoted_slave_goes_on_where_the_timer_of_its_master_was() {
     take_timer_state(&disk, slave.directory.path(), &told).unwrap();
     slave.store.promote().unwrap();
     let first = QueueOffset::new(0);
-    assert!(slave.store.wait_message("reminders", 0, first, Duration::from_secs(60)).unwrap());
+    assert!(slave.store.wait_message("reminders", 0, first, PATIENCE).unwrap());
     let delivered = slave.store.read(&ReadRequest::new("reminders", 0, 0)).unwrap();
     let bodies: Vec<_> = delivered.messages().iter().map(|message| message.body()).collect();
     assert_eq!(bodies, [b"waits"]);
@@ -325,7 +327,7 @@ fn a_slave_becomes_a_sync_master_at_once_or_later() {
 
 #[test]
 fn an_append_that_waits_for_slaves_fails_without_them() {
-    let master = Machine::new(Role::SyncMaster);
+    let mut master = Machine::new(Role::SyncMaster);
     let message = Message::new("orders", b"20 pears");
     let refused = master.store.append(&message).unwrap_err();
     assert_eq!(refused.status(), Status::NotEnoughReplicas);
@@ -358,19 +360,25 @@ fn an_append_that_waits_for_slaves_fails_without_them() {
     })
     .unwrap();
 
-    // It reports its end, and then nothing more.
+    master.store.close().unwrap();
+    let impatient = StoreOptions { replica_timeout_ms: 50, ..options(Role::SyncMaster) };
+    master.store = Store::open(master.directory.path(), &impatient).unwrap();
+    // This slave reports its end, and then nothing more.
     let (silent, other) = UnixStream::pair().unwrap();
     let senders = Senders::new(master.store.master_parts());
     let end = master.store.max_offset().get();
     std::thread::scope(|scope| {
         scope.spawn(|| senders.serve(Arc::new(other), None));
         send_report(&silent, end).unwrap();
-        let late = loop {
-            match master.store.append(&message) {
+        let (begun, pending) = loop {
+            match master.store.begin_append(&message) {
                 Err(error) if error.status() == Status::NotEnoughReplicas => {}
-                other => break other.unwrap_err(),
+                other => break other.unwrap(),
             }
         };
+        // Otherwise a slow sync would time out first.
+        eventually("the master has synced", || master.store.durable_offset() == begun.end_offset());
+        let late = pending.wait().unwrap_err();
         assert_eq!(late.status(), Status::ReplicaTimeout);
         let placed = late.appended().unwrap();
         assert_eq!(placed.physical_offset.get(), end);
@@ -378,7 +386,7 @@ fn an_append_that_waits_for_slaves_fails_without_them() {
         let wait = |limit| master.store.wait_durable(placed.end_offset(), limit);
         assert_eq!(wait(Duration::ZERO).unwrap_err().status(), Status::WaitTimeout);
         send_report(&silent, placed.end_offset().get()).unwrap();
-        wait(Duration::from_secs(60)).unwrap();
+        wait(PATIENCE).unwrap();
         senders.finish(Duration::ZERO);
     });
 }

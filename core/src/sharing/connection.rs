@@ -139,7 +139,7 @@ mod tests {
             drop(gatherer);
             dropped.send(())
         });
-        assert_eq!(heard.recv_timeout(std::time::Duration::from_secs(30)), Ok(()));
+        assert_eq!(heard.recv_timeout(crate::tests::PATIENCE), Ok(()));
     }
 
     #[test]

@@ -188,7 +188,7 @@ mod tests {
         socket.end_waiting();
         for stream in waiting {
             let mut stream = stream.get().unwrap();
-            stream.set_read_timeout(Some(std::time::Duration::from_secs(10))).unwrap();
+            stream.set_read_timeout(Some(crate::tests::PATIENCE)).unwrap();
             assert_eq!(stream.read(&mut [0]).unwrap(), 0);
         }
         assert!(connect(directory.path()).is_err());

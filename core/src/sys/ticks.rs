@@ -91,9 +91,9 @@ mod tests {
     #[test]
     fn a_moment_measures_as_the_clock_does() {
         Moment::now().elapsed_ns();
-        let (clock, moment) = (Instant::now(), Moment::now());
+        let (before, moment, after) = (Instant::now(), Moment::now(), Instant::now());
         std::thread::sleep(Duration::from_millis(20));
-        let (least, measured, most) = (clock.elapsed(), moment.elapsed_ns(), clock.elapsed());
+        let (least, measured, most) = (after.elapsed(), moment.elapsed_ns(), before.elapsed());
         let measured = Duration::from_nanos(measured);
         assert!(measured > least * 9 / 10 && measured < most * 11 / 10, "{measured:?} {most:?}");
     }

@@ -4,20 +4,20 @@
 use std::fs;
 use std::time::Duration;
 
+use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::scene::Scene;
 use crate::{
     Consumer, ConsumerOptions, Delivery, FlushMode, Message, QueueOffset, StartFrom, Store,
 };
 
-const LONG: Duration = Duration::from_secs(20);
 const OFFSETS: &str = "config/consumerOffset.json";
 
 fn fill(store: &Store, count: usize) {
     for number in 0..count {
         store.append(&Message::new("t", number.to_string().as_bytes())).unwrap();
     }
-    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
 }
 
 fn join(store: &Store) -> Consumer {
@@ -42,7 +42,7 @@ fn rest(store: &Store) -> Vec<u64> {
 fn work(consumer: &Consumer, count: usize, done: &[u64]) {
     let mut taken = Vec::new();
     while taken.len() < count {
-        taken.extend(consumer.poll(count - taken.len(), LONG).unwrap());
+        taken.extend(consumer.poll(count - taken.len(), PATIENCE).unwrap());
     }
     taken.sort_by_key(|delivery| done.iter().position(|offset| *offset == offset_of(delivery)));
     let rest = taken.len() - done.len();
@@ -58,7 +58,7 @@ fn it_survives_a_kill() {
         let consumer = join(&store);
         work(&consumer, 10, &[0, 1, 2]);
         assert_eq!(rest(&scene.copy().open().unwrap()), (3..12).collect::<Vec<_>>(), "in order");
-        let again = consumer.poll(1, LONG).unwrap().remove(0);
+        let again = consumer.poll(1, PATIENCE).unwrap().remove(0);
         assert!(consumer.retry_later(&again).unwrap(), "it is in the retry topic");
         let killed = scene.copy();
         assert_eq!(rest(&killed.open().unwrap()), [3, 4, 5, 6, 7, 8, 9, 11]);
@@ -92,7 +92,7 @@ fn it_survives_far_from_the_first_message_in_hand() {
     let store = scene.open().unwrap();
     fill(&store, 20_000);
     let consumer = join(&store);
-    let first = consumer.poll(1, LONG).unwrap();
+    let first = consumer.poll(1, PATIENCE).unwrap();
     while let [one, ..] = &*consumer.poll(1, Duration::ZERO).unwrap() {
         assert!(consumer.acknowledge(one));
     }
@@ -162,7 +162,7 @@ fn a_pool_loses_positions_with_the_messages() {
     store.append(&Message::new("t", b"1")).unwrap();
     store.flush().unwrap();
     let consumer = join(&store);
-    let delivery = consumer.poll(1, LONG).unwrap().remove(0);
+    let delivery = consumer.poll(1, PATIENCE).unwrap().remove(0);
     assert!(consumer.retry_later(&delivery).unwrap());
     assert_eq!(rest(&scene.copy().open().unwrap()), [0]);
 }
@@ -175,7 +175,7 @@ fn a_time_limit_that_ends_while_another_message_goes_back_is_noticed() {
     let mut options = ConsumerOptions::of_topic("t");
     (options.start_from, options.consume_timeout_ms) = (StartFrom::First, 3_600_000);
     let consumer = store.consumer_for_listener("g", options).unwrap();
-    let held = consumer.poll(2, LONG).unwrap();
+    let held = consumer.poll(2, PATIENCE).unwrap();
     let mut retries = store.scan(store.max_offset()).unwrap();
     let sync = scene.disk.hold(Call::SyncData, "commitlog", Hits::From(1));
     assert!(held[1].extend(Duration::from_secs(600)) && held[0].extend(Duration::from_millis(1)));
@@ -184,6 +184,6 @@ fn a_time_limit_that_ends_while_another_message_goes_back_is_noticed() {
     scene.clock.advance_monotonic(600_000);
     sync.open();
     for _ in &held {
-        assert!(retries.next_timeout(LONG).unwrap().is_some());
+        assert!(retries.next_timeout(PATIENCE).unwrap().is_some());
     }
 }

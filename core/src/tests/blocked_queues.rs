@@ -4,16 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Wake, Waker};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::scene::{Scene, eventually};
 use crate::{
     Error, Filter, FlushMode, Message, PhysicalOffset, QueueOffset, ReadOutcome, ReadRequest,
     Result, Status, Store,
 };
-
-const PATIENCE: Duration = Duration::from_secs(20);
 
 fn append(store: &Store, topic: &str) -> PhysicalOffset {
     store.append(&Message::new(topic, b"body")).unwrap().end_offset()

@@ -266,9 +266,9 @@ fn retries_do_not_notice_that_the_clock_was_ahead_or_is_set() {
     let mut options = ConsumerOptions::of_topic("orders");
     options.start_from = StartFrom::First;
     let consumer = store.consumer("billing", options).unwrap();
-    let poll = |timeout| consumer.poll(1, Duration::from_secs(timeout)).unwrap();
+    let poll = |timeout| consumer.poll(1, timeout).unwrap();
     for pause_ms in [10_000, 30_000, MINUTE_MS] {
-        let deliveries = poll(30);
+        let deliveries = poll(super::PATIENCE);
         assert_eq!(deliveries.len(), 1);
         consumer.retry_later(&deliveries[0]).unwrap();
         wait_for_queues(&store);
@@ -279,7 +279,7 @@ fn retries_do_not_notice_that_the_clock_was_ahead_or_is_set() {
         scene.clock.advance_wall_and_steady(pause_ms - 1);
         store.deliver_due();
         wait_for_queues(&store);
-        assert!(poll(0).is_empty());
+        assert!(poll(Duration::ZERO).is_empty());
         scene.clock.advance_wall_and_steady(1);
         store.deliver_due();
     }

@@ -68,7 +68,7 @@ fn f14_no_append_goes_beyond_reserved_space() {
 }
 
 /// The store reserves space ahead. If this fails while an append begins to wait for space, the
-/// append must get the error of the full disk. It must not wait until its timeout of five seconds.
+/// append must get the error of the full disk. It must not wait until its timeout.
 #[test]
 fn who_begins_to_wait_while_a_step_ahead_fails_is_told_why() {
     let mut scene = Scene::new(FlushMode::Async);
@@ -225,13 +225,9 @@ fn f14_a_next_file_that_cannot_be_made_changes_nothing() {
                 "{call:?}: a blank was written"
             );
             // The thread that creates files may be trying again at this moment.
-            for attempt in 0.. {
-                if !scene.file(SEGMENT).exists() {
-                    break;
-                }
-                assert!(attempt < 1000, "{call:?}: a useless file was left");
-                std::thread::sleep(std::time::Duration::from_millis(5));
-            }
+            super::scene::eventually("the useless file is removed", || {
+                !scene.file(SEGMENT).exists()
+            });
         }
         // A record that fits into the current file needs no next file.
         store.append(&Message::new("t", b"small")).unwrap();

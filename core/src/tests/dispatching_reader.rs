@@ -4,12 +4,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
+use super::PATIENCE;
 use super::fault_disk::{Call, Hits, Made};
 use super::scene::{Random, Scene, eventually};
 use crate::error::Result;
 use crate::{ConsumerOptions, Filter, FlushMode, Message, QueueOffset, Status, Store};
-
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Waits until all records are dispatched, the dispatcher thread sleeps, and a reader waits.
 fn wait_for_reader(store: &Store) {

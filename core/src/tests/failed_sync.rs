@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::PATIENCE;
 use super::fault_disk::{Call, Hits, Made};
 use super::scene::{SEGMENT, Scene, bodies, eventually, fill};
 use crate::{Condition, FlushMode, Message, Role, Status};
@@ -97,10 +98,9 @@ fn f1_a_failed_background_force_fences_the_store_too() {
     scene.disk.fail(Call::SyncData, "commitlog", Hits::From(1), libc::EIO);
     let store = scene.open().unwrap();
     store.append(&Message::new("t", b"first")).unwrap();
-    let mut attempts = 0;
+    let begin = std::time::Instant::now();
     let error = loop {
-        attempts += 1;
-        assert!(attempts < 10_000, "the store was not fenced");
+        assert!(begin.elapsed() < PATIENCE, "the store was not fenced");
         std::thread::sleep(std::time::Duration::from_millis(1));
         if let Err(error) = store.append(&Message::new("t", b"next")) {
             break error;
@@ -339,7 +339,7 @@ fn f5_positions_never_move_back_nor_overtake_each_other() {
         let watcher = scope.spawn(|| {
             let mut last = [0; 3];
             let mut looks = 0u32;
-            while !ended.load(std::sync::atomic::Ordering::Relaxed) {
+            while looks == 0 || !ended.load(std::sync::atomic::Ordering::Relaxed) {
                 // Reads the smallest position first. If the positions advance in between, their
                 // distances only grow.
                 let seen = [
@@ -355,7 +355,6 @@ fn f5_positions_never_move_back_nor_overtake_each_other() {
                 last = seen;
                 looks += 1;
             }
-            looks
         });
         let writers: Vec<_> = (0..3)
             .map(|_| {
@@ -371,7 +370,7 @@ fn f5_positions_never_move_back_nor_overtake_each_other() {
         let written: Vec<_> = writers.into_iter().map(|writer| writer.join()).collect();
         ended.store(true, std::sync::atomic::Ordering::Relaxed);
         assert!(written.iter().all(Result::is_ok));
-        assert!(watcher.join().unwrap() > 0);
+        watcher.join().unwrap();
     });
     assert_eq!(store.durable_offset(), store.max_offset());
 }

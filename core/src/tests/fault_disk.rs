@@ -12,6 +12,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::{Condvar, Mutex};
 
+use super::PATIENCE;
 use crate::clock::Clock;
 use crate::sys::disk::{Access, Disk, DiskFile, DiskUsage, Entry, Held, HeldDisk};
 use crate::sys::region::Region;
@@ -107,9 +108,8 @@ struct GateState {
 impl Gate {
     /// Waits until a call has arrived at the gate.
     pub(super) fn wait_for_call(&self) {
-        let patience = Duration::from_secs(10);
         let mut state = self.state.lock();
-        self.changed.wait_while_for(&mut state, |state| state.arrived == 0, patience);
+        self.changed.wait_while_for(&mut state, |state| state.arrived == 0, PATIENCE);
         assert!(state.arrived > 0, "no such call was made");
     }
 
@@ -124,8 +124,7 @@ impl Gate {
         state.arrived += 1;
         self.changed.notify_all();
         // If a test fails before it opens the gate, the call must end nevertheless.
-        let patience = Duration::from_secs(10);
-        self.changed.wait_while_for(&mut state, |state| !state.open, patience);
+        self.changed.wait_while_for(&mut state, |state| !state.open, PATIENCE);
     }
 }
 

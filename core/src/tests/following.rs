@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::PATIENCE;
 use super::fault_disk::{Call, FaultDisk, Hits};
 use super::impossible::log_of;
 use super::scene::{SEGMENT, Scene, fill};
@@ -79,9 +80,8 @@ fn a_reader_goes_on_behind_indexes_that_the_log_skips() {
     assert_eq!(read(3), (ReadOutcome::OffsetTooSmall, 25));
     assert_eq!(read(33), (ReadOutcome::OffsetFoundNull, 60));
     let mut tail = reader.tail("t", 0, QueueOffset::new(0), Filter::all()).unwrap();
-    let long = Duration::from_secs(60);
     for index in indexes {
-        let message = tail.next_timeout(long).unwrap().unwrap();
+        let message = tail.next_timeout(PATIENCE).unwrap().unwrap();
         assert_eq!(message.queue_offset().get(), index);
     }
     // The reader knows this at once, from the files of the queue or by reading the log.
@@ -129,7 +129,7 @@ fn a_reader_that_is_opened_during_the_creation_gets_every_message() {
                     opened += 1;
                     let mut tail = reader.tail("t", 0, QueueOffset::new(0), Filter::all()).unwrap();
                     for index in 0..8 {
-                        let message = tail.next_timeout(Duration::from_secs(20)).unwrap().unwrap();
+                        let message = tail.next_timeout(PATIENCE).unwrap().unwrap();
                         assert_eq!(message.queue_offset().get(), index, "{call:?} {number}");
                     }
                 }
@@ -175,13 +175,7 @@ fn a_file_made_ahead_may_go_while_it_is_read() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     fill(&store, 2, 20_000);
-    for attempt in 0.. {
-        if scene.file(SEGMENT).exists() {
-            break;
-        }
-        assert!(attempt < 1000, "no file was made ahead");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    super::scene::eventually("a file is made ahead", || scene.file(SEGMENT).exists());
     let log = LogReader::open(scene.path()).unwrap();
     store.close().unwrap();
     assert!(!scene.file(SEGMENT).exists());
@@ -236,5 +230,5 @@ fn a_reader_goes_on_in_a_copy_of_a_file_with_a_torn_end() {
     assert_eq!(reader.max_offset(), end);
     let store = Store::open(scene.path(), &scene.options).unwrap();
     fill(&store, 1, 100);
-    assert!(reader.wait_readable(end, Duration::from_secs(5)).unwrap());
+    assert!(reader.wait_readable(end, PATIENCE).unwrap());
 }

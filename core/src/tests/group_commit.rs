@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, bodies};
 use crate::{FlushMode, Message, Status};
@@ -51,7 +52,7 @@ fn f8_a_wait_that_takes_too_long_ends_alone() {
         let patient = scope.spawn(|| {
             let message = Message::new("t", b"patient").wait_store_ok(false);
             let end = store.append(&message).unwrap().end_offset();
-            store.wait_durable(end, Duration::from_secs(60))
+            store.wait_durable(end, PATIENCE)
         });
         let late = store.append_async(&Message::new("t", b"late")).unwrap();
         let error = slow.join().unwrap().unwrap_err();
@@ -71,7 +72,7 @@ fn f8_a_wait_that_takes_too_long_ends_alone() {
     });
     // On a slow machine this append may take too long as well.
     let (next, _) = store.begin_append(&Message::new("t", b"next")).unwrap();
-    store.wait_durable(next.end_offset(), Duration::from_secs(60)).unwrap();
+    store.wait_durable(next.end_offset(), PATIENCE).unwrap();
     assert_eq!(store.durable_offset(), store.max_offset());
     assert_eq!(bodies(&store).len(), 4);
     store.close().unwrap();
@@ -94,7 +95,7 @@ fn a_message_that_does_not_wait_returns_during_a_sync() {
     pending.wait().unwrap();
     future.wait().unwrap();
     assert!(placed.end_offset() <= named.physical_offset);
-    store.wait_durable(store.max_offset(), Duration::from_secs(60)).unwrap();
+    store.wait_durable(store.max_offset(), PATIENCE).unwrap();
     store.close().unwrap();
 }
 

@@ -6,14 +6,13 @@ use std::sync::{Arc, mpsc};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
+use super::PATIENCE;
 use super::clocks::on_warning;
 use super::scene::Scene;
 use crate::{
     ConsumeStatus, Consumer, ConsumerOptions, Delivery, Filter, FlushMode, Message, Polled,
     PushOptions, QueueOffset, StartFrom, Store,
 };
-
-const LONG: Duration = Duration::from_secs(20);
 
 fn join(store: &Store, tag: &str) -> Consumer {
     let mut options = ConsumerOptions::default().subscribe("t", Filter::tags(tag).unwrap());
@@ -44,7 +43,7 @@ fn a_consumer_goes_on_when_others_have_taken_their_messages() {
     for number in 0..400 {
         store.append(&Message::new("t", b"x").tag(["a", "b"][number % 2])).unwrap();
     }
-    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
     let [one, other] = ["a", "b"].map(|tag| join(&store, tag));
     let take = |consumer: &Consumer, wait| {
         let found = consumer.poll(1, wait).unwrap();
@@ -57,11 +56,11 @@ fn a_consumer_goes_on_when_others_have_taken_their_messages() {
         || Pin::new(&mut wait).poll(&mut Context::from_waker(Waker::noop())).is_ready();
     assert!(!is_over());
     std::thread::scope(|scope| {
-        let waiting = scope.spawn(|| take(&one, LONG));
+        let waiting = scope.spawn(|| take(&one, PATIENCE));
         while !store.reader_dispatches() {
             std::thread::yield_now();
         }
-        assert_eq!(other.poll(10, LONG).unwrap().len(), 10);
+        assert_eq!(other.poll(10, PATIENCE).unwrap().len(), 10);
         assert_eq!(waiting.join().unwrap(), 1);
     });
     assert!(is_over(), "a task waits longer than a thread");
@@ -84,7 +83,7 @@ fn a_listener_can_close_the_store() {
     let (options, push) = (ConsumerOptions::of_topic("t"), PushOptions::default());
     let consumer = store.push_consumer("g", options, push, Arc::new(listener)).unwrap();
     store.append(&Message::new("t", b"x")).unwrap();
-    assert_eq!(is_closed.recv_timeout(LONG).unwrap(), 0);
+    assert_eq!(is_closed.recv_timeout(PATIENCE).unwrap(), 0);
     consumer.close();
 }
 
@@ -95,7 +94,7 @@ fn an_offset_that_was_set_back_outlives_a_kill() {
     let store = scene.open().unwrap();
     store.append(&Message::new("t", b"x").tag("a")).unwrap();
     let consumer = join(&store, "a");
-    let found = consumer.poll(1, LONG).unwrap();
+    let found = consumer.poll(1, PATIENCE).unwrap();
     assert!(consumer.acknowledge(&found[0]));
     consumer.close();
     let _other = store.consumer("g", ConsumerOptions::of_topic("other")).unwrap();

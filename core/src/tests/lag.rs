@@ -3,13 +3,13 @@
 
 use std::time::{Duration, Instant};
 
+use super::PATIENCE;
 use super::scene::{Random, Scene, eventually};
 use crate::{
     Consumer, ConsumerOptions, FlushMode, LogReader, Message, QueueOffset, StartFrom, Store,
 };
 
 const GROUPS: [&str; 2] = ["billing", "shipping"];
-const PATIENCE: Duration = Duration::from_secs(20);
 
 fn join(store: &Store) -> [Consumer; 2] {
     GROUPS.map(|group| {

@@ -53,5 +53,7 @@ mod transactions;
 mod tried_again;
 mod unwaited;
 
+pub(crate) use scene::eventually;
+
 /// How long a test waits for something that must happen. Only a hang takes so long.
 pub(crate) const PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);

@@ -10,12 +10,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::scene::{Scene, bodies};
 use crate::error::{Error, Result};
 use crate::{FlushMode, Message, QueueOffset, Status, Store};
-
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Runs a call that must end. It catches a panic on the calling thread, as every binding does.
 fn ends<T: Send>(what: &str, run: impl FnOnce() -> Result<T> + Send) -> Result<T> {

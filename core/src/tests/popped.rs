@@ -3,6 +3,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use super::PATIENCE;
 use super::scene::Scene;
 use crate::{ConsumerOptions, FlushMode, LogReader, Message, QueueOffset, Store};
 
@@ -42,7 +43,7 @@ fn consume(store: &Store, count: usize) -> Vec<String> {
     let consumer = store.consumer("packers", ConsumerOptions::of_topic("parcels")).unwrap();
     let mut bodies = Vec::new();
     while bodies.len() < count {
-        for delivery in consumer.poll(10, Duration::from_secs(20)).unwrap() {
+        for delivery in consumer.poll(10, PATIENCE).unwrap() {
             assert_eq!(delivery.topic(), "parcels");
             bodies.push(String::from_utf8(delivery.message().body().to_vec()).unwrap());
             assert!(consumer.acknowledge(&delivery));
@@ -60,12 +61,12 @@ fn a_group_gets_what_pop_consumers_had_in_hand() {
         let counted = LogReader::open(scene.path()).unwrap().waiting_retries().unwrap();
         assert_eq!(counted.get("%RETRY%packers"), Some(&2));
         let store = scene.open().unwrap();
-        assert_eq!(lag(&store), 3);
+        super::scene::eventually("the lag is 3", || lag(&store) == 3);
         assert_eq!(consume(&store, 3), ["1", "4", "5"]);
-        assert_eq!(lag(&store), 0);
+        super::scene::eventually("the lag is 0", || lag(&store) == 0);
         store.close().unwrap();
         let store = scene.open().unwrap();
-        assert_eq!(lag(&store), 0);
+        super::scene::eventually("the lag is 0", || lag(&store) == 0);
         assert_eq!(store.next_queue_offset(RETRY, 0).get(), 2);
     }
 }
@@ -76,6 +77,6 @@ fn a_group_gets_no_message_again_that_it_gets_anyway() {
     let scene = Scene::new(FlushMode::Async);
     write(&scene, Duration::ZERO, 4);
     let store = scene.open().unwrap();
-    assert_eq!(lag(&store), 3);
+    super::scene::eventually("the lag is 3", || lag(&store) == 3);
     assert_eq!(consume(&store, 3), ["1", "4", "5"]);
 }

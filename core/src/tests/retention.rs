@@ -1,8 +1,8 @@
 //! Retention: which files it removes and when, and the store after a failure or a kill in between.
 
 use std::path::Path;
-use std::time::Duration;
 
+use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, bodies, eventually, fill, wait_for_queues};
 use crate::{
@@ -308,7 +308,7 @@ fn what_is_not_durable_or_not_dispatched_stays() {
     let store = scene.open().unwrap();
     fill(&store, 7, THIRD);
     let end = store.max_offset();
-    assert!(store.wait_dispatched(end, Duration::from_secs(10)).unwrap());
+    assert!(store.wait_dispatched(end, PATIENCE).unwrap());
     assert_eq!(store.durable_offset().get(), 0);
     assert_eq!(store.cleaner().remove_before(end.get()).unwrap(), removed(0));
     store.flush().unwrap();
@@ -454,7 +454,7 @@ fn r5_views_outlive_the_removal_of_their_file() {
             assert_eq!(error.status(), Status::OffsetOutOfRange);
             assert!(error.to_string().contains("expected 131072 or more"), "{error}");
         }
-        let error = scan.next_timeout(Duration::from_secs(10)).unwrap_err();
+        let error = scan.next_timeout(PATIENCE).unwrap_err();
         assert_eq!(error.status(), Status::OffsetOutOfRange);
     }
     let mut again = store.scan(store.min_offset()).unwrap();

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::retention::{HOUR_MS, fill_files, indexes, min, names, outcome, removed, scene, settle};
 use super::scene::{SEGMENT, Scene, bodies, eventually};
@@ -269,7 +270,7 @@ fn appends_are_refused_while_the_disk_is_too_full() {
         assert_eq!(result.unwrap_err().status(), Status::DiskUsageHigh);
     }
     let end = store.max_offset();
-    assert!(store.wait_dispatched(end, Duration::from_secs(30)).unwrap());
+    assert!(store.wait_dispatched(end, PATIENCE).unwrap());
     assert_eq!(bodies(&store).len() as u64, indexes(&store, "t").len() as u64);
     store.flush().unwrap();
     assert_eq!(store.remove_before(end).unwrap(), removed(1));

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::PATIENCE;
 use super::fault_disk::{FaultDisk, TestClock};
 use crate::backup::copy::copy_directories;
 use crate::checkpoint::{self, Notes};
@@ -34,6 +35,8 @@ impl Scene {
             flush_interval_ms: 3_600_000,
             commit_interval_ms: 3_600_000,
             wake_commit_when_append: false,
+            // Appends do not time out on a slow machine.
+            sync_flush_timeout_ms: PATIENCE.as_millis() as u64,
             // Small files make it fast to copy and compare directories.
             consume_queue_file_size_bytes: 20_000,
             max_hash_slot_num: 100,
@@ -173,15 +176,15 @@ pub(super) fn fill(store: &Store, count: usize, bytes: usize) -> Vec<PhysicalOff
 
 /// Waits until all messages are in their queues.
 pub(super) fn wait_for_queues(store: &Store) {
-    assert!(store.wait_dispatched(store.max_offset(), Duration::from_secs(30)).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
 }
 
 /// Waits until `holds` returns true.
 #[track_caller]
-pub(super) fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
+pub(crate) fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let begin = Instant::now();
     while !holds() {
-        assert!(begin.elapsed() < Duration::from_secs(20), "never: {what}");
+        assert!(begin.elapsed() < PATIENCE, "never: {what}");
         std::thread::sleep(Duration::from_millis(1));
     }
 }

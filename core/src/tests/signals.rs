@@ -1,8 +1,9 @@
 //! The threads of the store leave the signals of the program to the program.
 
 use std::sync::{Arc, mpsc};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use super::PATIENCE;
 use super::scene::Scene;
 use crate::FlushMode;
 use crate::service::{ServiceThread, Signal};
@@ -68,7 +69,7 @@ fn threads_of_the_store_block_the_signals_of_the_program() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     // A thread gets its name when it begins to run.
-    let until = Instant::now() + Duration::from_secs(60);
+    let until = Instant::now() + PATIENCE;
     while checked_threads() < 3 {
         assert!(Instant::now() < until);
         std::thread::yield_now();

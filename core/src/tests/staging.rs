@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::scene::{Scene, bodies};
 use crate::{EncodedBatch, FlushMode, Message, Status, Store, encode_batch_item};
@@ -98,7 +99,7 @@ fn append_first(scene: &Scene, store: &Store) -> Vec<Vec<u8>> {
 }
 
 fn wait_for_zeros(scene: &Scene, calls: usize) {
-    let patience = Instant::now() + Duration::from_secs(20);
+    let patience = Instant::now() + PATIENCE;
     while scene.disk.count(Call::WriteZeros, "commitlog") < calls {
         assert!(Instant::now() < patience, "no zeros were written");
         std::thread::yield_now();

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use super::PATIENCE;
 use super::scene::{Scene, wait_for_queues};
 use crate::names::TIMER_TOPIC;
 use crate::offset::AppendResult;
@@ -532,9 +533,7 @@ fn retention_does_not_append_a_delivered_message_again() {
     let (mut killed, begin) = (scene.copy(), store.max_offset().get());
     scene.clock.advance_wall_and_steady(61_000);
     store.deliver_due();
-    assert!(
-        store.wait_message("jobs", 0, crate::QueueOffset::new(0), Duration::from_secs(60)).unwrap()
-    );
+    assert!(store.wait_message("jobs", 0, crate::QueueOffset::new(0), PATIENCE).unwrap());
     killed.overwrite(begin, &scene.bytes(begin..store.max_offset().get()));
     killed.options.schedule_enable = false;
     let store = killed.open().unwrap();

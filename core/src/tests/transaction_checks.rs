@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
+use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::scene::Scene;
 use crate::{
@@ -11,7 +12,6 @@ use crate::{
     Transaction, TransactionAnswer, TransactionCheck,
 };
 
-const PATIENCE: Duration = Duration::from_secs(60);
 const HALF: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
 const OP: &str = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
 const TOO_OFTEN: &str = "TRANS_CHECK_MAX_TIME_TOPIC";

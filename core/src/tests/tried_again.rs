@@ -1,7 +1,6 @@
 //! Operations that failed once work later in the same store.
 
-use std::time::Duration;
-
+use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, bodies, eventually, fill, wait_for_queues};
 use crate::{
@@ -167,7 +166,7 @@ fn the_error_of_a_message_stays_until_its_copy_is_stored() {
         (options.start_from, options.order, options.max_reconsume_times) =
             (StartFrom::First, order, 0);
         let consumer = store.consumer("g", options).unwrap();
-        let delivery = consumer.poll(1, Duration::from_secs(20)).unwrap().remove(0);
+        let delivery = consumer.poll(1, PATIENCE).unwrap().remove(0);
         delivery.note_error("no pears");
         let retry_at = |per_cent| {
             scene.disk.fill_to("", per_cent);

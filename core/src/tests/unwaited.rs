@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
+use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::scene::{Scene, bodies};
 use crate::{Completion, CompletionSink, FlushMode, Message};
@@ -57,7 +58,7 @@ fn a_completion_does_not_come_before_the_record_is_committed() {
             assert_eq!(store.committed_offset().get(), 0);
             gate.open();
             let placed = append.join().unwrap().unwrap();
-            let completion = told.first(Duration::from_secs(10)).unwrap();
+            let completion = told.first(PATIENCE).unwrap();
             assert_eq!((completion.token, completion.result.unwrap()), (7, placed));
         });
         assert_eq!(bodies(&scene.copy().open().unwrap()), [b"goes"]);

@@ -3,6 +3,30 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use cairnlog::StoreOptions;
+
+/// How long a test waits for something that must happen. Only a hang takes so long.
+pub(crate) const LONG: Duration = Duration::from_secs(60);
+
+/// The default options, except that an append does not time out on a slow machine.
+pub(crate) fn patient_options() -> StoreOptions {
+    let mut options = StoreOptions::default();
+    options.sync_flush_timeout_ms = LONG.as_millis() as u64;
+    options.page_cache_busy_timeout_ms = LONG.as_millis() as u64;
+    options
+}
+
+/// Waits until `is_true` returns true. Fails after [`LONG`].
+#[track_caller]
+pub(crate) fn wait_until(mut is_true: impl FnMut() -> bool) {
+    let deadline = Instant::now() + LONG;
+    while !is_true() {
+        assert!(Instant::now() < deadline, "it did not happen");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
 
 /// Copies a directory. The copy of an open store is in the state after a kill.
 pub(crate) fn copy_directory(from: &Path, to: &Path) {

@@ -27,6 +27,7 @@ use cairnlog::{FlushMode, StoreOptions};
 use proptest::strategy::Strategy;
 use proptest::test_runner::{Config, RngAlgorithm, TestError, TestRng, TestRunner};
 
+use crate::common::patient_options;
 use crate::model::LEVELS;
 use crate::operations::{Lost, Operation, operations};
 use crate::pair::{Pair, SEGMENT};
@@ -55,7 +56,7 @@ fn manners() -> impl Strategy<Value = Manner> {
 }
 
 fn options((mode, pool): (FlushMode, Option<usize>), manner: Manner) -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = SEGMENT;
     options.flush_mode = mode;
     options.append_record_crc = manner.record_crc;

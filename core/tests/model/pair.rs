@@ -8,13 +8,13 @@ use cairnlog::{
     Status, Store, StoreOptions, encode_batch_item,
 };
 
+use crate::common::LONG;
 use crate::groups::Offsets;
 use crate::model::{HALF, Model, NEVER, Record, empty};
 use crate::operations::{BATCHES, Content, End, GROUPS, How, Operation, Queue, TOPICS};
 use crate::progress::GroupModel;
 
 pub(crate) const SEGMENT: u64 = 64 * 1024;
-pub(crate) const LONG: Duration = Duration::from_secs(30);
 
 pub(crate) struct Pair {
     pub(crate) store: Store,

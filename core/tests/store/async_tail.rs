@@ -8,11 +8,10 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use cairnlog::{AsyncTail, Filter, Message, QueueOffset, Store, StoreOptions};
+use cairnlog::{AsyncTail, Filter, Message, QueueOffset, Store};
 use futures_core::Stream;
 
-/// Only a lost wakeup takes longer than this.
-const PATIENCE: Duration = Duration::from_secs(20);
+use crate::common::{LONG, patient_options};
 
 /// The numbers of the tasks that were woken.
 #[derive(Default)]
@@ -30,7 +29,7 @@ impl Ready {
     fn next(&self) -> usize {
         let (mut tasks, timed_out) = self
             .changed
-            .wait_timeout_while(self.tasks.lock().unwrap(), PATIENCE, |tasks| tasks.is_empty())
+            .wait_timeout_while(self.tasks.lock().unwrap(), LONG, |tasks| tasks.is_empty())
             .unwrap();
         assert!(!timed_out.timed_out(), "a wakeup was lost");
         tasks.pop_front().unwrap()
@@ -72,7 +71,7 @@ fn block_on(future: impl Future<Output = ()>) {
 }
 
 fn open(directory: &tempfile::TempDir) -> Store {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
     Store::open(directory.path(), &options).unwrap()
 }
@@ -132,7 +131,7 @@ fn a_thousand_streams_in_one_thread() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory);
     (0..QUEUES).for_each(|queue_id| append(&store, queue_id, "0"));
-    assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     let (waiting, done) = (AtomicUsize::new(0), AtomicUsize::new(0));
     let tasks: Vec<Pin<Box<dyn Future<Output = ()>>>> = (0..1000)
         .map(|number| {
@@ -196,7 +195,7 @@ fn a_dropped_stream_lets_go_of_its_waker() {
     drop(tail);
     assert_eq!(Arc::strong_count(&counter), held);
     append(&store, 0, "nobody waits");
-    assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     assert_eq!(counter.0.load(Ordering::Relaxed), 0);
 }
 
@@ -224,7 +223,7 @@ fn a_long_search_gives_other_tasks_their_turn() {
         store.append(&Message::new("t", &body).tag("no")).unwrap();
     }
     store.append(&Message::new("t", &body).tag("yes")).unwrap();
-    assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     let filter = Filter::tags("yes").unwrap();
     let mut tail = store.tail_async("t", 0, QueueOffset::new(0), filter).unwrap();
     let mut polls = 0;
@@ -271,7 +270,7 @@ fn a_waker_that_polls_at_once_blocks_nothing() {
     for number in 0..500 {
         append(&store, 0, &number.to_string());
     }
-    assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     store.close().unwrap();
     inline.tail.lock().unwrap().take();
     assert_eq!(inline.seen.load(Ordering::Relaxed), 500);

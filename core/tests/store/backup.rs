@@ -11,7 +11,7 @@ use cairnlog::{
     Status, Store, StoreOptions, backup,
 };
 
-use crate::common::files;
+use crate::common::{LONG, files, patient_options};
 
 /// A directory with room for a store and its copy.
 struct Scene {
@@ -21,7 +21,7 @@ struct Scene {
 
 impl Scene {
     fn new() -> Self {
-        let mut options = StoreOptions::default();
+        let mut options = patient_options();
         options.segment_size_bytes = 64 * 1024;
         options.consume_queue_file_size_bytes = 20_000;
         options.max_hash_slot_num = 100;
@@ -54,7 +54,7 @@ fn append(store: &Store, numbers: std::ops::Range<u32>) {
         let message = Message { keys: &[&key], ..Message::new("t", body.as_bytes()) };
         store.append(&message).unwrap();
     }
-    assert!(store.wait_dispatched(store.max_offset(), Duration::from_secs(10)).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
 }
 
 /// Returns the numbers in the bodies of all messages.
@@ -231,15 +231,16 @@ fn backups_under_load_open_with_everything() {
 /// In a store in use, the state file of delayed messages is older than the log.
 #[test]
 fn a_copy_delivers_delayed_messages_once() {
-    let scene = Scene::new();
+    let mut scene = Scene::new();
+    scene.options.message_delay_level = "0s 1s".to_owned();
     let store = scene.open("store");
     let delayed = |body: &'static [u8], level| Message::new("t", body).delay_level(level);
     store.append(&delayed(b"1", 1)).unwrap();
+    assert!(store.wait_message("t", 0, QueueOffset::new(0), LONG).unwrap());
     store.append(&delayed(b"2", 2)).unwrap();
-    assert!(store.wait_message("t", 0, QueueOffset::new(0), Duration::from_secs(10)).unwrap());
     scene.back_up();
     let copy = scene.open("copy");
-    assert!(copy.wait_message("t", 0, QueueOffset::new(1), Duration::from_secs(10)).unwrap());
+    assert!(copy.wait_message("t", 0, QueueOffset::new(1), LONG).unwrap());
     assert!(!copy.wait_message("t", 0, QueueOffset::new(2), Duration::from_secs(1)).unwrap());
     let batch = copy.read(&ReadRequest::new("t", 0, 0)).unwrap();
     let bodies: Vec<_> = batch.messages().iter().map(|message| message.body().to_vec()).collect();
@@ -347,7 +348,7 @@ fn messages_that_wait_for_their_time_wait_in_the_copy() {
     let scene = Scene::new();
     let store = scene.open("store");
     let bodies = |store: &Store, topic| {
-        assert!(store.wait_dispatched(store.max_offset(), Duration::from_secs(10)).unwrap());
+        assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
         let batch = store.read(&ReadRequest::new(topic, 0, 0)).unwrap();
         batch.messages().iter().map(|message| message.body().to_vec()).collect::<Vec<_>>()
     };
@@ -359,7 +360,7 @@ fn messages_that_wait_for_their_time_wait_in_the_copy() {
         later(soon, 100);
         later(b"later", 3_600_000);
         let offset = QueueOffset::new(round as u64);
-        assert!(store.wait_message("t", 0, offset, Duration::from_secs(10)).unwrap());
+        assert!(store.wait_message("t", 0, offset, LONG).unwrap());
         scene.back_up();
         let copy = scene.path("copy");
         assert!(copy.join("timerwheel").is_file() && copy.join("timerlog").is_dir());

@@ -12,14 +12,14 @@ use cairnlog::{
     Store, StoreOptions, TimeBoundary, encode_batch_item,
 };
 
-use crate::common::{copy_of, files};
+use crate::common::{LONG, copy_of, files, patient_options};
 
 const UNIT: usize = 46;
 const UNITS_PER_FILE: usize = 4;
 const FIRST_FILE: &str = "batchconsumequeue/t/0/00000000000000000000";
 
 fn small() -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 64 * 1024;
     options.consume_queue_file_size_bytes = 200;
     // The store rounds this up to whole units.
@@ -45,7 +45,7 @@ fn append(store: &Store, topic: &str, tag: &str, count: usize) -> AppendResult {
 
 fn settle(store: &Store) {
     store.flush().unwrap();
-    assert!(store.wait_dispatched(store.max_offset(), Duration::from_secs(10)).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
 }
 
 /// Reads a whole queue in steps. Returns the queue offsets of its batches, and its end.
@@ -180,17 +180,17 @@ fn a_reader_waits_for_a_queue_whose_kind_is_not_known_yet() {
     let wait = |offset, limit| store.wait_message("t", 0, QueueOffset::new(offset), limit).unwrap();
     assert!(!wait(0, Duration::from_millis(1)));
     std::thread::scope(|scope| {
-        let waiter = scope.spawn(|| wait(4, Duration::from_secs(30)));
+        let waiter = scope.spawn(|| wait(4, LONG));
         append(&store, "t", "a", 2);
-        assert!(wait(1, Duration::from_secs(30)));
+        assert!(wait(1, LONG));
         append(&store, "t", "a", 3);
         assert!(waiter.join().unwrap());
     });
     let mut tail = store.tail("none", 0, QueueOffset::new(0), Filter::all()).unwrap();
     store.close().unwrap();
     let begin = std::time::Instant::now();
-    assert!(tail.next_timeout(Duration::from_secs(30)).unwrap().is_none());
-    assert!(begin.elapsed() < Duration::from_secs(20), "the wait outlived the store");
+    assert!(tail.next_timeout(LONG).unwrap().is_none());
+    assert!(begin.elapsed() < LONG, "the wait outlived the store");
 }
 
 #[test]

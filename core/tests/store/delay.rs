@@ -7,10 +7,10 @@ use cairnlog::{
     StoreOptions, Topics, encode_batch_item,
 };
 
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::common::{LONG, patient_options};
 
 fn options(mode: FlushMode) -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
     options.flush_mode = mode;
     // Messages of the first level are due at once, those of the second never during a test.
@@ -26,7 +26,7 @@ fn bodies(store: &Store, topic: &str, queue_id: i32) -> Vec<Vec<u8>> {
 /// Waits until `expected` messages were delivered, and checks that there are no more. The store
 /// counts a message after it has delivered it.
 fn wait_delivered(store: &Store, expected: u64) {
-    let deadline = std::time::Instant::now() + PATIENCE;
+    let deadline = std::time::Instant::now() + LONG;
     while store.stats().delayed_delivered < expected && std::time::Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(1));
     }
@@ -45,11 +45,11 @@ fn delayed_messages_come_to_their_queue_by_themselves() {
         let placed = queue.append(&Message::new("", b"handle").delay_level(1)).unwrap();
         assert_eq!((placed.queue_id, placed.queue_offset.get()), (0, 2));
         queue.append(&Message::new("", b"much later").delay_level(99)).unwrap();
-        assert!(store.wait_message("orders", 4, QueueOffset::new(2), PATIENCE).unwrap());
+        assert!(store.wait_message("orders", 4, QueueOffset::new(2), LONG).unwrap());
         assert_eq!(bodies(&store, "orders", 4), [&b"field"[..], b"pair", b"handle"]);
         // A level above the highest one means the highest one.
         let first = QueueOffset::new(0);
-        assert!(store.wait_message("SCHEDULE_TOPIC_XXXX", 1, first, PATIENCE).unwrap());
+        assert!(store.wait_message("SCHEDULE_TOPIC_XXXX", 1, first, LONG).unwrap());
         assert_eq!(bodies(&store, "SCHEDULE_TOPIC_XXXX", 1), [b"much later"]);
         let late = store.read(&ReadRequest::new("SCHEDULE_TOPIC_XXXX", 1, 0)).unwrap();
         assert_eq!(late.messages()[0].property("DELAY").unwrap(), "2");
@@ -57,7 +57,7 @@ fn delayed_messages_come_to_their_queue_by_themselves() {
         store.close().unwrap();
         let store = Store::open(directory.path(), &options(mode)).unwrap();
         store.append(&Message::new("orders", b"after").queue_id(4).delay_level(1)).unwrap();
-        assert!(store.wait_message("orders", 4, QueueOffset::new(3), PATIENCE).unwrap());
+        assert!(store.wait_message("orders", 4, QueueOffset::new(3), LONG).unwrap());
         assert_eq!(bodies(&store, "orders", 4), [&b"field"[..], b"pair", b"handle", b"after"]);
     }
 }
@@ -105,7 +105,7 @@ fn only_what_asks_for_a_delay_is_delayed() {
     }
     // A delivered message can be forwarded with its properties and is not delayed again.
     store.append(&Message::new("t", b"late").queue_id(1).delay_level(1)).unwrap();
-    assert!(store.wait_message("t", 1, QueueOffset::new(0), PATIENCE).unwrap());
+    assert!(store.wait_message("t", 1, QueueOffset::new(0), LONG).unwrap());
     let read = store.read(&ReadRequest::new("t", 1, 0)).unwrap();
     let late = &read.messages()[0];
     assert_eq!(late.property("DELAY").unwrap(), "1");
@@ -147,7 +147,7 @@ fn many_messages_of_many_levels_all_come_once_and_in_order() {
     });
     for level in 1..=20 {
         let last = QueueOffset::new(u64::from(EACH) - 1);
-        assert!(store.wait_message("t", level, last, PATIENCE).unwrap(), "level {level}");
+        assert!(store.wait_message("t", level, last, LONG).unwrap(), "level {level}");
         let mut next = 0i64;
         while next < i64::from(EACH) {
             let batch = store.read(&ReadRequest::new("t", level, next).max_messages(100)).unwrap();
@@ -172,7 +172,7 @@ fn a_reader_lists_the_messages_that_wait() {
     store.append(&later.delay(Duration::from_secs(3600))).unwrap();
     store.append(&Message::new("orders", b"much later").delay_level(2)).unwrap();
     store.append(&Message::new("other", b"x").delay(Duration::from_secs(60))).unwrap();
-    store.wait_dispatched(store.max_offset(), PATIENCE).unwrap();
+    store.wait_dispatched(store.max_offset(), LONG).unwrap();
     for found in [reader.delays(&query).unwrap(), store.delays(&query).unwrap()] {
         let [first] = &found.first[..] else { panic!("{found:?}") };
         assert_eq!((found.count, first.message.body()), (2, &b"later"[..]));

@@ -6,9 +6,11 @@ use std::fs::File;
 use std::io::Write;
 use std::os::fd::{AsRawFd, RawFd};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use cairnlog::{ConsumerOptions, FlushMode, Message, Status, Store, StoreOptions};
+
+use crate::common::{LONG, patient_options};
 
 const TEXT: &[u8] = b"my own text";
 
@@ -23,14 +25,14 @@ fn descriptors(directory: &Path) -> BTreeMap<RawFd, PathBuf> {
 }
 
 fn open_store(path: &Path, mode: FlushMode) -> Store {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 64 * 1024;
     options.flush_mode = mode;
     let store = Store::open(path, &options).unwrap();
     let mut message = Message::new("orders", b"before");
     message.keys = &["key"];
     store.append(&message).unwrap();
-    assert!(store.wait_dispatched(store.max_offset(), Duration::from_secs(60)).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     let consumer = store.consumer("billing", ConsumerOptions::of_topic("orders")).unwrap();
     consumer.commit().unwrap();
     store
@@ -38,7 +40,7 @@ fn open_store(path: &Path, mode: FlushMode) -> Store {
 
 /// Uses the store until it refuses writes.
 fn use_until_fenced(store: &Store, what: &str) {
-    let until = Instant::now() + Duration::from_secs(60);
+    let until = Instant::now() + LONG;
     loop {
         let mut message = Message::new("orders", &[7; 5000]);
         message.keys = &["key"];

@@ -1,14 +1,14 @@
 //! The fields that retries and dead letters keep from the failed message.
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairnlog::{
     Consumer, ConsumerOptions, Delivery, EncodedBatch, Message, MessageView, PROPERTY_ERROR,
-    StartFrom, Store, StoreOptions, encode_batch_item,
+    StartFrom, Store, encode_batch_item,
 };
 
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::common::{LONG, patient_options};
+
 /// The bits of the system flag that the store sets for IPv6 addresses.
 const ADDRESSES: i32 = 0x30;
 
@@ -17,7 +17,7 @@ fn open(path: &Path) -> Store {
 }
 
 fn open_with_limit(path: &Path, max_message_size_bytes: u32) -> Store {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.max_message_size_bytes = max_message_size_bytes;
     options.segment_size_bytes = 1 << 20;
     // Messages to retry are delivered again at once.
@@ -33,7 +33,7 @@ fn join(store: &Store, group: &str, topic: &str, retries: i32) -> Consumer {
 }
 
 fn next(consumer: &Consumer) -> Delivery {
-    consumer.poll(1, PATIENCE).unwrap().remove(0)
+    consumer.poll(1, LONG).unwrap().remove(0)
 }
 
 /// Lets the next message fail, and then its retry. Returns the retry and the dead letter.

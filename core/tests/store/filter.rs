@@ -1,6 +1,8 @@
 //! Filters for the messages of a store.
 
-use cairnlog::{Filter, LogEntry, LogReader, Message, PhysicalOffset, Status, Store, StoreOptions};
+use cairnlog::{Filter, LogEntry, LogReader, Message, PhysicalOffset, Status, Store};
+
+use crate::common::patient_options;
 
 fn wanted(store: &Store, filter: &Filter) -> String {
     let messages = store.scan(PhysicalOffset::new(0)).unwrap().map(Result::unwrap);
@@ -14,7 +16,7 @@ fn wanted(store: &Store, filter: &Filter) -> String {
 #[test]
 fn a_filter_picks_messages_by_tag_and_by_property() {
     let directory = tempfile::tempdir().unwrap();
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
     let store = Store::open(directory.path(), &options).unwrap();
     let north = [("price", "12"), ("region", "north")];

@@ -12,7 +12,7 @@ use cairnlog::{
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::common::{copy_directory, copy_of};
+use crate::common::{copy_directory, copy_of, patient_options};
 
 struct Fixture {
     path: PathBuf,
@@ -44,7 +44,7 @@ impl Fixture {
     }
 
     fn options(&self) -> StoreOptions {
-        let mut options = StoreOptions::default();
+        let mut options = patient_options();
         options.segment_size_bytes =
             self.manifest["config"]["mappedFileSizeCommitLog"].as_u64().unwrap();
         // Otherwise delayed messages that are due would be delivered and move the end of the log.
@@ -320,7 +320,7 @@ fn r11_state_files_of_rocketmq_are_kept() {
             Topics::read(directory.path()).unwrap().names().into_iter().collect();
         let groups = ConsumerOffsets::read(directory.path()).unwrap().groups();
         assert!(!topics.is_empty() && !groups.is_empty());
-        let mut options = StoreOptions::default();
+        let mut options = patient_options();
         options.segment_size_bytes = 1 << 20;
         // The queues here have no messages. If they were enabled, the store would set back offsets
         // beyond their ends.

@@ -7,16 +7,15 @@ use std::time::{Duration, Instant};
 
 use cairnlog::{
     ConsumeOrder, ConsumeStatus, Consumer, ConsumerOptions, Delivery, Filter, Message, PushOptions,
-    QueueOffset, StartFrom, Status, Store, StoreOptions,
+    QueueOffset, StartFrom, Status, Store,
 };
 
-use crate::common::{copy_directory, copy_of};
+use crate::common::{LONG, copy_directory, copy_of, patient_options, wait_until};
 
-const LONG: Duration = Duration::from_secs(20);
 const SHORT: Duration = Duration::from_millis(20);
 
 fn open(path: &Path) -> Store {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
     // Messages to retry are delivered again at once.
     options.message_delay_level = "0s 0s 0s 0s 0s 0s".to_owned();
@@ -127,17 +126,23 @@ fn members_with_other_filters_and_topics_get_what_they_want() {
     assert_eq!(drain(&new), ["new"; 8]);
     let failed = paid.poll(1, LONG).unwrap().remove(0);
     assert!(paid.retry_later(&failed).unwrap());
+    let wait_for_retry = |offset| {
+        assert!(store.wait_message("%RETRY%g", 0, QueueOffset::new(offset), LONG).unwrap());
+    };
+    wait_for_retry(0);
     assert_eq!(drain(&paid).len(), 8, "the retry, too");
     assert_eq!(drain(&other), Vec::<String>::new());
     let lag = |store: &Store| -> u64 {
         store.group_progress("g").unwrap().iter().map(|queue| queue.lag()).sum()
     };
-    assert_eq!(lag(&store), 0);
+    // A retry counts twice while it is moved to its queue.
+    wait_until(|| lag(&store) == 0);
     // The next member with the same filter gets new messages and retries, although the other member
     // does not want them.
     append(&store, 0, &["paid"]);
     assert!(paid.retry_later(&paid.poll(1, LONG).unwrap()[0]).unwrap());
     drop(paid);
+    wait_for_retry(1);
     append(&store, 0, &["paid", "new"]);
     assert_eq!(drain(&new), ["new"]);
     assert_eq!(drain(&store.consumer("g", with("paid")).unwrap()), ["paid"; 2]);
@@ -284,7 +289,8 @@ fn an_orderly_group_counts_its_tries() {
         assert_eq!((body(&delivery), delivery.reconsume_times()), ("a".to_owned(), tries));
         assert!(consumer.retry_later(&delivery).unwrap());
     }
-    assert_eq!(drain(&consumer), ["a", "b"]);
+    assert_eq!(drain_one(&consumer), "a");
+    assert_eq!(drain(&consumer), ["b"]);
 }
 
 /// An orderly listener has no consume timeout that would release the message.
@@ -368,14 +374,6 @@ impl Gate {
     fn open(&self) {
         *self.0.lock().unwrap() = true;
         self.1.notify_all();
-    }
-}
-
-fn wait_until(mut is_true: impl FnMut() -> bool) {
-    let deadline = Instant::now() + LONG;
-    while !is_true() {
-        assert!(Instant::now() < deadline, "it did not happen");
-        std::thread::sleep(Duration::from_millis(1));
     }
 }
 

@@ -8,15 +8,15 @@ use std::time::{Duration, Instant};
 
 use cairnlog::{
     ConsumeMode, ConsumeOrder, ConsumeStatus, Consumer, ConsumerOffsets, ConsumerOptions, Delivery,
-    Filter, Message, PushConsumer, PushOptions, QueueOffset, StartFrom, Status, Store,
-    StoreOptions, Topics,
+    Filter, Message, PushConsumer, PushOptions, QueueOffset, StartFrom, Status, Store, Topics,
 };
 
-const LONG: Duration = Duration::from_secs(20);
+use crate::common::{LONG, patient_options, wait_until};
+
 const SHORT: Duration = Duration::from_millis(1);
 
 fn open(path: &std::path::Path) -> Store {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
     // Messages to retry are delivered again at once.
     options.message_delay_level = "0s 0s 0s 0s 0s 0s".to_owned();
@@ -41,6 +41,11 @@ fn first(topic: &str) -> ConsumerOptions {
 
 fn number(delivery: &Delivery) -> usize {
     std::str::from_utf8(delivery.message().body()).unwrap().parse().unwrap()
+}
+
+/// This waits because a retry counts twice while it is moved to its queue.
+fn wait_for_no_lag(store: &Store) {
+    wait_until(|| store.group_progress("g").unwrap().iter().all(|queue| queue.lag() == 0));
 }
 
 /// Polls until `count` messages have arrived, and acknowledges them.
@@ -202,8 +207,7 @@ fn what_fails_is_tried_again_and_ends_in_the_dead_letter_topic() {
     assert_eq!(message.property("RETRY_TOPIC").as_deref(), Some("t"));
     let origin = message.property("ORIGIN_MESSAGE_ID");
     assert_eq!(origin.as_deref(), Some(&*placed.offset_message_id()));
-    let lag: u64 = store.group_progress("g").unwrap().iter().map(|queue| queue.lag()).sum();
-    assert_eq!(lag, 0);
+    wait_for_no_lag(&store);
 
     // The group tries it again, with all its retries. Once put back, it is not put back again.
     assert_eq!(store.retry_dead_letters("g").unwrap(), 1);
@@ -353,8 +357,7 @@ fn a_listener_gets_every_message_and_its_panics_are_failures() {
     consumer.close();
     assert!(done.lock().unwrap().values().all(|times| *times == 1));
     assert!((2..=3).contains(&most.load(Ordering::SeqCst)));
-    let lag: u64 = store.group_progress("g").unwrap().iter().map(|queue| queue.lag()).sum();
-    assert_eq!(lag, 0);
+    wait_for_no_lag(&store);
 }
 
 #[test]
@@ -438,12 +441,12 @@ fn filters_and_wrong_use() {
     assert_eq!(in_hand.iter().map(number).collect::<Vec<_>>(), [499, 999, 1499]);
     assert!(consumer.poll(100, SHORT).unwrap().is_empty(), "three in hand are enough");
     std::thread::scope(|scope| {
-        let waiting = scope.spawn(|| consumer.poll(100, LONG).unwrap());
+        let waiting = scope.spawn(|| consumer.poll(100, 2 * LONG).unwrap());
         std::thread::sleep(Duration::from_millis(20));
         let acknowledged = Instant::now();
         consumer.acknowledge(&in_hand[1]);
         assert_eq!(waiting.join().unwrap().iter().map(number).collect::<Vec<_>>(), [1999]);
-        assert!(acknowledged.elapsed() < LONG - Duration::from_secs(1), "nobody woke the poll");
+        assert!(acknowledged.elapsed() < LONG, "nobody woke the poll");
     });
     for (group, options, status) in [
         ("", first("t"), Status::GroupIllegal),

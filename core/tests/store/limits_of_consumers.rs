@@ -3,11 +3,9 @@
 
 use std::time::Duration;
 
-use cairnlog::{
-    Consumer, ConsumerOptions, Delivery, Message, StartFrom, Status, Store, StoreOptions,
-};
+use cairnlog::{Consumer, ConsumerOptions, Delivery, Message, StartFrom, Status, Store};
 
-pub(crate) const LONG: Duration = Duration::from_secs(20);
+use crate::common::{LONG, patient_options};
 
 fn ms(time: u64) -> Duration {
     Duration::from_millis(time)
@@ -17,7 +15,7 @@ fn ms(time: u64) -> Duration {
 pub(crate) fn in_both(test: impl Fn(&Store)) {
     for is_shared in [false, true] {
         let directory = tempfile::tempdir().unwrap();
-        let mut options = StoreOptions::default();
+        let mut options = patient_options();
         options.segment_size_bytes = 1 << 20;
         options.shared = is_shared;
         let writer = Store::open(directory.path(), &options).unwrap();

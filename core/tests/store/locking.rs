@@ -6,8 +6,10 @@ use std::sync::{Arc, Mutex};
 
 use cairnlog::{Message, Status, Store, StoreOptions};
 
+use crate::common::patient_options;
+
 fn options(lock_timeout_ms: u64) -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 64 * 1024;
     options.lock_timeout_ms = lock_timeout_ms;
     options

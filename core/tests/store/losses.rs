@@ -4,18 +4,16 @@
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::time::Duration;
 
 use cairnlog::{Message, PhysicalOffset, QueueOffset, ReadRequest, Store, StoreOptions};
 
-use crate::common::copy_of;
+use crate::common::{LONG, copy_of, patient_options};
 
 const SEGMENT: u64 = 64 * 1024;
-const PATIENCE: Duration = Duration::from_secs(60);
 const HOUR_MS: u64 = 3_600_000;
 
 fn options() -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = SEGMENT;
     options.message_delay_level = "0s".to_owned();
     options.flush_consumer_offset_interval_ms = HOUR_MS;
@@ -33,7 +31,7 @@ fn open(path: &Path) -> Store {
 
 fn append(store: &Store, body: &[u8]) {
     store.append(&Message::new("t", body)).unwrap();
-    assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
 }
 
 fn lose(directory: &Path, names: &[&str]) {
@@ -76,7 +74,7 @@ fn a_delayed_message_is_delivered_when_its_index_was_given_out_before() {
     let store = open(directory.path());
     for end in 0..3 {
         store.append(&Message::new("t", b"lost").delay_level(1)).unwrap();
-        assert!(store.wait_message("t", 0, QueueOffset::new(end), PATIENCE).unwrap());
+        assert!(store.wait_message("t", 0, QueueOffset::new(end), LONG).unwrap());
     }
     store.close().unwrap();
     lose(directory.path(), &["commitlog", "consumequeue"]);
@@ -85,9 +83,9 @@ fn a_delayed_message_is_delivered_when_its_index_was_given_out_before() {
     let store = open(directory.path());
     store.append(&Message::new("t", b"delayed").delay_level(1)).unwrap();
     let copy = copy_of(store.path());
-    assert!(store.wait_message("t", 0, QueueOffset::new(0), Duration::from_secs(5)).unwrap());
+    assert!(store.wait_message("t", 0, QueueOffset::new(0), LONG).unwrap());
     let store = open(copy.path());
-    assert!(store.wait_message("t", 0, QueueOffset::new(0), Duration::from_secs(5)).unwrap());
+    assert!(store.wait_message("t", 0, QueueOffset::new(0), LONG).unwrap());
 }
 
 #[test]
@@ -99,14 +97,14 @@ fn a_transaction_is_not_ended_by_what_ended_another_with_its_index() {
     append(&store, &[7; 10_000]);
     first.rollback().unwrap();
     store.flush().unwrap();
-    assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     assert_eq!(store.remove_before(PhysicalOffset::new(SEGMENT)).unwrap().files, 1);
     let copy = copy_of(store.path());
     lose(copy.path(), &["consumequeue"]);
     let store = open(copy.path());
     let second = store.begin_transaction(&Message::new("t", b"second")).unwrap();
     assert_eq!(first.half().queue_offset, second.half().queue_offset);
-    assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     let copy = copy_of(store.path());
     let store = open(copy.path());
     assert_eq!(store.open_transactions().unwrap(), [second.half_offset()]);
@@ -128,7 +126,7 @@ fn queues_whose_files_were_exchanged_are_built_again() {
                 store.append(&Message::new(topic, body.as_bytes())).unwrap();
             }
         }
-        assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+        assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
         store.close().unwrap();
         let queues = directory.path().join("consumequeue");
         let [here, there, aside] = ["ours", "theirs", "aside"].map(|name| queues.join(name));

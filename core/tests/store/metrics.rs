@@ -1,14 +1,14 @@
 //! What a store measures, in this process and in others, and that reads find what was appended.
 
-use std::time::Duration;
-
 use cairnlog::{
     ConsumerOptions, Filter, FlushMode, Message, Metrics, QueueOffset, ReadOutcome, ReadRequest,
     StartFrom, Status, Store, StoreOptions,
 };
 
+use crate::common::{LONG, patient_options};
+
 fn options(mode: FlushMode) -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
     options.flush_mode = mode;
     options
@@ -32,7 +32,7 @@ fn everything_is_measured_once() {
     assert_eq!(store.append(&Message::new("t", b"")).unwrap_err().status(), Status::BodyEmpty);
     let mut consumed = 0;
     while consumed < 50 {
-        consumed += consumer.poll(7, Duration::from_secs(30)).unwrap().len();
+        consumed += consumer.poll(7, LONG).unwrap().len();
     }
     let metrics = store.metrics();
     assert_eq!((metrics.messages, metrics.bytes, metrics.refused), (50, bytes, 1));
@@ -123,7 +123,7 @@ fn a_reader_gets_each_message_that_it_waits_for() {
         std::thread::scope(|scope| {
             let waiter = scope.spawn(|| {
                 let mut tail = reader.tail("t", 0, begin, Filter::all()).unwrap();
-                let next = || tail.next_timeout(Duration::from_secs(30)).unwrap().unwrap();
+                let next = || tail.next_timeout(LONG).unwrap().unwrap();
                 std::iter::repeat_with(next)
                     .take(100)
                     .map(|m| m.body().to_vec())

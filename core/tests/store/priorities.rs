@@ -6,7 +6,8 @@ use cairnlog::{
     ANY_QUEUE, Consumer, ConsumerOptions, DelayQuery, Delivery, Message, StartFrom, Status, Store,
 };
 
-use super::limits_of_consumers::{LONG, in_both};
+use super::limits_of_consumers::in_both;
+use crate::common::LONG;
 
 fn consumer(store: &Store, delay: Duration) -> Consumer {
     let mut options = ConsumerOptions::of_topic("jobs");

@@ -12,10 +12,10 @@ use cairnlog::{
     Store, StoreOptions, TimeBoundary,
 };
 
-use crate::common::{copy_of, files, fixtures};
+use crate::common::{LONG, copy_of, files, fixtures, patient_options};
 
 fn small() -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 64 * 1024;
     options.consume_queue_file_size_bytes = 200;
     options
@@ -32,7 +32,7 @@ fn fill(store: &Store, topic: &str, queue_id: i32, count: usize) {
 
 fn settle(store: &Store) {
     store.flush().unwrap();
-    assert!(store.wait_dispatched(store.max_offset(), Duration::from_secs(10)).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
 }
 
 /// Returns the bodies of a whole queue, read in steps.
@@ -247,16 +247,18 @@ fn a_waiting_reader_is_woken_by_the_message_and_by_the_end() {
     assert!(!wait(0, Duration::from_millis(1)).unwrap());
     assert_eq!(store.topics().unwrap(), Vec::<String>::new());
     std::thread::scope(|scope| {
-        let waiter = scope.spawn(|| wait(1, Duration::from_secs(30)).unwrap());
+        let waiter = scope.spawn(|| wait(1, LONG).unwrap());
         for number in 0..2 {
             store.append(&Message::new("t", b"x").queue_id(3)).unwrap();
-            assert!(wait(number, Duration::from_secs(10)).unwrap());
+            assert!(wait(number, LONG).unwrap());
         }
         assert!(waiter.join().unwrap());
-        let waiter = scope.spawn(|| wait(2, Duration::from_secs(30)));
+        let waiter = scope.spawn(|| wait(2, LONG));
         std::thread::sleep(Duration::from_millis(20));
         store.close().unwrap();
-        assert!(matches!(waiter.join().unwrap(), Ok(false)));
+        // A wait that began after the close returns an error.
+        let ended = waiter.join().unwrap().map_err(|error| error.status());
+        assert!(matches!(ended, Ok(false) | Err(Status::StoreClosed)), "{ended:?}");
     });
     let error = store.wait_message("t", 3, QueueOffset::new(0), Duration::ZERO).unwrap_err();
     assert_eq!(error.status(), Status::StoreClosed);
@@ -288,7 +290,7 @@ fn queues_of_rocketmq_are_read_and_built_to_the_same_bytes() {
                 std::fs::create_dir_all(target.parent().unwrap()).unwrap();
                 std::fs::write(target, bytes).unwrap();
             }
-            let mut options = StoreOptions::default();
+            let mut options = patient_options();
             let size = manifest["config"]["mappedFileSizeConsumeQueue"].as_u64().unwrap();
             options.consume_queue_file_size_bytes = size;
             // Otherwise delayed messages that are due would be delivered.
@@ -442,7 +444,7 @@ fn a_tail_follows_and_goes_on_where_it_was() {
     std::thread::scope(|scope| {
         let follower = scope.spawn(move || {
             let mut seen = Vec::new();
-            while let Some(message) = tail.next_timeout(Duration::from_secs(20)).unwrap() {
+            while let Some(message) = tail.next_timeout(LONG).unwrap() {
                 seen.push(message.queue_offset().get());
                 assert_eq!(tail.offset().get(), message.queue_offset().get() + 1);
                 to_main.send(message.queue_offset().get()).unwrap();

@@ -8,6 +8,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -16,19 +17,18 @@ use cairnlog::{
     ReadRequest, Status, Store, StoreOptions, StoreReader, TimeBoundary, encode_batch_item,
 };
 
-use crate::common::fixtures;
+use crate::common::{LONG, fixtures, patient_options};
 
 const DIRECTORY: &str = "CAIRNLOG_READER_TEST_DIRECTORY";
 const MODE: &str = "CAIRNLOG_READER_TEST_MODE";
 const QUEUES: i32 = 4;
-const LONG: Duration = Duration::from_secs(60);
 
 // Both types have the methods of `ReadableStore` as their own, so that programs can name them.
 const _: fn(&Store) -> PhysicalOffset = Store::min_offset;
 const _: fn(&StoreReader) -> PhysicalOffset = StoreReader::min_offset;
 
 fn options(mode: usize) -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 64 * 1024;
     options.consume_queue_file_size_bytes = 2000;
     options.max_hash_slot_num = 50;
@@ -104,14 +104,23 @@ impl Drop for SetAtEnd<'_> {
     }
 }
 
+/// The number of messages in each queue, as soon as the writer has ended for good.
+type Written = OnceLock<BTreeMap<i32, u64>>;
+
+/// How long to wait for a message: briefly, unless it must come.
+fn wait_for_one(must_come: bool) -> Duration {
+    if must_come { LONG } else { Duration::from_millis(2) }
+}
+
 /// Follows a queue and checks each message, until `done` is set and no more messages arrive.
 /// Returns the number of messages.
-fn follow_queue(reader: &StoreReader, queue_id: i32, done: &AtomicBool) -> u64 {
+fn follow_queue(reader: &StoreReader, queue_id: i32, done: &AtomicBool, all: &Written) -> u64 {
     let mut tail = reader.tail("t", queue_id, QueueOffset::new(0), Filter::all()).unwrap();
     let mut next = 0;
+    let wait = |next| wait_for_one(all.get().is_some_and(|all| next < all[&queue_id]));
     loop {
         let last = done.load(Ordering::Acquire);
-        while let Some(message) = tail.next_timeout(Duration::from_millis(200)).unwrap() {
+        while let Some(message) = tail.next_timeout(wait(next)).unwrap() {
             assert_eq!(message.queue_offset().get(), next, "queue {queue_id}");
             assert_eq!(message.queue_id(), queue_id);
             assert_eq!(message.body(), body(queue_id, next));
@@ -124,12 +133,13 @@ fn follow_queue(reader: &StoreReader, queue_id: i32, done: &AtomicBool) -> u64 {
 }
 
 /// Follows the log in the same way. Returns the number of messages in each queue.
-fn follow_log(reader: &StoreReader, done: &AtomicBool) -> BTreeMap<i32, u64> {
+fn follow_log(reader: &StoreReader, done: &AtomicBool, all: &Written) -> BTreeMap<i32, u64> {
     let mut scan = reader.scan(PhysicalOffset::new(0)).unwrap();
     let mut counts = BTreeMap::new();
+    let wait = |counts: &BTreeMap<_, _>| wait_for_one(all.get().is_some_and(|all| counts != all));
     loop {
         let last = done.load(Ordering::Acquire);
-        while let Some(message) = scan.next_timeout(Duration::from_millis(200)).unwrap() {
+        while let Some(message) = scan.next_timeout(wait(&counts)).unwrap() {
             let count = counts.entry(message.queue_id()).or_insert(0);
             assert_eq!(message.queue_offset().get(), *count);
             assert_eq!(message.body(), body(message.queue_id(), *count));
@@ -153,17 +163,17 @@ fn a_reader_follows_a_writer_that_is_killed() {
         let mut writer = Writer::start(path, mode);
         writer.wait_ready();
         let readers = [0, 1].map(|_| Store::open_reader(path, &options(mode)).unwrap());
-        let done = AtomicBool::new(false);
+        let (done, written) = (AtomicBool::new(false), Written::new());
         std::thread::scope(|scope| {
             let mut followers = Vec::new();
             for (number, reader) in readers.iter().enumerate() {
                 for queue_id in 0..QUEUES {
-                    let done = &done;
-                    let follow = move || (queue_id, follow_queue(reader, queue_id, done));
+                    let (done, written) = (&done, &written);
+                    let follow = move || (queue_id, follow_queue(reader, queue_id, done, written));
                     followers.push((number, scope.spawn(follow)));
                 }
             }
-            let scan = scope.spawn(|| follow_log(&readers[0], &done));
+            let scan = scope.spawn(|| follow_log(&readers[0], &done, &written));
             // If an assertion fails, this stops the followers.
             let ending = SetAtEnd(&done);
             // The writer is killed and started again while the readers follow it.
@@ -187,6 +197,7 @@ fn a_reader_follows_a_writer_that_is_killed() {
             let expected: BTreeMap<_, _> =
                 (0..QUEUES).map(|id| (id, store.next_queue_offset("t", id).get())).collect();
             store.close().unwrap();
+            written.set(expected.clone()).unwrap();
             drop(ending);
             assert!(expected[&0] > 200, "the writer hardly wrote: {expected:?}");
             for (number, follower) in followers {
@@ -406,7 +417,9 @@ fn queues_are_seen_when_they_come() {
         let waiter = scope.spawn(|| reader.wait_message("t", 0, QueueOffset::new(1 << 30), LONG));
         std::thread::sleep(Duration::from_millis(20));
         reader.close();
-        assert!(matches!(waiter.join().unwrap(), Ok(false)));
+        // A wait that began after the close returns an error.
+        let ended = waiter.join().unwrap().map_err(|error| error.status());
+        assert!(matches!(ended, Ok(false) | Err(Status::StoreClosed)), "{ended:?}");
     });
     let error = reader.read(&ReadRequest::new("t", 0, 0)).unwrap_err();
     assert_eq!(error.status(), Status::StoreClosed);
@@ -477,12 +490,12 @@ fn what_is_removed_under_the_reader_is_gone_but_for_views() {
 fn queues_that_are_built_again_are_followed() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
-    let done = AtomicBool::new(false);
+    let (done, written) = (AtomicBool::new(false), Written::new());
     let store = Store::open(path, &options(0)).unwrap();
     store.append(&Message::new("t", &body(0, 0))).unwrap();
     let reader = Store::open_reader(path, &options(0)).unwrap();
     std::thread::scope(|scope| {
-        let follower = scope.spawn(|| follow_queue(&reader, 0, &done));
+        let follower = scope.spawn(|| follow_queue(&reader, 0, &done, &written));
         let mut store = store;
         let mut index = 1;
         for round in 0..5 {
@@ -498,6 +511,7 @@ fn queues_that_are_built_again_are_followed() {
             store = Store::open(path, &options(0)).unwrap();
         }
         assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
+        written.set([(0, index)].into()).unwrap();
         done.store(true, Ordering::Release);
         assert_eq!(follower.join().unwrap(), index);
         store.close().unwrap();
@@ -534,7 +548,7 @@ fn nothing_is_passed_over_that_is_about_to_come_back() {
     };
     assert!(wait(749) && !wait(750));
     std::fs::write(file(7), &whole[7]).unwrap();
-    assert!(wait(750));
+    assert!(reader.wait_message("t", 0, QueueOffset::new(750), LONG).unwrap());
     assert_eq!(read(750), (ReadOutcome::Found, 50, 800));
     // All files are removed, and then written again one by one.
     let mut tail = reader.tail("t", 0, QueueOffset::new(350), Filter::all()).unwrap();
@@ -551,7 +565,8 @@ fn nothing_is_passed_over_that_is_about_to_come_back() {
         // files that it has open.
         assert!(number == 0 || !wait(100 * number as u64));
         std::fs::write(file(number), bytes).unwrap();
-        while let Some(message) = tail.next_timeout(Duration::from_millis(2)).unwrap() {
+        let wait = |seen| wait_for_one(number == 9 && seen < 950);
+        while let Some(message) = tail.next_timeout(wait(seen)).unwrap() {
             assert_eq!(message.queue_offset().get(), seen);
             seen += 1;
         }
@@ -586,18 +601,19 @@ fn what_the_log_has_and_a_queue_lacks_is_waited_for() {
                 (from.get(), reader.tail("t", 0, from, Filter::all()).unwrap())
             })
             .collect();
-        let mut read_on = || {
+        let mut read_on = |is_whole: bool| {
             for (seen, tail) in &mut tails {
-                while let Some(message) = tail.next_timeout(Duration::from_millis(2)).unwrap() {
+                let wait = |seen| wait_for_one(is_whole && seen < 950);
+                while let Some(message) = tail.next_timeout(wait(*seen)).unwrap() {
                     assert_eq!(message.queue_offset().get(), *seen, "left are {left:?}");
                     *seen += 1;
                 }
             }
         };
-        read_on();
+        read_on(false);
         for number in gone.clone().skip(1) {
             std::fs::remove_file(file(number)).unwrap();
-            read_on();
+            read_on(false);
         }
         for number in gone.clone() {
             let offset = 100 * number as i64 + 50;
@@ -615,9 +631,9 @@ fn what_the_log_has_and_a_queue_lacks_is_waited_for() {
         assert_eq!(there, 100 * (0..10).take_while(|number| left.contains(number)).count());
         for number in gone.rev() {
             std::fs::write(file(number), &whole[number as usize]).unwrap();
-            read_on();
+            read_on(false);
         }
-        read_on();
+        read_on(true);
         assert!(tails.iter().all(|(seen, _)| *seen == 950), "left are {left:?}");
         assert_eq!(there + tail.count(), 950);
         assert_eq!(reader.queue_range("t", 0).unwrap().unwrap().start.get(), 0);
@@ -649,9 +665,10 @@ fn what_a_batch_queue_lacks_is_waited_for() {
         assert_eq!(reader.queue_range("t", 0).unwrap().unwrap().end.get(), 54);
         let tail = |unit| reader.tail("t", 0, QueueOffset::new(3 * unit), Filter::all()).unwrap();
         let mut tails = [0, 3, 6, 13].map(|unit| (unit, tail(unit)));
-        let mut read_on = || {
+        let mut read_on = |is_whole: bool| {
             for (seen, tail) in &mut tails {
-                while let Some(message) = tail.next_timeout(Duration::from_millis(2)).unwrap() {
+                let wait = |seen| wait_for_one(is_whole && seen < 18);
+                while let Some(message) = tail.next_timeout(wait(*seen)).unwrap() {
                     assert_eq!(message.queue_offset().get(), 3 * *seen, "{missing} is missing");
                     *seen += 1;
                 }
@@ -661,9 +678,9 @@ fn what_a_batch_queue_lacks_is_waited_for() {
         let whole = std::fs::read(file(missing)).unwrap();
         std::fs::remove_file(file(missing)).unwrap();
         // The reader can read an open file even after it was removed.
-        waited += read_on();
+        waited += read_on(false);
         std::fs::write(file(missing), &whole).unwrap();
-        assert_eq!(read_on(), 0, "{missing} is missing");
+        assert_eq!(read_on(true), 0, "{missing} is missing");
     }
     assert!(waited > 5);
 }

@@ -9,10 +9,10 @@ use cairnlog::{
 };
 use tempfile::TempDir;
 
-use crate::common::files;
+use crate::common::{LONG, files, patient_options};
 
 fn wait(what: &str, is_so: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + LONG;
     while !is_so() {
         assert!(Instant::now() < deadline, "{what}");
         std::thread::sleep(Duration::from_millis(5));
@@ -34,7 +34,7 @@ fn open_master(directory: &TempDir, mut options: StoreOptions) -> (Store, String
 }
 
 fn small() -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 64 * 1024;
     // Messages of the first level are due at once, those of the second never during a test.
     options.message_delay_level = "0s 10d".to_owned();
@@ -42,7 +42,7 @@ fn small() -> StoreOptions {
 }
 
 fn slave_of(address: &str) -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.role = Role::Slave;
     options.ha_master_address = address.to_owned();
     options

@@ -8,10 +8,12 @@ use cairnlog::{
     StoreOptions,
 };
 
+use crate::common::{LONG, patient_options, wait_until};
+
 const SEGMENT: u64 = 64 * 1024;
 
 fn small() -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = SEGMENT;
     options.consume_queue_file_size_bytes = 400;
     options
@@ -71,7 +73,7 @@ fn expired_files_go_when_asked_and_stay_gone() {
     let store = Store::open(directory.path(), &options).unwrap();
     append(&store, 200);
     store.flush().unwrap();
-    assert!(store.wait_dispatched(store.max_offset(), Duration::from_secs(10)).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     assert_eq!(store.remove_expired().unwrap(), RemovedFiles::default());
     store.close().unwrap();
     assert_eq!(store.remove_expired().unwrap_err().status(), Status::StoreClosed);
@@ -93,7 +95,7 @@ fn expired_files_go_when_asked_and_stay_gone() {
 /// messages, the outcome must say so. Every message must be the one that was asked for.
 fn read_queue(store: &Store, done: &AtomicBool) -> u64 {
     let (mut offset, mut read) = (0, 0);
-    while !done.load(Ordering::Acquire) {
+    while read == 0 || !done.load(Ordering::Acquire) {
         let batch = store.read(&ReadRequest::new("t", 0, offset).max_messages(3)).unwrap();
         match batch.outcome() {
             ReadOutcome::Found => {
@@ -180,6 +182,7 @@ fn files_go_while_others_append_read_and_scan() {
                     store.append(&Message::new("rare", &[7; 1000])).unwrap();
                 }
             }
+            wait_until(|| store.min_offset().get() > 0);
             done.store(true, Ordering::Release);
         });
         appender.join().unwrap();
@@ -191,7 +194,7 @@ fn files_go_while_others_append_read_and_scan() {
     assert!(read > 0);
     assert_eq!(store.dispatch_error().map(|error| error.to_string()), None);
     store.flush().unwrap();
-    assert!(store.wait_dispatched(store.max_offset(), Duration::from_secs(10)).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     store.remove_expired().unwrap();
     assert!(store.max_offset().get() - store.min_offset().get() <= 4 * SEGMENT);
     let rare = store.queue_range("rare", 0).unwrap().unwrap();
@@ -217,12 +220,11 @@ fn files_go_while_others_append_read_and_scan() {
 #[test]
 fn files_go_while_the_log_grows_without_a_pause() {
     let directory = tempfile::tempdir().unwrap();
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 64 * 1024;
     let store = Store::open(directory.path(), &options).unwrap();
-    let began = std::time::Instant::now();
     while store.min_offset().get() == 0 {
-        assert!(began.elapsed() < std::time::Duration::from_secs(5), "{}", store.max_offset());
+        assert!(store.max_offset().get() < 100 * SEGMENT, "no file was removed");
         for _ in 0..4 {
             store.append(&Message::new("t", &[b'1'; 16_000])).unwrap();
         }

@@ -9,8 +9,10 @@ use cairnlog::{
     Status, Store, StoreOptions, encode_batch_item,
 };
 
+use crate::common::{LONG, patient_options};
+
 fn options() -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
     options
 }
@@ -40,7 +42,7 @@ fn a_group_gets_the_retries_of_pop_consumption() {
     let retry_topic = "%RETRY%billing_orders";
     for (topic, body) in [("orders", b"new".as_slice()), (retry_topic, b"failed before")] {
         let end = store.append(&Message::new(topic, body)).unwrap().end_offset();
-        assert!(store.wait_dispatched(end, Duration::from_secs(10)).unwrap());
+        assert!(store.wait_dispatched(end, LONG).unwrap());
     }
     let first = QueueOffset::new(0);
     store.commit_offset("billing", "orders", 0, first).unwrap();
@@ -101,7 +103,7 @@ fn light_queues_are_built_and_read() {
     let store = Store::open(path, &options()).unwrap();
     let placed = store.append(&Message::new("%LMQ%b", b"third")).unwrap();
     assert_eq!(placed.queue_offset, QueueOffset::new(2));
-    assert!(store.wait_dispatched(placed.end_offset(), Duration::from_secs(10)).unwrap());
+    assert!(store.wait_dispatched(placed.end_offset(), LONG).unwrap());
     store.commit_offset("phone", "%LMQ%b", 0, QueueOffset::new(0)).unwrap();
     let bodies: Vec<_> = received(&store, "phone", "%LMQ%b").into_iter().map(|got| got.0).collect();
     assert_eq!(bodies, [&b"both"[..], b"second", b"third"]);
@@ -151,13 +153,13 @@ fn a_dead_letter_does_not_take_the_place_of_its_message_in_light_queues() {
     consuming.max_reconsume_times = 0;
     consuming.start_from = cairnlog::StartFrom::First;
     let consumer = store.consumer("g", consuming).unwrap();
-    let delivery = consumer.poll(1, Duration::from_secs(10)).unwrap().remove(0);
+    let delivery = consumer.poll(1, LONG).unwrap().remove(0);
     for _ in 0..2 {
         store.append(&Message::new("other", &[7; 600_000])).unwrap();
     }
     assert!(consumer.retry_later(&delivery).unwrap());
     drop((delivery, consumer));
-    assert!(store.wait_dispatched(store.max_offset(), Duration::from_secs(10)).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     store.flush().unwrap();
     let second_file = PhysicalOffset::new(options().segment_size_bytes);
     assert_eq!(store.remove_before(second_file).unwrap().files, 1);
@@ -241,7 +243,7 @@ fn reminders(store: &Store, count: u64) -> Vec<Vec<u8>> {
     let mut tail = store.tail("reminders", 0, QueueOffset::new(0), Filter::all()).unwrap();
     let mut bodies = Vec::new();
     while (bodies.len() as u64) < count {
-        let message = tail.next_timeout(Duration::from_secs(20)).unwrap().unwrap();
+        let message = tail.next_timeout(LONG).unwrap().unwrap();
         bodies.push(message.body().to_vec());
     }
     std::thread::sleep(Duration::from_millis(50));

@@ -5,12 +5,14 @@ use std::path::PathBuf;
 
 use cairnlog::{Message, Store, StoreOptions, StoreReader};
 
+use crate::common::patient_options;
+
 const MESSAGES: u8 = 12;
 
 /// Makes a store with one message for each letter. Each index file has three entries.
 fn store() -> (tempfile::TempDir, StoreOptions, Vec<PathBuf>) {
     let directory = tempfile::tempdir().unwrap();
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 1 << 16;
     (options.max_hash_slot_num, options.max_index_num) = (5, 4);
     let store = Store::open(directory.path(), &options).unwrap();

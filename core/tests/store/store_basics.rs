@@ -8,8 +8,10 @@ use cairnlog::{
     AppendLockKind, FlushMode, Message, PhysicalOffset, ReadRequest, Status, Store, StoreOptions,
 };
 
+use crate::common::{LONG, patient_options};
+
 fn small(mode: FlushMode, pool: bool) -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 64 * 1024;
     options.flush_mode = mode;
     options.transient_store_pool_enable = pool;
@@ -142,7 +144,7 @@ fn a_follower_sees_what_is_appended_and_ends_with_the_store() {
     let seen = std::thread::scope(|scope| {
         let follower = scope.spawn(|| {
             let mut seen = Vec::new();
-            while let Some(message) = scan.next_timeout(Duration::from_secs(60)).unwrap() {
+            while let Some(message) = scan.next_timeout(LONG).unwrap() {
                 seen.push(message);
                 count.store(seen.len(), Ordering::Release);
             }
@@ -214,7 +216,7 @@ fn a_follower_that_lags_ends_with_the_store() {
     assert!(scan.next_timeout(Duration::ZERO).unwrap().is_some());
     store.close().unwrap();
     let mut left = 0;
-    while scan.next_timeout(Duration::from_secs(60)).unwrap().is_some() {
+    while scan.next_timeout(LONG).unwrap().is_some() {
         left += 1;
     }
     assert_eq!(left, 2, "those in the file the scan had pinned");

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use cairnlog::{
     ANY_QUEUE, ConsumerOptions, EncodedBatch, Filter, Message, StartFrom, Status, Store,
-    StoreOptions, encode_batch,
+    encode_batch,
 };
 
+use crate::common::{LONG, patient_options};
+
 fn open(path: &std::path::Path) -> Store {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 1 << 16;
     Store::open(path, &options).unwrap()
 }
@@ -102,7 +104,7 @@ fn a_scan_selects_a_topic_over_all_queues() {
     store.append(&any("others")).unwrap();
     assert!(scan.next_timeout(Duration::from_millis(1)).unwrap().is_none());
     let placed = store.append(&any("orders")).unwrap();
-    let found = scan.next_timeout(Duration::from_secs(10)).unwrap().unwrap();
+    let found = scan.next_timeout(LONG).unwrap().unwrap();
     assert_eq!(found.physical_offset(), placed.physical_offset);
 }
 
@@ -121,7 +123,7 @@ fn files_go_when_all_groups_have_had_them() {
     let groups = ["billing", "shipping"].map(|name| store.consumer(name, options.clone()).unwrap());
     let take = |which: usize, count: usize| {
         for _ in 0..count / 10 {
-            for delivery in groups[which].poll(10, Duration::from_secs(10)).unwrap() {
+            for delivery in groups[which].poll(10, LONG).unwrap() {
                 assert!(groups[which].acknowledge(&delivery));
             }
         }

@@ -1,22 +1,20 @@
 //! Transactions through the public interface, and those that RocketMQ wrote.
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairnlog::{
     ConsumerOffsets, Error, FlushMode, Message, MessageView, PhysicalOffset, ReadRequest, Status,
     Store, StoreOptions,
 };
 
-use crate::common::copy_of;
+use crate::common::{LONG, copy_of, patient_options};
 
-const PATIENCE: Duration = Duration::from_secs(60);
 const HALF: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
 const OP: &str = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
 const GROUP: &str = "CID_RMQ_SYS_TRANS";
 
 fn options(mode: FlushMode) -> StoreOptions {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
     options.flush_mode = mode;
     options.message_delay_level = "0s".to_owned();
@@ -24,7 +22,7 @@ fn options(mode: FlushMode) -> StoreOptions {
 }
 
 fn read(store: &Store, topic: &str, queue_id: i32) -> Vec<MessageView> {
-    assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     store.read(&ReadRequest::new(topic, queue_id, 0)).unwrap().into_messages()
 }
 
@@ -115,7 +113,7 @@ fn a_delay_begins_with_the_commit() {
     let waited = store.read_at(placed.physical_offset).unwrap();
     assert_eq!(waited.topic(), "SCHEDULE_TOPIC_XXXX");
     let first = cairnlog::QueueOffset::new(0);
-    assert!(store.wait_message("orders", 1, first, PATIENCE).unwrap());
+    assert!(store.wait_message("orders", 1, first, LONG).unwrap());
     assert_eq!(bodies(&store, "orders", 1), [b"later"]);
 }
 

@@ -5,15 +5,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use cairnlog::{
     Consumer, ConsumerOptions, ConsumerWait, Delivery, FlushMode, Message, PhysicalOffset, Polled,
     QueueOffset, Result, StartFrom, Status, Store, StoreOptions, StoreReader, WaitFuture,
 };
 
-/// Only a lost wakeup takes longer than this.
-const PATIENCE: Duration = Duration::from_secs(20);
+use crate::common::{LONG, patient_options};
 
 struct Unpark(Thread);
 
@@ -27,7 +26,7 @@ impl Wake for Unpark {
 fn output<F: Future>(future: F) -> F::Output {
     let mut future = pin!(future);
     let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + LONG;
     loop {
         if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
             return output;
@@ -42,7 +41,7 @@ fn is_ready(future: &mut (impl Future + Unpin)) -> bool {
 }
 
 fn open(directory: &tempfile::TempDir) -> Store {
-    let mut options = StoreOptions::default();
+    let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
     Store::open(directory.path(), &options).unwrap()
 }
@@ -76,7 +75,7 @@ fn a_message_ends_the_waits_for_it() {
         let placed = store.append(&Message::new("t", b"x")).unwrap();
         assert!(waits.into_iter().all(output));
         // A wait for data that is already there ends at once.
-        assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+        assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
         assert!(is_ready(&mut store.wait_dispatched_async(placed.end_offset()).unwrap()));
         let there = placed.queue_offset;
         assert!(is_ready(&mut store.wait_message_async("t", 0, there).unwrap()));
@@ -88,7 +87,7 @@ fn a_message_ends_the_waits_for_it() {
 fn a_sync_ends_the_waits_for_it() {
     for mode in [FlushMode::Async, FlushMode::Sync] {
         let directory = tempfile::tempdir().unwrap();
-        let mut options = StoreOptions::default();
+        let mut options = patient_options();
         options.segment_size_bytes = 1 << 20;
         options.flush_mode = mode;
         let store = Store::open(directory.path(), &options).unwrap();
@@ -188,7 +187,7 @@ fn consumers_wait_as_tasks() {
         output(wait);
         let found = delivery(&mine);
         store.append(&Message::new("t", b"y").queue_id(queue_id)).unwrap();
-        assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+        assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
         // The consumer may have only one message in hand, and it has one.
         let wait = idle(&mine);
         assert!(mine.acknowledge(&found));

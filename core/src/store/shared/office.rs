@@ -347,6 +347,7 @@ impl Office {
 mod tests {
     use super::*;
     use crate::clock::SystemClock;
+    use crate::tests::{PATIENCE, eventually};
     use crate::{ConsumerOptions, Message};
 
     fn shared() -> StoreOptions {
@@ -360,9 +361,19 @@ mod tests {
         let office = Office::new(directory.path(), &shared(), Arc::new(SystemClock)).unwrap();
         let looking = office.looking.lock();
         let host = office.open().unwrap();
+        let (started, is_started) = std::sync::mpsc::channel();
         std::thread::scope(|scope| {
-            let home = scope.spawn(|| office.stay_connected().unwrap());
-            std::thread::sleep(Duration::from_millis(200));
+            let home = scope.spawn(|| {
+                started.send(std::fs::canonicalize("/proc/thread-self")).unwrap();
+                office.stay_connected().unwrap()
+            });
+            // Without `/proc`, the test does not wait, and passes in either order.
+            if let Ok(thread) = is_started.recv().unwrap() {
+                eventually("the thread waits or has ended", || {
+                    let status = std::fs::read_to_string(thread.join("status"));
+                    status.map_or(true, |status| status.contains("(sleeping)"))
+                });
+            }
             assert!(office.hosts.set(Box::new(host)).is_ok());
             drop(looking);
             assert!(home.join().unwrap().is_none());
@@ -378,7 +389,7 @@ mod tests {
         for queue_id in 0..4 {
             one.queue("t", queue_id).unwrap().append(&Message::new("t", b"x")).unwrap();
         }
-        assert!(one.wait_dispatched(one.max_offset(), Duration::from_secs(60)).unwrap());
+        assert!(one.wait_dispatched(one.max_offset(), PATIENCE).unwrap());
         let (office, wanted) = (two.office().unwrap(), ConsumerOptions::of_topic("t"));
         let names = ((office.session.id(), 1), (1, 1));
         office.join_for(names, "g", wanted.clone(), false, Vec::new(), Vec::new()).unwrap();

@@ -29,8 +29,10 @@ use crate::service::catch_panic;
 use operations::{OPERATIONS, Operation};
 use run::Run;
 
+use crate::tests::PATIENCE;
+
 /// A case that takes longer counts as hanging.
-const MOST_PER_CASE: Duration = Duration::from_secs(60);
+const MOST_PER_CASE: Duration = PATIENCE.saturating_mul(2);
 /// By default, one of this many calls fails.
 const STRIDE: u64 = 10;
 

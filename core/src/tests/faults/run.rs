@@ -8,10 +8,9 @@ use std::time::{Duration, Instant};
 use super::super::fault_disk::{Call, Made};
 use super::super::scene::{Scene, bodies};
 use crate::offset::AppendResult;
+use crate::tests::PATIENCE;
 use crate::{Error, FlushMode, Message, PhysicalOffset, ReadRequest, Result, Status, Store};
 
-/// The longest time for an action on a working disk.
-const PATIENCE: Duration = Duration::from_secs(15);
 /// The topic of the messages that are appended when the disk works again.
 const AFTER: &str = "after";
 

@@ -5,6 +5,7 @@ use std::os::unix::fs::FileExt;
 
 use super::{Place, Random, Row, assert_all_found, candidates, put, random_rows};
 use crate::index::LastStop;
+use crate::tests::PATIENCE;
 
 const START_MS: i64 = 1_700_000_000_000;
 
@@ -160,7 +161,7 @@ fn a_hostile_file_is_given_up() {
         }
         let started = std::time::Instant::now();
         let index = place.open();
-        assert!(started.elapsed().as_secs() < 20, "{megabytes} {:?}", started.elapsed());
+        assert!(started.elapsed() < PATIENCE, "{megabytes} {:?}", started.elapsed());
         index.recover(u64::MAX, LastStop::Clean).unwrap();
         assert!(place.files().is_empty(), "{megabytes}");
     }

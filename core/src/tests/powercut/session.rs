@@ -14,6 +14,7 @@ use super::survival::Owed;
 use crate::offset::AppendResult;
 use crate::opening::Environment;
 use crate::replication::Piece;
+use crate::tests::PATIENCE;
 use crate::{
     EncodedBatch, FlushMode, Message, Pending, PhysicalOffset, QueueOffset, Result, Role, Store,
     StoreOptions, encode_batch_item,
@@ -107,6 +108,7 @@ pub(super) fn options(mode: FlushMode) -> StoreOptions {
         max_hash_slot_num: 100,
         max_index_num: 1000,
         transient_store_pool_size: 3,
+        sync_flush_timeout_ms: an_hour,
         ..StoreOptions::default()
     }
 }
@@ -175,7 +177,7 @@ impl Session {
             FlushMode::Async => store.committed_offset(),
         };
         if self.options.consume_queue_enable {
-            assert!(store.wait_dispatched(end, Duration::from_secs(10)).unwrap());
+            assert!(store.wait_dispatched(end, PATIENCE).unwrap());
         }
         let (mut steps, mut since) = (self.disk.steps(), Instant::now());
         while since.elapsed() < REST {
