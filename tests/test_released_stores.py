@@ -9,7 +9,11 @@ import hashlib
 import json
 import os
 import shutil
+import stat
 import subprocess
+import sys
+import time
+import zlib
 from collections import Counter
 from pathlib import Path
 from typing import Any
@@ -20,9 +24,24 @@ from build_outputs import built
 from cairnlog import MessageView, ReadableStore, Store, StoreReader
 
 FIXTURES = Path(__file__).parent / "fixtures"
-STORES = sorted(path.parent for path in FIXTURES.glob("format-*/*/manifest.json"))
+MANIFESTS = sorted(FIXTURES.glob("format-*/*/manifest.json"))
+STORES = [path.parent for path in MANIFESTS if "messages" in json.loads(path.read_text())]
+JOB_STORES = [path.parent for path in MANIFESTS if path.parent not in STORES]
 # A message must become visible within this time on a busy machine, in seconds.
 PATIENCE = 60
+# When a store with jobs is opened, in minutes after it was written. No job is due in the 20 minutes
+# after each of these times.
+OPENINGS = (80, 145, 27 * 60 + 30, 6 * 24 * 60 + 30)
+OTHER_BOOT_ID = "11111111-2222-4333-8444-555555555555"
+# The offset of the notes on the places in the checkpoint; see docs/formats.md.
+PLACES_AT = 2560
+
+
+def output_of(command: list[str | Path], environment: dict[str, str] | None) -> str:
+    """Runs a command that must succeed."""
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
 
 
 class Copy:
@@ -30,12 +49,18 @@ class Copy:
 
     def __init__(self, kept: Path, directory: Path) -> None:
         shutil.copytree(kept, directory, dirs_exist_ok=True)
+        if (kept / "files.tar.gz").exists():
+            unpack = ["tar", "--extract", "--no-same-owner", "--file=files.tar.gz"]
+            subprocess.run(unpack, cwd=directory, check=True)
         self.manifest: dict[str, Any] = json.loads((directory / "manifest.json").read_text())
         self.path = directory / "store"
         self.options: dict[str, Any] = self.manifest["options"]
-        logs = [str(directory / name) for name in self.manifest["log_directories"]]
+        logs = [str(directory / name) for name in self.manifest.get("log_directories", [])]
         if logs:
             self.options["commit_log_paths"] = ",".join(logs)
+        if self.options.get("shared") and self.manifest["closed"] == "killed":
+            # The leader has left its socket, which an archive cannot hold.
+            os.mknod(self.path / "socket", stat.S_IFSOCK | 0o600)
         self.has_queues: bool = self.options.get("consume_queue_enable", True)
         self.conf = directory / "store.conf"
         lines = [f"{name}={value}\n" for name, value in self.options.items()]
@@ -44,23 +69,38 @@ class Copy:
     def open(self) -> Store:
         return Store.open(self.path, create_if_missing=False, **self.options)
 
-    def verify(self) -> None:
+    def verify(self, environment: dict[str, str] | None = None) -> None:
         """Checks that the command line tool finds no fault in the store."""
-        command = [built("cairnlog"), "--conf", self.conf, "verify", self.path]
-        done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stdout + done.stderr
-        assert done.stdout.startswith("0 findings"), done.stdout
+        command: list[str | Path] = [built("cairnlog"), "--conf", self.conf, "verify", self.path]
+        printed = output_of(command, environment)
+        assert printed.startswith("0 findings"), printed
 
-    def files(self) -> dict[str, tuple[int, bytes]]:
-        """Returns each file with its modification time and its bytes, and each directory."""
+    def pass_for_the_original(self) -> None:
+        """Sets the inode number, the creation time and the machine's start to "unknown" in the
+        checkpoint. Otherwise the engine sees a copy, and in a copy no live positions count."""
+        checkpoint = self.path / "checkpoint"
+        content = bytearray(checkpoint.read_bytes())
+        notes = memoryview(content)[PLACES_AT:]
+        assert bytes(notes[:8]) == b"CAIRNLP1"
+        length = int.from_bytes(notes[8:12])
+        notes[12:36] = bytes(24)
+        notes[length : length + 4] = zlib.crc32(notes[:length]).to_bytes(4)
+        checkpoint.write_bytes(content)
+
+    def files(self) -> dict[str, tuple[int, int]]:
+        """Returns each file with its modification time and its CRC, and each directory."""
         found = {}
         for path in sorted(self.path.parent.rglob("*")):
             content = path.read_bytes() if path.is_file() else b""
-            found[str(path)] = (path.stat().st_mtime_ns, content)
+            found[str(path)] = (path.stat().st_mtime_ns, zlib.crc32(content))
         return found
 
 
-@pytest.fixture(params=STORES, ids=lambda path: f"{path.parent.name}-{path.name}")
+def name_of(kept: Path) -> str:
+    return f"{kept.parent.name}-{kept.name}"
+
+
+@pytest.fixture(params=STORES, ids=name_of)
 def copy(request: pytest.FixtureRequest, tmp_path: Path) -> Copy:
     return Copy(request.param, tmp_path)
 
@@ -157,7 +197,8 @@ def go_on(store: Store, manifest: dict[str, Any]) -> None:
 
 
 def test_there_are_stores_of_each_format() -> None:
-    assert len(STORES) >= 7
+    counts = Counter(path.parent.name for path in STORES + JOB_STORES)
+    assert counts == {"format-1": 7, "format-1-076129b": 7, "format-2": 10}
 
 
 def test_a_reader_finds_everything_and_changes_nothing(copy: Copy) -> None:
@@ -198,3 +239,52 @@ def test_a_store_opens_whole_and_goes_on(copy: Copy) -> None:
             assert store.open_transactions() == []
             assert sum(queue.lag for queue in store.group_progress("billing")) == 1
     assert not os.path.exists(copy.path / "abort")
+
+
+@pytest.fixture(scope="module")
+def moment_library(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    library = tmp_path_factory.mktemp("moment") / "moment.so"
+    compiler = os.environ.get("CC", "cc")
+    output_of([compiler, "-shared", "-fPIC", "-O1", FIXTURES / "moment.c", "-o", library], None)
+    return library
+
+
+def moment(copy: Copy, library: Path, minutes: int, where: str) -> dict[str, str]:
+    """The environment of a program that starts some minutes after the store was written."""
+    written = copy.manifest["written_at"]
+    boot_id = copy.path.with_name("boot_id")
+    boot_id.write_text(written["boot_id"] if where == "same-boot" else OTHER_BOOT_ID)
+    ahead_ms = minutes * 60_000 - time.monotonic_ns() // 1_000_000
+    return os.environ | {
+        "LD_PRELOAD": str(library),
+        "MOMENT_WALL_MS": str(written["wall_ms"] + ahead_ms),
+        "MOMENT_UPTIME_MS": str((written["uptime_ms"] if where == "same-boot" else 0) + ahead_ms),
+        "MOMENT_BOOT_ID": str(boot_id),
+    }
+
+
+@pytest.mark.parametrize("kept", JOB_STORES, ids=name_of)
+def test_a_reader_lists_the_jobs_and_changes_nothing(
+    kept: Path, moment_library: Path, tmp_path: Path
+) -> None:
+    copy = Copy(kept, tmp_path)
+    environment = moment(copy, moment_library, 1, "copy")
+    before = copy.files()
+    copy.verify(environment)
+    output_of([sys.executable, FIXTURES / "check_jobs.py", tmp_path, "read"], environment)
+    assert copy.files() == before
+
+
+@pytest.mark.parametrize("where", ["same-boot", "next-boot", "copy"])
+@pytest.mark.parametrize("kept", JOB_STORES, ids=name_of)
+def test_jobs_continue(kept: Path, where: str, moment_library: Path, tmp_path: Path) -> None:
+    """The clock and the boot id are set, because they decide which jobs are due, and whether the
+    live positions count. A copy is opened on another machine."""
+    copy = Copy(kept, tmp_path)
+    if where != "copy":
+        copy.pass_for_the_original()
+    check: list[str | Path] = [sys.executable, FIXTURES / "check_jobs.py", tmp_path]
+    for number, minutes in enumerate(OPENINGS):
+        environment = moment(copy, moment_library, minutes, where)
+        output_of([*check, "open", str(number), where], environment)
+        copy.verify(environment)
