@@ -1,0 +1,60 @@
+"""Python: the signatures of the package beside the stubs of a release, its tests and examples."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from functools import partial
+from pathlib import Path
+
+from checkout import PYTHON, ROOT, TESTING, Job, Outcome, Release, Word, files, reported, run
+from choice import Choice, Sources
+from definitions import code
+
+# This test has one case for each example.
+EXAMPLES_TEST = ("python/tests/test_documentation.py", "test_examples")
+# The number of test functions for which another pytest is started.
+TESTS_PER_PROCESS = 60
+# A parameter that was added breaks no program, and private names are not for programs.
+HARMLESS = re.compile(r"stub does not have|^cairnlog[\w.]*\._[a-z]\w* is ")
+
+
+def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, Job]]:
+    choice = Choice(is_full)
+    choice.add_checkout(Sources(files(ROOT, "python/tests/*.py")))
+    for example in files(ROOT, "python/examples/*.py"):
+        choice.is_new(example_code(example))
+    for release in releases:
+        yield release, partial(signatures, release)
+        chosen = choice.tests(Sources(files(release.tree, "python/tests/*.py")))
+        tests = [
+            f"{path}::{name}"
+            for path, names in chosen.items()
+            for name in names
+            if name != EXAMPLES_TEST[1]
+        ]
+        for example in files(release.tree, "python/examples/*.py"):
+            if choice.is_wanted(example, "main") and choice.is_new(example_code(example)):
+                tests.append(f"{release.tree}/{'::'.join(EXAMPLES_TEST)}[{example.name}]")
+        for start in range(0, len(tests), TESTS_PER_PROCESS):
+            yield release, partial(pytest, release, tests[start:][:TESTS_PER_PROCESS], start)
+
+
+def example_code(example: Path) -> tuple[str, ...]:
+    """The statements of an example, and the output that it must print."""
+    return *code(example), example.read_text().partition("# Output:\n")[2]
+
+
+def signatures(release: Release) -> Iterator[Outcome]:
+    environment = {"MYPYPATH": release.tree / "python", "MYPY_CACHE_DIR": release.work / "mypy"}
+    check: list[Word] = [PYTHON, "-m", "mypy.stubtest", "--concise", "--ignore-missing-stub"]
+    _, output = run([*check, "cairnlog"], release.work, environment)
+    lines = [line for line in output.splitlines() if not HARMLESS.search(line)]
+    yield Outcome("python/cairnlog", "\n".join(lines))
+
+
+def pytest(release: Release, tests: list[str], number: int) -> Iterator[Outcome]:
+    report = release.work / f"python-{number}.xml"
+    command: list[Word] = [PYTHON, "-P", "-m", "pytest", "-q", "-p", "no:cacheprovider"]
+    command += ["-c", release.tree / "python/pyproject.toml", f"--junitxml={report}", *tests]
+    yield from reported(report, run(command, release.work, lanes=TESTING))
