@@ -47,7 +47,8 @@ fn body(queue_id: i32, index: u64) -> Vec<u8> {
 /// Appends to all queues in turn, and continues after the messages of an earlier child.
 fn write_until_killed(directory: &Path, mode: usize) -> ! {
     let store = Store::open(directory, &options(mode)).unwrap();
-    loop {
+    // Without a limit, the child would fill the disk while the test gets no processor.
+    for _ in 0..5000 {
         for queue_id in 0..QUEUES {
             let index = store.next_queue_offset("t", queue_id).get();
             let (body, key) = (body(queue_id, index), format!("{queue_id}-{index}"));
@@ -57,6 +58,8 @@ fn write_until_killed(directory: &Path, mode: usize) -> ! {
             }
         }
     }
+    std::thread::sleep(LONG);
+    std::process::exit(0)
 }
 
 /// Kills its process when dropped.
@@ -177,20 +180,20 @@ fn a_reader_follows_a_writer_that_is_killed() {
             // If an assertion fails, this stops the followers.
             let ending = SetAtEnd(&done);
             // The writer is killed and started again while the readers follow it.
-            let write_more = || {
-                assert!(readers[0].wait_message("t", 0, QueueOffset::new(0), LONG).unwrap());
-                let written = readers[0].queue_range("t", 0).unwrap().unwrap().end.get();
-                let more = QueueOffset::new(written + 50);
+            let write_more = |before: u64| {
+                let more = QueueOffset::new(before + 50);
                 assert!(readers[0].wait_message("t", 0, more, LONG).unwrap());
                 std::thread::sleep(Duration::from_millis(100));
             };
+            let mut before = 0;
             for _ in 0..3 {
-                write_more();
+                write_more(before);
                 writer.kill();
                 std::thread::sleep(Duration::from_millis(20));
+                before = readers[0].queue_range("t", 0).unwrap().unwrap().end.get();
                 writer = Writer::start(path, mode);
             }
-            write_more();
+            write_more(before);
             writer.kill();
             // Opening the store dispatches the records that the killed writer had not dispatched.
             let store = Store::open(path, &options(mode)).unwrap();
