@@ -6,6 +6,7 @@ The compiler checks every test and example. It makes code only for the tests tha
 from __future__ import annotations
 
 import re
+import shutil
 import tomllib
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -49,6 +50,9 @@ def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, 
         yield release, partial(list, [lost("defaults", recorded, now)])
         for library in LIBRARIES:
             yield release, partial(compiles, release, release.tree / library)
+        for library in files(release.notes, "*.rs"):
+            copied = Path(shutil.copy(library, release.tree / "core"))
+            yield release, partial(compiles, release, copied)
         if new := sorted(documented(release.tree) - known):
             known.update(new)
             yield release, partial(documentation, release, new)

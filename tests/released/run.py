@@ -8,9 +8,11 @@ and examples, which come from git. choice.py says which of them also run. The pa
 PARTS.
 
 Each release has a directory here. flags.txt lists the flags of its tool, and defaults.txt the
-defaults of its engine. differences.toml has the intended differences, with their reasons. To add a
-release, write the two lists with --record at its commit, delete the lines of private fields from
-defaults.txt, and add the commit to RELEASES.
+defaults of its engine. differences.toml has the intended differences, with their reasons. A file in
+Rust there calls the functions that no program of the release calls.
+
+To add a release, write the two lists with --record at its commit, delete the lines of private
+fields from defaults.txt, and add the commit to RELEASES.
 """
 
 from __future__ import annotations
