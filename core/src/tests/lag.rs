@@ -112,6 +112,30 @@ fn each_message_counts_until_it_is_done() {
     }
 }
 
+/// A reader makes the wheel again from the timer log, as the store does after a power failure.
+#[test]
+fn a_delivered_retry_does_not_wait_after_an_opening_in_the_same_second() {
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    let [billing, _] = join(&store);
+    // The retries are due at 5.1 and 7.6 seconds.
+    scene.clock.advance_wall_and_steady(100);
+    for _ in 0..2 {
+        let placed = store.append(&Message::new("orders", b"20 pears")).unwrap();
+        assert!(store.wait_dispatched(placed.end_offset(), PATIENCE).unwrap());
+        assert!(!handle(&billing, true));
+        assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+        store.deliver_due();
+        scene.clock.advance_wall_and_steady(2500);
+    }
+    store.deliver_due();
+    assert_eq!(store.next_queue_offset("%RETRY%billing", 0).get(), 1);
+    drop(billing);
+    store.close().unwrap();
+    let store = scene.open().unwrap();
+    assert_eq!((waiting_inside(&store, "billing"), waiting(&scene, "billing")), (1, 1));
+}
+
 /// The group still has a lag, although its queues have no message left.
 #[test]
 fn a_retry_counts_at_once_and_without_queues() {

@@ -561,9 +561,12 @@ impl Wheel {
         };
         self.renew_chain(self.read_ms, |unit| left.contains(&unit.physical_offset))?;
         if left.is_empty() {
+            // The next opening may go back to this slot. A wheel that is then made again from the
+            // timer log has the old chain, so the log must still tell its deliveries.
             self.read_ms += TIMER_PRECISION_MS;
+        } else {
+            self.told_until(store_end);
         }
-        self.told_until(store_end);
         self.files.write()
     }
 
