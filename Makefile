@@ -4,7 +4,7 @@
 CARGO ?= cargo
 PREFIX ?= /usr/local
 PYTHON ?= python3
-# A text file for the demo. The default is every line of the repository's own text files.
+# A text file for the demo. The default is the engine's source code.
 FILE ?=
 # The seed of all random tests. Only `make test-long` draws a new one.
 SEED ?= 1
@@ -41,7 +41,7 @@ demo:
 	@tests/needs.sh demo
 	@$(PYTHON) tests/demo/demo.py $(if $(FILE),--file "$(FILE)")
 
-# --- The tiers. PARTS="..." runs only these parts. Each part is also a target. ---------------------
+# --- The tiers. PARTS="..." runs only these parts. Each part is also a target. --------------------
 
 test:
 	@tests/needs.sh test
@@ -120,7 +120,7 @@ counts: counted
 	$(PYTHON) bench/counts.py
 
 # Opens the stores of the released versions, and compares their functions, flags and defaults. Runs
-# their tests and examples that have changed since. ALL=1 runs all of them.
+# their tests and examples that have changed since. ALL=1 runs every distinct one.
 released: python-package
 	$(pytest)
 	$(PYTHON) tests/released/run.py $(if $(ALL),--all)
@@ -267,8 +267,8 @@ bench-smoke: python-package
 deny:
 	supply/deny.sh
 
-# Writes the product's bill of materials in CycloneDX format to target/sbom, and compares it with the
-# linked crates.
+# Writes the product's bill of materials in CycloneDX format to target/sbom, and compares it with
+# the linked crates.
 sbom: python-package
 	supply/sbom.sh
 	$(pytest)

@@ -243,7 +243,15 @@ def copy_checkout() -> None:
             old.unlink()
         elif old.name != "target":
             shutil.rmtree(old)
-    listed = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", ":!tests/fixtures"]
+    listed = [
+        "git",
+        "ls-files",
+        "-z",
+        "--cached",
+        "--others",
+        "--exclude-standard",
+        ":!tests/fixtures",
+    ]
     for name in os.fsdecode(subprocess.check_output(listed, cwd=ROOT)).split("\0"):
         if (ROOT / name).is_file():
             (CHECKOUT / name).parent.mkdir(parents=True, exist_ok=True)

@@ -28,7 +28,7 @@ def sources() -> Iterator[tuple[str, Path, str]]:
         parent = texts.get(path.parent / "mod.rs", "")
         if module in OUTSIDE or f"#[cfg(test)]\nmod {path.stem};" in parent:
             continue
-        code = text.partition("#[cfg(test)]\nmod tests {")[0]
+        code = re.split(r"(?m)^#\[cfg\((?:all\()?test\b.*\n(?:#.*\n)*mod tests \{", text)[0]
         yield module, path, re.sub(r"//.*", "", code)
 
 

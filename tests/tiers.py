@@ -74,7 +74,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("powercut", _PROGRAMS),
         Part("model", _PROGRAMS),
         Part("crash", _PACKAGE),
-        Part("differential", _STOCK, needs="stock"),
+        Part("differential", ("programs", "stock-judge"), needs="stock"),
         Part("bench-smoke", _PACKAGE, needs="java", on_disk=True),
         Part("sbom", _PACKAGE),
     ),

@@ -84,27 +84,15 @@ def build(progress: Progress, what: str, *targets: str) -> None:
 # --- Input ------------------------------------------------------------------------------------
 
 
-def repository_lines() -> Iterator[bytes]:
-    """Every line of the repository's own text files."""
-    listed = subprocess.run(["git", "-C", ROOT, "ls-files", "-z"], capture_output=True, check=False)
-    if listed.returncode == 0 and listed.stdout:
-        names = [ROOT / os.fsdecode(name) for name in listed.stdout.split(b"\0") if name]
-    else:
-        names = [
-            path
-            for path in sorted(ROOT.rglob("*"))
-            if not {"target", ".git"}.intersection(path.relative_to(ROOT).parts)
-        ]
-    for path in names:
-        if path.is_file():
-            content = path.read_bytes()
-            if b"\0" not in content:
-                yield from content.split(b"\n")
+def source_lines() -> Iterator[bytes]:
+    """Every line of the engine's source code."""
+    for path in sorted((ROOT / "core" / "src").rglob("*.rs")):
+        yield from path.read_bytes().split(b"\n")
 
 
 def make_input(file: str | None) -> list[bytes]:
     """The lines to store, without empty ones, because a message must have a body."""
-    source = Path(file).read_bytes().split(b"\n") if file else repository_lines()
+    source = Path(file).read_bytes().split(b"\n") if file else source_lines()
     lines = [line for line in source if line.strip() and len(line) <= 1 << 20]
     if len(lines) < 2:
         sys.exit("demo: the input has fewer than two lines that are not empty")
@@ -272,7 +260,7 @@ def consume(progress: Progress, package: dict[str, str]) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--file", help="a text file; default: the repository's own text files")
+    parser.add_argument("--file", help="a text file; default: the engine's source code")
     file = parser.parse_args().file
     shutil.rmtree(WORK, ignore_errors=True)
     WORK.mkdir(parents=True)

@@ -108,7 +108,9 @@ class LeakChecker:
         # Some tests run the tool as another user, who needs access.
         place.chmod(0o755)
         (place / "tmp").mkdir()
-        libraries = [self.sanitizer, self.hook] if self.sanitizer and test.sanitized else [self.hook]
+        libraries = (
+            [self.sanitizer, self.hook] if self.sanitizer and test.sanitized else [self.hook]
+        )
         unwinding = f"fast_unwind_on_malloc={int(not full_traces)}"
         environment = {
             **os.environ,

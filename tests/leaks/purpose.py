@@ -6,8 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 # For each test, a pattern of what it may leave, and the reason.
 ON_PURPOSE: dict[str, tuple[str, str]] = {
     "cli/tool/append::a_reader_of_acknowledgements_that_goes_away_ends_it_quietly": (
-        r"thread cairnlog$|descriptor pipe:",
-        "the tool ends while its thread reads standard input, which nothing but input can end",
+        r"thread cairnlog$|descriptor pipe:|mapping \d+ bytes of anonymous memory",
+        "the tool ends while its thread reads standard input, which nothing but input can end. "
+        "The mapping is the thread's stack for signals",
     ),
     "cli/damage/damage_is_found_or_harmless": (
         r"object ",

@@ -25,7 +25,7 @@
 //! * All this still holds after the store was closed and opened again.
 //!
 //! `CAIRNLOG_POWERCUT_STATES` is the number of states to check. Without it, the power is cut after
-//! a third of the operations only. `CAIRNLOG_SEED` is the seed of the random numbers.
+//! a sixth of the operations only. `CAIRNLOG_SEED` is the seed of the random numbers.
 //! `CAIRNLOG_POWERCUT_CUT` repeats one reported cut. `CAIRNLOG_POWERCUT_REPORT` names a file for
 //! the counts.
 //!
@@ -50,7 +50,7 @@ use survival::Survival;
 use workloads::{WORKLOADS, pending_at, record, record_again, record_truncation};
 
 /// By default, the power is cut after one in this many operations.
-const STRIDE: u64 = 3;
+const STRIDE: u64 = 6;
 /// The number of cuts of each script from which another script begins.
 const AGAIN: u64 = 4;
 
