@@ -27,6 +27,7 @@ struct OpenFile {
 struct OpenFiles {
     files: BTreeMap<FileKey, OpenFile>,
     uses: u64,
+    is_closed: bool,
 }
 
 impl OpenFiles {
@@ -111,11 +112,17 @@ impl HandleCache {
         self.open.lock().files.remove(&key);
     }
 
-    pub(super) fn clear(&self) {
-        self.open.lock().files.clear();
+    /// Closes all files. A read that is still running can open its file, but it is not kept open.
+    pub(super) fn close(&self) {
+        let mut open = self.open.lock();
+        open.is_closed = true;
+        open.files.clear();
     }
 
     fn keep(&self, open: &mut OpenFiles, key: FileKey, file: Arc<dyn DiskFile>) {
+        if open.is_closed {
+            return;
+        }
         let most = self.max_open.min(share(CACHES.lock().len()));
         if open.files.len() >= most {
             // Closes half of the files at once, so that this search is not needed for every file.
@@ -154,5 +161,14 @@ mod tests {
         assert!(cache.get(&OsDisk, (1, 0), named).is_err());
         cache.forget((0, 0));
         assert!(cache.get(&OsDisk, (0, 0), named).is_err());
+    }
+
+    #[test]
+    fn a_read_after_closing_leaves_no_file_open() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let cache = HandleCache::new(Access::Read, 8);
+        cache.close();
+        let opened = cache.get(&OsDisk, (0, 0), || file.path().to_owned()).unwrap();
+        assert_eq!(Arc::strong_count(&opened), 1);
     }
 }

@@ -489,7 +489,7 @@ impl ConsumeQueues {
         let ends = table.ends();
         drop(table);
         ends.iter().for_each(|end| end.close());
-        self.shared.handles.clear();
+        self.shared.handles.close();
     }
 }
 
