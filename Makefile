@@ -209,8 +209,8 @@ faults: programs
 leaks: programs
 	$(PYTHON) tests/rust.py --leak-sanitizer $(if $(NAME),--only $(NAME)) --report target/leaks.json
 
-# Runs the tests of the C ABI in Rust under AddressSanitizer, because they use the engine through raw
-# pointers. The compiler that builds everything else can do this.
+# Runs the tests of the C ABI in Rust under AddressSanitizer, because they use the engine through
+# raw pointers. The compiler that builds everything else can do this.
 address:
 	RUSTC_BOOTSTRAP=1 RUSTFLAGS='-Zsanitizer=address --cfg cairnlog_address_sanitizer' \
 		CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/address ASAN_OPTIONS=handle_sigbus=0 \
