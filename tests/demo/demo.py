@@ -41,8 +41,8 @@ QUEUES = 4
 # example among the targets, the crates get the features that they have in the tests.
 BUILD = ("build-tested", "--example", "append_messages")
 FIRST_RUN = (
-    "compiling first. On two cores the main job starts after about a minute, and the demo ends "
-    "after two"
+    "compiling first. On two cores the main job starts after about 90 seconds, and the demo ends "
+    "after two minutes"
 )
 BUILD_VARIABLES = {"PYO3_BUILD_EXTENSION_MODULE": "1", "PYO3_NO_PYTHON": "1"}
 
