@@ -144,6 +144,14 @@ def _state_file(outcome: Outcome) -> bool:
     return outcome.stock.kept is not None and corrupt
 
 
+def _checkpoint_ahead(outcome: Outcome) -> bool:
+    """RocketMQ closed the store, and its checkpoint names a message that is newer than the log. A
+    damaged checkpoint looks like a log that has lost its end, so cairnlog refuses both."""
+    ours = outcome.ours
+    said = ours.refused == "CORRUPTION" and "the newest messages are missing" in ours.said
+    return outcome.stock.kept is not None and said and ours.cut is not None
+
+
 def _refused_not_cut(outcome: Outcome) -> bool:
     """RocketMQ ends the log at the damage and drops good records after it. cairnlog does so only if
     it is asked."""
@@ -201,6 +209,7 @@ RULES: dict[str, Callable[[Outcome], bool]] = {
     "state-file-refused": _state_file,
     "refused-not-cut": _refused_not_cut,
     "refused-not-passed-over": _refused,
+    "checkpoint-ahead-of-the-log": _checkpoint_ahead,
     "altered-outside-the-body": _altered,
     "queue-damage-reported": _queue_reported,
     "wrong-from-rocketmq": _wrong_from_rocketmq,
