@@ -64,7 +64,7 @@ PAST_THE_DISK = {
     # The user's `broker.conf`.
     "options/broker_conf.rs",
     # Removes new directories by their names, because an open directory cannot remove itself.
-    "opening/made.rs",
+    "opening/created.rs",
 }
 
 

@@ -2,9 +2,9 @@
 //!
 //! The file has 4096 bytes. The first 40 bytes are RocketMQ's five fields. RocketMQ does not change
 //! the bytes after 2048, so cairnlog keeps three blocks of its own there: [`Notes`], [`KnownClock`]
-//! and [`Places`]. Each has a checksum.
+//! and [`LogLocations`]. Each has a checksum.
 
-mod places;
+mod locations;
 mod set_clock;
 
 use std::io;
@@ -21,7 +21,7 @@ use crate::error::{OrFail, Result};
 use crate::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 use crate::names::CHECKPOINT_FILE;
 use crate::sys::disk::{Access, Disk, IfExists, OsDisk};
-pub(crate) use places::{LogDirectory, Places};
+pub(crate) use locations::{LogDirectory, LogLocations};
 
 const CHECKPOINT_BYTES: usize = 4096;
 /// RocketMQ leaves these bytes zero. It may add fields before them.
@@ -71,7 +71,7 @@ pub(crate) struct Notes {
     /// index. `u64::MAX` if there was none.
     pub(crate) index_end: u64,
     /// Whether the store is a copy that was never opened. This is not stored. It is derived from
-    /// [`Places::identity`], which does not name the checkpoint file of a copy.
+    /// [`LogLocations::identity`], which does not name the checkpoint file of a copy.
     pub(crate) copied: bool,
 }
 
@@ -84,7 +84,7 @@ pub(crate) struct Checkpoint {
     /// Empty also if RocketMQ or an older cairnlog created the file.
     pub(crate) clock: KnownClock,
     /// `None` also if an older cairnlog wrote the file.
-    pub(crate) places: Option<Places>,
+    pub(crate) places: Option<LogLocations>,
 }
 
 impl StoreCheckpoint {
@@ -104,7 +104,7 @@ pub(crate) struct CheckpointFile {
     disk: Arc<dyn Disk>,
     store_path: PathBuf,
     content: Mutex<(StoreCheckpoint, Notes)>,
-    places: Mutex<Places>,
+    places: Mutex<LogLocations>,
     clock: Mutex<KnownClock>,
     /// What the file has durably, if that is known.
     written: Mutex<Vec<u8>>,
@@ -133,9 +133,9 @@ impl CheckpointFile {
 
     /// Writes and syncs the checkpoint of a store that is being opened, with the present places of
     /// the store.
-    pub(crate) fn write_places(&self, places: Places) -> Result<()> {
+    pub(crate) fn write_places(&self, places: LogLocations) -> Result<()> {
         let identity = self.disk.identity(&self.store_path.join(CHECKPOINT_FILE));
-        *self.places.lock() = Places { identity: identity.unwrap_or_default(), ..places };
+        *self.places.lock() = LogLocations { identity: identity.unwrap_or_default(), ..places };
         self.update(|_, _| {})
     }
 
@@ -194,7 +194,7 @@ impl CheckpointFile {
         let opened = self.disk.open(path, Access::Write).if_exists()?;
         let is_new = opened.is_none();
         let file = opened.map_or_else(|| self.disk.create(path, 0), Ok)?;
-        if is_new && *places != Places::default() {
+        if is_new && *places != LogLocations::default() {
             places.identity = self.disk.identity(path).unwrap_or_default();
         }
         let bytes = encode(&self.store_path, fields, notes, &clock, &places);
@@ -241,7 +241,7 @@ pub(crate) fn read(disk: &dyn Disk, store_path: &Path) -> Result<Option<Checkpoi
     {
         return Ok(None);
     }
-    let places = Places::decode(store_path, block(PLACES_AT));
+    let places = LogLocations::decode(store_path, block(PLACES_AT));
     let noted = places.as_ref().map(|places| places.identity).filter(|noted| *noted != (0, 0));
     if let (Some(notes), Some(noted)) = (&mut notes, noted) {
         notes.copied = disk.identity(&path).is_some_and(|identity| identity != noted);
@@ -280,7 +280,7 @@ fn encode(
     fields: &StoreCheckpoint,
     notes: &Notes,
     clock: &KnownClock,
-    places: &Places,
+    places: &LogLocations,
 ) -> Vec<u8> {
     let mut bytes = vec![0; CHECKPOINT_BYTES];
     let stored = [
@@ -317,7 +317,7 @@ fn encode(
     if *clock != KnownClock::default() {
         place(CLOCK_AT, &set_clock::encode(clock));
     }
-    if *places != Places::default() {
+    if *places != LogLocations::default() {
         place(PLACES_AT, &places.encode(store_path, CHECKPOINT_BYTES - PLACES_AT));
     }
     bytes
@@ -342,7 +342,7 @@ mod tests {
             copied: false,
         };
         let clock = KnownClock { boot_id: 5, ..KnownClock::default() };
-        let bytes = encode(directory.path(), &fields, &notes, &clock, &Places::default());
+        let bytes = encode(directory.path(), &fields, &notes, &clock, &LogLocations::default());
         std::fs::write(directory.path().join(CHECKPOINT_FILE), &bytes).unwrap();
         let read_back = || read(&OsDisk, directory.path()).unwrap();
         let written = Checkpoint { fields, notes: Some(notes), clock: clock.clone(), places: None };

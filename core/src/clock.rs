@@ -7,12 +7,12 @@
 //! 2. If a store time is in the future, the record may have been stored at any time until now. See
 //!    [`Clock::age_ms`].
 //! 3. Waits in an open store use [`Clock::steady_ms`]. If there are only wall clock times,
-//!    [`Jumps`] says how far they are off.
+//!    [`ClockSteps`] says how far they are off.
 //!
 //! Consumer groups measure their timeouts, pauses and rate limits with [`Clock::now`]. The timeout
 //! of a call that blocks, such as a poll, is always real time.
 
-mod jumps;
+mod steps;
 
 use std::fmt::Debug;
 use std::ops::Range;
@@ -24,8 +24,8 @@ use crate::error::{Error, Result};
 use crate::status::Status;
 use crate::sys::local_time::local_time;
 use crate::sys::{steady_ms, ticks};
-pub(crate) use jumps::{
-    Jump, Jumps, KeepClock, KnownClock, LEAST_WARNING_MS, MOST_JUMPS, SetBack, Since,
+pub(crate) use steps::{
+    ClockSteps, Jump, KeepClock, KnownClock, LEAST_WARNING_MS, MAX_JUMPS, SetBack, Since,
 };
 
 /// The clocks the store reads.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::clock::Jumps;
+use crate::clock::ClockSteps;
 use crate::codec::RecordView;
 use crate::codec::properties::{PROPERTY_DELAY, PROPERTY_SEPARATOR};
 use crate::error::{Error, Result};
@@ -77,12 +77,12 @@ impl DelayLevels {
 #[derive(Debug)]
 pub(crate) struct DueTimes {
     levels: DelayLevels,
-    jumps: Arc<Jumps>,
+    jumps: Arc<ClockSteps>,
 }
 
 impl DueTimes {
     /// Takes levels such as `1s 5s 2m 1h 1d`.
-    pub(crate) fn new(levels: &str, jumps: &Arc<Jumps>) -> Result<Self> {
+    pub(crate) fn new(levels: &str, jumps: &Arc<ClockSteps>) -> Result<Self> {
         Ok(Self { levels: DelayLevels::parse(levels)?, jumps: Arc::clone(jumps) })
     }
 

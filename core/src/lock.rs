@@ -24,7 +24,7 @@ const LOCK_CONTENT: &[u8] = b"lock";
 pub(crate) const ABORT_FILE: &str = "abort";
 const ABORT_TEMPORARY: &str = "abort.tmp";
 /// Enough for the process id in the `abort` file.
-const MOST_ID_BYTES: usize = 64;
+const MAX_ID_BYTES: usize = 64;
 
 /// The exclusive right to write to a store and its log, until dropped.
 #[derive(Debug)]
@@ -158,7 +158,7 @@ fn in_use(disk: &dyn Disk, store_path: &Path, holder: Option<i32>) -> Error {
 /// file, or the process may have this id only in its own container. So this looks whether the
 /// process exists and uses the store.
 fn writer(disk: &dyn Disk, store_path: &Path) -> Option<i32> {
-    let content = disk.read_whole(&store_path.join(ABORT_FILE), MOST_ID_BYTES).ok()?;
+    let content = disk.read_whole(&store_path.join(ABORT_FILE), MAX_ID_BYTES).ok()?;
     let id = std::str::from_utf8(&content).ok()?.trim().parse().ok()?;
     let alive = test_kill_process(Pid::from_raw(id)?);
     let is_alive = matches!(alive, Ok(()) | Err(rustix::io::Errno::PERM));

@@ -268,7 +268,7 @@ impl OnDemandThread {
 }
 
 /// How often the value of a panic may panic when it is dropped.
-const MOST_PANICS: usize = 3;
+const MAX_PANICS: usize = 3;
 
 /// Calls `body`. If it panics, the error is the message of the panic.
 pub(crate) fn catch_panic<T>(body: impl FnOnce() -> T) -> std::result::Result<T, String> {
@@ -281,7 +281,7 @@ fn panic_message(cause: Box<dyn Any + Send>) -> String {
     let text = cause.downcast_ref::<&str>().map(|text| (*text).to_owned());
     let text = text.or_else(|| cause.downcast_ref::<String>().cloned());
     let mut carried = Some(cause);
-    for _ in 0..MOST_PANICS {
+    for _ in 0..MAX_PANICS {
         let Some(cause) = carried.take() else { break };
         carried = catch_unwind(AssertUnwindSafe(|| drop(cause))).err();
     }

@@ -11,7 +11,7 @@ use std::time::SystemTime;
 
 use crate::codec::record::CrcCheck;
 use crate::commit_log::{LogItem, Walk, open_listed, paths_of};
-use crate::consume_queue::MOST_SYNCED_ALONE;
+use crate::consume_queue::MAX_SYNCED_ALONE;
 use crate::error::{OrFail, Result};
 use crate::mapped::{FoundFile, MappedFileQueue};
 use crate::names::{TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE};
@@ -184,7 +184,7 @@ struct Copier<'a> {
 impl Copier<'_> {
     /// Whether the next file or directory is synced alone.
     fn syncs_next(&self) -> bool {
-        !self.syncs_all || self.synced < MOST_SYNCED_ALONE
+        !self.syncs_all || self.synced < MAX_SYNCED_ALONE
     }
 
     fn sync(&mut self, path: &Path, sync: impl FnOnce() -> io::Result<()>) -> Result<()> {

@@ -1,23 +1,23 @@
 //! What the checkpoint says about the clock. These notes are in the same sector as
 //! [`Notes`](super::Notes).
 
-use crate::clock::{Jump, KnownClock, MOST_JUMPS};
+use crate::clock::{Jump, KnownClock, MAX_JUMPS};
 use crate::codec::read_i64;
 
 const MAGIC: &[u8; 8] = b"CAIRNCL1";
 /// The number of fields before the jumps.
 const FIELDS: usize = 5;
 /// The letters, these fields, four numbers for each jump, and a checksum.
-pub(super) const CLOCK_BYTES: usize = 8 * (1 + FIELDS + 4 * MOST_JUMPS + 1);
+pub(super) const CLOCK_BYTES: usize = 8 * (1 + FIELDS + 4 * MAX_JUMPS + 1);
 
 pub(super) fn encode(known: &KnownClock) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     let KnownClock { boot_id, seen_ms, ahead_ms, boot_began, boot_began_ms, .. } = *known;
     let mut numbers = vec![boot_id, seen_ms, ahead_ms.cast_unsigned(), boot_began, boot_began_ms];
-    for Jump { by_ms, records, delayed_end } in known.jumps.iter().take(MOST_JUMPS) {
+    for Jump { by_ms, records, delayed_end } in known.jumps.iter().take(MAX_JUMPS) {
         numbers.extend([by_ms.cast_unsigned(), records.start, records.end, *delayed_end]);
     }
-    numbers.resize(FIELDS + 4 * MOST_JUMPS, 0);
+    numbers.resize(FIELDS + 4 * MAX_JUMPS, 0);
     numbers.iter().for_each(|number| bytes.extend_from_slice(&number.to_be_bytes()));
     let crc = u64::from(crc32fast::hash(&bytes));
     bytes.extend_from_slice(&crc.to_be_bytes());
@@ -38,7 +38,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<KnownClock> {
         records: number(at + 1)..number(at + 2),
         delayed_end: number(at + 3),
     };
-    let jumps = (0..MOST_JUMPS).map(|index| jump(FIELDS + 4 * index));
+    let jumps = (0..MAX_JUMPS).map(|index| jump(FIELDS + 4 * index));
     Some(KnownClock {
         boot_id: number(0),
         seen_ms: number(1),
@@ -65,7 +65,7 @@ mod tests {
             jumps: vec![jump(-3_600_000, 0, 7), jump(9, 7, u64::MAX - 1)],
         };
         assert_eq!(decode(&encode(&known)), Some(known.clone()));
-        known.jumps = vec![jump(1, 2, 3); MOST_JUMPS];
+        known.jumps = vec![jump(1, 2, 3); MAX_JUMPS];
         let mut bytes = encode(&known);
         assert_eq!(decode(&bytes), Some(known));
         bytes[40] ^= 1;

@@ -8,7 +8,7 @@ const LZ4: i32 = 0x100;
 const ZSTD: i32 = 0x200;
 
 /// No content can be larger. Otherwise a small body could fill the memory.
-const MOST_BYTES: u64 = if cfg!(test) { 1 << 20 } else { 1 << 30 };
+const MAX_BYTES: u64 = if cfg!(test) { 1 << 20 } else { 1 << 30 };
 
 pub(super) fn decompress(body: &[u8], sys_flag: i32) -> io::Result<Vec<u8>> {
     match sys_flag & METHOD {
@@ -31,9 +31,9 @@ fn has_lz4_end(frame: &[u8]) -> bool {
 
 fn read_all(from: impl Read) -> io::Result<Vec<u8>> {
     let mut content = Vec::new();
-    let read = from.take(MOST_BYTES + 1).read_to_end(&mut content)? as u64;
-    if read > MOST_BYTES {
-        return Err(io::Error::other(format!("it has more than {MOST_BYTES} bytes")));
+    let read = from.take(MAX_BYTES + 1).read_to_end(&mut content)? as u64;
+    if read > MAX_BYTES {
+        return Err(io::Error::other(format!("it has more than {MAX_BYTES} bytes")));
     }
     Ok(content)
 }

@@ -20,7 +20,7 @@ use crate::sys::disk::{Disk, IfExists};
 const TOPIC_QUEUE_TABLE_FILE: &str = "topicqueuetable";
 const MAGIC: &[u8; 8] = b"CAIRNTQ1";
 /// The size limit of the file, in bytes. Enough for about two million queues.
-const MOST_BYTES: usize = 64 << 20;
+const MAX_BYTES: usize = 64 << 20;
 /// How many bytes before the end of the log are compared.
 const TAIL_BYTES: u64 = 4096;
 
@@ -47,7 +47,7 @@ pub(crate) fn write(
     debug_assert_eq!(log.durable().get(), end, "the log is not durable");
     let Some(tail_crc) = tail_crc(log, end)? else { return Ok(()) };
     let bytes = encode(end, tail_crc, timestamp_ms, topics);
-    if bytes.len() > MOST_BYTES {
+    if bytes.len() > MAX_BYTES {
         return Ok(());
     }
     let path = path_of(store_path);
@@ -67,7 +67,7 @@ pub(crate) fn read(
 ) -> Result<Option<(TopicTable, WalkStart)>> {
     let Some(notes) = before.notes.filter(|_| before.clean_stop) else { return Ok(None) };
     let path = path_of(store_path);
-    let bytes = match disk.read_whole(&path, MOST_BYTES).if_exists() {
+    let bytes = match disk.read_whole(&path, MAX_BYTES).if_exists() {
         Ok(Some(bytes)) => bytes,
         Ok(None) => return Ok(None),
         Err(error) => {

@@ -54,7 +54,7 @@ pub(crate) fn has_queues(disk: &dyn Disk, store_path: &Path) -> bool {
 }
 
 /// If more files were written, one sync of the whole file system is faster than one for each.
-pub(crate) const MOST_SYNCED_ALONE: usize = 500;
+pub(crate) const MAX_SYNCED_ALONE: usize = 500;
 
 /// A summary of all queues for the checkpoint. If queues are missing or were exchanged, the next
 /// open notices it by this.
@@ -425,7 +425,7 @@ impl ConsumeQueues {
         let queues = self.all();
         let written: usize = queues.iter().map(|queue| queue.files.unsynced_files()).sum();
         let root = self.store_path.join(QueueKind::Simple.directory());
-        if written > MOST_SYNCED_ALONE && self.shared.disk.can_sync_file_system(&root) {
+        if written > MAX_SYNCED_ALONE && self.shared.disk.can_sync_file_system(&root) {
             // The next call syncs what is written from now on.
             queues.iter().for_each(|queue| queue.files.forget_unsynced());
             directories.clear();

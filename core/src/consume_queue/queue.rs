@@ -45,7 +45,7 @@ const NOWHERE: u64 = u64::MAX;
 
 /// The largest buffer for units that a queue keeps between writes. It is small because there may be
 /// ten thousand queues.
-const MOST_KEPT_BYTES: usize = 1 << 10;
+const MAX_KEPT_BYTES: usize = 1 << 10;
 
 /// Units that wait to be written.
 #[derive(Debug, Default)]
@@ -66,7 +66,7 @@ impl Staging {
     fn clear(&mut self) {
         self.end = None;
         self.runs.truncate(1);
-        self.runs.retain(|run| run.bytes.capacity() <= MOST_KEPT_BYTES);
+        self.runs.retain(|run| run.bytes.capacity() <= MAX_KEPT_BYTES);
         self.runs.iter_mut().for_each(|run| run.bytes.clear());
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::ScheduleParts;
-use super::query::{DelayQuery, Waiting};
+use super::query::{DelayQuery, DelayedList};
 use super::service::ScheduleMessageService;
 use super::waiting::WaitingRetries;
 use crate::commit_log::MessageView;
@@ -20,7 +20,7 @@ use crate::status::Status;
 use crate::writer::Writer;
 
 /// How long [`Delays::wait_for_timer`] waits.
-const TIMER_PATIENCE: Duration = Duration::from_secs(60);
+const TIMER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The delayed messages of a store. If the store does not deliver them, their service is
 /// created on first use, and its thread never starts.
@@ -92,7 +92,7 @@ impl Delays {
         let begin = Instant::now();
         while service.timer.has_delivered(&service.parts)? {
             self.writer.check()?;
-            if begin.elapsed() > TIMER_PATIENCE {
+            if begin.elapsed() > TIMER_TIMEOUT {
                 let what = "the messages that are due were not delivered in time";
                 return Err(Error::new(Status::WaitTimeout, what).advise("try again"));
             }
@@ -131,8 +131,8 @@ impl Delays {
     }
 
     /// The messages that wait. Everything in the log must be dispatched.
-    pub(crate) fn list(&self, query: &DelayQuery<'_>) -> Result<Waiting> {
-        self.service()?.map_or_else(|| Ok(Waiting::default()), |service| service.list(query))
+    pub(crate) fn list(&self, query: &DelayQuery<'_>) -> Result<DelayedList> {
+        self.service()?.map_or_else(|| Ok(DelayedList::default()), |service| service.list(query))
     }
 
     /// Cancels those of these messages that wait for their time. Returns the last record that was

@@ -1,6 +1,6 @@
 //! Lists the delayed messages that wait: those of the delay levels, and those with a time.
 
-use super::query::{DelayQuery, Waiting, Wanted};
+use super::query::{DelayQuery, DelayedList, Wanted};
 use super::service::ScheduleMessageService;
 use crate::commit_log::find_at;
 use crate::error::Result;
@@ -17,7 +17,7 @@ impl ScheduleMessageService {
     }
 
     /// Lists the messages that wait. Everything in the log must be dispatched.
-    pub(crate) fn list(&self, query: &DelayQuery<'_>) -> Result<Waiting> {
+    pub(crate) fn list(&self, query: &DelayQuery<'_>) -> Result<DelayedList> {
         let DelayQuery { topic, key, limit } = *query;
         let (wanted, log) = (Wanted { topic, key }, &self.parts.log);
         let mut waiting = self.timer.list(&self.parts, &wanted, limit)?;

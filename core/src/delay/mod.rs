@@ -36,7 +36,7 @@ pub(crate) use waiting::WaitingRetries;
 
 use std::sync::Arc;
 
-use crate::clock::{Clock, Jumps};
+use crate::clock::{Clock, ClockSteps};
 use crate::consume_queue::ConsumeQueues;
 use crate::delay_levels::DelayLevels;
 use crate::error::Error;
@@ -47,14 +47,14 @@ use crate::writer::Writer;
 
 /// An opening searches the log for deliveries since the state files were written. So these are
 /// written again after this many bytes of log, also if nothing was delivered.
-const MOST_TO_SEARCH_BYTES: u64 = 64 << 20;
+const MAX_TO_SEARCH_BYTES: u64 = 64 << 20;
 /// The parts of the store that the service uses.
 #[derive(Debug)]
 pub(crate) struct ScheduleParts {
     pub(crate) log: Arc<MappedFileQueue>,
     pub(crate) queues: Arc<ConsumeQueues>,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) jumps: Arc<Jumps>,
+    pub(crate) jumps: Arc<ClockSteps>,
     pub(crate) levels: DelayLevels,
     pub(crate) offsets: DelayOffsets,
     pub(crate) flush_interval_ms: u64,
@@ -73,7 +73,7 @@ pub(crate) struct ScheduleCounts {
 /// the log ended at `noted`.
 fn is_long_ago(log: &MappedFileQueue, noted: Option<u64>) -> bool {
     let from = noted.unwrap_or(0).max(log.min_offset());
-    log.published().saturating_sub(from) > MOST_TO_SEARCH_BYTES
+    log.published().saturating_sub(from) > MAX_TO_SEARCH_BYTES
 }
 
 /// Whether a failed delivery may succeed later. It cannot if the message itself is wrong or

@@ -70,12 +70,12 @@ impl Wanted<'_> {
 
 /// The number of waiting messages, and the due times and physical offsets of the first ones.
 #[derive(Debug, Default)]
-pub(crate) struct Waiting {
+pub(crate) struct DelayedList {
     pub(crate) count: u64,
     first: BinaryHeap<(i64, u64)>,
 }
 
-impl Waiting {
+impl DelayedList {
     pub(super) fn add(&mut self, due_ms: i64, offset: u64, limit: usize) {
         self.count += 1;
         self.first.push((due_ms, offset));

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::copies::Copies;
 use crate::error::Error;
 use crate::mapped::MappedFileQueue;
+use crate::replica_acks::ReplicaAcks;
 use crate::status::Status;
 
 /// Knows the position up to which waiting appends are acknowledged.
@@ -13,7 +13,7 @@ pub(crate) struct Acknowledged {
     pub(crate) log: Arc<MappedFileQueue>,
     /// Whether an append waits until it is durable here.
     pub(crate) waits_for_sync: bool,
-    pub(crate) copies: Arc<Copies>,
+    pub(crate) copies: Arc<ReplicaAcks>,
 }
 
 impl Acknowledged {

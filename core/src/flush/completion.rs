@@ -10,7 +10,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 use super::acknowledged::Acknowledged;
-use super::group_commit::ended;
+use super::group_commit::store_closed;
 use crate::error::{Error, Result};
 use crate::fence::Fence;
 use crate::offset::AppendResult;
@@ -191,7 +191,7 @@ impl Completions {
             } else if front.deadline.is_some_and(|deadline| deadline <= now) {
                 Some(self.acknowledged.too_late(front.end))
             } else if all {
-                Some(ended())
+                Some(store_closed())
             } else {
                 break;
             };

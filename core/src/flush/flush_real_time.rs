@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::group::FlushGroup;
-use super::group_commit::ended;
+use super::group_commit::store_closed;
 use super::{FlushContext, FlushRequests, FlushService};
 use crate::error::Result;
 use crate::options::StoreOptions;
@@ -42,7 +42,7 @@ impl FlushRealTimeService {
                 worker.completions.wakeup();
             }
             asked.groups.take().complete(&worker.force());
-            asked.groups.close(&Err(ended()));
+            asked.groups.close(&Err(store_closed()));
             worker.completions.wakeup();
         };
         let (signal, panicked) = (Arc::clone(&requests.signal), Arc::clone(&requests));

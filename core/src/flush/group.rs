@@ -64,7 +64,7 @@ impl FlushGroup {
 /// The most groups of past runs that are kept for reuse, so that an append allocates no memory for
 /// its group. Callers may still be waking in the group of the last run, and slower ones in older
 /// groups.
-const MOST_SPARE: usize = 4;
+const MAX_SPARE: usize = 4;
 
 #[derive(Debug, Default)]
 struct Current {
@@ -89,7 +89,7 @@ impl Current {
 
     /// Keeps the group of a past run for reuse.
     fn keep(&mut self, group: Arc<FlushGroup>) {
-        if self.spare.len() < MOST_SPARE {
+        if self.spare.len() < MAX_SPARE {
             self.spare.push(group);
         } else if let Some(other) = self.spare.first_mut() {
             // Drops a group whose callers are slow to wake.
@@ -183,10 +183,10 @@ mod tests {
         assert_eq!(Arc::as_ptr(&third), place);
         assert!(third.wait(Some(Instant::now())).is_none(), "it has the outcome of another run");
         let mut waiting = Vec::new();
-        for _ in 0..2 * MOST_SPARE {
+        for _ in 0..2 * MAX_SPARE {
             waiting.push(groups.join());
             run(&Ok(()));
         }
-        assert!(groups.0.lock().spare.len() <= MOST_SPARE);
+        assert!(groups.0.lock().spare.len() <= MAX_SPARE);
     }
 }

@@ -95,7 +95,7 @@ impl GroupCommitService {
                     worker.run();
                 }
                 worker.run();
-                worker.requests.groups.close(&Err(ended()));
+                worker.requests.groups.close(&Err(store_closed()));
             },
             move |message| panicked.after_panic(&message),
         )?;
@@ -153,7 +153,7 @@ impl GroupCommit {
 }
 
 /// The error for callers of a service that has ended.
-pub(crate) fn ended() -> Error {
+pub(crate) fn store_closed() -> Error {
     Error::new(Status::StoreClosed, "the store was closed")
 }
 

@@ -28,14 +28,14 @@ pub(crate) use completion::{Completions, PendingCompletion};
 use flush_real_time::FlushRealTimeService;
 pub(crate) use group::{FlushGroup, FlushGroups};
 use group_commit::GroupCommitService;
-pub(crate) use group_commit::ended;
+pub(crate) use group_commit::store_closed;
 
-use crate::copies::Copies;
 use crate::error::Result;
 use crate::fence::Fence;
 use crate::mapped::MappedFileQueue;
 use crate::metrics::{Measured, Recorder};
 use crate::options::{FlushMode, StoreOptions};
+use crate::replica_acks::ReplicaAcks;
 use crate::service::{ServiceThread, Signal};
 use crate::sys::Moment;
 
@@ -123,7 +123,7 @@ struct FlushContext {
     /// Woken each time the durable position has moved.
     moved: Arc<Signal>,
     metrics: Arc<Recorder>,
-    copies: Arc<Copies>,
+    copies: Arc<ReplicaAcks>,
     /// How many messages were appended before the last sync.
     synced_messages: AtomicU64,
 }

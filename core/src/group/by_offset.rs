@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 /// The most slots that an empty map keeps. Each queue of each group has a map.
-const MOST_IDLE: usize = 32;
+const MAX_IDLE: usize = 32;
 
 /// Values by their queue offsets.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ impl<V> ByOffset<V> {
             self.slots.retain(|(_, value)| value.is_some());
         }
         if self.len == 0 {
-            self.slots.shrink_to(MOST_IDLE);
+            self.slots.shrink_to(MAX_IDLE);
         }
         Some(value)
     }
@@ -94,7 +94,7 @@ mod tests {
         let mut map = ByOffset::default();
         (0..1000).for_each(|offset| map.insert(offset, offset));
         (0..1000).for_each(|offset| assert_eq!(map.remove(offset), Some(offset)));
-        assert!(map.slots.capacity() <= MOST_IDLE);
+        assert!(map.slots.capacity() <= MAX_IDLE);
     }
 
     proptest! {

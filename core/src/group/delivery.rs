@@ -13,16 +13,16 @@ use crate::commit_log::MessageView;
 use crate::offset::PhysicalOffset;
 
 /// The most bytes that are kept of an error.
-const MOST_ERROR_BYTES: usize = 1024;
+const MAX_ERROR_BYTES: usize = 1024;
 /// The most errors that a consumer keeps. Those of messages that it acknowledges are never taken.
-const MOST_ERRORS: usize = 4096;
+const MAX_ERRORS: usize = 4096;
 
 /// A message that a consumer got.
 #[derive(Debug, Clone)]
 pub struct Delivery {
     pub(super) message: MessageView,
     pub(super) way: Arc<Way>,
-    pub(super) place: usize,
+    pub(super) queue_index: usize,
     /// The queue offset of the message in the queue from which it was read.
     pub(super) offset: u64,
     pub(super) epoch: u32,
@@ -76,7 +76,7 @@ impl Delivery {
     #[must_use = "the message may no longer be in hand"]
     pub fn extend(&self, time: Duration) -> bool {
         let consumer = self.way.receiver.consumer.upgrade();
-        consumer.is_some_and(|consumer| consumer.extend(&self.handed_out(), time))
+        consumer.is_some_and(|consumer| consumer.extend(&self.receipt(), time))
     }
 
     /// Notes why this try fails. Call it before you ask for a retry. The retry or the dead letter
@@ -114,10 +114,10 @@ impl Receiver {
     /// Like [`Delivery::note_error`].
     pub(crate) fn note_error(&self, message: PhysicalOffset, error: &str) {
         let illegal = [0, NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR].map(char::from);
-        let error = error[..error.floor_char_boundary(MOST_ERROR_BYTES)].replace(illegal, " ");
+        let error = error[..error.floor_char_boundary(MAX_ERROR_BYTES)].replace(illegal, " ");
         let mut errors = self.errors.lock();
         errors.remove(&message);
-        if errors.len() >= MOST_ERRORS {
+        if errors.len() >= MAX_ERRORS {
             errors.pop_first();
         }
         errors.extend((!error.is_empty()).then_some((message, error)));
@@ -131,41 +131,41 @@ impl Receiver {
 /// A consumer whose messages can stay in hand for longer.
 pub(crate) trait Extendable: std::fmt::Debug + Send + Sync {
     /// Like [`Delivery::extend`].
-    fn extend(&self, message: &HandedOut, time: Duration) -> bool;
+    fn extend(&self, message: &Receipt, time: Duration) -> bool;
 }
 
 /// A message that a consumer got, without its content. The numbers after the queue are those that
 /// the group needs to find the message again.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct HandedOut {
+pub(crate) struct Receipt {
     pub(crate) topic: String,
     pub(crate) queue_id: i32,
     pub(crate) offset: u64,
-    pub(crate) place: u64,
+    pub(crate) queue_index: u64,
     pub(crate) epoch: u32,
     pub(crate) tries: i32,
     pub(crate) physical_offset: PhysicalOffset,
 }
 
 impl Delivery {
-    pub(crate) fn handed_out(&self) -> HandedOut {
-        HandedOut {
+    pub(crate) fn receipt(&self) -> Receipt {
+        Receipt {
             topic: self.way.queue.0.clone(),
             queue_id: self.way.queue.1,
             offset: self.offset,
-            place: self.place as u64,
+            queue_index: self.queue_index as u64,
             epoch: self.epoch,
             tries: self.tries,
             physical_offset: self.message.physical_offset(),
         }
     }
 
-    pub(crate) fn new(message: MessageView, receiver: &Arc<Receiver>, of: &HandedOut) -> Self {
+    pub(crate) fn new(message: MessageView, receiver: &Arc<Receiver>, of: &Receipt) -> Self {
         let queue = Arc::new((of.topic.clone(), of.queue_id));
         Self {
             message,
             way: Arc::new(Way { queue, receiver: Arc::clone(receiver) }),
-            place: usize::try_from(of.place).unwrap_or(usize::MAX),
+            queue_index: usize::try_from(of.queue_index).unwrap_or(usize::MAX),
             offset: of.offset,
             epoch: of.epoch,
             tries: of.tries,

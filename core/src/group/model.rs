@@ -16,9 +16,9 @@ use crate::status::Status;
 const TOPIC: &str = "t";
 const TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_secs(1);
-const MOST_IN_HAND: usize = 5;
+const MAX_IN_HAND: usize = 5;
 /// The most messages of all queues that a member with a limit has in hand.
-const MOST_IN_FLIGHT: usize = 3;
+const MAX_IN_FLIGHT: usize = 3;
 /// What members want. The last one wants everything.
 const WISHES: [&str; 3] = ["a", "b", "*"];
 /// The tag of retries, which every member finds. They are for those that want everything. If there
@@ -160,8 +160,8 @@ impl World {
         let id = self.group.join(Joining {
             topics: BTreeMap::from([(TOPIC.to_owned(), filter)]),
             order,
-            max_in_hand: MOST_IN_HAND,
-            max_in_flight: if is_limited { MOST_IN_FLIGHT } else { 0 },
+            max_in_hand: MAX_IN_HAND,
+            max_in_flight: if is_limited { MAX_IN_FLIGHT } else { 0 },
             max_per_second: 0,
             consume_timeout: (!is_listener || order == ConsumeOrder::Concurrent).then_some(TIMEOUT),
             is_listener,
@@ -361,10 +361,10 @@ impl World {
         }
         let has =
             |message: &&Message| message.holder.is_some_and(|(h, due)| h == id && due > self.now);
-        assert!(messages.iter().filter(has).count() <= MOST_IN_HAND, "too many in hand");
+        assert!(messages.iter().filter(has).count() <= MAX_IN_HAND, "too many in hand");
         let is_limited = member.is_limited;
         let in_flight = self.queues.iter().flatten().filter(has).count();
-        assert!(!is_limited || in_flight <= MOST_IN_FLIGHT, "too many in flight");
+        assert!(!is_limited || in_flight <= MAX_IN_FLIGHT, "too many in flight");
         Some(taken.len())
     }
 
@@ -393,7 +393,7 @@ impl World {
     /// A member looks at its queues until it gets something. If there is nothing for it, it waits.
     fn wait(&mut self, id: MemberId) {
         // It may have begun a read.
-        let mut found = self.end_read(id, MOST_IN_HAND);
+        let mut found = self.end_read(id, MAX_IN_HAND);
         let mut empty_reads = 0;
         self.members.get_mut(&id).unwrap().round.clear();
         loop {
@@ -408,7 +408,7 @@ impl World {
             if !self.begin_read(id) {
                 return;
             }
-            found = self.end_read(id, MOST_IN_HAND);
+            found = self.end_read(id, MAX_IN_HAND);
         }
         let (generation, message_count) = (self.group.generation(), self.message_count());
         let until = self.group.next_change(id, self.now);
@@ -522,7 +522,7 @@ impl World {
     /// Reads end, messages in hand are overdue, and pauses are over.
     fn let_time_pass(&mut self) {
         for id in self.members.keys().copied().collect::<Vec<_>>() {
-            self.end_read(id, MOST_IN_HAND);
+            self.end_read(id, MAX_IN_HAND);
         }
         self.now += Duration::from_secs(1000);
         self.look();
@@ -697,12 +697,12 @@ fn a_group_can_begin_inside_an_inner_batch() {
 fn a_member_that_acknowledges_nothing_is_noticed_once() {
     let mut world = World::new(false);
     let id = world.join(2, ConsumeOrder::Concurrent, false);
-    world.queues = vec![vec![Message::default(); MOST_IN_HAND + 1]; 2];
+    world.queues = vec![vec![Message::default(); MAX_IN_HAND + 1]; 2];
     let seconds = Duration::from_secs;
     let mut look = |after: u64, finish: bool| {
         for _ in 0..2 {
             world.begin_read(id);
-            world.end_read(id, MOST_IN_HAND);
+            world.end_read(id, MAX_IN_HAND);
         }
         world.begin_read(id);
         if finish {
@@ -721,15 +721,15 @@ fn a_member_that_acknowledges_nothing_is_noticed_once() {
 fn a_full_member_goes_on_when_a_message_of_any_queue_is_overdue() {
     let mut world = World::new(false);
     let full = world.join_limited(2, ConsumeOrder::Concurrent, false, true);
-    world.queues[1] = vec![Message::default(); MOST_IN_FLIGHT];
+    world.queues[1] = vec![Message::default(); MAX_IN_FLIGHT];
     world.wait(full);
     world.join(2, ConsumeOrder::Concurrent, false);
     world.queues[0] = vec![Message::default()];
     world.wait(full);
-    assert_eq!(world.members[&full].in_hand.len(), MOST_IN_FLIGHT);
+    assert_eq!(world.members[&full].in_hand.len(), MAX_IN_FLIGHT);
     let later = world.now + TIMEOUT * 2 / 3;
     assert_eq!(world.group.next_change(full, later), Some(world.now + TIMEOUT));
     world.now += TIMEOUT;
     world.wait(full);
-    assert_eq!(world.members[&full].in_hand.len(), MOST_IN_FLIGHT + 1);
+    assert_eq!(world.members[&full].in_hand.len(), MAX_IN_FLIGHT + 1);
 }

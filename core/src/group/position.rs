@@ -24,10 +24,10 @@ pub(super) type InterestId = usize;
 
 /// While this many ranges wait for other members, no member reads new messages. A range takes about
 /// 100 bytes.
-const MOST_WAITING: usize = if cfg!(test) { 100 } else { 100_000 };
+const MAX_WAITING: usize = if cfg!(test) { 100 } else { 100_000 };
 /// The most runs of done messages that are saved for a queue. The messages after them come again
 /// after a restart.
-const MOST_SAVED: usize = 10_000;
+const MAX_SAVED: usize = 10_000;
 
 /// How far a group has come with a queue.
 #[derive(Debug, Default)]
@@ -137,7 +137,7 @@ impl Position {
         open.sort_unstable();
         let mut from = self.committed();
         let mut done = Vec::new();
-        for (start, end) in open.into_iter().chain([(self.next, self.next)]).take(MOST_SAVED) {
+        for (start, end) in open.into_iter().chain([(self.next, self.next)]).take(MAX_SAVED) {
             if start > from {
                 done.push((from, start));
             }
@@ -218,7 +218,7 @@ impl Position {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.waiting.len() >= MOST_WAITING
+        self.waiting.len() >= MAX_WAITING
     }
 
     /// Records the result of a read. Returns for each message how often it failed before, or `None`

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::queues::{last_message, trusted_start};
-use crate::clock::{Clock, Jumps, SystemClock};
+use crate::clock::{Clock, ClockSteps, SystemClock};
 use crate::commit_log::LogReader;
 use crate::consume_queue::ConsumeQueues;
 use crate::delay::{ScheduleMessageService, ScheduleParts, WaitingRetries};
@@ -107,7 +107,7 @@ pub(crate) fn schedule_of(
     let log = MappedFileQueue::new(Arc::new(OsDisk), log.file_size_bytes(), files);
     let (log, clock) = (Arc::new(log), Arc::new(SystemClock) as Arc<dyn Clock>);
     let schedule = ScheduleMessageService::new(ScheduleParts {
-        jumps: Arc::new(Jumps::of_reader(&clock, &log, &known.clock)),
+        jumps: Arc::new(ClockSteps::of_reader(&clock, &log, &known.clock)),
         levels: DelayLevels::parse(DEFAULT_DELAY_LEVELS)?,
         log,
         queues: Arc::new(queues),

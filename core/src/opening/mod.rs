@@ -14,9 +14,9 @@
 //!    [`QueueServices::start`] does this.
 
 mod condition;
+mod created;
 mod dispatched;
 mod dispatching;
-mod made;
 mod queue_services;
 mod queues;
 mod recovered;
@@ -26,16 +26,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use condition::Condition;
+use created::CreatedPaths;
 pub(crate) use dispatched::schedule_of;
 pub(crate) use dispatching::Dispatching;
-use made::Made;
 pub(crate) use queue_services::QueueServices;
 use queues::{DerivedFiles, FoundQueues, raise_next_offsets};
 use recovered::StateFiles;
 pub(crate) use recovered::{Buffers, Environment, Opening, Recovered};
 
-use crate::checkpoint::{self, Checkpoint, CheckpointFile, Notes, Places};
-use crate::clock::{Jumps, KeepClock};
+use crate::checkpoint::{self, Checkpoint, CheckpointFile, LogLocations, Notes};
+use crate::clock::{ClockSteps, KeepClock};
 use crate::commit_log::foreign::check_owner;
 use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::presence::{
@@ -132,7 +132,7 @@ pub(crate) fn open<S, U: FnOnce()>(
     let adopted =
         (options.role == Role::Slave).then(|| adopt_options(options, own_size)).transpose()?;
     let options = adopted.as_ref().unwrap_or(options);
-    let mut made = Made::default();
+    let mut made = CreatedPaths::default();
     let mut take = || {
         // Another opening that failed may have removed the directories.
         make_directories(&path, &found, options, &**disk, &mut made)?;
@@ -206,14 +206,14 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
     let known = found.checkpoint.clock.at_opening(&**clock, environment.boot_id, plan.end);
     let checkpoint = CheckpointFile::new(Arc::clone(disk), path, fields, notes, known.clone());
     let checkpoint = Arc::new(checkpoint);
-    checkpoint.write_places(Places {
+    checkpoint.write_places(LogLocations {
         boot_time_s: boot_time_s(),
         first_offset: log.min_offset(),
         directories: log_directories(&**disk, path, options),
-        ..Places::default()
+        ..LogLocations::default()
     })?;
     let keeper: Arc<dyn KeepClock> = Arc::clone(&checkpoint) as _;
-    let jumps = Arc::new(Jumps::new(clock, &log, known, Some(keeper)));
+    let jumps = Arc::new(ClockSteps::new(clock, &log, known, Some(keeper)));
     let mut keep_abort = false;
     if !options.consume_queue_enable {
         queues.queues.cut(&behind)?;
@@ -351,7 +351,7 @@ fn make_directories(
     StoreFiles { paths, files, .. }: &StoreFiles,
     options: &StoreOptions,
     disk: &dyn Disk,
-    made: &mut Made,
+    made: &mut CreatedPaths,
 ) -> Result<()> {
     made.is_new = files.is_empty() && !has_store(disk, path);
     for directory in std::iter::once(path).chain(paths.writable().iter().map(PathBuf::as_path)) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::queues::FoundQueues;
 use crate::checkpoint::CheckpointFile;
-use crate::clock::{Clock, Jumps, LEAST_WARNING_MS, SystemClock};
+use crate::clock::{Clock, ClockSteps, LEAST_WARNING_MS, SystemClock};
 use crate::commit_log::TopicTable;
 use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::recover::Plan;
@@ -56,7 +56,7 @@ pub(crate) struct Recovered {
     pub(crate) log: Arc<MappedFileQueue>,
     pub(crate) topics: Arc<TopicTable>,
     pub(crate) checkpoint: Arc<CheckpointFile>,
-    pub(crate) jumps: Arc<Jumps>,
+    pub(crate) jumps: Arc<ClockSteps>,
     pub(crate) fence: Arc<Fence>,
     pub(crate) metrics: Arc<Recorder>,
 }

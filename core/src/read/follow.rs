@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::gap::Lacking;
-use super::lookout::{LEAST_PAUSE, Lookout, MAX_PAUSE};
-use super::{Follower, SharedWriter};
+use super::tail_poller::{LEAST_PAUSE, MAX_PAUSE, TailPoller};
+use super::{Follower, LeaderLog};
 use crate::codec::record::{CrcCheck, Parsed, parse};
 use crate::commit_log::last_shutdown::ends_in_zero;
 use crate::commit_log::{FollowLog, find_at, find_record, view};
@@ -84,9 +84,9 @@ impl Follower {
             index,
             listed,
             lacking,
-            lookout: Lookout::default(),
+            poller: TailPoller::default(),
             exchanged,
-            shared_writer: OnceLock::new(),
+            leader: OnceLock::new(),
             failure,
             closed,
         };
@@ -109,12 +109,12 @@ impl Follower {
     }
 
     /// From now on, a read finds every message whose append has returned.
-    pub(crate) fn ask_writer(&self, writer: Weak<dyn SharedWriter>) {
-        let _ = self.shared_writer.set(writer);
+    pub(crate) fn set_leader(&self, writer: Weak<dyn LeaderLog>) {
+        let _ = self.leader.set(writer);
     }
 
-    pub(super) fn shared_writer(&self) -> Option<Arc<dyn SharedWriter>> {
-        self.shared_writer.get().and_then(Weak::upgrade)
+    pub(super) fn leader(&self) -> Option<Arc<dyn LeaderLog>> {
+        self.leader.get().and_then(Weak::upgrade)
     }
 
     /// Lists the files, unless that was done a moment ago.
@@ -335,7 +335,7 @@ impl FollowLog for Follower {
         let mut listed = self.listed.lock();
         self.list(&mut listed, LIST_LATER);
         self.walk(&mut listed);
-        let known_end = self.shared_writer().map_or(0, |writer| writer.known_end());
+        let known_end = self.leader().map_or(0, |writer| writer.known_end());
         if self.log.committed().get() < known_end {
             // The rest is in a file that this process has not seen yet.
             self.list(&mut listed, Duration::ZERO);

@@ -4,10 +4,10 @@
 mod async_tail;
 mod follow;
 mod gap;
-mod lookout;
 mod search;
 mod select;
 mod tail;
+mod tail_poller;
 mod topic;
 mod wait;
 
@@ -24,8 +24,8 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use gap::Lacking;
-use lookout::Lookout;
 use parking_lot::Mutex;
+use tail_poller::TailPoller;
 
 use crate::clock::Clock;
 use crate::codec::properties::PROPERTY_UNIQUE_KEY;
@@ -193,21 +193,21 @@ pub(crate) struct Follower {
     /// The time when the log's files were last listed. A thread holds this lock while it looks.
     listed: Mutex<Instant>,
     lacking: Lacking,
-    lookout: Lookout,
+    poller: TailPoller,
     /// The time since which the files on disk belong to another log.
     exchanged: Mutex<Option<Instant>>,
     store_path: PathBuf,
     /// Tells of new messages. `None` until a wait has found it.
     writer: Mutex<Option<Arc<RemoteWriter>>>,
     /// Set in a shared store.
-    shared_writer: OnceLock<Weak<dyn SharedWriter>>,
+    leader: OnceLock<Weak<dyn LeaderLog>>,
     /// The reason why the log can no longer be followed.
     failure: OnceLock<Error>,
     closed: AtomicBool,
 }
 
 /// The writer of a shared store, which a reader can ask.
-pub(crate) trait SharedWriter: std::fmt::Debug + Send + Sync {
+pub(crate) trait LeaderLog: std::fmt::Debug + Send + Sync {
     /// The log goes on at least to this physical offset.
     fn known_end(&self) -> u64;
     /// Brings all messages into their queues. Returns false if they were there at the last call.
@@ -264,9 +264,7 @@ impl Reading {
     pub(crate) fn refresh(&self) -> bool {
         match &self.source {
             Source::Dispatcher(dispatcher) => dispatcher.refresh(),
-            Source::Follower(follower) => {
-                follower.shared_writer().is_some_and(|writer| writer.dispatch())
-            }
+            Source::Follower(follower) => follower.leader().is_some_and(|writer| writer.dispatch()),
         }
     }
 

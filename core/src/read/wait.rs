@@ -25,12 +25,12 @@ pub struct WaitFuture {
     end: u64,
     /// The dispatcher, which moves `mark` if this is the end of a queue.
     dispatcher: Option<Arc<Dispatcher>>,
-    waiting: Option<Waiting>,
+    waiting: Option<Registered>,
 }
 
 /// The registrations of a waiting task. Dropping this ends both.
 #[derive(Debug)]
-struct Waiting {
+struct Registered {
     _registration: Registration,
     _watching: Option<WaitingReader<Arc<Dispatcher>>>,
 }
@@ -58,7 +58,7 @@ impl Future for WaitFuture {
             let watching = wait.dispatcher.as_ref().map(Dispatcher::count_waiting_task);
             let registration = wait.mark.register(wait.end - 1, context.waker().clone());
             if let Some(registration) = registration {
-                let waiting = Waiting { _registration: registration, _watching: watching };
+                let waiting = Registered { _registration: registration, _watching: watching };
                 wait.waiting = Some(waiting);
                 return Poll::Pending;
             }

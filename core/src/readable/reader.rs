@@ -183,7 +183,7 @@ impl StoreReader {
     /// stays valid. A second call changes nothing.
     pub fn close(&self) {
         self.follower.close();
-        self.follower.join_lookout();
+        self.follower.join_poller();
     }
 }
 

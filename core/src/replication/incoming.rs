@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 use crate::status::Status;
 
 /// The most bytes of records that are appended together.
-const MOST_TOGETHER_BYTES: usize = 256 << 10;
+const MAX_TOGETHER_BYTES: usize = 256 << 10;
 
 /// The part of the log that follows on what the slave has.
 #[derive(Debug)]
@@ -126,7 +126,7 @@ impl Incoming {
     /// record that ends after `limit` unless it is the first.
     fn whole_records(&self, limit: u64) -> Result<usize> {
         let mut length = 0;
-        while length < MOST_TOGETHER_BYTES {
+        while length < MAX_TOGETHER_BYTES {
             let at = self.start + length as u64;
             let rest = self.rest().get(length..).unwrap_or_default();
             let (Some(size), Some(magic)) = (read_i32(rest, 0), read_i32(rest, 4)) else {

@@ -16,7 +16,7 @@ use crate::sys::Own;
 
 /// The most bytes of the log that a master may send in a frame. The buffer of a RocketMQ slave has
 /// 4 MiB.
-pub(super) const MOST_FRAME_BYTES: usize = (4 << 20) - HEAD_BYTES;
+pub(super) const MAX_FRAME_BYTES: usize = (4 << 20) - HEAD_BYTES;
 const HEAD_BYTES: usize = 12;
 const REPORT_BYTES: usize = 8;
 /// A head and a body that are shorter than this go to the system in one call.
@@ -110,7 +110,7 @@ pub(super) fn receive_report(link: &dyn Link) -> Result<Option<u64>> {
 pub(super) fn send_frame(link: &dyn Link, offset: u64, bytes: &[u8]) -> io::Result<()> {
     let mut head = [0; HEAD_BYTES];
     head[..8].copy_from_slice(&offset.to_be_bytes());
-    // A frame has at most `MOST_FRAME_BYTES`.
+    // A frame has at most `MAX_FRAME_BYTES`.
     head[8..].copy_from_slice(&(bytes.len() as u32).to_be_bytes());
     link.send(&head, bytes)
 }
@@ -124,7 +124,7 @@ pub(super) fn receive_frame(link: &dyn Link, into: &mut Vec<u8>) -> Result<Optio
     }
     let (offset, size) = (read_i64(&head, 0).unwrap_or(-1), read_i32(&head, 8).unwrap_or(-1));
     let offset = u64::try_from(offset).map_err(|_| nonsense("a physical offset", offset))?;
-    let allowed = usize::try_from(size).ok().filter(|size| *size <= MOST_FRAME_BYTES);
+    let allowed = usize::try_from(size).ok().filter(|size| *size <= MAX_FRAME_BYTES);
     let size = allowed.ok_or_else(|| nonsense("the size of a frame", i64::from(size)))?;
     let before = into.len();
     into.resize(before + size, 0);

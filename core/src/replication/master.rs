@@ -15,11 +15,11 @@ use super::lag::Lag;
 use super::link::{Link, receive_report, send_frame};
 use super::listener::{Listener, Socket};
 use super::status::ReplicationPeer;
-use crate::copies::Copies;
 use crate::error::{Error, Result};
 use crate::flush::Completions;
 use crate::mapped::MappedFileQueue;
 use crate::offset::PhysicalOffset;
+use crate::replica_acks::ReplicaAcks;
 use crate::service::{Signal, Wake};
 use crate::status::Status;
 
@@ -36,7 +36,7 @@ const GATHER: Duration = Duration::from_millis(5);
 #[derive(Debug)]
 pub(crate) struct MasterParts {
     pub(crate) log: Arc<MappedFileQueue>,
-    pub(crate) copies: Arc<Copies>,
+    pub(crate) copies: Arc<ReplicaAcks>,
     pub(crate) completions: Arc<Completions>,
     /// Whether the log is committed in groups. Then a sender need not gather appends.
     pub(crate) commits_groups: bool,

@@ -58,7 +58,7 @@ impl Request {
 }
 
 /// The most bytes of a request or an answer.
-const MOST_BYTES: usize = 128 << 20;
+const MAX_BYTES: usize = 128 << 20;
 /// The code of an answer to a request that the other side does not know.
 const NOT_SUPPORTED: i64 = 3;
 /// The codes of answers to a request that has succeeded, and to one that has failed.
@@ -115,7 +115,7 @@ fn receive(link: &dyn Link) -> Result<Option<Command>> {
     // The highest byte of the header's length would be another one than 0 for another format.
     let (all, header) = length(0).zip(length(4)).ok_or_else(nonsense)?;
     let body = all.checked_sub(4).and_then(|rest| rest.checked_sub(header));
-    let body = body.filter(|_| all <= MOST_BYTES).ok_or_else(nonsense)?;
+    let body = body.filter(|_| all <= MAX_BYTES).ok_or_else(nonsense)?;
     let mut bytes = vec![0; header + body];
     if !receive_all(link, &mut bytes).map_err(broken)? && !bytes.is_empty() {
         return Err(nonsense());
@@ -297,7 +297,7 @@ mod tests {
         let peer = Peer::connect(&address).unwrap();
         let ask = |request| peer.ask(request, &Value::Null, Vec::new());
         // The length of what follows, and that of the header.
-        for lengths in [[MOST_BYTES as i32 + 1, 4], [3, 0], [8, 5], [8, -1], [-1, 0], [8, 4]] {
+        for lengths in [[MAX_BYTES as i32 + 1, 4], [3, 0], [8, 5], [8, -1], [-1, 0], [8, 4]] {
             let other = connect(&address).unwrap();
             let mut other = other.get().unwrap();
             let lengths_bytes = lengths.map(i32::to_be_bytes).concat();

@@ -14,7 +14,7 @@ use crate::sys::disk::{Disk, IfExists, OsDisk};
 /// In the store's directory: the status for other processes, in JSON.
 const STATUS_FILE: &str = "replication";
 /// The most bytes of that file.
-const MOST_BYTES: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 
 /// How far the copies of a log are: of a master its slaves, of a slave itself.
 #[derive(Debug, Clone, PartialEq)]
@@ -104,8 +104,7 @@ impl ReplicationStatus {
     /// The status that another process shows. `None` if there is none.
     pub(crate) fn read(store: &Path) -> Result<Option<Self>> {
         let path = store.join(STATUS_FILE);
-        let text =
-            OsDisk.read_whole(&path, MOST_BYTES).if_exists().or_fail("cannot read", &path)?;
+        let text = OsDisk.read_whole(&path, MAX_BYTES).if_exists().or_fail("cannot read", &path)?;
         let status = text.and_then(|text| serde_json::from_slice(&text).ok());
         Ok(status.and_then(|status| Self::from_json(&status)))
     }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use super::incoming::Piece;
-use super::link::{Link, MOST_FRAME_BYTES, receive_report, send_frame, send_report};
+use super::link::{Link, MAX_FRAME_BYTES, receive_report, send_frame, send_report};
 use super::master::Senders;
 use super::slave::{Copied, Copier, Ended};
 use crate::clock::{Clock, SystemClock};
@@ -428,7 +428,7 @@ fn a_malformed_frame_ends_only_its_connection() {
     let (master, slave) = (Machine::new(Role::None), Machine::new(Role::Slave));
     let copier = Copier::new();
     let frames =
-        [(1, -1), (1, i32::MAX), (1, MOST_FRAME_BYTES as i32 + 1), (0, 8), (2, 8), (-1, 8), (1, 8)];
+        [(1, -1), (1, i32::MAX), (1, MAX_FRAME_BYTES as i32 + 1), (0, 8), (2, 8), (-1, 8), (1, 8)];
     for (offset, size) in frames {
         let (mut sender, other) = UnixStream::pair().unwrap();
         let (offset_bytes, size_bytes) = (i64::to_be_bytes(offset), i32::to_be_bytes(size));

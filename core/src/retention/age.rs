@@ -2,7 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
-use crate::clock::Jumps;
+use crate::clock::ClockSteps;
 use crate::codec::record::CrcCheck;
 use crate::commit_log::{LogItem, Walk, find_at};
 use crate::mapped::{MappedFile, MappedFileQueue};
@@ -11,7 +11,7 @@ use crate::mapped::{MappedFile, MappedFileQueue};
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Ages<'a> {
     pub(super) log: &'a MappedFileQueue,
-    pub(super) jumps: &'a Jumps,
+    pub(super) jumps: &'a ClockSteps,
     /// The age from which on a message or file is old.
     pub(super) old_ms: i64,
 }

@@ -269,8 +269,8 @@ impl Cleaner {
         let pressure = Pressure { log_per_cent, queues_per_cent };
         let full = pressure.is_above(parts.rules.warning_per_cent);
         let per_cent = log_per_cent.max(queues_per_cent).filter(|_| full).unwrap_or(0);
-        let before = parts.writer.room.refusing_per_cent.swap(per_cent, Ordering::Relaxed);
-        let path = parts.writer.room.store_path.display();
+        let before = parts.writer.disk_limit.refusing_per_cent.swap(per_cent, Ordering::Relaxed);
+        let path = parts.writer.disk_limit.store_path.display();
         match (before, per_cent) {
             (0, 1..) => {
                 tracing::warn!(%path, per_cent, "the file system is too full: appends fail");

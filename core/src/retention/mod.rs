@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 use age::{Ages, NewestTime};
 
-use crate::clock::Jumps;
+use crate::clock::ClockSteps;
 use crate::codec::QueueKind;
 use crate::delay::Delays;
 use crate::dispatch::QueueFlusher;
@@ -70,10 +70,10 @@ impl CleanerParts {
     fn usage_of_queues(&self, kind: QueueKind) -> Option<(DiskUsage, PathBuf)> {
         let usage =
             |path: PathBuf| self.writer.log.queue().disk().usage(&path).map(|usage| (usage, path));
-        let found = usage(self.writer.room.store_path.join(kind.directory()));
+        let found = usage(self.writer.disk_limit.store_path.join(kind.directory()));
         found
             .or_else(|error| match error.kind() {
-                std::io::ErrorKind::NotFound => usage(self.writer.room.store_path.clone()),
+                std::io::ErrorKind::NotFound => usage(self.writer.disk_limit.store_path.clone()),
                 _ => Err(error),
             })
             .ok()
@@ -124,7 +124,7 @@ impl RetentionRules {
     fn is_due(
         &self,
         log: &MappedFileQueue,
-        jumps: &Jumps,
+        jumps: &ClockSteps,
         newest: &mut NewestTime,
         [oldest, next]: [&MappedFile; 2],
         stop: impl Fn() -> bool,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::RetentionRules;
 use super::age::NewestTime;
-use crate::clock::{Clock, Jumps, KnownClock, SystemClock};
+use crate::clock::{Clock, ClockSteps, KnownClock, SystemClock};
 use crate::error::Result;
 use crate::mapped::{MappedFile, MappedFileQueue, QueuePaths};
 use crate::options::StoreOptions;
@@ -20,7 +20,7 @@ pub(crate) fn removable_files(
 ) -> Result<Vec<Arc<MappedFile>>> {
     let rules = RetentionRules::new(options)?;
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let jumps = Jumps::of_reader(&clock, log, known);
+    let jumps = ClockSteps::of_reader(&clock, log, known);
     let (files, end) = (log.files(), log.published());
     let mut newest = NewestTime::default();
     let mut removable = Vec::new();

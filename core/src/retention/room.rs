@@ -79,7 +79,7 @@ pub(super) fn helps(parts: &CleanerParts, held: &HeldFiles, per_cent: u32) -> bo
         let units = |range: Range<u64>| range.end - range.start;
         let bytes = queues.iter().map(|queue| units(queue.range()) * queue.kind().unit_bytes());
         all.push(Space {
-            device: device_of(disk, &parts.writer.room.store_path),
+            device: device_of(disk, &parts.writer.disk_limit.store_path),
             bytes: bytes.sum(),
         });
     }

@@ -17,7 +17,7 @@ use super::link::{Inbox, Link};
 use super::ring::{Ring, Slot};
 use super::wire::{Fields, Frame, malformed};
 use crate::error::{Error, Result};
-use crate::flush::ended;
+use crate::flush::store_closed;
 use crate::service::{ServiceThread, Signal};
 use crate::sys::{Own, readable, socket_pair};
 
@@ -203,7 +203,7 @@ impl Lane {
                 Ok(Some(request)) => {
                     self.stored = Some((gather.store(Fields(request))?, Way::Socket))
                 }
-                Ok(None) => return Err(ended()),
+                Ok(None) => return Err(store_closed()),
                 // The rest of the request comes later.
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 Err(error) => return Err(Error::io("cannot receive", error)),

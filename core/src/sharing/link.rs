@@ -13,9 +13,9 @@ use crate::sys::{Own, SharedMemory, connect, receive_files, send_files, uninterr
 pub(super) const PATIENCE: Duration = Duration::from_millis(100);
 const LEAST_BUFFER_BYTES: usize = 16 << 10;
 /// The most memory that a connection keeps for the next frame.
-const MOST_IDLE_BYTES: usize = 1 << 20;
+const MAX_IDLE_BYTES: usize = 1 << 20;
 /// The longest frame. A request has at most one message that is longer than its share.
-const MOST_FRAME_BYTES: usize = 1 << 30;
+const MAX_FRAME_BYTES: usize = 1 << 30;
 
 /// A connection between a member and the writer.
 #[derive(Debug)]
@@ -69,7 +69,7 @@ impl Link {
         inbox.forget_last();
         let end = loop {
             match end_of_frame(inbox.bytes.get(..inbox.filled).unwrap_or_default()) {
-                Some(end) if end > MOST_FRAME_BYTES => return Err(ErrorKind::InvalidData.into()),
+                Some(end) if end > MAX_FRAME_BYTES => return Err(ErrorKind::InvalidData.into()),
                 Some(end) if end <= inbox.filled => break end,
                 _ => {}
             }
@@ -130,7 +130,7 @@ impl Inbox {
     fn forget_last(&mut self) {
         self.bytes.copy_within(self.used..self.filled, 0);
         self.filled -= std::mem::take(&mut self.used);
-        if self.filled == 0 && self.bytes.len() > MOST_IDLE_BYTES {
+        if self.filled == 0 && self.bytes.len() > MAX_IDLE_BYTES {
             *self = Self::default();
         }
     }

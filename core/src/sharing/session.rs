@@ -13,7 +13,7 @@ use super::link::{Inbox, Link};
 use super::wire::{Frame, Wire};
 use super::{HELLO, PROTOCOL, Positions, Sender};
 use crate::error::{Error, Result};
-use crate::flush::ended;
+use crate::flush::store_closed;
 use crate::lock::is_locked;
 use crate::status::Status;
 use crate::sys::Origin;
@@ -85,7 +85,7 @@ impl Session {
             let what = "a forked child cannot use what its parent has opened";
             return Err(Error::new(Status::Forked, what));
         }
-        if self.closed.load(Ordering::Acquire) { Err(ended()) } else { Ok(()) }
+        if self.closed.load(Ordering::Acquire) { Err(store_closed()) } else { Ok(()) }
     }
 
     fn goes_on(&self) -> bool {
@@ -187,7 +187,7 @@ impl Session {
         // The other connections led to the same writer.
         self.idle.lock().clear();
         match self.closed.load(Ordering::Acquire) {
-            true => Ok(Err(ended())),
+            true => Ok(Err(store_closed())),
             false => Err(Lost),
         }
     }

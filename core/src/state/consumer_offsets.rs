@@ -33,7 +33,7 @@ const LIGHT_QUEUE_ID: i32 = 0;
 const SEPARATOR: char = '@';
 /// Up to this number of topics of groups, the file is written whole for each new group. So RocketMQ
 /// finds the group there at once.
-const MOST_WRITTEN_AT_ONCE: usize = 200;
+const MAX_WRITTEN_AT_ONCE: usize = 200;
 const MAX_GROUP_BYTES: usize = 255;
 
 /// The queue offsets that groups have committed, from `config/consumerOffset.json`. Any thread can
@@ -383,7 +383,7 @@ impl ConsumerOffsets {
 
     /// Whether the file is so large that it is not written for a single group.
     pub(crate) fn is_large(&self) -> bool {
-        self.0.read(|table| table.offsets.len() > MOST_WRITTEN_AT_ONCE)
+        self.0.read(|table| table.offsets.len() > MAX_WRITTEN_AT_ONCE)
     }
 
     /// Saves durably where a group has begun with these topics. The cost does not depend on the

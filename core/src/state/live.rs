@@ -58,7 +58,7 @@ const RING_WORDS: u64 = 512;
 const DONE_WORDS: usize = 1 + RING_WORDS as usize;
 
 const FIRST_BYTES: usize = 64 * 1024;
-const MOST_BYTES: usize = 256 << 20;
+const MAX_BYTES: usize = 256 << 20;
 
 /// The file. It is made when it is first needed, because many stores have no groups.
 #[derive(Debug)]
@@ -219,7 +219,7 @@ impl Table {
             if (self.used + count) * 8 <= bytes {
                 break;
             }
-            if self.is_full || bytes >= MOST_BYTES {
+            if self.is_full || bytes >= MAX_BYTES {
                 return None;
             }
             if let Err(error) = self.grow(bytes) {
@@ -318,7 +318,7 @@ pub(super) fn left_for(
     mark: u64,
     boot_id: u64,
 ) -> io::Result<Vec<Left>> {
-    let bytes = disk.read_whole(&beside(path, SUFFIX), MOST_BYTES).if_exists()?.unwrap_or_default();
+    let bytes = disk.read_whole(&beside(path, SUFFIX), MAX_BYTES).if_exists()?.unwrap_or_default();
     let (words, _) = bytes.as_chunks::<8>();
     let word = |at: usize| words.get(at).map_or(0, |word| u64::from_ne_bytes(*word));
     if word(MAGIC_AT) != MAGIC || word(BOOT_AT) != boot_id {
@@ -334,7 +334,7 @@ pub(super) fn left_for(
         if word(place) & IS_POSITION != 0 {
             left.extend(position_at(&bytes, word, place));
         }
-        let length = (word(place) & !IS_POSITION).clamp(1, MOST_BYTES as u64);
+        let length = (word(place) & !IS_POSITION).clamp(1, MAX_BYTES as u64);
         place += length as usize;
     }
     Ok(left)

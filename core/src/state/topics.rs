@@ -27,7 +27,7 @@ const PRIORITY: &str = "PRIORITY";
 /// The permissions to read and to write.
 const READ_WRITE: i32 = 6;
 /// Up to this number of topics, the file is written whole for each new one.
-const MOST_WRITTEN_AT_ONCE: usize = 200;
+const MAX_WRITTEN_AT_ONCE: usize = 200;
 /// The number of queues that a broker gives a topic that it creates itself.
 const NEW_TOPIC_QUEUE_NUMS: i32 = 8;
 
@@ -247,7 +247,7 @@ impl Topics {
         if !self.0.is_dirty() {
             return Ok(());
         }
-        if self.0.read(|table| table.0.len()) <= MOST_WRITTEN_AT_ONCE {
+        if self.0.read(|table| table.0.len()) <= MAX_WRITTEN_AT_ONCE {
             return self.persist().map(|_| ());
         }
         self.0.save_addition(|table| {

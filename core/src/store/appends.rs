@@ -294,7 +294,7 @@ impl Store {
         let groups = self.check_new_topic(topic, queue_count, "queues")?;
         groups.create_topic(topic, queue_count)?;
         if !groups.has_priorities(topic) {
-            self.own()?.writer.spread.set(topic.to_owned(), queue_count);
+            self.own()?.writer.partitioner.set(topic.to_owned(), queue_count);
         }
         Ok(())
     }
@@ -315,7 +315,7 @@ impl Store {
         }
         let groups = self.check_new_topic(topic, priorities, "priorities")?;
         groups.create_priority_topic(topic, priorities)?;
-        self.own()?.writer.spread.end(topic);
+        self.own()?.writer.partitioner.end(topic);
         self.own()?.dispatching()?.dispatcher.interrupt();
         Ok(())
     }

@@ -18,7 +18,7 @@ use crate::status::Status;
 use crate::writer::Caller;
 
 /// The most messages with one key that [`Store::cancel`] looks at.
-const MOST_WITH_KEY: usize = 1024;
+const MAX_WITH_KEY: usize = 1024;
 
 impl Store {
     /// The messages that wait for their time or their delay level, and how many there are.
@@ -62,7 +62,7 @@ impl Store {
         let key = message.property(PROPERTY_UNIQUE_KEY).filter(|_| message.topic() == TIMER_TOPIC);
         let begin_ms = message.store_timestamp_ms();
         let found =
-            key.map(|key| self.query_key(TIMER_TOPIC, &key, begin_ms, i64::MAX, MOST_WITH_KEY));
+            key.map(|key| self.query_key(TIMER_TOPIC, &key, begin_ms, i64::MAX, MAX_WITH_KEY));
         let found = found.and_then(Result::ok).unwrap_or_default();
         found.iter().any(|other| {
             other.physical_offset() > message.physical_offset()
@@ -106,7 +106,7 @@ impl Store {
         };
         store.writer.check_appendable(&Message::new(TIMER_TOPIC, b"0"))?;
         store.dispatching()?.dispatcher.refresh();
-        let mut found = self.query_key(TIMER_TOPIC, key, i64::MIN, i64::MAX, MOST_WITH_KEY)?;
+        let mut found = self.query_key(TIMER_TOPIC, key, i64::MIN, i64::MAX, MAX_WITH_KEY)?;
         found.extend(self.reading_now()?.find_by_offset_id(key)?);
         found.retain(|message| {
             let to = message.property(PROPERTY_REAL_TOPIC);

@@ -4,12 +4,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::shared::calls::Calls;
-use super::shared::far_consumer::FarConsumer;
+use super::shared::far_consumer::ClientConsumer;
 use super::{Inner, Store};
 use crate::error::{Error, Result};
 use crate::filter::Filter;
 use crate::group::{
-    Consumer, ConsumerOptions, GroupProgress, Groups, MessageListener, Near, PushConsumer,
+    Consumer, ConsumerOptions, GroupProgress, Groups, LocalConsumer, MessageListener, PushConsumer,
     PushOptions, Retry,
 };
 use crate::names::DEAD_LETTER_TOPIC_PREFIX;
@@ -61,7 +61,7 @@ impl Store {
 
     fn join_group(&self, group: &str, options: ConsumerOptions, listens: bool) -> Result<Consumer> {
         if let Some(shared) = self.shared() {
-            let member = FarConsumer::join(shared, group, options, listens)?;
+            let member = ClientConsumer::join(shared, group, options, listens)?;
             return Ok(Consumer::new(member));
         }
         Ok(Consumer::new(Arc::new(self.join_here(group, options, std::process::id(), listens)?)))
@@ -74,13 +74,13 @@ impl Store {
         options: ConsumerOptions,
         process: u32,
         listens: bool,
-    ) -> Result<Near> {
+    ) -> Result<LocalConsumer> {
         self.own()?.writer.log.check_open()?;
         let reading = self.reading_now()?.clone();
         let dispatcher = Arc::clone(&self.own()?.dispatching()?.dispatcher);
         let writer = Arc::clone(&self.own()?.writer);
         let groups = self.own()?.groups()?;
-        Near::join(writer, reading, dispatcher, groups, group, options, (process, listens))
+        LocalConsumer::join(writer, reading, dispatcher, groups, group, options, (process, listens))
     }
 
     /// Adds a consumer to a group and calls `listener` with its messages, on threads of the

@@ -29,8 +29,8 @@ use parking_lot::Mutex;
 pub use queue_appender::QueueAppender;
 use shared::Shared;
 use shared::calls::Calls;
-use shared::office::Office;
-use shared::visitors::Visitors;
+use shared::office::Election;
+use shared::visitors::ClientMembers;
 
 use crate::checkpoint::{CheckpointFile, UNTRUSTED_CACHE};
 use crate::clock::{Clock, SystemClock};
@@ -39,7 +39,7 @@ use crate::commit_log::recover::RecoveryReport;
 use crate::consume_queue::without_queues;
 use crate::delay::{Delays, ScheduleMessageService};
 use crate::error::{Error, Result};
-use crate::flush::ended;
+use crate::flush::store_closed;
 use crate::group::{Groups, Popped, PoppedSource};
 use crate::lock::{AbortMarker, StoreLock, is_locked};
 use crate::metrics::Metrics;
@@ -112,7 +112,7 @@ pub(crate) struct Inner {
     transactions: Arc<Transactions>,
     checkpoint: Arc<CheckpointFile>,
     /// The consumers of other processes. Empty unless the store is shared.
-    visitors: Visitors,
+    visitors: ClientMembers,
     /// `close` locks this until it is done. So a second call waits for the outcome of the first.
     ending: Mutex<Ending>,
 }
@@ -205,7 +205,7 @@ impl Store {
     }
 
     /// The way to the writer of a shared store.
-    fn office(&self) -> Option<&Office> {
+    fn office(&self) -> Option<&Election> {
         let shared = self.shared()?;
         // Otherwise a program could miss what it has acknowledged a moment ago.
         shared.crew.tell_done();
@@ -568,7 +568,7 @@ impl Inner {
         self.checkpoint.note_clock(self.writer.jumps.close());
         let saved = self.save(&ending);
         self.replication.stop_sending();
-        self.writer.acknowledged.copies.close(&ended());
+        self.writer.acknowledged.copies.close(&store_closed());
         let outcome = saved.and_then(|()| delays.map_or(Ok(()), |delays| delays.store_all()));
         if let Some(queues) = &self.queues {
             queues.stop();

@@ -16,7 +16,7 @@ use crate::writer::repeated;
 
 /// How often to look for messages that are delivered while they are cancelled. Each of them has
 /// appended its next one.
-const MOST_LOOKS: usize = 10;
+const MAX_LOOKS: usize = 10;
 
 impl Store {
     /// Appends a message again and again, at the times of a schedule. Topic and `key` name the
@@ -136,7 +136,7 @@ impl Store {
     ) -> Result<u64> {
         let Some(delays) = &self.own()?.delays else { return Ok(0) };
         let mut count = 0;
-        for _ in 0..MOST_LOOKS {
+        for _ in 0..MAX_LOOKS {
             let mut old = self.series(topic, key)?;
             old.retain(&ends);
             if old.is_empty() {

@@ -71,7 +71,7 @@ impl Inner {
         let groups = self.groups()?;
         groups.fit_offsets();
         groups.persist()?;
-        self.writer.spread.load(groups.topics());
+        self.writer.partitioner.load(groups.topics());
         self.transactions.load(log, dispatching.queues(), groups)
     }
 

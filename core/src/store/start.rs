@@ -6,22 +6,22 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::shared::visitors::Visitors;
+use super::shared::visitors::ClientMembers;
 use super::{Access, Ending, Inner, Store};
 use crate::commit_log::{CommitLog, CommitLogParts, RecordBuilder};
-use crate::copies::Copies;
 use crate::delay::Delays;
 use crate::error::Result;
 use crate::flush::{Acknowledged, FlushServices, start_checkpoint_service};
 use crate::opening::{Opening, QueueServices, Recovered};
 use crate::options::{FlushMode, Role};
 use crate::readable::ReadableStore;
+use crate::replica_acks::ReplicaAcks;
 use crate::replication::{Replication, ReplicationParts};
 use crate::retention::{Cleaner, CleanerParts, RetentionRules, start_clean_commit_log};
 use crate::stats::Counters;
 use crate::sys::ForkWatch;
 use crate::transaction::Transactions;
-use crate::writer::{Once, Room, Series, Spread, Writer, has_quick_way};
+use crate::writer::{Deduplicator, DiskLimit, Partitioner, Series, Writer, has_quick_way};
 
 pub(super) fn start(opening: Opening) -> Result<Store> {
     let Opening { recovered, queues: found, state, buffers, abort, keep_abort, mut reporter } =
@@ -34,7 +34,7 @@ pub(super) fn start(opening: Opening) -> Result<Store> {
     let acknowledged = Acknowledged {
         log: Arc::clone(log),
         waits_for_sync: options.flush_mode == FlushMode::Sync,
-        copies: Arc::new(Copies::new(options.needed_slaves(options.role))),
+        copies: Arc::new(ReplicaAcks::new(options.needed_slaves(options.role))),
     };
     let flush = FlushServices::start(&acknowledged, fence, metrics, options)?;
     let (mut queues, mut checkpoint_thread) = (None, None);
@@ -48,7 +48,7 @@ pub(super) fn start(opening: Opening) -> Result<Store> {
         checkpoint_thread = Some(start_checkpoint_service(log, checkpoint, interval, moved)?);
     }
     let rules = RetentionRules::new(options)?;
-    let room = Room {
+    let disk_limit = DiskLimit {
         store_path: path.to_path_buf(),
         most_per_cent: rules.warning_per_cent,
         refusing_per_cent: AtomicU32::new(0),
@@ -62,9 +62,9 @@ pub(super) fn start(opening: Opening) -> Result<Store> {
         metrics: Arc::clone(metrics),
         last_timestamp_ms: plan.last_timestamp_ms,
     };
-    let spread = Spread::default();
+    let partitioner = Partitioner::default();
     if let Some(queues) = &queues {
-        spread.load(queues.config.groups().topics());
+        partitioner.load(queues.config.groups().topics());
     }
     let writer = Arc::new(Writer {
         options: options.clone(),
@@ -72,15 +72,15 @@ pub(super) fn start(opening: Opening) -> Result<Store> {
         fork: ForkWatch::new(),
         closed: AtomicBool::new(false),
         fence: Arc::clone(fence),
-        room,
+        disk_limit,
         clock: Arc::clone(clock),
         jumps: Arc::clone(jumps),
         log: CommitLog::new(parts, options),
         builder,
         topics: Arc::clone(topics),
-        spread,
+        partitioner,
         series: Series::default(),
-        once: Once {
+        deduplicator: Deduplicator {
             index: queues.as_ref().and_then(|queues| queues.dispatching.index().cloned()),
             window_ms: i64::try_from(options.dedup_window_ms).unwrap_or(i64::MAX),
             recent: Mutex::default(),
@@ -133,7 +133,7 @@ pub(super) fn start(opening: Opening) -> Result<Store> {
         retention_thread,
         transactions,
         checkpoint: Arc::clone(checkpoint),
-        visitors: Visitors::default(),
+        visitors: ClientMembers::default(),
         ending: Mutex::new(Ending { lock: None, abort, keep_abort, outcome: None }),
     });
     inner.deliver_delayed();

@@ -29,8 +29,8 @@ const FILE_MODE: Mode = Mode::from_bits_retain(0o640);
 const DIRECTORY_MODE: Mode = Mode::from_bits_retain(0o750);
 /// The most permissions that a file may get from its directory. Only owner and group may write to a
 /// store.
-const MOST_OF_A_FILE: Mode = Mode::from_bits_retain(0o664);
-const MOST_OF_A_DIRECTORY: Mode = Mode::from_bits_retain(0o775);
+const MAX_FILE_MODE: Mode = Mode::from_bits_retain(0o664);
+const MAX_DIRECTORY_MODE: Mode = Mode::from_bits_retain(0o775);
 const ALL_PERMISSIONS: Mode = Mode::from_bits_retain(0o777);
 
 /// A path below an open directory, or below the process's working directory.
@@ -141,7 +141,7 @@ impl<'a> At<'a> {
         let directory = statat(parent.directory, parent.path, AtFlags::empty())?;
         let found = fstat(new)?;
         let is_file = FileType::from_raw_mode(found.st_mode).is_file();
-        share(new, &found, &directory, if is_file { MOST_OF_A_FILE } else { MOST_OF_A_DIRECTORY })
+        share(new, &found, &directory, if is_file { MAX_FILE_MODE } else { MAX_DIRECTORY_MODE })
     }
 
     /// Replaces this file by another one. The new file gets the owner, group and mode of the old

@@ -238,7 +238,7 @@ pub(crate) trait DiskFile: Debug + Send + Sync {
 
 /// How often to repeat a read or write that a signal interrupted. After that, it fails, so that a
 /// thread does not hang if a file system always reports an interruption.
-const MOST_INTERRUPTIONS: u32 = 1000;
+const MAX_INTERRUPTIONS: u32 = 1000;
 
 /// How much of a file to read first. The size doubles from there.
 const FIRST_READ_BYTES: usize = 64 * 1024;
@@ -269,7 +269,7 @@ impl Interruptions {
     /// Whether to repeat a call that failed with this error.
     fn bear(&mut self, error: &io::Error) -> bool {
         self.0 += 1;
-        error.kind() == io::ErrorKind::Interrupted && self.0 < MOST_INTERRUPTIONS
+        error.kind() == io::ErrorKind::Interrupted && self.0 < MAX_INTERRUPTIONS
     }
 }
 

@@ -20,7 +20,7 @@ use super::own::{Own, apart_from_streams};
 pub(crate) const SOCKET_FILE: &str = "socket";
 const NEW_SOCKET_FILE: &str = "socket.new";
 /// An address of a socket has at most this many bytes.
-const MOST_ADDRESS_BYTES: usize = 107;
+const MAX_ADDRESS_BYTES: usize = 107;
 
 /// A name in a directory as the address of a socket. If its path is too long, it leads through the
 /// open directory.
@@ -32,7 +32,7 @@ struct Address {
 impl Address {
     fn of(directory: &Path, name: &str) -> io::Result<Self> {
         let path = directory.join(name);
-        if !cfg!(target_os = "linux") || path.as_os_str().len() <= MOST_ADDRESS_BYTES {
+        if !cfg!(target_os = "linux") || path.as_os_str().len() <= MAX_ADDRESS_BYTES {
             return Ok(Self { path, _directory: None });
         }
         let opened = open_directory(directory)?;

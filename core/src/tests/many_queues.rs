@@ -9,7 +9,7 @@ use super::fault_disk::{Call, FaultDisk, Hits};
 use super::impossible::log_of;
 use super::scene::{Scene, snapshot, wait_for_queues};
 use crate::backup::copy::copy_directories;
-use crate::consume_queue::MOST_SYNCED_ALONE;
+use crate::consume_queue::MAX_SYNCED_ALONE;
 use crate::{ConsumerOptions, Filter, FlushMode, Message, Store, Topics};
 
 /// Appends one message to each of these queues.
@@ -64,7 +64,7 @@ fn a_backup_of_many_queues_syncs_the_file_system_once() {
     assert_eq!(back_up(true), (22, 0));
     fill(&store, 300);
     assert_eq!(back_up(false), (602, 0));
-    assert_eq!(back_up(true), (MOST_SYNCED_ALONE, 1));
+    assert_eq!(back_up(true), (MAX_SYNCED_ALONE, 1));
 
     let (disk, copy) = (FaultDisk::default(), tempfile::tempdir().unwrap());
     disk.sync_file_systems();

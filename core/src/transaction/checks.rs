@@ -24,7 +24,7 @@ use crate::codec::record::{NewRecord, RecordFields};
 use crate::commit_log::MessageView;
 use crate::delay::real_queue;
 use crate::error::Result;
-use crate::flush::ended;
+use crate::flush::store_closed;
 use crate::names::{CHECK_MAX_TIME_TOPIC, HALF_TOPIC};
 use crate::offset::{AppendResult, PhysicalOffset};
 use crate::service::{OnDemandThread, ServiceThread, Signal, Wake, catch_panic};
@@ -170,7 +170,7 @@ impl CheckerThread {
             // is set later.
             let mut current = self.checker.lock();
             if self.thread.is_stopped() {
-                return Err(ended());
+                return Err(store_closed());
             }
             current.replace(checker)
         };

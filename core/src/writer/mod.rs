@@ -15,13 +15,13 @@
 //! message with only a body. Delays, transactions, groups and replication also hold the [`Writer`],
 //! and append through it.
 
+mod deduplicator;
 mod many;
-mod once;
+mod partitioner;
 mod pending;
 mod quick;
 mod series;
 mod special;
-mod spread;
 mod unique_key;
 
 use std::path::PathBuf;
@@ -30,15 +30,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-pub(crate) use once::{Once, repeated};
+pub(crate) use deduplicator::{Deduplicator, repeated};
+pub use partitioner::ANY_QUEUE;
+pub(crate) use partitioner::Partitioner;
 pub(crate) use pending::Caller;
 pub use pending::{AppendFuture, Pending};
 pub(crate) use quick::has_quick_way;
 pub(crate) use series::Series;
-pub use spread::ANY_QUEUE;
-pub(crate) use spread::Spread;
 
-use crate::clock::{Clock, Jumps};
+use crate::clock::{Clock, ClockSteps};
 use crate::codec::QueueKind;
 use crate::codec::properties::InnerBatch;
 use crate::codec::record::NewRecord;
@@ -66,14 +66,14 @@ pub(crate) struct Writer {
     pub(crate) fork: ForkWatch,
     pub(crate) closed: AtomicBool,
     pub(crate) fence: Arc<Fence>,
-    pub(crate) room: Room,
+    pub(crate) disk_limit: DiskLimit,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) jumps: Arc<Jumps>,
+    pub(crate) jumps: Arc<ClockSteps>,
     pub(crate) log: CommitLog,
     pub(crate) builder: RecordBuilder,
     pub(crate) topics: Arc<TopicTable>,
-    pub(crate) spread: Spread,
-    pub(crate) once: Once,
+    pub(crate) partitioner: Partitioner,
+    pub(crate) deduplicator: Deduplicator,
     pub(crate) series: Series,
     /// `None` in a store without queues.
     pub(crate) registry: Option<Registry>,
@@ -85,7 +85,7 @@ pub(crate) struct Writer {
 
 /// Whether the disk has room for appends. Retention measures that.
 #[derive(Debug)]
-pub(crate) struct Room {
+pub(crate) struct DiskLimit {
     pub(crate) store_path: PathBuf,
     /// Above this, appends are refused.
     pub(crate) most_per_cent: u32,
@@ -93,7 +93,7 @@ pub(crate) struct Room {
     pub(crate) refusing_per_cent: AtomicU32,
 }
 
-impl Room {
+impl DiskLimit {
     /// Fails with [`Status::DiskUsageHigh`] while the file system is too full for appends. Costs
     /// one relaxed load.
     fn check(&self) -> Result<()> {
@@ -121,7 +121,7 @@ pub(crate) struct Registry {
 
 impl std::fmt::Debug for Writer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Writer({})", self.room.store_path.display())
+        write!(f, "Writer({})", self.disk_limit.store_path.display())
     }
 }
 
@@ -204,7 +204,7 @@ impl Writer {
     #[inline(always)]
     pub(crate) fn check_appendable(&self, message: &Message<'_>) -> Result<()> {
         self.check()?;
-        self.room.check()?;
+        self.disk_limit.check()?;
         self.check_copies(message)
     }
 
@@ -214,7 +214,7 @@ impl Writer {
     fn may_refuse(&self) -> bool {
         self.fork.is_child()
             || self.is_closed()
-            || self.room.refusing_per_cent.load(Ordering::Relaxed) != 0
+            || self.disk_limit.refusing_per_cent.load(Ordering::Relaxed) != 0
             || self.acknowledged.copies.are_needed()
     }
 

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::Writer;
-use crate::copies::Copies;
 use crate::error::Result;
-use crate::flush::{Acknowledged, Completion, CompletionSink, FlushGroup, ended};
+use crate::flush::{Acknowledged, Completion, CompletionSink, FlushGroup, store_closed};
 use crate::offset::AppendResult;
+use crate::replica_acks::ReplicaAcks;
 use crate::sync::Condvar;
 use crate::watermark::Registration;
 
@@ -67,7 +67,12 @@ impl Pending {
     }
 
     /// For a flush of the log up to `end`. Waits for the sync here, and for `copies`.
-    pub(crate) fn of_flush(writer: &Writer, end: u64, copies: Arc<Copies>, caller: Caller) -> Self {
+    pub(crate) fn of_flush(
+        writer: &Writer,
+        end: u64,
+        copies: Arc<ReplicaAcks>,
+        caller: Caller,
+    ) -> Self {
         let log = Arc::clone(writer.log.queue());
         let waits_for_sync = log.durable().get() < end;
         let acknowledged = Acknowledged { log, waits_for_sync, copies };
@@ -189,7 +194,7 @@ impl Awaited {
                 return Poll::Pending;
             }
             if copies.copied().get() < self.end {
-                return Poll::Ready(Err(copies.end().unwrap_or_else(ended)));
+                return Poll::Ready(Err(copies.end().unwrap_or_else(store_closed)));
             }
         }
         Poll::Ready(Ok(()))

@@ -63,7 +63,7 @@ impl Writer {
             let body = self.builder.plain(message, queue.topic_name())?;
             return self.log.write_at_once(body, queue, calls);
         }
-        let queue = (message.topic, self.spread.known(message)?);
+        let queue = (message.topic, self.partitioner.known(message)?);
         let body = self.builder.plain(message, message.topic)?;
         check_topic(message.topic).ok()?;
         self.log.write_at_once(body, (&*self.topics, queue), calls)

@@ -74,7 +74,7 @@ impl Writer {
             false => self.write_timed(builder, &plain, due, now_ms),
         };
         match message.unique_key {
-            Some(key) => self.once.write(&self.log, topic, key, now_ms, write),
+            Some(key) => self.deduplicator.write(&self.log, topic, key, now_ms, write),
             None => write(),
         }
     }

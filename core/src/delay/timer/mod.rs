@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::query::{Waiting, Wanted};
+use super::query::{DelayedList, Wanted};
 use super::{ScheduleCounts, ScheduleParts, is_long_ago};
 use crate::commit_log::MessageView;
 use crate::consume_queue::ConsumeQueue;
@@ -139,7 +139,7 @@ impl TimerMessages {
         parts: &ScheduleParts,
         wanted: &Wanted<'_>,
         limit: usize,
-    ) -> Result<Waiting> {
+    ) -> Result<DelayedList> {
         self.complete(parts, |wheel| wheel.list(parts, wanted, limit))
     }
 

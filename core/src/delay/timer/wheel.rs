@@ -28,7 +28,7 @@ use crate::codec::properties::{
 use crate::commit_log::{MessageView, find_at, read_at};
 use crate::consume_queue::{ConsumeQueue, Unit};
 use crate::delay::append::{append_again, redeliver};
-use crate::delay::query::{Waiting, Wanted};
+use crate::delay::query::{DelayedList, Wanted};
 use crate::delay::{ScheduleCounts, ScheduleParts, can_be_cured};
 use crate::delay_levels::{TIMER_PRECISION_MS, has_own_delay, timer_interval};
 use crate::error::Result;
@@ -577,8 +577,8 @@ impl Wheel {
         parts: &ScheduleParts,
         wanted: &Wanted<'_>,
         limit: usize,
-    ) -> Result<Waiting> {
-        let (mut waiting, left, log) = (Waiting::default(), self.left(), &parts.log);
+    ) -> Result<DelayedList> {
+        let (mut waiting, left, log) = (DelayedList::default(), self.left(), &parts.log);
         let topic_hash = wanted.topic.map(java_hash);
         for (slot_ms, count) in self.busy_slots()? {
             if wanted.is_all() && waiting.has_first(limit, slot_ms) {
@@ -641,7 +641,7 @@ impl Wheel {
                 let marker = Message::new(TIMER_TOPIC, b"0").properties(&properties);
                 let marker = Message { flag, ..marker };
                 let placed = writer.write_message(&writer.builder, &marker)?;
-                writer.once.forget(&times.topic, &key, placed.physical_offset.get());
+                writer.deduplicator.forget(&times.topic, &key, placed.physical_offset.get());
                 last = Some(placed);
                 self.cancelled.insert(times.identity(), (times.out_ms, Age::of_new(&placed)));
             }

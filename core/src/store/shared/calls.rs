@@ -1,8 +1,8 @@
 //! The calls of a shared store that its writer answers for all processes.
 
-use super::visitors::{Finish, Joined, Visit};
+use super::visitors::{Finish, Joined, MemberEpoch};
 use crate::error::Result;
-use crate::group::{ConsumerOptions, GroupProgress, HandedOut, NextOffset};
+use crate::group::{ConsumerOptions, GroupProgress, NextOffset, Receipt};
 use crate::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::retention::RemovedFiles;
 use crate::sharing::{Fields, Frame, Positions, Wire, malformed};
@@ -70,18 +70,18 @@ calls! {
     27 rollback_transaction(half: PhysicalOffset) -> ();
     28 next_check() -> Option<CountedCheck>;
     29 take_answer(half: PhysicalOffset, times: u32, answer: Option<TransactionAnswer>) -> ();
-    30 join_for(names: ((u64, u32), Visit), group: &str, options: ConsumerOptions, listens: bool,
-        held: Vec<HandedOut>, next: Vec<NextOffset>) -> Option<Joined>;
-    31 poll_for(visit: Visit, done: Vec<HandedOut>, max_messages: u64, wait_ms: u64)
-        -> Option<Vec<HandedOut>>;
-    32 finish_for(visit: Visit, messages: Vec<HandedOut>, finish: Finish) -> Option<Vec<bool>>;
+    30 join_for(names: ((u64, u32), MemberEpoch), group: &str, options: ConsumerOptions, listens: bool,
+        held: Vec<Receipt>, next: Vec<NextOffset>) -> Option<Joined>;
+    31 poll_for(visit: MemberEpoch, done: Vec<Receipt>, max_messages: u64, wait_ms: u64)
+        -> Option<Vec<Receipt>>;
+    32 finish_for(visit: MemberEpoch, messages: Vec<Receipt>, finish: Finish) -> Option<Vec<bool>>;
     33 assigned_for(id: u64) -> Option<Vec<(String, i32)>>;
     34 seek_for(id: u64, topic: &str, queue_id: i32, offset: QueueOffset) -> Option<bool>;
     35 stop_polls_for(id: u64) -> ();
     36 leave_for(id: u64) -> ();
     37 delays_now(topic: Option<&str>, key: Option<&str>, limit: u64) -> (u64, Vec<(i64, u64)>);
     38 cancel(topic: &str, key: &str) -> u64;
-    39 extend_for(visit: Visit, message: HandedOut, time_ms: u64) -> Option<bool>;
+    39 extend_for(visit: MemberEpoch, message: Receipt, time_ms: u64) -> Option<bool>;
     40 create_priority_topic(topic: &str, priorities: u32) -> ();
     41 every_for(schedule: &str, key: &str, message: &[u8]) -> AppendResult;
     42 note_errors_for(id: u64, errors: Vec<(PhysicalOffset, String)>) -> ();

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::office::Office;
+use super::office::Election;
 use crate::error::{Error, Result};
 use crate::lock::mark_consumer;
 use crate::service::{OnDemandThread, ServiceThread, Signal, Wake};
@@ -38,7 +38,7 @@ pub(in crate::store) trait CrewMember: std::fmt::Debug + Send + Sync {
 }
 
 #[derive(Debug)]
-pub(in crate::store) struct Crew {
+pub(in crate::store) struct ClientConsumers {
     watch: Arc<Watch>,
     thread: OnDemandThread,
     is_ending: AtomicBool,
@@ -49,14 +49,14 @@ type Listed = (Weak<dyn CrewMember>, Option<FileLock>);
 
 #[derive(Debug)]
 struct Watch {
-    office: Arc<Office>,
+    office: Arc<Election>,
     consumers: Mutex<HashMap<u64, Listed>>,
     /// The connection that stays open. `None` while this process writes to the store.
     home: Mutex<Option<Arc<Link>>>,
 }
 
-impl Crew {
-    pub(in crate::store) fn new(office: Arc<Office>) -> Self {
+impl ClientConsumers {
+    pub(in crate::store) fn new(office: Arc<Election>) -> Self {
         let watch = Watch { office, consumers: Mutex::default(), home: Mutex::default() };
         Self {
             watch: Arc::new(watch),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::calls::Calls;
-use super::office::Office;
+use super::office::Election;
 use crate::error::Result;
 use crate::offset::PhysicalOffset;
 use crate::readable::StoreReader;
@@ -19,14 +19,14 @@ use crate::transaction::{
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// The checker of this process.
-pub(in crate::store) struct FarChecks {
-    office: Arc<Office>,
+pub(in crate::store) struct ClientChecker {
+    office: Arc<Election>,
     reader: Arc<StoreReader>,
     pub(in crate::store) program: CheckerThread,
 }
 
-impl FarChecks {
-    pub(in crate::store) fn new(office: Arc<Office>, reader: Arc<StoreReader>) -> Arc<Self> {
+impl ClientChecker {
+    pub(in crate::store) fn new(office: Arc<Election>, reader: Arc<StoreReader>) -> Arc<Self> {
         Arc::new(Self { office, reader, program: CheckerThread::default() })
     }
 

@@ -11,15 +11,15 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 
 use super::calls::Calls;
-use super::crew::{Crew, CrewMember};
-use super::office::Office;
+use super::crew::{ClientConsumers, CrewMember};
+use super::office::Election;
 use super::serving::DONE;
-use super::visitors::{Finish, Visit};
+use super::visitors::{Finish, MemberEpoch};
 use super::{RECORD_IS_SEEN_AFTER, Shared};
 use crate::error::{Error, Result};
-use crate::flush::ended;
+use crate::flush::store_closed;
 use crate::group::{
-    ConsumeMode, ConsumerOptions, ConsumerWait, Delivery, Extendable, HandedOut, Member, Polled,
+    ConsumeMode, ConsumerOptions, ConsumerWait, Delivery, Extendable, Member, Polled, Receipt,
     Receiver, StartFrom,
 };
 use crate::offset::QueueOffset;
@@ -41,7 +41,7 @@ type Place = (String, i32, u64);
 #[derive(Debug)]
 struct Held {
     /// As the present writer knows it.
-    message: HandedOut,
+    message: Receipt,
     /// The thread that has it.
     thread: ThreadId,
     /// When the poll began that returned it.
@@ -52,10 +52,10 @@ struct Held {
 
 /// A consumer in the groups of a shared store.
 #[derive(Debug)]
-pub(in crate::store) struct FarConsumer {
+pub(in crate::store) struct ClientConsumer {
     reader: Arc<StoreReader>,
-    office: Arc<Office>,
-    crew: Arc<Crew>,
+    office: Arc<Election>,
+    crew: Arc<ClientConsumers>,
     id: u64,
     receiver: Arc<Receiver>,
     options: ConsumerOptions,
@@ -63,7 +63,7 @@ pub(in crate::store) struct FarConsumer {
     held: Mutex<BTreeMap<Place, Held>>,
     /// What the program has acknowledged, until an answer shows that the writer knows it. None of
     /// it is in `held`, which must be locked before.
-    done: Mutex<BTreeMap<Place, HandedOut>>,
+    done: Mutex<BTreeMap<Place, Receipt>>,
     /// Where a consumer with [`ConsumeMode::Broadcasting`] goes on after the writer has gone.
     /// `None` for others, and before it has joined.
     next: Mutex<Option<BTreeMap<(String, i32), QueueOffset>>>,
@@ -77,7 +77,7 @@ pub(in crate::store) struct FarConsumer {
     polls: RwLock<()>,
 }
 
-impl FarConsumer {
+impl ClientConsumer {
     pub(in crate::store) fn join(
         shared: &Shared,
         group: &str,
@@ -115,13 +115,13 @@ impl FarConsumer {
                 return Ok(answer);
             }
             if self.has_left() {
-                return Err(ended());
+                return Err(store_closed());
             }
             self.join_again(joins)?;
         }
     }
 
-    fn visit(&self) -> Visit {
+    fn visit(&self) -> MemberEpoch {
         (self.id, self.joins.load(Ordering::Acquire))
     }
 
@@ -188,7 +188,7 @@ impl FarConsumer {
         let found = self.office.poll_for(visit, done.clone(), max_messages as u64, wait_ms)?;
         let Some(found) = found else { return Ok(None) };
         self.forget(&done);
-        let deliver = |message: &HandedOut| self.deliver(message.clone(), since);
+        let deliver = |message: &Receipt| self.deliver(message.clone(), since);
         let deliveries: Result<Vec<_>> = found.iter().map(deliver).collect();
         if deliveries.is_err() {
             let mut held = self.held.lock();
@@ -200,13 +200,13 @@ impl FarConsumer {
     }
 
     /// The messages that are done, and the writer may not know that.
-    fn done(&self) -> (Visit, Vec<HandedOut>) {
+    fn done(&self) -> (MemberEpoch, Vec<Receipt>) {
         let _held = self.held.lock();
         (self.visit(), self.done.lock().values().cloned().collect())
     }
 
     /// Call this when the writer knows that these messages are done.
-    fn forget(&self, done: &[HandedOut]) {
+    fn forget(&self, done: &[Receipt]) {
         let mut known = self.done.lock();
         for message in done {
             if let Entry::Occupied(found) = known.entry(place_of(message))
@@ -221,7 +221,7 @@ impl FarConsumer {
     /// decide, because the message may have timed out, or if it has gone.
     fn acknowledge_early(&self, delivery: &Delivery) -> bool {
         let mut held = self.held.lock();
-        let Entry::Occupied(known) = held.entry(place_of(&delivery.handed_out())) else {
+        let Entry::Occupied(known) = held.entry(place_of(&delivery.receipt())) else {
             return false;
         };
         let Held { message, since, until, .. } = known.get();
@@ -240,7 +240,7 @@ impl FarConsumer {
         is_told
     }
 
-    fn deliver(&self, message: HandedOut, since: Instant) -> Result<Delivery> {
+    fn deliver(&self, message: Receipt, since: Instant) -> Result<Delivery> {
         let readable = self.office.readable(&self.reader);
         readable.wait_readable(message.physical_offset, RECORD_IS_SEEN_AFTER)?;
         let view = readable.read_at(message.physical_offset)?;
@@ -264,7 +264,7 @@ impl FarConsumer {
     /// Tells the writer what becomes of messages. Returns whether the consumer had the first in
     /// hand.
     fn finish(&self, deliveries: &[Delivery], finish: Finish) -> Result<bool> {
-        let places: Vec<_> = deliveries.iter().map(|one| place_of(&one.handed_out())).collect();
+        let places: Vec<_> = deliveries.iter().map(|one| place_of(&one.receipt())).collect();
         let was_held = places.first().is_some_and(|place| self.held.lock().contains_key(place));
         let error_of = |one: &Delivery| Some((one.message().physical_offset(), one.error()?));
         let errors: Vec<_> = deliveries.iter().filter_map(error_of).collect();
@@ -292,7 +292,7 @@ impl FarConsumer {
     }
 }
 
-impl CrewMember for FarConsumer {
+impl CrewMember for ClientConsumer {
     fn join_next_writer(&self) -> Result<()> {
         if self.has_left() {
             return Ok(());
@@ -322,7 +322,7 @@ impl CrewMember for FarConsumer {
     }
 }
 
-fn place_of(message: &HandedOut) -> Place {
+fn place_of(message: &Receipt) -> Place {
     (message.topic.clone(), message.queue_id, message.offset)
 }
 
@@ -331,8 +331,8 @@ fn milliseconds(time: Duration) -> u64 {
     u64::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
-impl Extendable for FarConsumer {
-    fn extend(&self, message: &HandedOut, time: Duration) -> bool {
+impl Extendable for ClientConsumer {
+    fn extend(&self, message: &Receipt, time: Duration) -> bool {
         let place = place_of(message);
         let extended = self.ask(|| {
             let held = self.held.lock();
@@ -350,7 +350,7 @@ impl Extendable for FarConsumer {
     }
 }
 
-impl Drop for FarConsumer {
+impl Drop for ClientConsumer {
     fn drop(&mut self) {
         if !self.office.session.is_of_parent() {
             self.close();
@@ -358,7 +358,7 @@ impl Drop for FarConsumer {
     }
 }
 
-impl Member for FarConsumer {
+impl Member for ClientConsumer {
     fn group(&self) -> &str {
         self.receiver.group()
     }

@@ -6,24 +6,24 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::office::Office;
-use crate::copies::Copies;
+use super::office::Election;
 use crate::error::Result;
-use crate::flush::{Acknowledged, Completion, FlushGroups, PendingCompletion, ended};
+use crate::flush::{Acknowledged, Completion, FlushGroups, PendingCompletion, store_closed};
 use crate::mapped::MappedFileQueue;
 use crate::offset::AppendResult;
+use crate::replica_acks::ReplicaAcks;
 use crate::service::{OnDemandThread, ServiceThread, Signal, Wake};
 use crate::sys::disk::OsDisk;
 use crate::writer::Pending;
 
 /// The thread asks the writer for a sync, and tells all that wait for one.
-pub(in crate::store) struct LateSyncs {
+pub(in crate::store) struct SyncForwarder {
     shared: Arc<Waiting>,
     thread: OnDemandThread,
 }
 
 struct Waiting {
-    office: Arc<Office>,
+    office: Arc<Election>,
     groups: FlushGroups,
     completions: Mutex<Vec<PendingCompletion>>,
     /// The appends that the next group waits for.
@@ -32,10 +32,10 @@ struct Waiting {
     acknowledged: Acknowledged,
 }
 
-impl LateSyncs {
-    pub(in crate::store) fn new(office: Arc<Office>) -> Self {
+impl SyncForwarder {
+    pub(in crate::store) fn new(office: Arc<Election>) -> Self {
         let log = Arc::new(MappedFileQueue::new(Arc::new(OsDisk), 1, Vec::new()));
-        let copies = Arc::new(Copies::new(0));
+        let copies = Arc::new(ReplicaAcks::new(0));
         let acknowledged = Acknowledged { log, waits_for_sync: true, copies };
         let (groups, completions, appended) = Default::default();
         let shared = Arc::new(Waiting { office, groups, completions, appended, acknowledged });
@@ -75,8 +75,8 @@ impl LateSyncs {
 
     pub(in crate::store) fn stop(&self) {
         self.thread.stop_and_join();
-        self.shared.groups.close(&Err(ended()));
-        complete(std::mem::take(&mut *self.shared.completions.lock()), &Err(ended()));
+        self.shared.groups.close(&Err(store_closed()));
+        complete(std::mem::take(&mut *self.shared.completions.lock()), &Err(store_closed()));
     }
 }
 

@@ -18,7 +18,7 @@ use crate::clock::Clock;
 use crate::codec::RecordView;
 use crate::commit_log::recover::RecoveryReport;
 use crate::error::{Error, Result};
-use crate::flush::{CompletionSink, PendingCompletion, ended};
+use crate::flush::{CompletionSink, PendingCompletion, store_closed};
 use crate::message::Message;
 use crate::offset::{AppendResult, PhysicalOffset};
 use crate::options::{FlushMode, Role, StoreOptions};
@@ -29,10 +29,10 @@ use crate::sys::{Origin, network_file_system};
 use crate::transaction::{EndTransactions, Transaction};
 use crate::writer::Pending;
 use calls::Calls;
-use crew::Crew;
-use far_checks::FarChecks;
-use late_syncs::LateSyncs;
-use office::{Office, PAUSES};
+use crew::ClientConsumers;
+use far_checks::ClientChecker;
+use late_syncs::SyncForwarder;
+use office::{Election, PAUSES};
 use serving::APPEND;
 
 /// How long a member waits for a record after the writer has named it.
@@ -40,15 +40,15 @@ pub(in crate::store) const RECORD_IS_SEEN_AFTER: Duration = Duration::from_secs(
 
 /// The most messages of one call that the writer gathers with those of other members. Storing more
 /// would keep the others waiting.
-const MOST_GATHERED: usize = 32;
+const MAX_GATHERED: usize = 32;
 
 /// A shared store, as one of its processes has it open.
 pub(in crate::store) struct Shared {
     pub(in crate::store) reader: Arc<StoreReader>,
-    pub(in crate::store) office: Arc<Office>,
-    pub(in crate::store) syncs: LateSyncs,
-    pub(in crate::store) crew: Arc<Crew>,
-    pub(in crate::store) checks: Arc<FarChecks>,
+    pub(in crate::store) office: Arc<Election>,
+    pub(in crate::store) syncs: SyncForwarder,
+    pub(in crate::store) crew: Arc<ClientConsumers>,
+    pub(in crate::store) checks: Arc<ClientChecker>,
     /// What opening found, in the process that opened the store first.
     pub(in crate::store) report: RecoveryReport,
     /// The process that opened this, and the same store in a child made by `fork`.
@@ -75,7 +75,7 @@ impl Shared {
             return Err(Error::new(Status::InvalidArgument, what)
                 .advise("open it without the option shared, or copy it with `cairnlog backup`"));
         }
-        let office = Office::new(path, options, clock)?;
+        let office = Election::new(path, options, clock)?;
         if let Some(name) = network_file_system(&office.path) {
             let what = format!("processes cannot share a store on a network file system ({name})");
             return Err(Error::new(Status::InvalidArgument, what)
@@ -86,11 +86,11 @@ impl Shared {
         let reader = StoreReader::open(&office.path, options).inspect_err(|_| drop(office.close()));
         let reader = Arc::new(reader?);
         let writer = Arc::downgrade(&office);
-        reader.follower.ask_writer(writer);
+        reader.follower.set_leader(writer);
         office.set_reader(&reader);
-        let syncs = LateSyncs::new(Arc::clone(&office));
-        let crew = Arc::new(Crew::new(Arc::clone(&office)));
-        let checks = FarChecks::new(Arc::clone(&office), Arc::clone(&reader));
+        let syncs = SyncForwarder::new(Arc::clone(&office));
+        let crew = Arc::new(ClientConsumers::new(Arc::clone(&office)));
+        let checks = ClientChecker::new(Arc::clone(&office), Arc::clone(&reader));
         let report = match office.here() {
             Some(store) => store.recovery_report().clone(),
             None => RecoveryReport::of_open(reader.min_offset(), reader.max_offset()),
@@ -216,7 +216,7 @@ impl Shared {
         let line = match appends {
             Appends::Each(messages)
                 if when == AnswerWhen::Durable
-                    && messages.len() <= MOST_GATHERED
+                    && messages.len() <= MAX_GATHERED
                     && appends.wait() =>
             {
                 Line::Appends
@@ -297,7 +297,7 @@ impl Shared {
         let mut scan = self.readable().scan_from(PhysicalOffset::new(part.start))?;
         while scan.offset().get() < part.end {
             let Some(message) = scan.next_timeout(RECORD_IS_SEEN_AFTER)? else {
-                return Err(ended());
+                return Err(store_closed());
             };
             if is_wanted(&message.record()) {
                 stored.push(message.record().append_result());

@@ -11,12 +11,12 @@ use super::calls::Calls;
 use super::serving::{Gathering, HOME, Serving};
 use crate::clock::Clock;
 use crate::error::{Error, OrFail, Result};
-use crate::flush::ended;
+use crate::flush::store_closed;
 use crate::offset::AppendResult;
 use crate::opening::Environment;
 use crate::options::StoreOptions;
 use crate::paths;
-use crate::read::SharedWriter;
+use crate::read::LeaderLog;
 use crate::readable::{ReadableStore, StoreReader};
 use crate::sharing::{Frame, Line, Link, Lost, Positions, Server, Session, Wire};
 use crate::status::Status;
@@ -25,9 +25,9 @@ use crate::sys::{StoreSocket, has_socket, remove_socket};
 
 /// How long to wait while the store is locked and there is no socket. After that, the process that
 /// has it does not share it.
-const LEAST_PATIENCE: Duration = Duration::from_millis(100);
+const LEAST_TIMEOUT: Duration = Duration::from_millis(100);
 /// The same while there is a socket. Its process is just opening or closing the store.
-const SHARED_PATIENCE: Duration = Duration::from_secs(60);
+const SHARED_TIMEOUT: Duration = Duration::from_secs(60);
 /// The first and the longest pause between two looks for the writer.
 pub(in crate::store) const PAUSES: [Duration; 2] =
     [Duration::from_millis(1), Duration::from_millis(20)];
@@ -40,7 +40,7 @@ const END_IS_KNOWN_FOR: Duration = Duration::from_millis(100);
 
 /// The store while this process writes to it. A retired one stays in memory, because callers may
 /// still use it.
-struct Host {
+struct Leader {
     store: Arc<Store>,
     server: Server,
     is_retired: AtomicBool,
@@ -49,14 +49,14 @@ struct Host {
 }
 
 /// Finds the writer of a shared store, or makes this process the writer.
-pub(in crate::store) struct Office {
+pub(in crate::store) struct Election {
     own: Weak<Self>,
     pub(in crate::store) path: PathBuf,
     pub(in crate::store) options: StoreOptions,
     pub(in crate::store) session: Session,
     pub(in crate::store) clock: Arc<dyn Clock>,
     /// Empty if this process was never the writer.
-    hosts: OnceLock<Box<Host>>,
+    hosts: OnceLock<Box<Leader>>,
     /// How often this process has looked for a new writer.
     changes: AtomicU64,
     /// Held by the thread that looks for a writer.
@@ -70,7 +70,7 @@ pub(in crate::store) struct Office {
     dispatched: AtomicU64,
 }
 
-impl Host {
+impl Leader {
     /// Closes the store. What other processes have in hand goes on with the next writer.
     fn retire(&self) -> Result<()> {
         if self.is_retired.swap(true, Ordering::AcqRel) {
@@ -90,13 +90,13 @@ impl Host {
     }
 }
 
-impl std::fmt::Debug for Office {
+impl std::fmt::Debug for Election {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Office({})", self.path.display())
+        write!(f, "Election({})", self.path.display())
     }
 }
 
-impl Calls for Office {
+impl Calls for Election {
     fn ask<T: for<'a> Wire<'a>>(
         &self,
         here: impl Fn(&Store) -> Result<T>,
@@ -114,7 +114,7 @@ impl Calls for Office {
     }
 }
 
-impl SharedWriter for Office {
+impl LeaderLog for Election {
     fn known_end(&self) -> u64 {
         match self.here() {
             Some(store) => store.log.committed().get(),
@@ -129,7 +129,7 @@ impl SharedWriter for Office {
     }
 }
 
-impl Office {
+impl Election {
     pub(in crate::store) fn new(
         path: &Path,
         options: &StoreOptions,
@@ -176,7 +176,7 @@ impl Office {
         self.here().map_or(reader, |store| store)
     }
 
-    fn hosts(&self) -> impl Iterator<Item = &Host> {
+    fn hosts(&self) -> impl Iterator<Item = &Leader> {
         std::iter::successors(self.hosts.get(), |host| host.next.get()).map(|host| &**host)
     }
 
@@ -203,7 +203,7 @@ impl Office {
                 Err(error) if error.status() != Status::StoreLocked => return Err(error),
                 Err(error) => {
                     let has_socket = has_socket(&self.path);
-                    let patience = if has_socket { SHARED_PATIENCE } else { LEAST_PATIENCE };
+                    let patience = if has_socket { SHARED_TIMEOUT } else { LEAST_TIMEOUT };
                     // Only the first opening can be given up. Later ones belong to other calls.
                     let lock_wait = self.options.lock_wait.0.as_ref();
                     let lock_wait = lock_wait.filter(|_| self.reader.get().is_none());
@@ -234,7 +234,7 @@ impl Office {
     }
 
     /// Opens the store as its writer, and listens.
-    fn open(&self) -> Result<Host> {
+    fn open(&self) -> Result<Leader> {
         let mut options = self.options.clone();
         (options.shared, options.lock_timeout_ms) = (false, 0);
         options.flush_consume_queue_interval_ms =
@@ -252,7 +252,7 @@ impl Office {
         // Also if the last writer has removed its socket: it may have gone before they connected.
         store.own()?.visitors.expect_others(&*self.clock);
         store.own()?.visitors.watch(self.session.id());
-        let (store, socket) = (Arc::new(store), socket.ok_or_else(ended)?);
+        let (store, socket) = (Arc::new(store), socket.ok_or_else(store_closed)?);
         let (shown, own) = (Arc::downgrade(&store), Weak::clone(&self.own));
         let begin = move || {
             let own = Weak::clone(&own);
@@ -265,7 +265,7 @@ impl Office {
             Serving::new(Weak::clone(&shown), retire)
         };
         let server = Server::start(socket, Gathering(begin(), None), begin)?;
-        Ok(Host { store, server, is_retired: AtomicBool::new(false), next: OnceLock::new() })
+        Ok(Leader { store, server, is_retired: AtomicBool::new(false), next: OnceLock::new() })
     }
 
     /// A physical offset at or before the end of the log, from a moment ago.
@@ -339,7 +339,7 @@ impl Office {
     pub(in crate::store) fn close(&self) -> Result<()> {
         self.session.close();
         let _looking = self.looking.lock();
-        self.hosts().last().map_or(Ok(()), Host::retire)
+        self.hosts().last().map_or(Ok(()), Leader::retire)
     }
 }
 
@@ -358,7 +358,7 @@ mod tests {
     #[test]
     fn a_process_that_is_becoming_the_writer_does_not_stay_connected_to_itself() {
         let directory = tempfile::tempdir().unwrap();
-        let office = Office::new(directory.path(), &shared(), Arc::new(SystemClock)).unwrap();
+        let office = Election::new(directory.path(), &shared(), Arc::new(SystemClock)).unwrap();
         let looking = office.looking.lock();
         let host = office.open().unwrap();
         let (started, is_started) = std::sync::mpsc::channel();

@@ -5,7 +5,7 @@ use std::thread::Builder;
 
 use super::calls;
 use crate::error::{Error, Result};
-use crate::flush::ended;
+use crate::flush::store_closed;
 use crate::message::Message;
 use crate::offset::{AppendResult, PhysicalOffset};
 use crate::sharing::{
@@ -79,7 +79,7 @@ impl Serve for Serving {
     fn answer(&mut self, mut fields: Fields<'_>) -> Result<Reply> {
         let mut frame = Frame::new();
         let Some(store) = self.store.upgrade() else {
-            frame.put(&Err::<(), _>(ended()));
+            frame.put(&Err::<(), _>(store_closed()));
             return Ok(Reply::Answer(frame));
         };
         match fields.take()? {
@@ -130,7 +130,7 @@ impl Gather for Gathering {
     }
 
     fn store(&mut self, mut fields: Fields<'_>) -> Result<Appended> {
-        let store = self.0.store.upgrade().ok_or_else(ended)?;
+        let store = self.0.store.upgrade().ok_or_else(store_closed)?;
         let (number, (first, when)): (u8, _) = fields.take()?;
         let inner = store.own()?;
         with_appends(fields, first, |appends| match (number, when, appends) {
@@ -146,7 +146,7 @@ impl Gather for Gathering {
 
     fn sync(&mut self) -> Result<Option<Error>> {
         let Self(serving, last) = self;
-        let store = serving.store.upgrade().ok_or_else(ended)?;
+        let store = serving.store.upgrade().ok_or_else(store_closed)?;
         let writer = &store.own()?.writer;
         let sync = |last| {
             Pending::of_append(writer, last, Caller::WaitsHere).wait()?;

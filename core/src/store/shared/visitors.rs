@@ -24,8 +24,8 @@ use crate::clock::Clock;
 use crate::error::Result;
 use crate::filter::Filter;
 use crate::group::{
-    ConsumeMode, ConsumeOrder, ConsumerOptions, Delivery, HandedOut, Member, Near, NextOffset,
-    StartFrom,
+    ConsumeMode, ConsumeOrder, ConsumerOptions, Delivery, LocalConsumer, Member, NextOffset,
+    Receipt, StartFrom,
 };
 use crate::lock::has_other_consumer;
 use crate::offset::{PhysicalOffset, QueueOffset};
@@ -40,16 +40,16 @@ const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
 /// The number of a consumer, and how often it has joined its group. What it knows of a message is
 /// right only for the writer with which it has joined last.
-pub(in crate::store) type Visit = (u64, u64);
+pub(in crate::store) type MemberEpoch = (u64, u64);
 
 /// The messages in hand as the writer knows them. With [`ConsumeMode::Broadcasting`], also where
 /// the consumer is in each queue, because the writer does not save that.
-pub(in crate::store) type Joined = (Vec<HandedOut>, Vec<NextOffset>);
+pub(in crate::store) type Joined = (Vec<Receipt>, Vec<NextOffset>);
 
 /// The consumers of other processes, by their number.
 #[derive(Debug, Default)]
-pub(in crate::store) struct Visitors {
-    consumers: Mutex<HashMap<u64, Visitor>>,
+pub(in crate::store) struct ClientMembers {
+    consumers: Mutex<HashMap<u64, ClientMember>>,
     /// The session of this process, and that of each connection that stays open. `consumers` must
     /// be locked before.
     watched: Mutex<Vec<u64>>,
@@ -59,11 +59,11 @@ pub(in crate::store) struct Visitors {
 }
 
 #[derive(Debug, Clone)]
-struct Visitor {
+struct ClientMember {
     /// The process.
     session: u64,
     joins: u64,
-    member: Arc<Near>,
+    member: Arc<LocalConsumer>,
 }
 
 /// What a process does with messages that it has in hand.
@@ -74,7 +74,7 @@ pub(in crate::store) enum Finish {
     GiveBack,
 }
 
-impl Visitors {
+impl ClientMembers {
     /// Hands out nothing until all living consumers have joined, because they have messages in
     /// hand.
     pub(in crate::store) fn expect_others(&self, clock: &dyn Clock) {
@@ -93,13 +93,13 @@ impl Visitors {
         are_expected
     }
 
-    /// Lets the consumers of a process join, until [`Visitors::leave_all`].
+    /// Lets the consumers of a process join, until [`ClientMembers::leave_all`].
     pub(in crate::store) fn watch(&self, session: u64) {
         self.watched.lock().push(session);
     }
 
     /// Returns false if nothing would remove the consumer when its process has gone.
-    fn add(&self, id: u64, visitor: Visitor) -> bool {
+    fn add(&self, id: u64, visitor: ClientMember) -> bool {
         let mut consumers = self.consumers.lock();
         let is_watched = self.watched.lock().contains(&visitor.session);
         if is_watched {
@@ -108,17 +108,17 @@ impl Visitors {
         is_watched
     }
 
-    fn find(&self, id: u64) -> Option<Visitor> {
+    fn find(&self, id: u64) -> Option<ClientMember> {
         self.consumers.lock().get(&id).cloned()
     }
 
-    fn find_joined(&self, (id, joins): Visit) -> Option<Visitor> {
+    fn find_joined(&self, (id, joins): MemberEpoch) -> Option<ClientMember> {
         self.find(id).filter(|visitor| visitor.joins == joins)
     }
 
     /// Marks a message as done. Does nothing if the consumer has joined again since: it then names
     /// the message anew.
-    pub(in crate::store) fn acknowledge(&self, visit: Visit, message: &HandedOut) {
+    pub(in crate::store) fn acknowledge(&self, visit: MemberEpoch, message: &Receipt) {
         if let Some(visitor) = self.find_joined(visit) {
             visitor.member.acknowledge_at(message);
         }
@@ -160,18 +160,22 @@ impl Store {
     /// Returns `None` if the process has no connection to this writer that stays open.
     pub(in crate::store) fn join_for(
         &self,
-        ((session, process), (id, joins)): ((u64, u32), Visit),
+        ((session, process), (id, joins)): ((u64, u32), MemberEpoch),
         group: &str,
         options: ConsumerOptions,
         listens: bool,
-        held: Vec<HandedOut>,
+        held: Vec<Receipt>,
         next: Vec<NextOffset>,
     ) -> Result<Option<Joined>> {
         // It joins again, if it did not hear of the first time.
         self.leave_for(id)?;
         let member = Arc::new(self.join_here(group, options, process, listens)?);
         let joined = (member.claim(held), member.skip_to(next));
-        if !self.own()?.visitors.add(id, Visitor { session, joins, member: Arc::clone(&member) }) {
+        if !self
+            .own()?
+            .visitors
+            .add(id, ClientMember { session, joins, member: Arc::clone(&member) })
+        {
             member.close();
             return Ok(None);
         }
@@ -180,11 +184,11 @@ impl Store {
 
     pub(in crate::store) fn poll_for(
         &self,
-        visit: Visit,
-        done: Vec<HandedOut>,
+        visit: MemberEpoch,
+        done: Vec<Receipt>,
         max_messages: u64,
         wait_ms: u64,
-    ) -> Result<Option<Vec<HandedOut>>> {
+    ) -> Result<Option<Vec<Receipt>>> {
         let inner = self.own()?;
         let Some(visitor) = inner.visitors.find_joined(visit) else { return Ok(None) };
         for message in &done {
@@ -200,17 +204,17 @@ impl Store {
         let wait = wait.saturating_sub(begin.elapsed());
         let max_messages = usize::try_from(max_messages).unwrap_or(usize::MAX);
         let found = visitor.member.poll(max_messages, wait)?;
-        Ok(Some(found.iter().map(Delivery::handed_out).collect()))
+        Ok(Some(found.iter().map(Delivery::receipt).collect()))
     }
 
     /// Returns for each message whether the consumer had it in hand.
     pub(in crate::store) fn finish_for(
         &self,
-        visit: Visit,
-        messages: Vec<HandedOut>,
+        visit: MemberEpoch,
+        messages: Vec<Receipt>,
         finish: Finish,
     ) -> Result<Option<Vec<bool>>> {
-        let Some(Visitor { member, .. }) = self.own()?.visitors.find_joined(visit) else {
+        let Some(ClientMember { member, .. }) = self.own()?.visitors.find_joined(visit) else {
             return Ok(None);
         };
         if finish == Finish::Acknowledge {
@@ -238,7 +242,7 @@ impl Store {
         id: u64,
         errors: Vec<(PhysicalOffset, String)>,
     ) -> Result<()> {
-        if let Some(Visitor { member, .. }) = self.own()?.visitors.find(id) {
+        if let Some(ClientMember { member, .. }) = self.own()?.visitors.find(id) {
             errors.iter().for_each(|(at, error)| member.receiver().note_error(*at, error));
         }
         Ok(())
@@ -247,8 +251,8 @@ impl Store {
     /// Keeps a message in hand for so many milliseconds from now on.
     pub(in crate::store) fn extend_for(
         &self,
-        visit: Visit,
-        message: HandedOut,
+        visit: MemberEpoch,
+        message: Receipt,
         time_ms: u64,
     ) -> Result<Option<bool>> {
         let visitor = self.own()?.visitors.find_joined(visit);
@@ -289,7 +293,7 @@ impl Store {
 }
 
 structs! {
-    HandedOut { topic, queue_id, offset, place, epoch, tries, physical_offset }
+    Receipt { topic, queue_id, offset, queue_index, epoch, tries, physical_offset }
 }
 
 choices! {

@@ -32,7 +32,7 @@ use run::Run;
 use crate::tests::PATIENCE;
 
 /// A case that takes longer counts as hanging.
-const MOST_PER_CASE: Duration = PATIENCE.saturating_mul(2);
+const MAX_PER_CASE: Duration = PATIENCE.saturating_mul(2);
 /// By default, one of this many calls fails.
 const STRIDE: u64 = 10;
 
@@ -194,7 +194,7 @@ impl Watchdog {
             std::thread::sleep(Duration::from_millis(50));
             for running in &self.running {
                 if let Some((begin, case)) = &*running.lock()
-                    && begin.elapsed() > MOST_PER_CASE
+                    && begin.elapsed() > MAX_PER_CASE
                 {
                     // Writes to standard error directly, because the test's captured output would
                     // be lost.

@@ -27,7 +27,7 @@ pub(crate) type Identity = (u64, u64);
 
 /// Where a store and its log were.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Places {
+pub(crate) struct LogLocations {
     /// The identity of the checkpoint file to which these notes were written. Zeros if unknown.
     pub(crate) identity: Identity,
     /// When the machine was started, in seconds since the Unix epoch; 0 if unknown.
@@ -54,7 +54,7 @@ impl LogDirectory {
     }
 }
 
-impl Places {
+impl LogLocations {
     /// Encodes the notes in at most `room` bytes. Paths inside the store are stored relative to it,
     /// so that the store can be moved.
     pub(super) fn encode(&self, store_path: &Path, room: usize) -> Vec<u8> {
@@ -116,24 +116,24 @@ mod tests {
     #[test]
     fn places_come_back_and_move_with_their_store() {
         let directory = |path: &str, is_mounted| LogDirectory { path: path.into(), is_mounted };
-        let mut places = Places {
+        let mut places = LogLocations {
             identity: (1, 2),
             boot_time_s: 3,
             first_offset: 4,
             directories: vec![directory("/store/commitlog", false), directory("/disk", true)],
         };
         let block = places.encode(Path::new("/store"), 1000);
-        assert_eq!(Places::decode(Path::new("/store"), &block).as_ref(), Some(&places));
+        assert_eq!(LogLocations::decode(Path::new("/store"), &block).as_ref(), Some(&places));
         places.directories[0].path = "/moved/commitlog".into();
-        assert_eq!(Places::decode(Path::new("/moved"), &block).as_ref(), Some(&places));
+        assert_eq!(LogLocations::decode(Path::new("/moved"), &block).as_ref(), Some(&places));
         for index in 0..block.len() {
             let mut damaged = block.clone();
             damaged[index] ^= 1;
-            assert_eq!(Places::decode(Path::new("/store"), &damaged), None, "{index}");
+            assert_eq!(LogLocations::decode(Path::new("/store"), &damaged), None, "{index}");
         }
         // A path that does not fit is left out.
         let little = places.encode(Path::new("/moved"), block.len() - 1);
-        let kept = Places::decode(Path::new("/moved"), &little).unwrap().directories;
+        let kept = LogLocations::decode(Path::new("/moved"), &little).unwrap().directories;
         assert_eq!(kept, [directory("/moved/commitlog", false)]);
     }
 }

@@ -11,14 +11,14 @@ const FILES: [&str; 7] =
     ["abort", "abort.tmp", "checkpoint", "metrics", "topicqueuetable", SOCKET_FILE, "lock"];
 
 #[derive(Debug, Default)]
-pub(super) struct Made {
+pub(super) struct CreatedPaths {
     /// Whether there was no store and no log before.
     pub(super) is_new: bool,
     /// The directories that `open` created, parents first.
     pub(super) directories: Vec<PathBuf>,
 }
 
-impl Made {
+impl CreatedPaths {
     /// Removes the directories that `open` created and, if the store was new, its files. Call this
     /// only while the store is locked: then no other process can have created these files. Leaves
     /// everything that cannot be removed.

@@ -28,7 +28,7 @@ const REST: u32 = 4;
 
 /// The waiting tasks, and the thread that looks for them.
 #[derive(Debug, Default)]
-pub(super) struct Lookout {
+pub(super) struct TailPoller {
     state: Mutex<State>,
     added: Condvar,
 }
@@ -40,17 +40,17 @@ struct State {
     pause: Duration,
     /// Whether the thread looks.
     looks: bool,
-    thread: Option<LookoutThread>,
+    thread: Option<PollerThread>,
 }
 
 #[derive(Debug)]
-struct LookoutThread {
+struct PollerThread {
     /// The id of the process that has the thread. A child made by `fork` does not have it.
     process: u32,
     handle: JoinHandle<()>,
 }
 
-impl LookoutThread {
+impl PollerThread {
     fn is_here(&self) -> bool {
         self.process == std::process::id()
     }
@@ -89,14 +89,14 @@ impl Follower {
             return Ok(WaitFuture::new(mark, 1));
         }
         let awaited = Awaited { mark: Arc::downgrade(&mark), is_there: Box::new(is_there) };
-        let mut state = self.lookout.state.lock();
+        let mut state = self.poller.state.lock();
         if self.is_closed() {
             mark.close();
             return Ok(WaitFuture::new(mark, 1));
         }
         state.awaited.push(awaited);
         state.pause = LEAST_PAUSE;
-        if !state.looks || !state.thread.as_ref().is_some_and(LookoutThread::is_here) {
+        if !state.looks || !state.thread.as_ref().is_some_and(PollerThread::is_here) {
             if let Some(ended) = state.thread.take() {
                 ended.join();
             }
@@ -108,11 +108,11 @@ impl Follower {
                         .with_status(Status::OutOfMemory)
                 },
             )?;
-            state.thread = Some(LookoutThread { process: std::process::id(), handle });
+            state.thread = Some(PollerThread { process: std::process::id(), handle });
             state.looks = true;
         }
         drop(state);
-        self.lookout.added.notify_one();
+        self.poller.added.notify_one();
         Ok(WaitFuture::new(mark, 1))
     }
 
@@ -125,9 +125,9 @@ impl Follower {
     }
 
     /// Waits until the thread has ended, after the follower was closed.
-    pub(crate) fn join_lookout(&self) {
-        self.lookout.added.notify_one();
-        let thread = self.lookout.state.lock().thread.take();
+    pub(crate) fn join_poller(&self) {
+        self.poller.added.notify_one();
+        let thread = self.poller.state.lock().thread.take();
         if let Some(thread) = thread {
             thread.join();
         }
@@ -142,11 +142,11 @@ impl Follower {
             let begin = Instant::now();
             self.look();
             let before = std::mem::replace(&mut end, self.log.committed().get());
-            let mut awaited = std::mem::take(&mut self.lookout.state.lock().awaited);
+            let mut awaited = std::mem::take(&mut self.poller.state.lock().awaited);
             awaited.retain(|awaited| !self.is_over(awaited));
             // With many tasks one look takes long, so the rest grows with it.
             thread::sleep(begin.elapsed() * REST);
-            let mut state = self.lookout.state.lock();
+            let mut state = self.poller.state.lock();
             state.awaited.append(&mut awaited);
             if state.awaited.is_empty() && (state.pause == MAX_PAUSE || self.is_closed()) {
                 state.looks = false;
@@ -159,7 +159,7 @@ impl Follower {
                     drop(state);
                     writer.wait(seen, pause);
                 }
-                None => drop(self.lookout.added.wait_for(&mut state, pause)),
+                None => drop(self.poller.added.wait_for(&mut state, pause)),
             }
         }
     }

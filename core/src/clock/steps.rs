@@ -22,7 +22,7 @@ const LEAST_JUMP_MS: u64 = 100;
 /// The store logs a warning for a jump of at least this much.
 pub(crate) const LEAST_WARNING_MS: u64 = 1000;
 /// The number of jumps that the store keeps. If there are more, it adds up the oldest ones.
-pub(crate) const MOST_JUMPS: usize = 10;
+pub(crate) const MAX_JUMPS: usize = 10;
 /// For this long after the clock was set ahead, new delayed messages count as stored before that.
 /// Some of them still have the old time, because it was read before the jump was noticed.
 const UNSURE_MS: u64 = 1000;
@@ -104,10 +104,10 @@ impl KnownClock {
         let by_ms = self.jump_to(ahead_ms)?;
         self.ahead_ms = ahead_ms;
         self.jumps.push(Jump { by_ms, records: self.boot_began..log_end, delayed_end: log_end });
-        if self.jumps.len() > MOST_JUMPS {
+        if self.jumps.len() > MAX_JUMPS {
             self.jumps.retain(|jump| jump.records.end > log_min);
         }
-        while self.jumps.len() > MOST_JUMPS {
+        while self.jumps.len() > MAX_JUMPS {
             let first = self.jumps.remove(0);
             if let Some(second) = self.jumps.first_mut() {
                 // If in doubt, messages are younger, so that none is deleted too early.
@@ -173,7 +173,7 @@ pub(crate) struct SetBack {
 
 /// Watches the clock of an open store.
 #[derive(Debug)]
-pub(crate) struct Jumps {
+pub(crate) struct ClockSteps {
     clock: Arc<dyn Clock>,
     log: Arc<MappedFileQueue>,
     /// The end of the log, and the steady clock, when the store was opened.
@@ -190,7 +190,7 @@ struct Seen {
     unsure_until_ms: Option<u64>,
 }
 
-impl Jumps {
+impl ClockSteps {
     /// Begins to watch the clock. `known` is the result of [`KnownClock::at_opening`].
     pub(crate) fn new(
         clock: &Arc<dyn Clock>,

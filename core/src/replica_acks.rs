@@ -11,11 +11,11 @@ use crate::status::Status;
 use crate::watermark::Watermark;
 
 /// If the log is this far ahead of the copies, an append would not be copied in time.
-const MOST_BEHIND_BYTES: u64 = 256 << 20;
+const MAX_BEHIND_BYTES: u64 = 256 << 20;
 
 /// The slaves that are connected to this store.
 #[derive(Debug, Default)]
-pub(crate) struct Copies {
+pub(crate) struct ReplicaAcks {
     /// How many slaves must have a message before its append is acknowledged.
     needed: AtomicUsize,
     slaves: Mutex<Slaves>,
@@ -42,7 +42,7 @@ struct Slave {
     sender: Arc<Signal>,
 }
 
-impl Copies {
+impl ReplicaAcks {
     pub(crate) fn new(needed: usize) -> Self {
         Self { needed: needed.into(), ..Self::default() }
     }
@@ -76,7 +76,7 @@ impl Copies {
         self.copied.close();
     }
 
-    /// The error of [`Copies::close`].
+    /// The error of [`ReplicaAcks::close`].
     pub(crate) fn end(&self) -> Option<Error> {
         self.end.get().cloned()
     }
@@ -134,7 +134,7 @@ impl Copies {
         }
         let ready = self.ready.load(Ordering::Acquire);
         let behind = log_end.saturating_sub(self.copied.get());
-        if ready >= self.needed() && behind <= MOST_BEHIND_BYTES {
+        if ready >= self.needed() && behind <= MAX_BEHIND_BYTES {
             return Ok(());
         }
         Err(self.too_few(ready, behind))
@@ -146,7 +146,7 @@ impl Copies {
             true => Error::new(Status::NotEnoughReplicas, "there are not enough machines")
                 .expected(format!("{} with this one", self.needed() + 1), ready + 1),
             false => Error::new(Status::NotEnoughReplicas, "the slaves lack too much of the log")
-                .expected(format!("at most {MOST_BEHIND_BYTES} bytes"), behind),
+                .expected(format!("at most {MAX_BEHIND_BYTES} bytes"), behind),
         };
         error.advise("nothing was stored: append again when the slaves are there")
     }
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn the_position_is_that_of_the_slowest_slave_that_is_needed() {
-        let copies = Copies::new(2);
+        let copies = ReplicaAcks::new(2);
         let sender = || Arc::<Signal>::default();
         let [one, two, three] = [(); 3].map(|()| copies.add(sender()));
         copies.report(one, 100);
@@ -175,6 +175,6 @@ mod tests {
         copies.remove(two);
         assert_eq!(copies.check(100).unwrap_err().status(), Status::NotEnoughReplicas);
         assert!(copies.check(u64::MAX).is_err());
-        Copies::new(0).check(u64::MAX).unwrap();
+        ReplicaAcks::new(0).check(u64::MAX).unwrap();
     }
 }

@@ -24,7 +24,7 @@ pub const ANY_QUEUE: i32 = -1;
 
 /// The topics with a fixed number of queues.
 #[derive(Debug, Default)]
-pub(crate) struct Spread {
+pub(crate) struct Partitioner {
     /// False while there is no such topic. Then appends do not look for theirs.
     is_used: AtomicBool,
     topics: RwLock<HashMap<String, Turns>>,
@@ -36,7 +36,7 @@ struct Turns {
     next: AtomicU32,
 }
 
-impl Spread {
+impl Partitioner {
     /// Takes over the topics of the file `topics.json`.
     pub(crate) fn load(&self, topics: &Topics) {
         for (topic, queue_count) in topics.fixed_queue_counts() {
@@ -81,11 +81,11 @@ impl Writer {
     /// The queue of a message.
     #[inline(always)]
     pub(crate) fn queue_id_of(&self, message: &Message<'_>) -> Result<i32> {
-        if let Some(queue_id) = self.spread.known(message) {
+        if let Some(queue_id) = self.partitioner.known(message) {
             return Ok(queue_id);
         }
         if message.queue_id == ANY_QUEUE {
-            return Ok(self.spread.choose(message));
+            return Ok(self.partitioner.choose(message));
         }
         check_queue_id(message.queue_id).map(|()| message.queue_id)
     }

@@ -29,7 +29,7 @@ type Newest = (u64, Option<AppendResult>);
 
 /// The messages with a unique key.
 #[derive(Debug)]
-pub(crate) struct Once {
+pub(crate) struct Deduplicator {
     /// `None` in a store without a key index.
     pub(crate) index: Option<Arc<Index>>,
     /// For how long a key counts.
@@ -39,7 +39,7 @@ pub(crate) struct Once {
     pub(crate) recent: Mutex<BTreeMap<Name, Newest>>,
 }
 
-impl Once {
+impl Deduplicator {
     /// Calls `write`, unless the topic got a message with this key in the time before. Then returns
     /// the position of that one.
     pub(super) fn write(

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::MutexGuard;
 
 use super::consumer::Member;
-use super::delivery::{Delivery, Extendable, HandedOut, Receiver, Way};
+use super::delivery::{Delivery, Extendable, Receipt, Receiver, Way};
 use super::groups::{Group, Groups};
 use super::options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom, Tries};
 use super::position::{MemberId, Position, Read};
@@ -40,7 +40,7 @@ pub(crate) type NextOffset = ((String, i32), QueueOffset);
 
 /// A member of a group. Its methods are those of [`Consumer`](super::Consumer).
 #[derive(Debug)]
-pub(crate) struct Near {
+pub(crate) struct LocalConsumer {
     pub(super) member: Arc<Membership>,
     pub(super) options: ConsumerOptions,
     /// Sends back messages that the listener has had in hand for too long. `None` without a
@@ -62,12 +62,12 @@ pub(super) struct Membership {
     pub(super) group: Arc<Group>,
     pub(super) id: MemberId,
     receiver: Arc<Receiver>,
-    /// Wakes the thread [`Near::timeouts`].
+    /// Wakes the thread [`LocalConsumer::timeouts`].
     timeouts: Arc<Signal>,
     tries: Tries,
 }
 
-impl Near {
+impl LocalConsumer {
     /// Joins a group, for a consumer in the process with this id.
     pub(crate) fn join(
         writer: Arc<Writer>,
@@ -134,16 +134,16 @@ impl Near {
 
     /// Takes messages in hand that the consumer got from an earlier writer of the store. Returns
     /// them as this writer knows them, without those that it cannot have.
-    pub(crate) fn claim(&self, held: Vec<HandedOut>) -> Vec<HandedOut> {
+    pub(crate) fn claim(&self, held: Vec<Receipt>) -> Vec<Receipt> {
         let (member, now) = (&self.member, self.member.now());
         let mut state = member.group.state.lock();
-        let claim = |mut one: HandedOut| {
+        let claim = |mut one: Receipt| {
             let key = (one.topic.clone(), one.queue_id);
             let message = read_at(&member.reading.log, one.physical_offset).ok()?;
             let count = u64::from(message.record().message_count_in(&one.topic));
             let offsets = one.offset..one.offset + count;
             let (place, epoch) = state.claim(member.id, &key, &offsets, one.tries, now)?;
-            (one.place, one.epoch) = (place as u64, epoch);
+            (one.queue_index, one.epoch) = (place as u64, epoch);
             Some(one)
         };
         let claimed = held.into_iter().filter_map(claim).collect();
@@ -152,7 +152,7 @@ impl Near {
     }
 
     /// With [`ConsumeMode::Broadcasting`], skips what the consumer got from an earlier writer of
-    /// the store. Call this after [`Near::claim`]. Returns where the consumer now is in each queue.
+    /// the store. Call this after [`LocalConsumer::claim`]. Returns where the consumer now is in each queue.
     pub(crate) fn skip_to(&self, offsets: Vec<NextOffset>) -> Vec<NextOffset> {
         if self.options.mode != ConsumeMode::Broadcasting {
             return Vec::new();
@@ -188,13 +188,13 @@ impl Near {
     }
 
     /// Like [`Delivery::extend`], without the message.
-    pub(crate) fn extend_at(&self, message: &HandedOut, time: Duration) -> bool {
+    pub(crate) fn extend_at(&self, message: &Receipt, time: Duration) -> bool {
         self.member.extend(message, time)
     }
 
     /// Like [`Member::acknowledge`], without the message.
-    pub(crate) fn acknowledge_at(&self, message: &HandedOut) -> bool {
-        let place = usize::try_from(message.place).unwrap_or(usize::MAX);
+    pub(crate) fn acknowledge_at(&self, message: &Receipt) -> bool {
+        let place = usize::try_from(message.queue_index).unwrap_or(usize::MAX);
         self.finish(place, message.offset, message.epoch)
     }
 
@@ -273,7 +273,7 @@ impl Near {
         // The listener may have acknowledged some of these messages itself.
         let is_held = |one: &&Delivery| {
             let mut state = group.state.lock();
-            state.change(one.place, |at| at.holds(id, one.offset, one.epoch)) == Some(true)
+            state.change(one.queue_index, |at| at.holds(id, one.offset, one.epoch)) == Some(true)
         };
         let held: Vec<_> = deliveries.iter().filter(is_held).collect();
         let Some(first) = held.first() else { return Ok(false) };
@@ -292,9 +292,9 @@ impl Near {
         let pause = pause.unwrap_or(Duration::from_millis(self.options.suspend_queue_ms));
         let until = self.member.now() + pause;
         let mut state = group.state.lock();
-        state.change(first.place, |position| position.fail(id, first.offset, &failed));
+        state.change(first.queue_index, |position| position.fail(id, first.offset, &failed));
         if !failed.is_empty() {
-            state.pause(first.place, until);
+            state.pause(first.queue_index, until);
         }
         self.member.unlock(state);
         self.member.wake_others();
@@ -331,7 +331,7 @@ impl Near {
     }
 }
 
-impl Member for Near {
+impl Member for LocalConsumer {
     fn group(&self) -> &str {
         &self.member.group.name
     }
@@ -397,7 +397,7 @@ impl Member for Near {
     }
 
     fn acknowledge(&self, delivery: &Delivery) -> bool {
-        self.finish(delivery.place, delivery.offset, delivery.epoch)
+        self.finish(delivery.queue_index, delivery.offset, delivery.epoch)
     }
 
     fn retry_later(&self, delivery: &Delivery) -> Result<bool> {
@@ -407,7 +407,7 @@ impl Member for Near {
     fn give_back(&self, delivery: &Delivery) -> bool {
         let (id, offset, epoch) = (self.member.id, delivery.offset, delivery.epoch);
         let mut state = self.member.group.state.lock();
-        let was_held = state.change(delivery.place, |position| {
+        let was_held = state.change(delivery.queue_index, |position| {
             let is_held = position.holds(id, offset, epoch);
             match self.options.order {
                 ConsumeOrder::Orderly if is_held => position.fail(id, offset, &[]),
@@ -428,8 +428,8 @@ impl Member for Near {
             let mut state = self.member.group.state.lock();
             for one in deliveries {
                 let (id, offset) = (self.member.id, one.offset);
-                state.change(one.place, |position| position.give_back(id, offset, one.epoch));
-                state.pause(one.place, self.member.now() + PAUSE_AFTER_ERROR);
+                state.change(one.queue_index, |position| position.give_back(id, offset, one.epoch));
+                state.pause(one.queue_index, self.member.now() + PAUSE_AFTER_ERROR);
             }
             self.member.unlock(state);
             self.member.wake_others();
@@ -503,7 +503,7 @@ impl Member for Near {
     }
 }
 
-impl Drop for Near {
+impl Drop for LocalConsumer {
     fn drop(&mut self) {
         // In a forked child, threads that exist only in the parent may hold the locks of the group.
         if !self.member.writer.fork.is_child() {
@@ -605,7 +605,7 @@ impl Membership {
                 let mut state = self.group.state.lock();
                 let done =
                     |position: &mut Position| position.finish(self.id, one.offset, one.epoch);
-                state.finish(self.id, one.place, done);
+                state.finish(self.id, one.queue_index, done);
                 self.unlock(state);
             }
             !is_over
@@ -642,7 +642,7 @@ impl Membership {
             Some(Delivery {
                 message,
                 way: Arc::clone(&way),
-                place: turn.place,
+                queue_index: turn.place,
                 offset: offsets.start,
                 epoch: turn.epoch,
                 tries: (*tries)?,
@@ -685,7 +685,7 @@ impl Membership {
     /// Appends a message to the retry topic, or to the dead-letter topic after its last try.
     /// Returns false if the member does not have it in hand.
     fn send_back(&self, delivery: &Delivery) -> Result<bool> {
-        let (place, offset, epoch) = (delivery.place, delivery.offset, delivery.epoch);
+        let (place, offset, epoch) = (delivery.queue_index, delivery.offset, delivery.epoch);
         let begin = |state: &mut GroupState| {
             state.change(place, |position| position.begin_return(self.id, offset, epoch))
         };
@@ -708,14 +708,14 @@ impl Membership {
     fn give_up(&self, delivery: &Delivery) -> Result<()> {
         let (offset, epoch) = (delivery.offset, delivery.epoch);
         let mut state = self.group.state.lock();
-        let held = state.change(delivery.place, |at| at.begin_return(self.id, offset, epoch));
+        let held = state.change(delivery.queue_index, |at| at.begin_return(self.id, offset, epoch));
         drop(state);
         if held != Some(true) {
             return Ok(());
         }
         let error = delivery.error();
         let sent = self.retry().give_up(&self.writer, &delivery.message, error.as_deref());
-        self.end_return(delivery.place, offset, epoch, sent.is_ok());
+        self.end_return(delivery.queue_index, offset, epoch, sent.is_ok());
         sent.inspect(|()| delivery.forget_error())
     }
 
@@ -750,12 +750,12 @@ impl Membership {
 }
 
 impl Extendable for Membership {
-    fn extend(&self, message: &HandedOut, time: Duration) -> bool {
+    fn extend(&self, message: &Receipt, time: Duration) -> bool {
         if self.writer.check_readable().is_err() {
             return false;
         }
         let (offset, epoch) = (message.offset, message.epoch);
-        let place = usize::try_from(message.place).unwrap_or(usize::MAX);
+        let place = usize::try_from(message.queue_index).unwrap_or(usize::MAX);
         let due = self.now().checked_add(time);
         let mut state = self.group.state.lock();
         let was_held = state.change(place, |position| position.extend(self.id, offset, epoch, due));
