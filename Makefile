@@ -283,7 +283,7 @@ fmt:
 	$(CARGO) fmt --manifest-path fuzz/Cargo.toml --all
 
 # Writes the lists of options, statuses and read outcomes in all languages. They come from
-# core/src/options/mod.rs and core/src/status.rs.
+# core/src/options/mod.rs and core/src/types/status.rs.
 generated: header
 	BLESS=1 $(CARGO) test $(all) --test generated --test abi
 	python/run-tests.sh build debug

@@ -2,16 +2,18 @@
 
 use std::net::SocketAddr;
 
-use crate::codec::batch::BatchItems;
-use crate::codec::properties::{with_number, without_record_crc};
-use crate::codec::record::{CrcCheck, LogRecord, NewRecord, Parsed, RecordFields, Stamp, parse};
-use crate::codec::{PropertyIter, RecordView};
-use crate::commit_log::properties_of;
-use crate::error::Result;
-use crate::message::Message;
-use crate::offset::host::EncodedHost;
+use crate::files::codec::batch::BatchItems;
+use crate::files::codec::properties::{with_number, without_record_crc};
+use crate::files::codec::record::{
+    CrcCheck, LogRecord, NewRecord, Parsed, RecordFields, Stamp, parse,
+};
+use crate::files::codec::{PropertyIter, RecordView};
+pub use crate::files::state::{StateKind, state_round_trip};
+use crate::log::commit_log::properties_of;
 pub use crate::replication::copied;
-pub use crate::state::{StateKind, state_round_trip};
+use crate::runtime::error::Result;
+use crate::types::message::Message;
+use crate::types::offset::host::EncodedHost;
 
 /// What [`decode_record`] checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -37,79 +37,55 @@
 #![deny(unsafe_code)]
 
 mod backup;
-mod checkpoint;
-mod clock;
-mod codec;
-mod commit_log;
-mod consume_queue;
-mod delay;
-mod delay_levels;
-mod dispatch;
-mod error;
-mod fence;
-mod filter;
-mod flush;
+mod delivery;
+mod files;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
-mod group;
-mod index;
-mod lock;
-mod mapped;
-mod message;
-mod metrics;
-mod names;
-mod offset;
+mod indexes;
+mod log;
 mod opened;
 mod opening;
 mod options;
-mod paths;
-mod progress;
-mod read;
 mod readable;
-mod replica_acks;
 mod replication;
 mod retention;
-mod service;
+mod runtime;
 mod sharing;
-mod state;
-mod stats;
-mod status;
 mod store;
-mod sync;
 mod sys;
 #[cfg(test)]
 mod tests;
-mod transaction;
-mod watermark;
-mod writer;
+mod types;
 
 pub use backup::{BackupReport, backup, backup_with_progress};
-pub use checkpoint::StoreCheckpoint;
+pub use delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages, Schedule};
+pub use delivery::filter::Filter;
+pub use delivery::group::{
+    ConsumeMode, ConsumeOrder, ConsumeStatus, Consumer, ConsumerOptions, ConsumerWait, Delivery,
+    GroupProgress, MessageListener, Polled, PushConsumer, PushOptions, StartFrom,
+};
+pub use delivery::read::{AsyncTail, QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture};
+pub use delivery::transaction::{
+    Transaction, TransactionAnswer, TransactionCheck, TransactionChecker,
+};
 #[doc(hidden)]
-pub use codec::CopiedRecord;
-pub use codec::batch::{encode_batch, encode_batch_item};
-pub use codec::properties::{
+pub use files::codec::CopiedRecord;
+pub use files::codec::batch::{encode_batch, encode_batch_item};
+pub use files::codec::properties::{
     PROPERTY_CHECK_IMMUNITY_TIME, PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_INNER_BASE,
     PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
     PROPERTY_RECORD_CRC, PROPERTY_TAGS, PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_UNIQUE_KEY,
     PROPERTY_WAIT,
 };
-pub use codec::{PropertyIter, QueueKind, RecordView};
-pub use commit_log::recover::RecoveryReport;
-pub use commit_log::{Batch, Entries, LogEntry, LogFile, LogReader, MessageView, Scan};
-pub use delay::{DelayQuery, DelayedMessage, DelayedMessages, Schedule};
-pub use error::{Error, Result};
-pub use filter::Filter;
-pub use flush::{Completion, CompletionSink};
-pub use group::{
-    ConsumeMode, ConsumeOrder, ConsumeStatus, Consumer, ConsumerOptions, ConsumerWait, Delivery,
-    GroupProgress, MessageListener, Polled, PushConsumer, PushOptions, StartFrom,
-};
-pub use mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
-pub use message::{Due, EncodedBatch, Message};
-pub use metrics::{Histogram, Metrics};
-pub use offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};
+pub use files::codec::{PropertyIter, QueueKind, RecordView};
+pub use files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
+pub use files::state::{ConsumerOffsets, DelayOffsets, TopicConfig, Topics};
+pub use log::checkpoint::StoreCheckpoint;
+pub use log::commit_log::recover::RecoveryReport;
+pub use log::commit_log::{Batch, Entries, LogEntry, LogFile, LogReader, MessageView, Scan};
+pub use log::flush::{Completion, CompletionSink};
+pub use log::writer::{ANY_QUEUE, AppendFuture, Pending};
 #[doc(hidden)]
 pub use opened::{Following, Opened};
 #[doc(hidden)]
@@ -117,16 +93,16 @@ pub use opening::Condition;
 pub use options::{AppendLockKind, DamagePolicy, FlushMode, Role, StoreOptions};
 #[doc(hidden)]
 pub use options::{OptionInfo, parse_duration};
-pub use progress::RecoveryProgress;
-pub use read::{AsyncTail, QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture};
 pub use readable::{ReadableStore, StoreReader};
 #[doc(hidden)]
 pub use replication::{BrokerSettings, attach_slave, broker_settings};
 pub use replication::{ReplicationPeer, ReplicationStatus};
 pub use retention::RemovedFiles;
-pub use state::{ConsumerOffsets, DelayOffsets, TopicConfig, Topics};
-pub use stats::{APPEND_LATENCY_BOUNDS_MS, StoreStats, TopicStats};
-pub use status::{ReadOutcome, RecoveryPhase, Status};
+pub use runtime::error::{Error, Result};
+pub use runtime::metrics::{Histogram, Metrics};
+pub use runtime::progress::RecoveryProgress;
 pub use store::{QueueAppender, Store};
-pub use transaction::{Transaction, TransactionAnswer, TransactionCheck, TransactionChecker};
-pub use writer::{ANY_QUEUE, AppendFuture, Pending};
+pub use types::message::{Due, EncodedBatch, Message};
+pub use types::offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};
+pub use types::stats::{APPEND_LATENCY_BOUNDS_MS, StoreStats, TopicStats};
+pub use types::status::{ReadOutcome, RecoveryPhase, Status};

@@ -3,17 +3,17 @@
 use std::ops::Deref;
 use std::time::Duration;
 
-use crate::commit_log::{MessageView, Scan, check_topic};
-use crate::delay::{DelayQuery, DelayedMessages};
-use crate::error::{Error, Result};
-use crate::filter::Filter;
-use crate::metrics::Metrics;
-use crate::offset::PhysicalOffset;
-use crate::read::Tail;
+use crate::delivery::delay::{DelayQuery, DelayedMessages};
+use crate::delivery::filter::Filter;
+use crate::delivery::read::Tail;
+use crate::log::commit_log::{MessageView, Scan, check_topic};
 use crate::readable::{ReadableStore, StoreReader};
 use crate::replication::ReplicationStatus;
-use crate::status::Status;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::metrics::Metrics;
 use crate::store::Store;
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
 
 /// A store that is open for appending and reading, or for reading only.
 #[doc(hidden)]

@@ -9,16 +9,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use crate::codec::record::CrcCheck;
-use crate::commit_log::{LogItem, Walk, open_listed, paths_of};
-use crate::consume_queue::MAX_SYNCED_ALONE;
-use crate::error::{OrFail, Result};
-use crate::mapped::{FoundFile, MappedFileQueue};
-use crate::names::{TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE};
+use crate::files::codec::record::CrcCheck;
+use crate::files::mapped::{FoundFile, MappedFileQueue};
+use crate::files::state::CONFIG_DIRECTORY;
+use crate::indexes::consume_queue::MAX_SYNCED_ALONE;
+use crate::log::commit_log::{LogItem, Walk, open_listed, paths_of};
 use crate::options::StoreOptions;
-use crate::state::CONFIG_DIRECTORY;
+use crate::runtime::error::{OrFail, Result};
 use crate::sys::disk::{Access, Disk, Entry, Held, HeldDisk, IfExists, OsDisk};
 use crate::sys::{Own, clone_file, give_back};
+use crate::types::names::{TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE};
 
 /// The directory of the log in a copy.
 pub(super) const LOG_DIRECTORY: &str = "commitlog";

@@ -17,19 +17,19 @@ use std::path::{Path, PathBuf};
 
 use super::copy::LOG_DIRECTORY;
 use super::{DERIVED, copy};
-use crate::checkpoint;
-use crate::codec::record::CrcCheck;
-use crate::commit_log::{LogItem, Walk, open_listed, paths_of};
-use crate::error::{Error, OrFail, Result};
-use crate::lock::{ABORT_FILE, LOCK_FILE, StoreLock};
-use crate::mapped::{MappedFileQueue, is_left_by_system, start_of};
-use crate::names::{TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE};
+use crate::files::codec::record::CrcCheck;
+use crate::files::lock::{ABORT_FILE, LOCK_FILE, StoreLock};
+use crate::files::mapped::{MappedFileQueue, is_left_by_system, start_of};
+use crate::files::state::CONFIG_DIRECTORY;
+use crate::log::checkpoint;
+use crate::log::commit_log::{LogItem, Walk, open_listed, paths_of};
 use crate::options::StoreOptions;
-use crate::paths;
-use crate::state::CONFIG_DIRECTORY;
-use crate::status::Status;
+use crate::runtime::error::{Error, OrFail, Result};
+use crate::runtime::paths;
 use crate::sys::disk::{Disk, IfExists, OsDisk};
 use crate::sys::exchange;
+use crate::types::names::{TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE};
+use crate::types::status::Status;
 
 /// The file with the path of the store.
 const SOURCE_FILE: &str = "backup-of";

@@ -22,21 +22,21 @@ use std::time::{Duration, Instant};
 
 use destination::Destination;
 
-use crate::checkpoint::{
+use crate::delivery::delay::DelayQuery;
+use crate::files::clock::KnownClock;
+use crate::files::lock::AbortMarker;
+use crate::indexes::consume_queue::has_queues;
+use crate::log::checkpoint::{
     self, Checkpoint, CheckpointFile, Notes, StoreCheckpoint, UNTRUSTED_CACHE,
 };
-use crate::clock::KnownClock;
-use crate::commit_log::{open_listed, paths_of};
-use crate::consume_queue::has_queues;
-use crate::delay::DelayQuery;
-use crate::error::{Error, Result};
-use crate::lock::AbortMarker;
-use crate::offset::PhysicalOffset;
+use crate::log::commit_log::{open_listed, paths_of};
 use crate::options::{DamagePolicy, FlushMode, StoreOptions};
-use crate::paths;
-use crate::status::Status;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::paths;
 use crate::store::Store;
 use crate::sys::disk::{Disk, OsDisk};
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
 
 /// The directories that a new copy gets first. Everything in them follows from the log.
 const DERIVED: [&str; 3] = ["consumequeue", "batchconsumequeue", "index"];

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use crate::checkpoint;
-use crate::clock::LEAST_WARNING_MS;
-use crate::commit_log::paths_of;
-use crate::error::{OrFail, Result};
-use crate::lock::{AbortMarker, is_locked};
-use crate::metrics::{self, Metrics};
+use crate::files::clock::LEAST_WARNING_MS;
+use crate::files::lock::{AbortMarker, is_locked};
+use crate::log::checkpoint;
+use crate::log::commit_log::paths_of;
 use crate::options::StoreOptions;
+use crate::runtime::error::{OrFail, Result};
+use crate::runtime::metrics::{self, Metrics};
 use crate::sys::boot_id;
 use crate::sys::disk::{Disk, DiskUsage, OsDisk};
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::mapped::start_of;
+use crate::files::mapped::start_of;
 use crate::sys::SOCKET_FILE;
 use crate::sys::disk::Disk;
 

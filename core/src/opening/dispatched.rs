@@ -6,20 +6,20 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::queues::{last_message, trusted_start};
-use crate::clock::{Clock, ClockSteps, SystemClock};
-use crate::commit_log::LogReader;
-use crate::consume_queue::ConsumeQueues;
-use crate::delay::{ScheduleMessageService, ScheduleParts, WaitingRetries};
-use crate::delay_levels::{DEFAULT_DELAY_LEVELS, DelayLevels};
-use crate::error::Result;
-use crate::group::{Popped, PoppedSource};
-use crate::mapped::MappedFileQueue;
-use crate::names::RETRY_TOPIC_PREFIX;
-use crate::offset::PhysicalOffset;
+use crate::delivery::delay::{ScheduleMessageService, ScheduleParts, WaitingRetries};
+use crate::delivery::group::{Popped, PoppedSource};
+use crate::files::clock::{Clock, ClockSteps, SystemClock};
+use crate::files::mapped::MappedFileQueue;
+use crate::files::state::{ConsumerOffsets, DelayOffsets, Topics};
+use crate::indexes::consume_queue::ConsumeQueues;
+use crate::log::commit_log::LogReader;
 use crate::options::StoreOptions;
-use crate::state::{ConsumerOffsets, DelayOffsets, Topics};
-use crate::status::Status;
+use crate::options::delay_levels::{DEFAULT_DELAY_LEVELS, DelayLevels};
+use crate::runtime::error::Result;
 use crate::sys::disk::{Access, OsDisk};
+use crate::types::names::RETRY_TOPIC_PREFIX;
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
 
 impl LogReader {
     /// The physical offset up to which the queues have all messages of the log.

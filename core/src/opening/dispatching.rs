@@ -8,20 +8,20 @@ use parking_lot::Mutex;
 
 use super::queues::FoundQueues;
 use super::recovered::Recovered;
-use crate::checkpoint::CheckpointFile;
-use crate::commit_log::last_shutdown::LastShutdown;
-use crate::consume_queue::ConsumeQueues;
-use crate::delay_levels::DueTimes;
-use crate::dispatch::{
+use crate::delivery::dispatch::{
     DispatchLimit, DispatchParts, Dispatcher, QueueFlusher, ReputMessageService, index_start,
     start_flush_consume_queue,
 };
-use crate::error::Result;
-use crate::index::{Index, LastStop};
+use crate::indexes::consume_queue::ConsumeQueues;
+use crate::indexes::index::{Index, LastStop};
+use crate::log::checkpoint::CheckpointFile;
+use crate::log::commit_log::last_shutdown::LastShutdown;
 use crate::options::FlushMode;
-use crate::progress::Reporter;
-use crate::service::{ServiceThread, Signal};
-use crate::status::{RecoveryPhase, Status};
+use crate::options::delay_levels::DueTimes;
+use crate::runtime::error::Result;
+use crate::runtime::progress::Reporter;
+use crate::runtime::service::{ServiceThread, Signal};
+use crate::types::status::{RecoveryPhase, Status};
 
 /// How the last use of the index ended.
 fn last_stop(before: LastShutdown, checkpoint: &CheckpointFile, trusted: bool) -> LastStop {

@@ -34,30 +34,30 @@ use queues::{DerivedFiles, FoundQueues, raise_next_offsets};
 use recovered::StateFiles;
 pub(crate) use recovered::{Buffers, Environment, Opening, Recovered};
 
-use crate::checkpoint::{self, Checkpoint, CheckpointFile, LogLocations, Notes};
-use crate::clock::{ClockSteps, KeepClock};
-use crate::commit_log::foreign::check_owner;
-use crate::commit_log::last_shutdown::LastShutdown;
-use crate::commit_log::presence::{
+use crate::files::clock::{ClockSteps, KeepClock};
+use crate::files::lock::{ABORT_FILE, AbortMarker, LOCK_FILE, Patience, StoreLock, is_locked};
+use crate::files::mapped::{FoundFile, MappedFileQueue, QueuePaths, open_files};
+use crate::indexes::consume_queue::{DiscardedQueues, has_queues};
+use crate::log::checkpoint::{self, Checkpoint, CheckpointFile, LogLocations, Notes};
+use crate::log::commit_log::foreign::check_owner;
+use crate::log::commit_log::last_shutdown::LastShutdown;
+use crate::log::commit_log::presence::{
     check_is_no_part, find_files, has_store, log_directories, not_found,
 };
-use crate::commit_log::recover::{self, Plan, RecoveryReport};
-use crate::commit_log::{TopicTable, check_places, next_offsets, open_read_only, paths_of};
-use crate::consume_queue::{DiscardedQueues, has_queues};
-use crate::error::{Error, OrFail, Result};
-use crate::fence::Fence;
-use crate::lock::{ABORT_FILE, AbortMarker, LOCK_FILE, Patience, StoreLock, is_locked};
-use crate::mapped::{FoundFile, MappedFileQueue, QueuePaths, open_files};
-use crate::metrics::Recorder;
-use crate::names::CHECKPOINT_FILE;
+use crate::log::commit_log::recover::{self, Plan, RecoveryReport};
+use crate::log::commit_log::{TopicTable, check_places, next_offsets, open_read_only, paths_of};
 use crate::options::{DamagePolicy, Role, StoreOptions};
-use crate::paths;
-use crate::progress::Reporter;
 use crate::replication::adopt_options;
 use crate::retention::new_file_bytes;
-use crate::status::Status;
+use crate::runtime::error::{Error, OrFail, Result};
+use crate::runtime::fence::Fence;
+use crate::runtime::metrics::Recorder;
+use crate::runtime::paths;
+use crate::runtime::progress::Reporter;
 use crate::sys::disk::{Access, Disk, Entry, OsDisk};
 use crate::sys::guard;
+use crate::types::names::CHECKPOINT_FILE;
+use crate::types::status::Status;
 
 /// If the boot time of the machine differs from the saved one by more than this, the machine may
 /// have been rebooted. In seconds.

@@ -6,11 +6,11 @@ use std::time::Duration;
 use super::dispatching::Dispatching;
 use super::queues::{FoundQueues, raise_next_offsets};
 use super::recovered::Recovered;
-use crate::error::Result;
-use crate::flush::FlushService;
-use crate::group::{ConfigService, Groups, LogSync};
-use crate::progress::Reporter;
-use crate::state::{ConsumerOffsets, Topics};
+use crate::delivery::group::{ConfigService, Groups, LogSync};
+use crate::files::state::{ConsumerOffsets, Topics};
+use crate::log::flush::FlushService;
+use crate::runtime::error::Result;
+use crate::runtime::progress::Reporter;
 
 #[derive(Debug)]
 pub(crate) struct QueueServices {

@@ -4,16 +4,16 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::checkpoint::Notes;
-use crate::codec::record::CrcCheck;
-use crate::commit_log::walk_files::WalkStart;
-use crate::commit_log::{LogItem, TopicTable, Walk};
-use crate::consume_queue::{ConsumeQueues, DiscardedQueues};
-use crate::dispatch::index_start;
-use crate::error::Result;
-use crate::index::{Index, IndexSettings};
-use crate::mapped::MappedFileQueue;
+use crate::delivery::dispatch::index_start;
+use crate::files::codec::record::CrcCheck;
+use crate::files::mapped::MappedFileQueue;
+use crate::indexes::consume_queue::{ConsumeQueues, DiscardedQueues};
+use crate::indexes::index::{Index, IndexSettings};
+use crate::log::checkpoint::Notes;
+use crate::log::commit_log::walk_files::WalkStart;
+use crate::log::commit_log::{LogItem, TopicTable, Walk};
 use crate::options::StoreOptions;
+use crate::runtime::error::Result;
 use crate::sys::disk::{Access, Disk};
 
 /// What is needed to open the queues and the index.

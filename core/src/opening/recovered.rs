@@ -4,24 +4,24 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::queues::FoundQueues;
-use crate::checkpoint::CheckpointFile;
-use crate::clock::{Clock, ClockSteps, LEAST_WARNING_MS, SystemClock};
-use crate::commit_log::TopicTable;
-use crate::commit_log::last_shutdown::LastShutdown;
-use crate::commit_log::recover::Plan;
-use crate::error::{Error, Result};
-use crate::fence::Fence;
-use crate::lock::AbortMarker;
-use crate::mapped::allocate::{AllocateMappedFileService, AllocateSettings};
-use crate::mapped::{MappedFileQueue, QueuePaths, StagingBuffer, TransientStorePool};
-use crate::metrics::Recorder;
+use crate::files::clock::{Clock, ClockSteps, LEAST_WARNING_MS, SystemClock};
+use crate::files::lock::AbortMarker;
+use crate::files::mapped::allocate::{AllocateMappedFileService, AllocateSettings};
+use crate::files::mapped::{MappedFileQueue, QueuePaths, StagingBuffer, TransientStorePool};
+use crate::files::state::delay_offsets::DelayOffsets;
+use crate::files::state::{ConsumerOffsets, Topics};
+use crate::log::checkpoint::CheckpointFile;
+use crate::log::commit_log::TopicTable;
+use crate::log::commit_log::last_shutdown::LastShutdown;
+use crate::log::commit_log::recover::Plan;
 use crate::options::{FlushMode, Role, StoreOptions};
-use crate::progress::Reporter;
-use crate::state::delay_offsets::DelayOffsets;
-use crate::state::{ConsumerOffsets, Topics};
-use crate::status::Status;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::fence::Fence;
+use crate::runtime::metrics::Recorder;
+use crate::runtime::progress::Reporter;
 use crate::sys::boot_id;
 use crate::sys::disk::{Disk, HeldDisk};
+use crate::types::status::Status;
 
 /// The size of the staging buffer, which only synchronous flush uses. It has room for more than is
 /// appended between two syncs.

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::properties_file::{self, Property};
-use crate::error::{Error, Result};
 use crate::options::{StoreOptions, nearest_name};
-use crate::paths;
-use crate::status::Status;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::paths;
+use crate::types::status::Status;
 
 /// The store of the `broker.conf` from which options were read, and the log that it names.
 #[derive(Debug, Clone, PartialEq, Eq)]

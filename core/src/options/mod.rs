@@ -12,16 +12,17 @@ use self::broker_conf::Origin;
 pub(crate) use self::values::delete_hours;
 pub use self::values::parse_duration;
 use self::values::{self as value, Parsed};
-use crate::codec::record::CrcCheck;
-use crate::codec::{BATCH_UNIT_BYTES, UNIT_BYTES};
-use crate::delay_levels::{DEFAULT_DELAY_LEVELS, DelayLevels};
-use crate::error::{Error, Result};
-use crate::lock::LockWait;
-use crate::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
-use crate::progress::{Callback, RecoveryListener, RecoveryProgress};
-use crate::status::Status;
+use crate::files::codec::record::CrcCheck;
+use crate::files::codec::{BATCH_UNIT_BYTES, UNIT_BYTES};
+use crate::files::lock::LockWait;
+use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
+use crate::options::delay_levels::{DEFAULT_DELAY_LEVELS, DelayLevels};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::progress::{Callback, RecoveryListener, RecoveryProgress};
+use crate::types::status::Status;
 
 mod broker_conf;
+pub(crate) mod delay_levels;
 mod properties_file;
 mod values;
 

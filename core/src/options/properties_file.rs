@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use crate::error::{Error, Result};
-use crate::status::Status;
+use crate::runtime::error::{Error, Result};
+use crate::types::status::Status;
 
 /// White space that Java skips around a name.
 const BLANK: [char; 3] = [' ', '\t', '\u{c}'];

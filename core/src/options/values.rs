@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::{AppendLockKind, DamagePolicy, FlushMode, Role};
-use crate::error::{Error, Result};
-use crate::status::Status;
+use crate::runtime::error::{Error, Result};
+use crate::types::status::Status;
 
 /// The value, or a text that says what was expected.
 pub(crate) type Parsed<T> = std::result::Result<T, String>;

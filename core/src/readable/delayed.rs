@@ -3,15 +3,17 @@
 use std::borrow::Cow;
 
 use super::StoreReader;
-use crate::codec::properties::{PROPERTY_EVERY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC};
-use crate::commit_log::{LogReader, MessageView, read_at};
-use crate::delay::{DelayQuery, DelayedMessage, DelayedMessages};
-use crate::error::Result;
-use crate::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
-use crate::offset::PhysicalOffset;
+use crate::delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages};
+use crate::files::codec::properties::{
+    PROPERTY_EVERY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
+};
+use crate::log::commit_log::{LogReader, MessageView, read_at};
 use crate::opening::schedule_of;
+use crate::runtime::error::Result;
+use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
+use crate::types::offset::PhysicalOffset;
 #[cfg(doc)]
-use crate::status::Status;
+use crate::types::status::Status;
 
 impl LogReader {
     /// The messages that wait for their time or their delay level, and how many there are. Other

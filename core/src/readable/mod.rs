@@ -12,20 +12,22 @@ use std::time::{Duration, Instant};
 pub(crate) use delayed::listed;
 pub use reader::StoreReader;
 
-use crate::codec::record::CrcCheck;
-use crate::commit_log::{self, Batch, FollowLog, MessageView, Scan, check_queue_id, check_topic};
-use crate::consume_queue::{ConsumeQueues, without_queues};
-use crate::error::{Error, Result};
-use crate::filter::Filter;
-use crate::index::KeyQuery;
-use crate::mapped::MappedFileQueue;
-use crate::offset::{PhysicalOffset, QueueOffset};
-use crate::opening::Dispatching;
-use crate::read::{
+use crate::delivery::filter::Filter;
+use crate::delivery::read::{
     Follower, QueueBatch, ReadRequest, Reading, Search, Source, Tail, TimeBoundary, WaitFuture,
 };
-use crate::status::Status;
-use crate::writer::Writer;
+use crate::files::codec::record::CrcCheck;
+use crate::files::mapped::MappedFileQueue;
+use crate::indexes::consume_queue::{ConsumeQueues, without_queues};
+use crate::indexes::index::KeyQuery;
+use crate::log::commit_log::{
+    self, Batch, FollowLog, MessageView, Scan, check_queue_id, check_topic,
+};
+use crate::log::writer::Writer;
+use crate::opening::Dispatching;
+use crate::runtime::error::{Error, Result};
+use crate::types::offset::{PhysicalOffset, QueueOffset};
+use crate::types::status::Status;
 
 /// The methods that read. [`Store`](crate::Store) and [`StoreReader`] both have them.
 ///

@@ -6,25 +6,25 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::ReadableStore;
-use crate::checkpoint;
-use crate::clock::SystemClock;
-use crate::commit_log::presence::{has_store, not_found};
-use crate::commit_log::{LogFile, MessageView, open_log, paths_of};
-use crate::consume_queue::ConsumeQueues;
-use crate::error::{Error, Result};
-use crate::index::{Index, IndexSettings};
-use crate::lock::is_locked;
-use crate::mapped::MappedFile;
-use crate::metrics::{self, Metrics};
-use crate::offset::PhysicalOffset;
+use crate::delivery::read::{Follower, Reading, Search, Source};
+use crate::files::clock::SystemClock;
+use crate::files::lock::is_locked;
+use crate::files::mapped::MappedFile;
+use crate::indexes::consume_queue::ConsumeQueues;
+use crate::indexes::index::{Index, IndexSettings};
+use crate::log::checkpoint;
+use crate::log::commit_log::presence::{has_store, not_found};
+use crate::log::commit_log::{LogFile, MessageView, open_log, paths_of};
 use crate::options::StoreOptions;
-use crate::paths;
-use crate::read::{Follower, Reading, Search, Source};
 use crate::replication::ReplicationStatus;
 use crate::retention::removable_files;
-use crate::status::Status;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::metrics::{self, Metrics};
+use crate::runtime::paths;
 use crate::sys::disk::{Access, Disk, OsDisk};
 use crate::sys::guard;
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
 
 /// A store that is open for reading only. Another process, or this one, can write to it meanwhile.
 ///

@@ -3,9 +3,9 @@
 use serde_json::Value;
 
 use super::remoting::{Request, ask, host_and_port, info_address};
-use crate::error::{Error, Result};
 use crate::options::StoreOptions;
-use crate::status::Status;
+use crate::runtime::error::{Error, Result};
+use crate::types::status::Status;
 
 /// Completes the options of a slave with those that it must share with its master. If the master
 /// cannot be asked, they stay as they are.

@@ -7,9 +7,9 @@ use serde_json::Value;
 use super::own_log::ask_log;
 use super::parts::{GROUPS_FILE, ReplicationParts};
 use super::remoting::{Request, ask};
-use crate::delay::take_timer_state;
-use crate::error::Result;
-use crate::state;
+use crate::delivery::delay::take_timer_state;
+use crate::files::state;
+use crate::runtime::error::Result;
 
 const DELAYS_FILE: &str = "delayOffset.json";
 const FILES: [Request; 4] =

@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use crate::codec::RecordView;
-use crate::codec::read_i32;
-use crate::codec::record::{BLANK_BYTES, CrcCheck, Defect, MAGIC_BLANK, Parsed, parse};
-use crate::error::{Error, Result};
-use crate::status::Status;
+use crate::files::codec::RecordView;
+use crate::files::codec::read_i32;
+use crate::files::codec::record::{BLANK_BYTES, CrcCheck, Defect, MAGIC_BLANK, Parsed, parse};
+use crate::runtime::error::{Error, Result};
+use crate::types::status::Status;
 
 /// The most bytes of records that are appended together.
 const MAX_TOGETHER_BYTES: usize = 256 << 10;

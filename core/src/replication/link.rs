@@ -9,10 +9,10 @@ use std::io::{self, BufWriter, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::os::fd::AsFd;
 
-use crate::codec::{read_i32, read_i64};
-use crate::error::{Error, Result};
-use crate::status::Status;
+use crate::files::codec::{read_i32, read_i64};
+use crate::runtime::error::{Error, Result};
 use crate::sys::Own;
+use crate::types::status::Status;
 
 /// The most bytes of the log that a master may send in a frame. The buffer of a RocketMQ slave has
 /// 4 MiB.

@@ -8,8 +8,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::link::Link;
-use crate::error::{Error, Result};
-use crate::service::{ServiceThread, Signal};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::{Own, apart_from_streams};
 
 /// A connection without any data for this long is closed. RocketMQ's `haHousekeepingInterval`.

@@ -15,13 +15,13 @@ use super::lag::Lag;
 use super::link::{Link, receive_report, send_frame};
 use super::listener::{Listener, Socket};
 use super::status::ReplicationPeer;
-use crate::error::{Error, Result};
-use crate::flush::Completions;
-use crate::mapped::MappedFileQueue;
-use crate::offset::PhysicalOffset;
-use crate::replica_acks::ReplicaAcks;
-use crate::service::{Signal, Wake};
-use crate::status::Status;
+use crate::files::mapped::MappedFileQueue;
+use crate::log::flush::Completions;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::replica_acks::ReplicaAcks;
+use crate::runtime::service::{Signal, Wake};
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
 
 /// The size of a frame. A larger one would delay the slave's work on it.
 const FRAME_BYTES: usize = 256 << 10;

@@ -7,12 +7,12 @@ use serde_json::Value;
 
 use super::incoming::{Piece, for_each_record};
 use super::remoting::{Request, ask, info_address};
-use crate::commit_log::walk_files::count_in_queue;
-use crate::dispatch::Dispatcher;
-use crate::error::Result;
-use crate::mapped::MappedFileQueue;
-use crate::status::Status;
-use crate::writer::{Caller, Writer};
+use crate::delivery::dispatch::Dispatcher;
+use crate::files::mapped::MappedFileQueue;
+use crate::log::commit_log::walk_files::count_in_queue;
+use crate::log::writer::{Caller, Writer};
+use crate::runtime::error::Result;
+use crate::types::status::Status;
 
 /// Why retention may not help a slave with a full disk.
 const FULL_DISK: &str = "if this lasts, a delayed message or an open transaction waits in the \

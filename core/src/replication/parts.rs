@@ -8,15 +8,15 @@ use serde_json::json;
 use super::master::MasterParts;
 use super::own_log::OwnLog;
 use super::remoting::Request;
-use crate::consume_queue::without_queues;
-use crate::delay::timer_state;
-use crate::dispatch::Dispatcher;
-use crate::error::Result;
-use crate::group::Groups;
+use crate::delivery::delay::timer_state;
+use crate::delivery::dispatch::Dispatcher;
+use crate::delivery::group::Groups;
+use crate::files::state::{self, DelayOffsets};
+use crate::indexes::consume_queue::without_queues;
+use crate::log::writer::Writer;
 use crate::options::{FlushMode, StoreOptions};
-use crate::state::{self, DelayOffsets};
+use crate::runtime::error::Result;
 use crate::sys::disk::Disk;
-use crate::writer::Writer;
 
 pub(super) const GROUPS_FILE: &str = "subscriptionGroup.json";
 

@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 
 use super::link::{Link, receive_all};
 use super::listener::{Listener, Socket, connect};
-use crate::codec::read_i32;
-use crate::error::{Error, Result};
+use crate::files::codec::read_i32;
 use crate::options::StoreOptions;
-use crate::status::Status;
+use crate::runtime::error::{Error, Result};
+use crate::types::status::Status;
 
 /// The numbers of RocketMQ's requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -15,12 +15,12 @@ use super::remoting::{Answering, Command, Request, info_address};
 use super::slave::Slave;
 use super::status::ReplicationStatus;
 use super::stock_slave::{self, StockSlave};
-use crate::error::{Error, Result};
-use crate::offset::PhysicalOffset;
+use crate::log::writer::Caller;
 use crate::options::Role;
-use crate::service::{ServiceThread, Signal};
-use crate::status::Status;
-use crate::writer::Caller;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{ServiceThread, Signal};
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
 
 /// How long closing a master waits for slaves that lack a part of the log.
 const LAST_SENDS: Duration = Duration::from_secs(3);

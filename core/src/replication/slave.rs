@@ -18,11 +18,11 @@ use super::link::{Link, receive_frame, send_report};
 use super::listener::{connect, panicked};
 use super::own_log::OwnLog;
 use super::status::ReplicationPeer;
-use crate::error::{Error, Result};
-use crate::mapped::MappedFileQueue;
-use crate::offset::PhysicalOffset;
-use crate::service::{ServiceThread, Signal, Wake};
-use crate::status::Status;
+use crate::files::mapped::MappedFileQueue;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{ServiceThread, Signal, Wake};
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
 
 /// The pause before the next try to reach the master.
 const RETRY_AFTER: Duration = Duration::from_secs(1);

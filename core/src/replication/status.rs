@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::error::{OrFail, Result};
-use crate::offset::PhysicalOffset;
 use crate::options::Role;
+use crate::runtime::error::{OrFail, Result};
 use crate::sys::disk::{Disk, IfExists, OsDisk};
+use crate::types::offset::PhysicalOffset;
 
 /// In the store's directory: the status for other processes, in JSON.
 const STATUS_FILE: &str = "replication";

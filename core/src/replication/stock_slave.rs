@@ -22,13 +22,13 @@ use serde_json::{Map, Value, json};
 use super::listener::panicked;
 use super::parts::ReplicationParts;
 use super::remoting::{Command, Peer, Request, SUCCESS};
-use crate::error::{Error, Result};
-use crate::group::{Retry, SentBack};
-use crate::names::RETRY_TOPIC_PREFIX;
-use crate::offset::QueueOffset;
-use crate::service::{ServiceThread, Signal};
-use crate::state::{self, TopicConfig};
-use crate::status::Status;
+use crate::delivery::group::{Retry, SentBack};
+use crate::files::state::{self, TopicConfig};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{ServiceThread, Signal};
+use crate::types::names::RETRY_TOPIC_PREFIX;
+use crate::types::offset::QueueOffset;
+use crate::types::status::Status;
 
 /// How often the store compares its topics and offsets with the slave's.
 const INTERVAL: Duration = Duration::from_secs(2);

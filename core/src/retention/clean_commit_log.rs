@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Cleaner;
-use crate::error::Result;
 use crate::options::StoreOptions;
-use crate::service::{ServiceThread, Signal};
-use crate::status::Status;
+use crate::runtime::error::Result;
+use crate::runtime::service::{ServiceThread, Signal};
+use crate::types::status::Status;
 
 /// Measures how full the disk is, and starts the service. After it was told to stop, a round ends
 /// with its current file.

@@ -11,11 +11,11 @@ use super::age::NewestTime;
 use super::missed::warn_of_missed;
 use super::room::{self, HeldFiles};
 use super::{CleanerParts, Pressure, RemovedFiles};
-use crate::codec::QueueKind;
-use crate::error::{Error, Result};
-use crate::mapped::MappedFile;
-use crate::status::Status;
-use crate::writer::Caller;
+use crate::files::codec::QueueKind;
+use crate::files::mapped::MappedFile;
+use crate::log::writer::Caller;
+use crate::runtime::error::{Error, Result};
+use crate::types::status::Status;
 
 /// The state of the cleaner. Only the thread that holds its lock removes files.
 #[derive(Debug, Default)]

@@ -2,9 +2,9 @@
 
 use std::convert::Infallible;
 
-use crate::consume_queue::ConsumeQueues;
-use crate::group::{GroupProgress, Groups};
-use crate::names::SYSTEM_GROUP_PREFIX;
+use crate::delivery::group::{GroupProgress, Groups};
+use crate::indexes::consume_queue::ConsumeQueues;
+use crate::types::names::SYSTEM_GROUP_PREFIX;
 
 /// Calls `remove`, which removes the first messages of queues. Logs a warning for each group
 /// that has missed messages.

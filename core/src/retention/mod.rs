@@ -27,19 +27,19 @@ use std::sync::Arc;
 
 use age::{Ages, NewestTime};
 
-use crate::clock::ClockSteps;
-use crate::codec::QueueKind;
-use crate::delay::Delays;
-use crate::dispatch::QueueFlusher;
-use crate::error::Result;
-use crate::group::Groups;
-use crate::mapped::{
+use crate::delivery::delay::Delays;
+use crate::delivery::dispatch::QueueFlusher;
+use crate::delivery::group::Groups;
+use crate::delivery::transaction::Transactions;
+use crate::files::clock::ClockSteps;
+use crate::files::codec::QueueKind;
+use crate::files::mapped::{
     MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES, MappedFile, MappedFileQueue, QueuePaths,
 };
+use crate::log::writer::Writer;
 use crate::options::{StoreOptions, delete_hours};
+use crate::runtime::error::Result;
 use crate::sys::disk::DiskUsage;
-use crate::transaction::Transactions;
-use crate::writer::Writer;
 
 /// The commit log files that a call removed. Their disk space is free when the program holds no
 /// [`MessageView`](crate::MessageView) into them any more.

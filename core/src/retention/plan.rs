@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::RetentionRules;
 use super::age::NewestTime;
-use crate::clock::{Clock, ClockSteps, KnownClock, SystemClock};
-use crate::error::Result;
-use crate::mapped::{MappedFile, MappedFileQueue, QueuePaths};
+use crate::files::clock::{Clock, ClockSteps, KnownClock, SystemClock};
+use crate::files::mapped::{MappedFile, MappedFileQueue, QueuePaths};
 use crate::options::StoreOptions;
+use crate::runtime::error::Result;
 
 /// The oldest files of a log, as far as they have expired, exceed `max_total_bytes`, or end at or
 /// before a physical offset. `known` is from the checkpoint of the store.

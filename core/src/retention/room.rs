@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use super::CleanerParts;
-use crate::codec::QueueKind;
-use crate::mapped::MappedFile;
+use crate::files::codec::QueueKind;
+use crate::files::mapped::MappedFile;
 use crate::sys::disk::{Disk, DiskUsage};
 
 /// The disk space that becomes free when a file is removed.

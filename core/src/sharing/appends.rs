@@ -3,13 +3,13 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::wire::{Fields, Frame, Wire, choices, malformed, structs};
-use crate::codec::RecordView;
-use crate::codec::batch::items_after;
-use crate::codec::properties::PROPERTY_SENDER;
-use crate::commit_log::waits;
-use crate::error::{Error, Result};
-use crate::message::{Due, EncodedBatch, Message, milliseconds};
-use crate::offset::{AppendResult, PhysicalOffset};
+use crate::files::codec::RecordView;
+use crate::files::codec::batch::items_after;
+use crate::files::codec::properties::PROPERTY_SENDER;
+use crate::log::commit_log::waits;
+use crate::runtime::error::{Error, Result};
+use crate::types::message::{Due, EncodedBatch, Message, milliseconds};
+use crate::types::offset::{AppendResult, PhysicalOffset};
 
 /// What an empty message takes in a frame.
 const LEAST_MESSAGE_BYTES: usize = 13;

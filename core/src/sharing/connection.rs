@@ -6,7 +6,7 @@ use super::GATHER;
 use super::link::{Inbox, Link};
 use super::ring::Seat;
 use super::wire::{Fields, Frame, Wire};
-use crate::error::Result;
+use crate::runtime::error::Result;
 
 /// What a connection is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,11 +65,11 @@ impl Connection {
 #[cfg(target_os = "linux")]
 mod tests {
     use super::*;
-    use crate::error::Error;
+    use crate::runtime::error::Error;
     use crate::sharing::gather::Gatherer;
     use crate::sharing::{Appended, Gather};
-    use crate::status::Status;
     use crate::sys::socket_pair;
+    use crate::types::status::Status;
 
     /// Answers with an error that has the text of the request several times.
     struct Echo;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use super::wire::structs;
 use super::{Fields, Frame, Wire, malformed};
-use crate::error::{Detail, Error, Result};
-use crate::status::Status;
+use crate::runtime::error::{Detail, Error, Result};
+use crate::types::status::Status;
 
 structs! {
     Detail { status, what, path, offset, expected, found, appended, os, advice }

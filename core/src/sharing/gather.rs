@@ -16,9 +16,9 @@ use super::Appended;
 use super::link::{Inbox, Link};
 use super::ring::{Ring, Slot};
 use super::wire::{Fields, Frame, malformed};
-use crate::error::{Error, Result};
-use crate::flush::store_closed;
-use crate::service::{ServiceThread, Signal};
+use crate::log::flush::store_closed;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::{Own, readable, socket_pair};
 
 /// Stores the messages of several members.

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use super::link::{Link, PATIENCE};
 use super::wire::{Frame, malformed};
-use crate::error::Result;
+use crate::runtime::error::Result;
 use crate::sys::region::Region;
 use crate::sys::words::Words;
 use crate::sys::{Access, Own, SharedMemory, new_memory};

@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use super::gather::{Gather, Gatherer, panicked};
 use super::link::{Inbox, Link};
 use super::wire::{Fields, Frame};
-use crate::error::{Error, Result};
-use crate::service::{ServiceThread, Signal};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::StoreSocket;
 
 /// The pause after a connection could not be taken, for example because there are too many open

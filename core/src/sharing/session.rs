@@ -12,11 +12,11 @@ use super::connection::{Connection, Line};
 use super::link::{Inbox, Link};
 use super::wire::{Frame, Wire};
 use super::{HELLO, PROTOCOL, Positions, Sender};
-use crate::error::{Error, Result};
-use crate::flush::store_closed;
-use crate::lock::is_locked;
-use crate::status::Status;
+use crate::files::lock::is_locked;
+use crate::log::flush::store_closed;
+use crate::runtime::error::{Error, Result};
 use crate::sys::Origin;
+use crate::types::status::Status;
 
 /// A number that no other process uses. Children made by `fork` have the same random state, so
 /// their process ids count, too.

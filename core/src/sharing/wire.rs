@@ -2,11 +2,11 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::error::{Error, Result};
-use crate::group::GroupProgress;
-use crate::offset::{AppendResult, PhysicalOffset, QueueOffset};
+use crate::delivery::group::GroupProgress;
 use crate::retention::RemovedFiles;
-use crate::status::Status;
+use crate::runtime::error::{Error, Result};
+use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
+use crate::types::status::Status;
 
 /// Most frames are shorter, so they need only one allocation.
 const USUAL_BYTES: usize = 128;
@@ -257,7 +257,7 @@ macro_rules! structs {
                 $(frame.put(&self.$field);)+
             }
 
-            fn take(fields: &mut $crate::sharing::Fields<'_>) -> $crate::error::Result<Self> {
+            fn take(fields: &mut $crate::sharing::Fields<'_>) -> $crate::runtime::error::Result<Self> {
                 $(let $field = fields.take()?;)+
                 Ok(Self { $($field),+ })
             }
@@ -274,7 +274,7 @@ macro_rules! choices {
                 frame.put(&(*self as u8));
             }
 
-            fn take(fields: &mut $crate::sharing::Fields<'_>) -> $crate::error::Result<Self> {
+            fn take(fields: &mut $crate::sharing::Fields<'_>) -> $crate::runtime::error::Result<Self> {
                 let number: u8 = fields.take()?;
                 let all = [$(Self::$value),+];
                 let found = all.into_iter().find(|value| *value as u8 == number);

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use super::queue_appender::{PreparedQueue, QueueAppender};
 use super::shared::calls::Calls;
 use super::{Access, Store};
-use crate::commit_log::{check_queue_id, check_topic};
-use crate::error::{Error, Result};
-use crate::flush::CompletionSink;
-use crate::group::Groups;
-use crate::message::{EncodedBatch, Message};
-use crate::offset::AppendResult;
+use crate::delivery::group::Groups;
+use crate::log::commit_log::{check_queue_id, check_topic};
+use crate::log::flush::CompletionSink;
+use crate::log::writer::{AppendFuture, Caller, Pending};
+use crate::runtime::error::{Error, Result};
 use crate::sharing::{AnswerWhen, Appends};
-use crate::status::Status;
-use crate::writer::{AppendFuture, Caller, Pending};
+use crate::types::message::{EncodedBatch, Message};
+use crate::types::offset::AppendResult;
+use crate::types::status::Status;
 
 /// The most queues that [`Store::create_topic`] takes. Each has files of its own.
 const MAX_QUEUES: u32 = 1024;

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use super::Store;
 use super::shared::calls::Calls;
-use crate::codec::properties::{
+use crate::delivery::delay::{DelayQuery, DelayedMessages};
+use crate::files::codec::properties::{
     PROPERTY_CANCELS, PROPERTY_EVERY, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY,
 };
-use crate::commit_log::MessageView;
-use crate::delay::{DelayQuery, DelayedMessages};
-use crate::error::{Error, Result};
-use crate::message::Message;
-use crate::names::TIMER_TOPIC;
-use crate::offset::PhysicalOffset;
+use crate::log::commit_log::MessageView;
+use crate::log::writer::Caller;
 use crate::readable::listed;
-use crate::status::Status;
-use crate::writer::Caller;
+use crate::runtime::error::{Error, Result};
+use crate::types::message::Message;
+use crate::types::names::TIMER_TOPIC;
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
 
 /// The most messages with one key that [`Store::cancel`] looks at.
 const MAX_WITH_KEY: usize = 1024;

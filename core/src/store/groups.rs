@@ -6,16 +6,16 @@ use std::sync::Arc;
 use super::shared::calls::Calls;
 use super::shared::far_consumer::ClientConsumer;
 use super::{Inner, Store};
-use crate::error::{Error, Result};
-use crate::filter::Filter;
-use crate::group::{
+use crate::delivery::filter::Filter;
+use crate::delivery::group::{
     Consumer, ConsumerOptions, GroupProgress, Groups, LocalConsumer, MessageListener, PushConsumer,
     PushOptions, Retry,
 };
-use crate::names::DEAD_LETTER_TOPIC_PREFIX;
-use crate::offset::QueueOffset;
-use crate::state::consumer_offsets::check_group;
-use crate::status::Status;
+use crate::files::state::consumer_offsets::check_group;
+use crate::runtime::error::{Error, Result};
+use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;
+use crate::types::offset::QueueOffset;
+use crate::types::status::Status;
 
 impl Store {
     /// Adds a consumer to a group. The program asks it for messages with [`Consumer::poll`].
@@ -166,8 +166,8 @@ impl Store {
         let groups = self.own()?.groups()?;
         self.own()?.writer.log.check_open()?;
         check_group(group)?;
-        crate::commit_log::check_topic(topic)?;
-        crate::commit_log::check_queue_id(queue_id)?;
+        crate::log::commit_log::check_topic(topic)?;
+        crate::log::commit_log::check_queue_id(queue_id)?;
         let end = QueueOffset::new(self.reading_now()?.end(topic, queue_id)?);
         if offset > end {
             let what = format!("the queue ends at {end}: there is nothing");

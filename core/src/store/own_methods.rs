@@ -5,12 +5,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::Store;
-use crate::commit_log::{Batch, MessageView, Scan};
-use crate::error::Result;
-use crate::filter::Filter;
-use crate::offset::{PhysicalOffset, QueueOffset};
-use crate::read::{QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture};
+use crate::delivery::filter::Filter;
+use crate::delivery::read::{QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture};
+use crate::log::commit_log::{Batch, MessageView, Scan};
 use crate::readable::{ReadableStore, StoreReader};
+use crate::runtime::error::Result;
+use crate::types::offset::{PhysicalOffset, QueueOffset};
 
 /// Gives [`Store`] and [`StoreReader`] methods of [`ReadableStore`] as their own. Programs may call
 /// these by path, as in `Store::read(&store, ..)`, which does not deref. New methods need no line.

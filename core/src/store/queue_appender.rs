@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use super::shared::Shared;
-use crate::commit_log::QueueState;
-use crate::error::Result;
-use crate::flush::CompletionSink;
-use crate::message::Message;
-use crate::offset::AppendResult;
+use crate::log::commit_log::QueueState;
+use crate::log::flush::CompletionSink;
+use crate::log::writer::{AppendFuture, Pending, Writer};
+use crate::runtime::error::Result;
 use crate::sharing::Appends;
-use crate::writer::{AppendFuture, Pending, Writer};
+use crate::types::message::Message;
+use crate::types::offset::AppendResult;
 
 /// A prepared queue of a topic. Its appends do not look up the queue.
 ///

@@ -4,15 +4,15 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::Store;
 use super::shared::calls::Calls;
-use crate::codec::properties::PROPERTY_EVERY;
-use crate::commit_log::MessageView;
-use crate::delay::{Recurrence, Schedule};
-use crate::error::{Error, Result};
-use crate::message::{Due, Message};
-use crate::offset::{AppendResult, PhysicalOffset};
+use crate::delivery::delay::{Recurrence, Schedule};
+use crate::files::codec::properties::PROPERTY_EVERY;
+use crate::log::commit_log::MessageView;
+use crate::log::writer::repeated;
+use crate::runtime::error::{Error, Result};
 use crate::sharing::{encoded_message, with_message};
-use crate::status::Status;
-use crate::writer::repeated;
+use crate::types::message::{Due, Message};
+use crate::types::offset::{AppendResult, PhysicalOffset};
+use crate::types::status::Status;
 
 /// How often to look for messages that are delivered while they are cancelled. Each of them has
 /// appended its next one.

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use super::{Inner, Store};
-use crate::delay::Delays;
-use crate::error::Result;
+use crate::delivery::delay::Delays;
+use crate::files::state::DelayOffsets;
 use crate::options::Role;
 use crate::replication::{BrokerSettings, ReplicationStatus};
-use crate::state::DelayOffsets;
+use crate::runtime::error::Result;
 #[cfg(doc)]
-use crate::status::Status;
+use crate::types::status::Status;
 
 impl Store {
     /// The role of this store in replication, and how far its slaves are, or how far it is itself.

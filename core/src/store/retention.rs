@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use super::Store;
 use super::shared::calls::Calls;
-use crate::commit_log::MessageView;
-use crate::error::{Error, Result};
-use crate::names::{
+use crate::delivery::read::ReadRequest;
+use crate::log::commit_log::MessageView;
+use crate::retention::RemovedFiles;
+use crate::runtime::error::{Error, Result};
+use crate::types::names::{
     HALF_TOPIC, OP_TOPIC, SCHEDULE_TOPIC, SYSTEM_GROUP_PREFIX, SYSTEM_TOPIC_PREFIX,
 };
-use crate::offset::{PhysicalOffset, QueueOffset};
-use crate::read::ReadRequest;
-use crate::retention::RemovedFiles;
-use crate::status::Status;
+use crate::types::offset::{PhysicalOffset, QueueOffset};
+use crate::types::status::Status;
 
 impl Store {
     /// Removes old commit log files now: those older than `file_reserved_time_hours`, and the

@@ -8,20 +8,20 @@ use parking_lot::Mutex;
 
 use super::shared::visitors::ClientMembers;
 use super::{Access, Ending, Inner, Store};
-use crate::commit_log::{CommitLog, CommitLogParts, RecordBuilder};
-use crate::delay::Delays;
-use crate::error::Result;
-use crate::flush::{Acknowledged, FlushServices, start_checkpoint_service};
+use crate::delivery::delay::Delays;
+use crate::delivery::transaction::Transactions;
+use crate::log::commit_log::{CommitLog, CommitLogParts, RecordBuilder};
+use crate::log::flush::{Acknowledged, FlushServices, start_checkpoint_service};
+use crate::log::writer::{Deduplicator, DiskLimit, Partitioner, Series, Writer, has_quick_way};
 use crate::opening::{Opening, QueueServices, Recovered};
 use crate::options::{FlushMode, Role};
 use crate::readable::ReadableStore;
-use crate::replica_acks::ReplicaAcks;
 use crate::replication::{Replication, ReplicationParts};
 use crate::retention::{Cleaner, CleanerParts, RetentionRules, start_clean_commit_log};
-use crate::stats::Counters;
+use crate::runtime::error::Result;
+use crate::runtime::replica_acks::ReplicaAcks;
 use crate::sys::ForkWatch;
-use crate::transaction::Transactions;
-use crate::writer::{Deduplicator, DiskLimit, Partitioner, Series, Writer, has_quick_way};
+use crate::types::stats::Counters;
 
 pub(super) fn start(opening: Opening) -> Result<Store> {
     let Opening { recovered, queues: found, state, buffers, abort, keep_abort, mut reporter } =

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::Store;
 use super::shared::calls::Calls;
-use crate::error::Result;
-use crate::message::Message;
-use crate::offset::{AppendResult, PhysicalOffset};
-use crate::transaction::{EndTransactions, EndedBy, Transaction, TransactionChecker};
+use crate::delivery::transaction::{EndTransactions, EndedBy, Transaction, TransactionChecker};
+use crate::runtime::error::Result;
+use crate::types::message::Message;
+use crate::types::offset::{AppendResult, PhysicalOffset};
 
 impl Store {
     /// Begins a transaction: stores a message that gets to its queue only when the transaction is

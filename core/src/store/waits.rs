@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::Store;
-use crate::error::{Error, Result};
-use crate::filter::Filter;
-use crate::flush::Acknowledged;
-use crate::offset::{PhysicalOffset, QueueOffset};
-use crate::read::{AsyncTail, WaitFuture};
+use crate::delivery::filter::Filter;
+use crate::delivery::read::{AsyncTail, WaitFuture};
+use crate::log::flush::Acknowledged;
+use crate::log::writer::{Caller, Pending};
+use crate::runtime::error::{Error, Result};
 use crate::sharing::Positions;
-use crate::status::Status;
-use crate::writer::{Caller, Pending};
+use crate::types::offset::{PhysicalOffset, QueueOffset};
+use crate::types::status::Status;
 
 impl Store {
     /// Returns a stream that reads a queue from a queue offset on and waits for new messages. A

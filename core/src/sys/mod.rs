@@ -26,6 +26,7 @@ mod signals;
 mod slot;
 mod socket;
 mod store_file;
+pub(crate) mod sync;
 mod ticks;
 pub(crate) mod words;
 

@@ -147,7 +147,7 @@ impl Region {
         self.guard.as_ref().is_some_and(|guard| guard.lost(range))
     }
 
-    /// Where the region begins, for [`RegionWriter`](crate::mapped::RegionWriter).
+    /// Where the region begins, for [`RegionWriter`](crate::files::mapped::RegionWriter).
     #[inline(always)]
     pub(crate) fn base(&self) -> NonNull<u8> {
         self.base

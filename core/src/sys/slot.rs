@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use crate::sync::atomic::{AtomicBool, AtomicUsize, Ordering, fence};
 use crate::sys::Access;
+use crate::sys::sync::atomic::{AtomicBool, AtomicUsize, Ordering, fence};
 
 /// The address range of one mapping, and of the bytes that it lost. The range is empty while the
 /// slot is free.

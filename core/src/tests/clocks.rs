@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::retention::{HOUR_MS, THIRD, fill_files, removed};
 use super::scene::{Scene, fill, wait_for_queues};
-use crate::clock::Clock;
+use crate::files::clock::Clock;
 use crate::{
     Condition, ConsumerOptions, DelayQuery, FlushMode, Message, ReadRequest, StartFrom, Status,
     Store, TimeBoundary,

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::fault_disk::{Call, Hits};
 use super::scene::{Scene, wait_for_queues};
-use crate::names::SCHEDULE_TOPIC;
-use crate::offset::AppendResult;
+use crate::types::names::SCHEDULE_TOPIC;
+use crate::types::offset::AppendResult;
 use crate::{
     FlushMode, Message, PROPERTY_DELAY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PropertyIter,
     ReadRequest, RecordView, Store,
@@ -32,7 +32,8 @@ fn arrived(store: &Store) -> Vec<Vec<u8>> {
 /// Returns the stored offset of a delay level.
 fn stored(scene: &Scene, level: i32) -> Option<u64> {
     let disk = std::sync::Arc::new(crate::sys::disk::OsDisk);
-    let offsets = crate::state::delay_offsets::DelayOffsets::load(disk, scene.path()).unwrap();
+    let offsets =
+        crate::files::state::delay_offsets::DelayOffsets::load(disk, scene.path()).unwrap();
     offsets.get(level).map(|offset| offset.get())
 }
 
@@ -64,12 +65,12 @@ fn a_delayed_record_is_that_of_rocketmq() {
         let (offset, size) = (offset.unwrap() as usize, size.unwrap() as usize);
         let file = std::fs::read(root.join("store/commitlog/00000000000000000000")).unwrap();
         let theirs = &file[offset..offset + size];
-        let layout = match crate::codec::record::parse(
+        let layout = match crate::files::codec::record::parse(
             theirs,
             offset as u64,
-            crate::codec::record::CrcCheck::Verify,
+            crate::files::codec::record::CrcCheck::Verify,
         ) {
-            Ok(crate::codec::record::Parsed::Record(layout)) => layout,
+            Ok(crate::files::codec::record::Parsed::Record(layout)) => layout,
             other => panic!("{other:?}"),
         };
         let theirs = RecordView::new(theirs, layout);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::PATIENCE;
 use super::fault_disk::{Call, Hits, Made};
 use super::scene::{Random, Scene, eventually};
-use crate::error::Result;
+use crate::runtime::error::Result;
 use crate::{ConsumerOptions, Filter, FlushMode, Message, QueueOffset, Status, Store};
 
 /// Waits until all records are dispatched, the dispatcher thread sleeps, and a reader waits.

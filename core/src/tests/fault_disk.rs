@@ -13,7 +13,7 @@ use std::time::{Duration, Instant, SystemTime};
 use parking_lot::{Condvar, Mutex};
 
 use super::PATIENCE;
-use crate::clock::Clock;
+use crate::files::clock::Clock;
 use crate::sys::disk::{Access, Disk, DiskFile, DiskUsage, Entry, Held, HeldDisk};
 use crate::sys::region::Region;
 

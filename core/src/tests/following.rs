@@ -7,7 +7,7 @@ use super::PATIENCE;
 use super::fault_disk::{Call, FaultDisk, Hits};
 use super::impossible::log_of;
 use super::scene::{SEGMENT, Scene, fill};
-use crate::consume_queue::{ConsumeQueues, DecodedUnit, ReadableLog};
+use crate::indexes::consume_queue::{ConsumeQueues, DecodedUnit, ReadableLog};
 use crate::sys::disk::Access;
 use crate::{
     Filter, FlushMode, LogReader, Message, QueueOffset, ReadOutcome, ReadRequest, Status, Store,

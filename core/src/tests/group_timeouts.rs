@@ -9,7 +9,7 @@ use parking_lot::RwLock;
 
 use super::PATIENCE;
 use super::scene::{Scene, eventually, wait_for_queues};
-use crate::lock::mark_consumer;
+use crate::files::lock::mark_consumer;
 use crate::{
     ConsumeOrder, ConsumeStatus, Consumer, ConsumerOptions, DelayQuery, Delivery, FlushMode,
     GroupProgress, Message, Polled, PushOptions, StartFrom, Store,

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use super::Store;
-use crate::codec::record::BLANK_BYTES;
-use crate::delay::ScheduleMessageService;
-use crate::error::Result;
+use crate::delivery::delay::ScheduleMessageService;
+use crate::delivery::transaction::Transactions;
+use crate::files::codec::record::BLANK_BYTES;
 use crate::replication::{MasterParts, OwnLog};
 use crate::retention::Cleaner;
-use crate::transaction::Transactions;
+use crate::runtime::error::Result;
 
 impl Store {
     /// Whether another thread asked for the append lock while it was held.

@@ -1,10 +1,10 @@
 //! Complete files with correct checksums whose values no store would write. Fuzzing found these
 //! cases.
 
-use crate::codec::properties::PropertySource;
-use crate::codec::record::{LogRecord, NewRecord, RecordFields, Stamp};
-use crate::offset::host::EncodedHost;
+use crate::files::codec::properties::PropertySource;
+use crate::files::codec::record::{LogRecord, NewRecord, RecordFields, Stamp};
 use crate::tests::scene::{SEGMENT, Scene, bodies};
+use crate::types::offset::host::EncodedHost;
 use crate::{
     EncodedBatch, Filter, FlushMode, Message, QueueOffset, ReadRequest, Status, encode_batch_item,
 };

@@ -3,7 +3,7 @@
 
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene};
-use crate::offset::AppendResult;
+use crate::types::offset::AppendResult;
 use crate::{FlushMode, Message, Status, Store};
 
 /// Messages of two topics and three queues. Some fill a whole turn of the lock, some are too large

@@ -9,7 +9,7 @@ use super::fault_disk::{Call, FaultDisk, Hits};
 use super::impossible::log_of;
 use super::scene::{Scene, snapshot, wait_for_queues};
 use crate::backup::copy::copy_directories;
-use crate::consume_queue::MAX_SYNCED_ALONE;
+use crate::indexes::consume_queue::MAX_SYNCED_ALONE;
 use crate::{ConsumerOptions, Filter, FlushMode, Message, Store, Topics};
 
 /// Appends one message to each of these queues.

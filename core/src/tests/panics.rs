@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::scene::{Scene, bodies};
-use crate::error::{Error, Result};
+use crate::runtime::error::{Error, Result};
 use crate::{FlushMode, Message, QueueOffset, Status, Store};
 
 /// Runs a call that must end. It catches a panic on the calling thread, as every binding does.

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::codec::RecordView;
-use crate::codec::properties::{PropertySource, RECORD_CRC_BYTES};
-use crate::codec::record::{
+use crate::files::codec::RecordView;
+use crate::files::codec::properties::{PropertySource, RECORD_CRC_BYTES};
+use crate::files::codec::record::{
     CrcCheck, LogRecord, NewRecord, Parsed, RecordFields, Stamp, encode_blank, parse,
 };
-use crate::offset::host::EncodedHost;
+use crate::types::offset::host::EncodedHost;
 
 const FILE_BYTES: u64 = 65_536;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::scene::{Scene, wait_for_queues};
-use crate::names::TIMER_TOPIC;
+use crate::types::names::TIMER_TOPIC;
 use crate::{DelayQuery, FlushMode, Message, ReadRequest, Store};
 
 const MINUTE_MS: i64 = 60_000;

@@ -6,7 +6,7 @@ use std::time::Instant;
 use super::PATIENCE;
 use super::scene::Scene;
 use crate::FlushMode;
-use crate::service::{ServiceThread, Signal};
+use crate::runtime::service::{ServiceThread, Signal};
 
 /// A set of signals in a `status` file of `/proc`.
 fn signals(status: &str, field: &str) -> u64 {

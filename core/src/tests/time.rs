@@ -2,7 +2,7 @@
 
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, fill};
-use crate::clock::Clock;
+use crate::files::clock::Clock;
 use crate::{FlushMode, Message, Status};
 
 /// Recovery and searches by time need store times that never decrease along the log. The born time

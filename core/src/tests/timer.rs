@@ -4,8 +4,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::PATIENCE;
 use super::scene::{Scene, wait_for_queues};
-use crate::names::TIMER_TOPIC;
-use crate::offset::AppendResult;
+use crate::types::names::TIMER_TOPIC;
+use crate::types::offset::AppendResult;
 use crate::{
     ConsumerOptions, DelayQuery, DelayedMessage, FlushMode, Message, ReadRequest, StartFrom, Store,
 };

@@ -48,6 +48,7 @@ pub(crate) mod status {
 pub(crate) mod sys {
     use std::time::Duration;
 
+    pub(crate) use crate::sync;
     use crate::sync::{Condvar, Mutex};
 
     /// The models get no signals.

@@ -10,18 +10,18 @@
 // The models do not use everything in those files.
 #![allow(dead_code, reason = "the engine's files are compiled whole")]
 
-#[path = "../../../core/src/commit_log/append_lock.rs"]
+#[path = "../../../core/src/log/commit_log/append_lock.rs"]
 mod append_lock;
 mod engine;
-#[path = "../../../core/src/flush/group.rs"]
+#[path = "../../../core/src/log/flush/group.rs"]
 mod group;
 mod models;
-#[path = "../../../core/src/service.rs"]
+#[path = "../../../core/src/runtime/service.rs"]
 mod service;
 #[path = "../../../core/src/sys/slot.rs"]
 mod slot;
 mod sync;
-#[path = "../../../core/src/watermark.rs"]
+#[path = "../../../core/src/runtime/watermark.rs"]
 mod watermark;
 
 use std::io::Write;
@@ -30,6 +30,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use engine::{error, options, status, sys};
+
+/// The folders in which the engine's files look for each other.
+mod runtime {
+    pub(crate) use crate::{error, service, watermark};
+}
+mod types {
+    pub(crate) use crate::status;
+}
 
 fn main() -> ExitCode {
     let wanted = std::env::args().nth(1).unwrap_or_default();

@@ -1,13 +1,13 @@
 //! The calls of a shared store that its writer answers for all processes.
 
 use super::visitors::{Finish, Joined, MemberEpoch};
-use crate::error::Result;
-use crate::group::{ConsumerOptions, GroupProgress, NextOffset, Receipt};
-use crate::offset::{AppendResult, PhysicalOffset, QueueOffset};
+use crate::delivery::group::{ConsumerOptions, GroupProgress, NextOffset, Receipt};
+use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
 use crate::retention::RemovedFiles;
+use crate::runtime::error::Result;
 use crate::sharing::{Fields, Frame, Positions, Wire, malformed};
 use crate::store::Store;
-use crate::transaction::{CountedCheck, TransactionAnswer};
+use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 
 /// Declares [`Calls`], with methods that have the names of those of [`Store`]. Each has a number in
 /// the frames.

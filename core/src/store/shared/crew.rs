@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::office::Election;
-use crate::error::{Error, Result};
-use crate::lock::mark_consumer;
-use crate::service::{OnDemandThread, ServiceThread, Signal, Wake};
+use crate::files::lock::mark_consumer;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake};
 use crate::sharing::{Frame, Link};
-use crate::status::Status;
 use crate::sys::FileLock;
+use crate::types::status::Status;
 
 /// The pause after consumers could not join again.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use super::calls::Calls;
 use super::office::Election;
-use crate::error::Result;
-use crate::offset::PhysicalOffset;
-use crate::readable::StoreReader;
-use crate::service::{ServiceThread, Signal, Wake};
-use crate::sharing::{choices, structs};
-use crate::store::Store;
-use crate::transaction::{
+use crate::delivery::transaction::{
     CheckerThread, CountedCheck, TransactionAnswer, TransactionCheck, TransactionChecker,
 };
+use crate::readable::StoreReader;
+use crate::runtime::error::Result;
+use crate::runtime::service::{ServiceThread, Signal, Wake};
+use crate::sharing::{choices, structs};
+use crate::store::Store;
+use crate::types::offset::PhysicalOffset;
 
 /// How often a process asks whether a check is due.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

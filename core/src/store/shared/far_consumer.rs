@@ -16,17 +16,17 @@ use super::office::Election;
 use super::serving::DONE;
 use super::visitors::{Finish, MemberEpoch};
 use super::{RECORD_IS_SEEN_AFTER, Shared};
-use crate::error::{Error, Result};
-use crate::flush::store_closed;
-use crate::group::{
+use crate::delivery::group::{
     ConsumeMode, ConsumerOptions, ConsumerWait, Delivery, Extendable, Member, Polled, Receipt,
     Receiver, StartFrom,
 };
-use crate::offset::QueueOffset;
+use crate::log::flush::store_closed;
 use crate::readable::StoreReader;
+use crate::runtime::error::{Error, Result};
 use crate::sharing::{Frame, new_id};
-use crate::status::Status;
 use crate::sys::LAST_BYTE;
+use crate::types::offset::QueueOffset;
+use crate::types::status::Status;
 
 /// How long one request waits for messages. A writer that closes the store ends it earlier.
 const LONGEST_WAIT: Duration = Duration::from_secs(1);

@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::office::Election;
-use crate::error::Result;
-use crate::flush::{Acknowledged, Completion, FlushGroups, PendingCompletion, store_closed};
-use crate::mapped::MappedFileQueue;
-use crate::offset::AppendResult;
-use crate::replica_acks::ReplicaAcks;
-use crate::service::{OnDemandThread, ServiceThread, Signal, Wake};
+use crate::files::mapped::MappedFileQueue;
+use crate::log::flush::{Acknowledged, Completion, FlushGroups, PendingCompletion, store_closed};
+use crate::log::writer::Pending;
+use crate::runtime::error::Result;
+use crate::runtime::replica_acks::ReplicaAcks;
+use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake};
 use crate::sys::disk::OsDisk;
-use crate::writer::Pending;
+use crate::types::offset::AppendResult;
 
 /// The thread asks the writer for a sync, and tells all that wait for one.
 pub(in crate::store) struct SyncForwarder {

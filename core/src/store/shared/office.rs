@@ -9,19 +9,19 @@ use parking_lot::Mutex;
 
 use super::calls::Calls;
 use super::serving::{Gathering, HOME, Serving};
-use crate::clock::Clock;
-use crate::error::{Error, OrFail, Result};
-use crate::flush::store_closed;
-use crate::offset::AppendResult;
+use crate::delivery::read::LeaderLog;
+use crate::files::clock::Clock;
+use crate::log::flush::store_closed;
 use crate::opening::Environment;
 use crate::options::StoreOptions;
-use crate::paths;
-use crate::read::LeaderLog;
 use crate::readable::{ReadableStore, StoreReader};
+use crate::runtime::error::{Error, OrFail, Result};
+use crate::runtime::paths;
 use crate::sharing::{Frame, Line, Link, Lost, Positions, Server, Session, Wire};
-use crate::status::Status;
 use crate::store::Store;
 use crate::sys::{StoreSocket, has_socket, remove_socket};
+use crate::types::offset::AppendResult;
+use crate::types::status::Status;
 
 /// How long to wait while the store is locked and there is no socket. After that, the process that
 /// has it does not share it.
@@ -346,7 +346,7 @@ impl Election {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::SystemClock;
+    use crate::files::clock::SystemClock;
     use crate::tests::{PATIENCE, eventually};
     use crate::{ConsumerOptions, Message};
 

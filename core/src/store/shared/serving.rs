@@ -4,18 +4,18 @@ use std::sync::Weak;
 use std::thread::Builder;
 
 use super::calls;
-use crate::error::{Error, Result};
-use crate::flush::store_closed;
-use crate::message::Message;
-use crate::offset::{AppendResult, PhysicalOffset};
+use crate::log::flush::store_closed;
+use crate::log::writer::{Caller, Pending};
+use crate::runtime::error::{Error, Result};
 use crate::sharing::{
     AnswerWhen, Appended, Appends, Fields, Frame, GATHER, Gather, HELLO, PROTOCOL, Positions,
     Reply, Serve, malformed, with_appends,
 };
-use crate::status::Status;
 use crate::store::{Inner, Store};
 use crate::sys::without_signals;
-use crate::writer::{Caller, Pending};
+use crate::types::message::Message;
+use crate::types::offset::{AppendResult, PhysicalOffset};
+use crate::types::status::Status;
 
 /// The number of the request to append messages.
 pub(in crate::store) const APPEND: u8 = 1;

@@ -20,17 +20,17 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::clock::Clock;
-use crate::error::Result;
-use crate::filter::Filter;
-use crate::group::{
+use crate::delivery::filter::Filter;
+use crate::delivery::group::{
     ConsumeMode, ConsumeOrder, ConsumerOptions, Delivery, LocalConsumer, Member, NextOffset,
     Receipt, StartFrom,
 };
-use crate::lock::has_other_consumer;
-use crate::offset::{PhysicalOffset, QueueOffset};
+use crate::files::clock::Clock;
+use crate::files::lock::has_other_consumer;
+use crate::runtime::error::Result;
 use crate::sharing::{Fields, Frame, Wire, choices, malformed, structs};
 use crate::store::Store;
+use crate::types::offset::{PhysicalOffset, QueueOffset};
 
 /// How long the consumers of the last writer have time to join. Usually they need some
 /// milliseconds, but the system may have stopped their process.

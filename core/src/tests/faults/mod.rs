@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 
 use super::fault_disk::{Call, Hits};
 use super::scene::Random;
-use crate::service::catch_panic;
+use crate::runtime::service::catch_panic;
 use operations::{OPERATIONS, Operation};
 use run::Run;
 

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use super::super::fault_disk::{Call, Made};
 use super::super::scene::{Scene, bodies};
-use crate::offset::AppendResult;
 use crate::tests::PATIENCE;
+use crate::types::offset::AppendResult;
 use crate::{Error, FlushMode, Message, PhysicalOffset, ReadRequest, Result, Status, Store};
 
 /// The topic of the messages that are appended when the disk works again.

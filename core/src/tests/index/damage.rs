@@ -1,7 +1,7 @@
 //! Index files with any content.
 
 use super::{Place, Random, candidates, put, random_rows};
-use crate::index::LastStop;
+use crate::indexes::index::LastStop;
 
 /// Whatever a file contains, no call panics, hangs, or writes beyond the end of the file.
 #[test]

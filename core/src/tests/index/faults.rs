@@ -2,7 +2,7 @@
 
 use super::{Place, Random, Row, assert_all_found, candidates, put, random_rows};
 use crate::Status;
-use crate::index::LastStop;
+use crate::indexes::index::LastStop;
 use crate::tests::fault_disk::{Call, Hits};
 
 const LOG_END: u64 = u64::MAX;

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use super::{ALWAYS, Place, Row, assert_all_found, expected, find, put};
 use crate::PROPERTY_KEYS;
-use crate::codec::RecordView;
-use crate::codec::record::{CrcCheck, Parsed, parse};
-use crate::index::LastStop;
+use crate::files::codec::RecordView;
+use crate::files::codec::record::{CrcCheck, Parsed, parse};
+use crate::indexes::index::LastStop;
 
 const SEGMENT: u64 = 65_536;
 /// The number of slots of the fixtures' files.

@@ -4,7 +4,7 @@
 use std::os::unix::fs::FileExt;
 
 use super::{Place, Random, Row, assert_all_found, candidates, put, random_rows};
-use crate::index::LastStop;
+use crate::indexes::index::LastStop;
 use crate::tests::PATIENCE;
 
 const START_MS: i64 = 1_700_000_000_000;
@@ -200,7 +200,7 @@ fn a_search_ends_where_it_has_read_enough() {
 }
 
 fn slot_of(row: &Row, key: &str) -> u64 {
-    let hash = crate::codec::java_hash(&format!("{}#{key}", row.topic));
+    let hash = crate::files::codec::java_hash(&format!("{}#{key}", row.topic));
     u64::from(hash.unsigned_abs() % 200_000_000)
 }
 

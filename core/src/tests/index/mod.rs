@@ -14,7 +14,7 @@ use std::sync::Arc;
 use super::fault_disk::FaultDisk;
 use super::scene::Random;
 use crate::Result;
-use crate::index::{Index, IndexRecord, IndexSettings, KeyQuery};
+use crate::indexes::index::{Index, IndexRecord, IndexSettings, KeyQuery};
 
 /// The fields of a record that the index uses.
 #[derive(Debug, Clone, PartialEq, Eq)]

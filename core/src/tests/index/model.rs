@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::{ALWAYS, Place, Random, Row, expected, find, put, random_rows};
-use crate::index::{Index, LastStop};
+use crate::indexes::index::{Index, LastStop};
 
 /// Compares searches with the list, for records from `least` on. Retention may have removed earlier
 /// ones.

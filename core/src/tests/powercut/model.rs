@@ -5,8 +5,8 @@ use std::path::Path;
 use super::disk::ModelDisk;
 use super::journal::{Image, PAGE};
 use super::survival::{Owed, Pending, Survival};
-use crate::codec::Sink;
-use crate::mapped::RegionWriter;
+use crate::files::codec::Sink;
+use crate::files::mapped::RegionWriter;
 use crate::sys::disk::{Access, Disk};
 
 const ROOT: &str = "/model";

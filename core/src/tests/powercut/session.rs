@@ -11,10 +11,10 @@ use super::super::scene::SEGMENT;
 use super::disk::ModelDisk;
 use super::journal::{Image, Journal, Promise};
 use super::survival::Owed;
-use crate::offset::AppendResult;
 use crate::opening::Environment;
 use crate::replication::Piece;
 use crate::tests::PATIENCE;
+use crate::types::offset::AppendResult;
 use crate::{
     EncodedBatch, FlushMode, Message, Pending, PhysicalOffset, QueueOffset, Result, Role, Store,
     StoreOptions, encode_batch_item,

@@ -1,0 +1,117 @@
+//! What delays append to the log: messages that are due, the next ones of their series, and those
+//! that wait in a file that retention removes.
+
+use crate::files::codec::RecordView;
+use crate::files::codec::batch::encode_batch_item;
+use crate::files::codec::properties::{
+    PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_EXPIRES, PROPERTY_REAL_QUEUE_ID,
+    PROPERTY_REAL_TOPIC, PROPERTY_ROLLED, with_numbers,
+};
+use crate::files::codec::record::{NewRecord, RecordFields};
+use crate::log::commit_log::{MessageView, check_queue_id, check_topic};
+use crate::log::writer::Writer;
+use crate::options::delay_levels::{timer_interval, without_own_delay};
+use crate::runtime::error::{Error, Result};
+use crate::types::message::{EncodedBatch, Message};
+use crate::types::names::{HALF_TOPIC, SCHEDULE_TOPIC};
+use crate::types::offset::AppendResult;
+use crate::types::status::Status;
+
+/// The topic and the queue id to which a waiting message goes.
+pub(crate) fn real_queue(message: &MessageView) -> Result<(String, i32)> {
+    let record = message.record();
+    let topic = record.property(PROPERTY_REAL_TOPIC).unwrap_or_default().into_owned();
+    check_topic(&topic)?;
+    let queue_id = record.property(PROPERTY_REAL_QUEUE_ID).and_then(|id| id.parse().ok());
+    let queue_id = queue_id.unwrap_or(-1);
+    check_queue_id(queue_id)?;
+    Ok((topic, queue_id))
+}
+
+/// Appends a copy of a message to its real queue, without waiting for its sync.
+///
+/// A status below 100 means that the message can never be delivered.
+pub(super) fn redeliver(writer: &Writer, message: &MessageView) -> Result<()> {
+    writer.check()?;
+    let (topic, queue_id) = real_queue(message)?;
+    if [SCHEDULE_TOPIC, HALF_TOPIC].contains(&&*topic) {
+        // RocketMQ skips these, too, because they would never reach a consumer.
+        return Err(Error::new(Status::TopicIllegal, "a delayed message cannot go to its topic"));
+    }
+    let record = message.record();
+    let new_record = writer.builder.due(&record, &topic, queue_id)?;
+    match writer.write_records(&[new_record], &topic, queue_id, 1) {
+        // The topic got inner batches while the message waited.
+        Err(error) if error.status() == Status::BatchIllegal => {
+            write_as_batch(writer, &record, &topic, queue_id)?
+        }
+        placed => placed?,
+    };
+    writer.after_async_append()
+}
+
+/// Appends a waiting message again to the same queue, with these properties. Does not wait for its
+/// sync.
+pub(super) fn append_again(
+    writer: &Writer,
+    message: &MessageView,
+    properties: &[u8],
+) -> Result<()> {
+    writer.check()?;
+    let record = message.record();
+    let (topic, queue_id) = (record.topic(), record.queue_id());
+    let new_record = writer.builder.renewed(&record, properties, &topic, queue_id)?;
+    // After a crash, this tells the next open that only the new record waits.
+    let prepared_transaction_offset = !message.physical_offset().to_i64();
+    let fields = RecordFields { prepared_transaction_offset, ..*new_record.fields() };
+    writer.write_records(&[NewRecord::new(fields)?], &topic, queue_id, 1)?;
+    writer.after_async_append()
+}
+
+/// Appends the next message of a series, which waits until `due_ms`. Does not wait for its sync.
+pub(super) fn append_next(
+    writer: &Writer,
+    message: &MessageView,
+    due_ms: i64,
+) -> Result<AppendResult> {
+    writer.check()?;
+    let record = message.record();
+    let number = |name| record.property(name).and_then(|text| text.parse::<i64>().ok());
+    let lasts_ms = number(PROPERTY_EXPIRES)
+        .zip(number(PROPERTY_DELIVER_MS))
+        .map(|(end_ms, due_ms)| end_ms - due_ms);
+    let times = [
+        (PROPERTY_DELIVER_MS, Some(due_ms)),
+        (PROPERTY_DUE, Some(timer_interval(due_ms - 1))),
+        (PROPERTY_EXPIRES, lasts_ms.map(|lasts_ms| due_ms.saturating_add(lasts_ms))),
+        (PROPERTY_ROLLED, None),
+    ];
+    let times = times.map(|(name, ms)| (name, ms.map(i64::unsigned_abs)));
+    let properties = with_numbers(record.own_properties_raw(), &times);
+    let (topic, queue_id) = (record.topic(), record.queue_id());
+    let new_record = writer.builder.renewed(&record, &properties, &topic, queue_id)?;
+    let fields = RecordFields { born_timestamp_ms: None, ..*new_record.fields() };
+    let placed = writer.write_records(&[NewRecord::new(fields)?], &topic, queue_id, 1)?;
+    writer.after_async_append()?;
+    Ok(placed)
+}
+
+/// Writes a stored message to the log again, as an inner batch with one item.
+#[cold]
+fn write_as_batch(
+    writer: &Writer,
+    record: &RecordView<'_>,
+    topic: &str,
+    queue_id: i32,
+) -> Result<AppendResult> {
+    let mut items = Vec::new();
+    encode_batch_item(&mut items, record.flag(), record.body(), without_own_delay(record))?;
+    let shared = Message {
+        queue_id,
+        born_timestamp_ms: Some(record.born_timestamp_ms()),
+        born_host: Some(record.born_host()),
+        prepared_transaction_offset: !record.physical_offset().to_i64(),
+        ..Message::new(topic, b"")
+    };
+    writer.write_inner_batch(&writer.builder.for_taken(), &EncodedBatch { items: &items, shared })
+}

@@ -1,0 +1,96 @@
+//! Which delayed messages to list, and what is known of them.
+
+use std::collections::BinaryHeap;
+
+use crate::files::codec::properties::{PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY};
+use crate::log::commit_log::MessageView;
+
+/// Which delayed messages to list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DelayQuery<'a> {
+    /// The topic to which the messages will go. `None` for all topics.
+    pub topic: Option<&'a str>,
+    /// A key that the messages have, or their unique key (property `UNIQ_KEY`). `None` for all.
+    pub key: Option<&'a str>,
+    /// The most messages to return.
+    pub limit: usize,
+}
+
+impl Default for DelayQuery<'_> {
+    fn default() -> Self {
+        Self { topic: None, key: None, limit: 100 }
+    }
+}
+
+/// The delayed messages that wait.
+#[derive(Debug, Clone)]
+pub struct DelayedMessages {
+    /// How many wait.
+    pub count: u64,
+    /// Those that are due first.
+    pub first: Vec<DelayedMessage>,
+}
+
+/// A delayed message that waits.
+#[derive(Debug, Clone)]
+pub struct DelayedMessage {
+    /// When it is due, in milliseconds since 1970.
+    pub deliver_at_ms: i64,
+    /// The topic to which it will go.
+    pub topic: String,
+    /// The queue of this topic.
+    pub queue_id: i32,
+    /// The schedule of a recurring message, with its time zone. `None` if it comes once.
+    pub every: Option<String>,
+    /// The message in the topic where it waits.
+    pub message: MessageView,
+}
+
+/// The topic and the key of the messages to find.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Wanted<'a> {
+    pub(super) topic: Option<&'a str>,
+    pub(super) key: Option<&'a str>,
+}
+
+impl Wanted<'_> {
+    pub(super) fn is_all(&self) -> bool {
+        self.topic.is_none() && self.key.is_none()
+    }
+
+    pub(super) fn has(&self, message: &MessageView) -> bool {
+        let record = message.record();
+        let is = |name, value: &str| record.property(name).is_some_and(|found| found == value);
+        self.topic.is_none_or(|topic| is(PROPERTY_REAL_TOPIC, topic))
+            && self.key.is_none_or(|key| {
+                is(PROPERTY_UNIQUE_KEY, key) || record.keys().iter().any(|known| known == key)
+            })
+    }
+}
+
+/// The number of waiting messages, and the due times and physical offsets of the first ones.
+#[derive(Debug, Default)]
+pub(crate) struct DelayedList {
+    pub(crate) count: u64,
+    first: BinaryHeap<(i64, u64)>,
+}
+
+impl DelayedList {
+    pub(super) fn add(&mut self, due_ms: i64, offset: u64, limit: usize) {
+        self.count += 1;
+        self.first.push((due_ms, offset));
+        if self.first.len() > limit {
+            self.first.pop();
+        }
+    }
+
+    /// Whether no message that is due at `due_ms` or later can be one of the first.
+    pub(super) fn has_first(&self, limit: usize, due_ms: i64) -> bool {
+        self.first.len() >= limit && self.first.peek().is_none_or(|(last, _)| *last <= due_ms)
+    }
+
+    /// The first ones, in order.
+    pub(crate) fn into_first(self) -> Vec<(i64, u64)> {
+        self.first.into_sorted_vec()
+    }
+}

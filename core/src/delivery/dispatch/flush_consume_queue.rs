@@ -1,0 +1,145 @@
+//! `FlushConsumeQueueService`: syncs the consume queues, and then updates the checkpoint.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::{DispatchSnapshot, Dispatcher};
+use crate::files::mapped::MappedFileQueue;
+use crate::indexes::consume_queue::ConsumeQueues;
+use crate::indexes::index::Index;
+use crate::log::checkpoint::CheckpointFile;
+use crate::runtime::error::Result;
+use crate::runtime::service::{ServiceThread, Signal};
+
+/// After a sync, the service pauses at least this many times as long as the sync took.
+const REST_PER_WORK: u32 = 9;
+
+/// The parts of a store that the service uses.
+#[derive(Debug)]
+pub(crate) struct QueueFlusher {
+    pub(crate) log: Arc<MappedFileQueue>,
+    pub(crate) queues: Arc<ConsumeQueues>,
+    pub(crate) index: Option<Arc<Index>>,
+    pub(crate) dispatcher: Arc<Dispatcher>,
+    pub(crate) checkpoint: Arc<CheckpointFile>,
+    /// The last state with synced queues, if the checkpoint does not have it yet. It must wait
+    /// until the log is durable that far.
+    pub(crate) synced: Mutex<Option<DispatchSnapshot>>,
+    /// The position in the checkpoint. Every record before it is in a durable queue.
+    pub(crate) noted: AtomicU64,
+    /// Held while queue files are synced or removed. Otherwise a sync could miss a file, for
+    /// example one that another thread is still syncing.
+    pub(crate) files: Mutex<()>,
+}
+
+impl QueueFlusher {
+    /// Syncs everything that was dispatched, and updates the checkpoint as far as the log is
+    /// durable.
+    pub(crate) fn flush(&self) -> Result<()> {
+        let _one_at_a_time = self.files.lock();
+        if self.queues.sync_failure().is_some() {
+            return Ok(());
+        }
+        let earlier = self.synced.lock().take();
+        self.note(earlier).inspect_err(|_| *self.synced.lock() = earlier)?;
+        if self.synced.lock().is_some() {
+            // The log is not durable up to this state. Keep it: if each call took a newer state,
+            // the log might never be durable up to that one, either.
+            return Ok(());
+        }
+        // `None` if a batch is partly written. The dispatcher wakes this service again after it.
+        let Some(snapshot) = self.dispatcher.snapshot() else {
+            return Ok(());
+        };
+        self.queues.sync()?;
+        // If the checkpoint cannot be updated now, the service tries again later.
+        self.note(Some(snapshot)).inspect_err(|_| *self.synced.lock() = Some(snapshot))
+    }
+
+    fn note(&self, snapshot: Option<DispatchSnapshot>) -> Result<()> {
+        let Some(snapshot) = snapshot else {
+            return Ok(());
+        };
+        let durable = self.log.durable().get();
+        if durable < snapshot.position {
+            *self.synced.lock() = Some(snapshot);
+            return self.checkpoint.note_durable(durable);
+        }
+        debug_assert!(self.noted() <= snapshot.position, "the queues were durable further");
+        self.checkpoint.update(|fields, notes| {
+            debug_assert!(notes.durable_offset <= durable, "the log was durable further");
+            fields.logics_msg_timestamp_ms = self.rebuilt_from(snapshot.timestamp_ms);
+            fields.physic_msg_timestamp_ms =
+                fields.physic_msg_timestamp_ms.max(snapshot.timestamp_ms);
+            notes.durable_offset = durable;
+            notes.dispatched_offset = snapshot.position;
+            notes.queues = snapshot.queues;
+            notes.index_end = snapshot.index_end.unwrap_or(u64::MAX);
+            if let Some(forced) = self.index.as_ref().and_then(|index| index.forced_timestamp_ms())
+            {
+                fields.index_msg_timestamp_ms = forced;
+            }
+        })?;
+        self.noted.store(snapshot.position, Ordering::Release);
+        Ok(())
+    }
+
+    /// The position up to which the queues are durable according to the checkpoint.
+    pub(crate) fn noted(&self) -> u64 {
+        self.noted.load(Ordering::Acquire)
+    }
+
+    /// Removes the queue and index files that only point to records before the beginning of the
+    /// log.
+    pub(crate) fn remove_before(&self, log_min: u64) -> Result<()> {
+        let _one_at_a_time = self.files.lock();
+        let mut gone = 0;
+        let removed = self.queues.remove_before(log_min, self.noted(), &mut gone);
+        // Do this even if some files could not be removed. If the checkpoint counts a file that is
+        // gone, the next recovery builds all queues again.
+        if gone > 0 {
+            if let Some(snapshot) = &mut *self.synced.lock() {
+                snapshot.queues.files = snapshot.queues.files.saturating_sub(gone);
+            }
+            self.checkpoint.update(|_, notes| {
+                notes.queues.files = notes.queues.files.saturating_sub(gone);
+            })?;
+        }
+        removed?;
+        self.index.as_ref().map_or(Ok(0), |index| index.remove_before(log_min)).map(|_| ())
+    }
+
+    /// The time from which RocketMQ must dispatch again after a crash, if the queues are synced up
+    /// to `timestamp_ms`. RocketMQ then drops the newest index file, and must find all of its keys
+    /// again.
+    pub(crate) fn rebuilt_from(&self, timestamp_ms: i64) -> i64 {
+        let index_begin = self.index.as_ref().and_then(|index| index.newest_begin_ms());
+        index_begin.map_or(timestamp_ms, |begin| begin.min(timestamp_ms))
+    }
+
+    /// Whether the queues are synced further than the checkpoint says.
+    fn is_behind(&self) -> bool {
+        self.synced.lock().is_some()
+    }
+}
+
+/// Starts the service. Dispatched records are in durable queues about `interval` after `signal` was
+/// woken.
+///
+/// If it panics, the queues can be built again from the log. Only the checkpoint is out of date.
+pub(crate) fn start_flush_consume_queue(
+    flusher: Arc<QueueFlusher>,
+    interval: Duration,
+    signal: Arc<Signal>,
+) -> Result<ServiceThread> {
+    let failure = "consume queues cannot be made durable";
+    ServiceThread::start_periodic("cairn-flush-cq", signal, interval, failure, move |signal| {
+        let begin = Instant::now();
+        let outcome = flusher.flush();
+        signal.rest((begin.elapsed() * REST_PER_WORK).saturating_sub(interval));
+        outcome.map(|()| flusher.is_behind())
+    })
+}

@@ -1,0 +1,262 @@
+//! Reads records for the dispatcher, on the same thread or on another one that reads ahead.
+
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+
+use super::{DispatchParts, Dispatcher, MAX_BATCH_RECORDS};
+use crate::files::codec::light_queue::light_places;
+use crate::files::codec::properties::{PROPERTY_KEYS, PROPERTY_TAGS, PROPERTY_UNIQUE_KEY};
+use crate::files::codec::record::{CrcCheck, sys_flag};
+use crate::files::codec::{QueueKind, RecordView, java_hash};
+use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, MAX_INDEX, Unit};
+use crate::indexes::index::{IndexRecord, Keyed};
+use crate::log::commit_log::{LogItem, Walk};
+use crate::runtime::error::{Error, Result};
+use crate::sys::without_signals;
+use crate::types::names::SCHEDULE_TOPIC;
+use crate::types::status::Status;
+
+/// The most batches that are read ahead.
+const MAX_BATCHES_AHEAD: usize = 4;
+/// The fewest bytes for which a thread is started to read ahead.
+const LEAST_BYTES_AHEAD: u64 = 8 << 20;
+
+/// The queue units and index keys of some records.
+#[derive(Debug, Default)]
+pub(super) struct DispatchBatch {
+    /// The beginning of the first record.
+    pub(super) begin: u64,
+    /// The end of the last record.
+    pub(super) end: u64,
+    /// The store time of the last record. `None` without a record.
+    pub(super) timestamp_ms: Option<i64>,
+    /// The store time of the first record.
+    pub(super) oldest_ms: Option<i64>,
+    pub(super) records: u64,
+    /// In the order of the log.
+    pub(super) units: Vec<Unit>,
+    /// The queues of the units. Each has those up to this index in `units`. Units that follow each
+    /// other often have the same queue, which is then locked and counted once for them.
+    pub(super) runs: Vec<(Arc<ConsumeQueue>, usize)>,
+    /// In the order of the log.
+    pub(super) keys: Vec<Keyed>,
+}
+
+impl DispatchBatch {
+    /// Adds a unit to a queue, which is created if it is new. Returns false if there can be no such
+    /// queue.
+    #[inline]
+    fn add(
+        &mut self,
+        queues: &ConsumeQueues,
+        (topic, queue_id): (&[u8], i32),
+        kind: QueueKind,
+        unit: Unit,
+    ) -> bool {
+        let end = self.units.len() + 1;
+        match self.runs.last_mut() {
+            Some((last, last_end))
+                if last.queue_id() == queue_id && last.topic().as_bytes() == topic =>
+            {
+                *last_end = end;
+            }
+            _ => {
+                let topic = std::str::from_utf8(topic).ok();
+                let Some(queue) = topic.and_then(|topic| queues.queue(topic, queue_id, kind))
+                else {
+                    return false;
+                };
+                self.runs.push((queue, end));
+            }
+        }
+        self.units.push(unit);
+        true
+    }
+}
+
+/// Reads records and collects their units and keys.
+#[derive(Debug, Default)]
+pub(super) struct Reader {
+    /// Records below this offset also go to their light queues. They were in the log when the store
+    /// was opened. Only RocketMQ assigns queue offsets in light queues.
+    pub(super) light_queues_below: u64,
+}
+
+impl Reader {
+    /// Reads the next records below `limit` into an empty batch. A damaged record ends the batch.
+    /// It is an error only if it is the first record.
+    pub(super) fn read(
+        &self,
+        parts: &DispatchParts,
+        begin: u64,
+        limit: u64,
+        batch: &mut DispatchBatch,
+    ) -> Result<()> {
+        (batch.begin, batch.end, batch.timestamp_ms) = (begin, begin, None);
+        (batch.oldest_ms, batch.records) = (None, 0);
+        let mut walk = Walk::new(&parts.log, begin, CrcCheck::Skip);
+        for _ in 0..MAX_BATCH_RECORDS {
+            let take = |record: &RecordView<'_>| {
+                (record.end_offset().get() <= limit).then(|| self.take(parts, record, batch))
+            };
+            let found = if walk.position() < limit { walk.visit(take) } else { break };
+            match found {
+                LogItem::Record(None) => break,
+                LogItem::Record(Some(())) | LogItem::Blank(..) => {}
+                LogItem::Free | LogItem::Damaged(_) if batch.end > begin => break,
+                LogItem::Free => {
+                    return Err(Error::new(Status::Corruption, "a record is missing")
+                        .at_offset(walk.position()));
+                }
+                LogItem::Damaged(error) => return Err(error),
+            }
+            batch.end = walk.position();
+        }
+        if batch.end == begin {
+            let what = "the log ends inside a record";
+            return Err(Error::new(Status::Internal, what).at_offset(limit));
+        }
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn take(&self, parts: &DispatchParts, record: &RecordView<'_>, batch: &mut DispatchBatch) {
+        batch.timestamp_ms = Some(record.store_timestamp_ms());
+        batch.oldest_ms = batch.oldest_ms.or(batch.timestamp_ms);
+        batch.records += 1;
+        // Most records have neither keys nor a tag.
+        let has_properties = !record.own_properties_raw().is_empty();
+        if parts.index.is_some() && has_properties {
+            index_keys(record, &mut batch.keys);
+        }
+        if !record.is_queued() {
+            return;
+        }
+        let unit = Unit {
+            index: record.queue_offset().get(),
+            messages: record.message_count(),
+            physical_offset: record.physical_offset().get(),
+            size_bytes: record.size_bytes(),
+            tags_code: tags_code(parts, record, has_properties),
+            store_timestamp_ms: Some(record.store_timestamp_ms()),
+        };
+        let queue = (record.topic_bytes(), record.queue_id());
+        if unit.index > MAX_INDEX || !batch.add(&parts.queues, queue, record.queue_kind(), unit) {
+            tracing::warn!(
+                offset = %record.physical_offset(), topic = ?record.topic(), index = unit.index,
+                queue_id = record.queue_id(), "a record names an impossible queue or queue offset"
+            );
+            return;
+        }
+        if has_properties && unit.physical_offset < self.light_queues_below {
+            for place in light_places(record).iter().filter(|place| place.index <= MAX_INDEX) {
+                let unit = Unit { index: place.index, messages: 1, ..unit };
+                let queue = (place.topic.as_bytes(), place.queue_id);
+                batch.add(&parts.queues, queue, QueueKind::Simple, unit);
+            }
+        }
+    }
+}
+
+/// The tags code of a unit: the hash of the tag. For a delayed message, the time of its delivery.
+fn tags_code(parts: &DispatchParts, record: &RecordView<'_>, has_properties: bool) -> i64 {
+    if record.topic_bytes() == SCHEDULE_TOPIC.as_bytes()
+        && let Some(due_ms) = parts.delays.due_ms(record)
+    {
+        return due_ms;
+    }
+    if !has_properties {
+        return 0;
+    }
+    let tag = record.properties().find(PROPERTY_TAGS).filter(|tag| !tag.is_empty());
+    tag.map_or(0, |tag| i64::from(java_hash(&String::from_utf8_lossy(tag))))
+}
+
+fn index_record<'a>(record: &RecordView<'a>) -> IndexRecord<'a> {
+    IndexRecord {
+        topic: record.topic(),
+        unique_key: record.property(PROPERTY_UNIQUE_KEY),
+        keys: record.property(PROPERTY_KEYS).unwrap_or_default(),
+        physical_offset: record.physical_offset().get(),
+        store_timestamp_ms: record.store_timestamp_ms(),
+    }
+}
+
+/// Adds the keys under which the index finds a record.
+pub(crate) fn index_keys(record: &RecordView<'_>, into: &mut Vec<Keyed>) {
+    let transaction = record.sys_flag() & sys_flag::TRANSACTION_TYPE;
+    if transaction != sys_flag::TRANSACTION_ROLLBACK && has_keys(record) {
+        index_record(record).keyed(into);
+    }
+}
+
+fn has_keys(record: &RecordView<'_>) -> bool {
+    let names = [PROPERTY_UNIQUE_KEY, PROPERTY_KEYS];
+    record.properties().any(|(name, value)| {
+        !value.is_empty() && names.iter().any(|wanted| wanted.as_bytes() == name)
+    })
+}
+
+impl Dispatcher {
+    /// Dispatches everything below `limit`. If there is much to read, another thread reads ahead.
+    /// After each batch, `progress` gets the position, without any lock. No other thread may
+    /// dispatch meanwhile.
+    pub(crate) fn catch_up(&self, limit: u64, mut progress: impl FnMut(u64)) -> Result<()> {
+        let from = {
+            let mut work = self.work.lock();
+            work.reader.light_queues_below = limit;
+            work.position
+        };
+        let has_one_core =
+            || std::thread::available_parallelism().is_ok_and(|cores| cores.get() == 1);
+        let alone = limit.saturating_sub(from) < LEAST_BYTES_AHEAD || has_one_core();
+        std::thread::scope(|scope| {
+            let (sender, ahead) = sync_channel(MAX_BATCHES_AHEAD);
+            let thread = std::thread::Builder::new().name("cairn-recover".to_owned());
+            let reading = if alone {
+                drop(sender);
+                None
+            } else {
+                let read = move || self.read_ahead(from, limit, &sender);
+                without_signals(|| thread.spawn_scoped(scope, read)).ok()
+            };
+            let outcome = self.dispatch_read(limit, &ahead, &mut progress);
+            // The thread ends when the receiver of its batches is gone.
+            drop(ahead);
+            if reading.is_some_and(|reading| reading.join().is_err()) {
+                tracing::error!("the thread that read the log ahead panicked");
+            }
+            outcome
+        })
+    }
+
+    fn read_ahead(&self, from: u64, limit: u64, sender: &SyncSender<Result<DispatchBatch>>) {
+        let reader = Reader { light_queues_below: limit };
+        let mut position = from;
+        while position < limit {
+            let mut batch = DispatchBatch::default();
+            let read = reader.read(&self.parts, position, limit, &mut batch);
+            position = batch.end;
+            let last = read.is_err();
+            if sender.send(read.map(|()| batch)).is_err() || last {
+                return;
+            }
+        }
+    }
+
+    fn dispatch_read(
+        &self,
+        limit: u64,
+        ahead: &Receiver<Result<DispatchBatch>>,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<()> {
+        while self.dispatched.get() < limit {
+            // If reading ahead failed, `run` reads the batch again and saves the error.
+            let batch = ahead.recv().ok().and_then(Result::ok);
+            self.run(self.work.lock(), limit, batch)?;
+            progress(self.dispatched.get());
+        }
+        self.parts.queues.warn_of_skipped();
+        Ok(())
+    }
+}

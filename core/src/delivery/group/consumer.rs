@@ -1,0 +1,158 @@
+//! Consumers of a group.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::delivery::Delivery;
+use super::wake::Polled;
+use crate::runtime::error::Result;
+use crate::types::offset::QueueOffset;
+use crate::types::status::Status;
+
+/// A consumer of a group, which the program asks for messages.
+///
+/// Several threads can use it. Dropping it leaves the group, as [`Consumer::close`] does.
+#[derive(Debug)]
+pub struct Consumer(Arc<dyn Member>);
+
+/// Declares the methods of a consumer once: those that programs call, and those of the member.
+macro_rules! methods {
+    ($($(#[$attribute:meta])* $name:ident($($argument:ident: $type:ty),*) -> $result:ty;)*) => {
+        impl Consumer {$(
+            $(#[$attribute])*
+            pub fn $name(&self, $($argument: $type),*) -> $result {
+                self.0.$name($($argument),*)
+            }
+        )*}
+
+        /// A member of a group, in the process that writes to the store or in another one.
+        pub(crate) trait Member: std::fmt::Debug + Send + Sync {
+            $(fn $name(&self, $($argument: $type),*) -> $result;)*
+            /// Ends all polls, also later ones. Messages in hand can still be acknowledged.
+            fn stop_polls(&self);
+        }
+    };
+}
+
+impl Consumer {
+    pub(crate) fn new(member: Arc<dyn Member>) -> Self {
+        Self(member)
+    }
+
+    /// Ends all polls, also later ones. Messages in hand can still be acknowledged.
+    pub(super) fn stop_polls(&self) {
+        self.0.stop_polls();
+    }
+
+    /// Whether this is a copy in a child made by `fork`.
+    pub(super) fn is_in_child(&self) -> bool {
+        self.check_store().is_err_and(|error| error.status() == Status::Forked)
+    }
+}
+
+methods! {
+    /// The name of the group.
+    #[must_use]
+    group() -> &str;
+
+    /// The queues that this consumer has at present: topic and queue id.
+    #[must_use]
+    assigned() -> Vec<(String, i32)>;
+
+    /// Returns messages of one of the consumer's queues, at most `max_messages`. Waits if there are
+    /// none. Empty if the time runs out, or if the consumer or the store is closed meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// A queue that cannot be read keeps nobody from the messages of other queues: its error is
+    /// returned when there are none.
+    ///
+    /// - [`Status::StoreClosed`], [`Status::Forked`]: the store was closed, or it belongs to the
+    ///   parent of this process.
+    /// - [`Status::Corruption`]: a message is damaged, or the queue points to something else.
+    /// - [`Status::DispatchBlocked`]: new messages do not get to their queues.
+    /// - [`Status::Io`], [`Status::TooManyOpenFiles`]: a queue file cannot be read.
+    /// - [`Status::WrongFileSize`], [`Status::Io`]: another program shortened the log file, or its
+    ///   device fails.
+    poll(max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>>;
+
+    /// Returns messages as [`Consumer::poll`] does. If there are none, returns a future to wait for
+    /// them without a thread. The call itself waits for nothing but reads of other threads.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Consumer::poll`], and [`Status::StoreClosed`]: the consumer was closed, or the
+    /// store is about to close.
+    poll_async(max_messages: usize) -> Result<Polled>;
+
+    /// Marks a message as done. Returns false if the consumer no longer has it in hand, because it
+    /// timed out or was acknowledged before, or if the store was closed.
+    acknowledge(delivery: &Delivery) -> bool;
+
+    /// Hands a message out again later, because it could not be processed now.
+    ///
+    /// - With [`ConsumeOrder::Concurrent`], it goes to the retry topic of the group. It comes back
+    ///   after a delay that grows with each try.
+    /// - With [`ConsumeOrder::Orderly`], its queue pauses for `suspend_queue_ms` and then goes on
+    ///   with this message.
+    /// - After `max_reconsume_times` tries, it goes to the dead-letter topic of the group.
+    /// - With [`ConsumeMode::Broadcasting`], it is dropped.
+    ///
+    /// Returns false if the consumer no longer has the message in hand.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::append`](crate::Store::append): the message cannot be appended to the
+    /// retry or dead-letter topic. It stays in hand.
+    retry_later(delivery: &Delivery) -> Result<bool>;
+
+    /// Like [`Consumer::retry_later`], for the messages of one call of a listener. If a message
+    /// cannot be appended, the group gets it again after a pause.
+    #[doc(hidden)]
+    retry_all_later(deliveries: &[Delivery]) -> Result<()>;
+
+    /// Hands a message out again at once, as if this consumer had never had it. Use this if the
+    /// program is stopped while it works on the message: this is no failed try.
+    ///
+    /// With [`ConsumeOrder::Orderly`], the later messages of the queue that this consumer has in
+    /// hand are handed out again, too.
+    ///
+    /// Returns false if the consumer no longer has the message in hand.
+    give_back(delivery: &Delivery) -> bool;
+
+    /// Writes the committed queue offsets of all groups, and syncs them. The store does this by
+    /// itself within `flush_consumer_offset_interval_ms`. Messages that were appended before are
+    /// durable then, too.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::Io`], [`Status::DiskFull`]: the file cannot be written.
+    /// - [`Status::StoreClosed`], [`Status::Forked`]: the store was closed, or it belongs to the
+    ///   parent of this process.
+    commit() -> Result<()>;
+
+    /// Goes on at another queue offset, before or after the present one. Returns false if this
+    /// consumer does not have the queue, or if the offset is after the end of the queue.
+    seek(topic: &str, queue_id: i32, offset: QueueOffset) -> bool;
+
+    /// Leaves the group and ends all polls. Other consumers get the messages that this one has in
+    /// hand.
+    close() -> ();
+
+    /// Whether the consumer was closed.
+    #[must_use]
+    is_closed() -> bool;
+
+    /// Whether the consumer gets no more messages. While the store closes, messages in hand can
+    /// still be acknowledged.
+    #[must_use]
+    is_at_end() -> bool;
+
+    /// Whether the store of the consumer can be used, for calls that do not tell.
+    ///
+    /// # Errors
+    ///
+    /// Only those of every method of [`Store`](crate::Store).
+    #[doc(hidden)]
+    check_store() -> Result<()>;
+}

@@ -1,0 +1,591 @@
+//! The groups of an open store, and the files with their offsets.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::ThreadId;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::options::{ConsumeMode, ConsumerOptions, StartFrom};
+use super::position::{MemberId, Position};
+use super::state::{GroupState, Joining, Moved, QueueKey};
+use crate::delivery::read::{Reading, TimeBoundary};
+use crate::files::codec::pop::pop_retry_topics;
+use crate::files::mapped::MappedFileQueue;
+use crate::files::state::consumer_offsets::LiveOffsets;
+use crate::files::state::{ConsumerOffsets, Topics};
+use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues};
+use crate::log::flush::FlushService;
+use crate::log::writer::{Registry, Writer};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{ServiceThread, Signal};
+use crate::runtime::watermark::Watermark;
+use crate::sys::sync::Condvar;
+use crate::types::names::{LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX};
+use crate::types::offset::QueueOffset;
+use crate::types::status::Status;
+
+/// One group, shared by its members.
+#[derive(Debug)]
+pub(super) struct Group {
+    pub(super) name: Arc<str>,
+    /// Whether the store keeps its offsets.
+    keeps_offsets: bool,
+    pub(super) state: Mutex<GroupState>,
+    /// Notified when a thread has read a queue.
+    pub(super) read_ended: Condvar,
+    /// The generation of the state, for tasks that wait for its next change.
+    pub(super) changed: Arc<Watermark>,
+}
+
+/// How far a group has consumed one queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupProgress {
+    /// The topic.
+    pub topic: String,
+    /// The queue.
+    pub queue_id: i32,
+    /// The queue offset at which the group goes on.
+    pub committed: QueueOffset,
+    /// The queue offset of the queue's first message.
+    pub min_offset: QueueOffset,
+    /// The queue offset after the queue's last message.
+    pub max_offset: QueueOffset,
+}
+
+impl GroupProgress {
+    /// The number of messages in the queue that the group has not consumed.
+    #[must_use]
+    pub fn lag(&self) -> u64 {
+        let from = self.committed.max(self.min_offset);
+        self.max_offset.get().saturating_sub(from.get())
+    }
+}
+
+/// Syncs the log before offsets are saved, because saved offsets must not be ahead of the log.
+#[derive(Debug)]
+pub(crate) struct LogSync {
+    pub(crate) log: Arc<MappedFileQueue>,
+    pub(crate) flush: Arc<dyn FlushService>,
+}
+
+impl LogSync {
+    fn sync(&self) -> Result<()> {
+        if self.log.durable().get() >= self.log.published() {
+            return Ok(());
+        }
+        self.flush.request_flush().wait(None).unwrap_or(Ok(()))
+    }
+}
+
+/// The groups that have members, by name.
+type Active = HashMap<String, Arc<Group>>;
+
+/// The groups and topics of an open store, and their files.
+#[derive(Debug)]
+pub(crate) struct Groups {
+    /// The offsets that are in the file, or will be after its next write. [`Groups::offset`]
+    /// returns newer ones for groups with members.
+    pub(crate) offsets: ConsumerOffsets,
+    /// What survives the end of the process. `None` if only what is in the file survives.
+    live: Option<LiveOffsets>,
+    topics: Arc<Topics>,
+    queues: Arc<ConsumeQueues>,
+    log: LogSync,
+    /// The groups that have members. Lock this before the state of a group.
+    active: Mutex<Active>,
+    signal: Arc<Signal>,
+    is_ending: AtomicBool,
+    /// Threads that close the store.
+    closers: Mutex<Vec<ThreadId>>,
+}
+
+impl Groups {
+    /// Lowers offsets that are after the end of their queue. A power cut can remove messages that
+    /// were consumed. New messages then get their queue offsets.
+    pub(crate) fn new(
+        offsets: ConsumerOffsets,
+        topics: Topics,
+        queues: Arc<ConsumeQueues>,
+        log: LogSync,
+    ) -> Self {
+        let (active, signal, closers) = (Mutex::default(), Arc::default(), Mutex::default());
+        let is_ending = AtomicBool::new(false);
+        let (live, topics) = (None, Arc::new(topics));
+        let groups =
+            Self { offsets, live, topics, queues, log, active, signal, is_ending, closers };
+        groups.fit_offsets();
+        groups
+    }
+
+    /// From now on, what groups acknowledge survives the end of the process. Call this when their
+    /// offsets are in the file.
+    pub(crate) fn start_live(&mut self, boot_id: Option<u64>) {
+        self.live = self.offsets.start_live(boot_id);
+    }
+
+    /// Lowers offsets that are after the end of their queue.
+    pub(crate) fn fit_offsets(&self) {
+        let end = |topic: &str, queue_id| {
+            self.queues.find(topic, queue_id).map_or(0, |queue| queue.range().end)
+        };
+        let (count, example) = self.offsets.fit(end);
+        if let Some(example) = example {
+            let what = "committed queue offsets were set back to the end of their queues";
+            tracing::warn!(count, example, "{what}");
+        }
+    }
+
+    /// The position of a group in a queue, if it goes on at `next`.
+    fn position(&self, group: &Group, topic: &str, queue_id: i32, next: u64) -> Position {
+        if !group.keeps_offsets {
+            return Position::new(next);
+        }
+        let done = self.offsets.done(&group.name, topic, queue_id);
+        let live = self.live.as_ref();
+        let live = live.and_then(|live| live.position(&group.name, topic, queue_id));
+        Position::resume(next, &done, live)
+    }
+
+    /// The settings of the topics. First adds all queues that have had a message.
+    pub(crate) fn topics(&self) -> &Topics {
+        self.add_to_topics(self.queues.all());
+        &self.topics
+    }
+
+    /// Gives a topic a fixed number of queues, and saves that durably. The cost does not depend on
+    /// the number of topics.
+    pub(crate) fn create_topic(&self, topic: &str, queue_count: u32) -> Result<()> {
+        self.add_to_topics(self.queues.of_topic(topic));
+        self.topics.fix_queue_count(topic, queue_count)?;
+        self.topics.save(topic)?;
+        self.changed();
+        Ok(())
+    }
+
+    /// Whether the messages of a topic have priorities.
+    pub(crate) fn has_priorities(&self, topic: &str) -> bool {
+        self.topics.priorities(topic).is_some()
+    }
+
+    /// Gives a topic priorities, and saves that durably. Members of groups see them at once.
+    pub(crate) fn create_priority_topic(&self, topic: &str, priorities: u32) -> Result<()> {
+        self.add_to_topics(self.queues.of_topic(topic));
+        self.topics.set_priorities(topic, priorities)?;
+        self.topics.save(topic)?;
+        self.changed();
+        for group in self.active.lock().values() {
+            let mut state = group.state.lock();
+            if state.has_begun(topic) && state.rank(topic) {
+                state.assign();
+                drop(state);
+                group.wake_tasks();
+            }
+        }
+        Ok(())
+    }
+
+    fn add_to_topics(&self, queues: Vec<Arc<ConsumeQueue>>) {
+        for queue in queues {
+            if queue.exists()
+                && !queue.topic().starts_with(LIGHT_QUEUE_PREFIX)
+                && let Err(error) =
+                    self.topics.ensure(queue.topic(), queue.queue_id(), queue.kind())
+            {
+                tracing::debug!(%error, topic = queue.topic(), "a topic's configuration differs");
+            }
+        }
+    }
+
+    /// The file with the topics, to which appends add queues.
+    pub(crate) fn registry(&self) -> Registry {
+        Registry { topics: Arc::clone(&self.topics), changed: Arc::clone(&self.signal) }
+    }
+
+    /// Wakes the service that saves offsets and topics.
+    pub(crate) fn changed(&self) {
+        self.signal.wakeup();
+    }
+
+    /// Adds a member to a group. For topics that are new to the group, saves where it begins before
+    /// any message is handed out. Otherwise the group would begin later if this process is killed,
+    /// and skip messages.
+    pub(super) fn join(
+        &self,
+        name: &str,
+        options: &ConsumerOptions,
+        wants: Joining,
+        (writer, reading): (&Writer, &Reading),
+    ) -> Result<(Arc<Group>, MemberId)> {
+        let keeps_offsets = options.mode == ConsumeMode::Clustering;
+        let made = || {
+            let (state, read_ended, changed) = (Mutex::default(), Condvar::new(), Arc::default());
+            Arc::new(Group { name: name.into(), keeps_offsets, state, read_ended, changed })
+        };
+        let mut active = self.active.lock();
+        // With broadcasting, each member is a group of its own.
+        let known = active.get(name).filter(|_| keeps_offsets).cloned();
+        let group = known.unwrap_or_else(made);
+        let mut state = group.state.lock();
+        let begun = self.begin(&group, &mut state, options, (writer, reading))?;
+        if keeps_offsets && state.is_empty() && self.offsets.is_mixed(name) {
+            state.expect_others(wants.topics.keys(), reading.clock.now());
+        }
+        let member = state.join(wants);
+        let without_queue = state.topics_without_queue(member);
+        drop(state);
+        active.insert(group.key(), Arc::clone(&group));
+        if !begun.is_empty() {
+            // Keep the lock, so that no other member gets messages before this is saved.
+            self.save_begun(name, &begun, &active);
+        }
+        drop(active);
+        if let [topic, ..] = &without_queue[..] {
+            let what = "a consumer gets no messages, because the others of its group have all \
+                        queues of the topic; create_topic gives it more";
+            tracing::warn!(group = name, topic, topics = without_queue.len(), "{what}");
+        }
+        let skips: Vec<_> = begun.iter().filter(|(_, skipped)| *skipped > 0).collect();
+        if let [(topic, _), ..] = &skips[..] {
+            let what =
+                "a new group skips the messages that are there; start_from = first gets them";
+            let skipped: u64 = skips.iter().map(|(_, skipped)| skipped).sum();
+            tracing::warn!(group = name, topic, skipped, topics = skips.len(), "{what}");
+        }
+        Ok((group, member))
+    }
+
+    /// Saves where a group begins. Syncs the log up to there first. Otherwise a power cut could
+    /// remove its end, and the group would skip the messages that are appended there later.
+    fn save_begun(&self, group: &str, begun: &[(String, u64)], active: &Active) {
+        let saved = if self.offsets.is_large() {
+            // Writing all offsets would take longer with each new group.
+            let topics = begun.iter().map(|(topic, _)| topic);
+            self.log.sync().and_then(|()| self.offsets.save_begun(group, topics))
+        } else {
+            self.collect_from(active);
+            self.write()
+        };
+        if let Err(error) = saved {
+            tracing::warn!(%error, group, "the start of a group cannot be written");
+        }
+        self.changed();
+    }
+
+    /// Finds where the group begins with topics to which no member subscribes yet. Returns the
+    /// topics that the group never consumed, each with the number of messages that it skips.
+    fn begin(
+        &self,
+        group: &Group,
+        state: &mut GroupState,
+        options: &ConsumerOptions,
+        source: (&Writer, &Reading),
+    ) -> Result<Vec<(String, u64)>> {
+        let mut new = Vec::new();
+        for topic in options.subscriptions.keys() {
+            if state.has_begun(topic) {
+                continue;
+            }
+            let (starts, skipped) = self.starts(group, topic, options.start_from, source)?;
+            for (queue_id, next) in starts {
+                let position = self.position(group, topic, queue_id, next);
+                state.add_queue((topic.clone(), queue_id), position);
+            }
+            state.begin(topic);
+            if self.has_priorities(topic) {
+                state.rank(topic);
+            }
+            if group.keeps_offsets && !self.offsets.has_begun(&group.name, topic) {
+                // Copy the offsets first, because another thread may write the file between the two
+                // calls.
+                self.take_offsets(group, state);
+                self.offsets.begin(&group.name, topic);
+                new.push((topic.clone(), skipped));
+            }
+        }
+        Ok(new)
+    }
+
+    /// Where a group begins with each queue of a topic, and how many messages it skips.
+    fn starts(
+        &self,
+        group: &Group,
+        topic: &str,
+        start_from: StartFrom,
+        (writer, reading): (&Writer, &Reading),
+    ) -> Result<(Vec<(i32, u64)>, u64)> {
+        let keeps_offsets = group.keeps_offsets;
+        let has_begun = keeps_offsets && self.offsets.has_begun(&group.name, topic);
+        let start_from = match topic.starts_with(RETRY_TOPIC_PREFIX) {
+            true => StartFrom::First,
+            false => start_from,
+        };
+        let mut skipped = 0;
+        let mut starts = Vec::new();
+        for (queue_id, range) in self.ranges_of(writer, topic) {
+            let (first, end) = (range.start.get(), range.end.get());
+            let kept = self.offsets.get(&group.name, topic, queue_id).filter(|_| keeps_offsets);
+            let start = match (kept, start_from) {
+                (Some(kept), _) => kept.get(),
+                // The queue was created after the group had begun with this topic.
+                (None, _) if has_begun => 0,
+                (None, StartFrom::First) => first,
+                (None, StartFrom::Last) => {
+                    skipped += end.saturating_sub(first);
+                    end
+                }
+                (None, StartFrom::Timestamp(time_ms)) => self
+                    .queues
+                    .find(topic, queue_id)
+                    .map(|queue| reading.offset_at_time(&queue, time_ms, TimeBoundary::Lower))
+                    .transpose()?
+                    .unwrap_or(0),
+            };
+            starts.push((queue_id, start));
+        }
+        Ok((starts, skipped))
+    }
+
+    /// The queues of a topic. Their ranges include messages that are not dispatched yet.
+    pub(crate) fn ranges_of(&self, writer: &Writer, topic: &str) -> Vec<(i32, Range<QueueOffset>)> {
+        let mut ranges: BTreeMap<_, _> = self.queues.ranges_of(topic).into_iter().collect();
+        for (queue_id, next) in writer.topics.next_offsets(topic) {
+            if next > 0 {
+                let range = ranges.entry(queue_id).or_default();
+                range.end = range.end.max(QueueOffset::new(next));
+            }
+        }
+        ranges.into_iter().collect()
+    }
+
+    /// Adds queues that the group does not know yet. It reads them from their first message on,
+    /// because it is older than they are.
+    pub(super) fn find_queues(&self, group: &Group) {
+        let mut state = group.state.lock();
+        let mut found = false;
+        for topic in state.topics() {
+            for queue_id in self.queues.numbers(&topic) {
+                let queue: QueueKey = (topic.clone(), queue_id);
+                if !state.knows(&queue) {
+                    let kept = self.offsets.get(&group.name, &topic, queue_id);
+                    let kept = kept.filter(|_| group.keeps_offsets).map_or(0, QueueOffset::get);
+                    state.add_queue(queue, self.position(group, &topic, queue_id, kept));
+                    found = true;
+                }
+            }
+        }
+        if found {
+            state.assign();
+        }
+    }
+
+    /// Removes a member. A group without members is dropped from memory. Its next member goes on at
+    /// the saved offsets.
+    pub(super) fn leave(&self, group: &Group, member: MemberId, now: Instant) {
+        let mut active = self.active.lock();
+        let mut state = group.state.lock();
+        state.leave(member, now);
+        self.take_offsets(group, &mut state);
+        if state.is_empty() {
+            active.remove(&group.key());
+        }
+        drop((state, active));
+        self.changed();
+    }
+
+    /// The topics with retries of POP consumption that members with these topics get, too. The
+    /// group has a committed offset in each of them, because the broker stores one with the first
+    /// retry.
+    pub(super) fn pop_retry_topics<'t>(
+        &self,
+        group: &str,
+        topics: impl Iterator<Item = &'t String>,
+    ) -> Vec<String> {
+        topics
+            .flat_map(|topic| pop_retry_topics(group, topic))
+            .filter(|retry_topic| self.offsets.has(group, retry_topic))
+            .collect()
+    }
+
+    fn take_offsets(&self, group: &Group, state: &mut GroupState) {
+        if group.keeps_offsets {
+            if state.is_mixed() {
+                self.offsets.note_mixed(&group.name);
+            }
+            for Moved { key, next, done } in state.take_moved() {
+                self.offsets.keep(&group.name, &key.0, key.1, QueueOffset::new(next), done);
+            }
+        }
+    }
+
+    /// Copies the offsets that have changed from the groups with members.
+    pub(crate) fn collect(&self) {
+        self.collect_from(&self.active.lock());
+    }
+
+    fn collect_from(&self, active: &Active) {
+        for group in active.values() {
+            self.take_offsets(group, &mut group.state.lock());
+        }
+    }
+
+    /// The groups that have offsets.
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.collect();
+        self.offsets.groups()
+    }
+
+    /// Forgets a group without members. Returns whether it was known.
+    pub(crate) fn delete(&self, group: &str) -> Result<bool> {
+        let active = self.active.lock();
+        if active.contains_key(group) {
+            return Err(Error::new(Status::InvalidArgument, "the group has consumers")
+                .advise("close them first"));
+        }
+        let was_known = self.offsets.remove_group(group);
+        if let Some(live) = &self.live {
+            live.forget(group);
+        }
+        drop(active);
+        self.persist()?;
+        Ok(was_known)
+    }
+
+    /// The queue offset at which a group goes on.
+    pub(crate) fn offset(&self, group: &str, topic: &str, queue_id: i32) -> Option<QueueOffset> {
+        if let Some(group) = self.active.lock().get(group) {
+            self.take_offsets(group, &mut group.state.lock());
+        }
+        self.offsets.get(group, topic, queue_id)
+    }
+
+    /// Sets the queue offset at which a group goes on. If it has members, they go back to it.
+    pub(crate) fn set_offset(&self, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) {
+        let active = self.active.lock();
+        // This comes first, because a member may find the queue at this moment.
+        self.offsets.reset(group, topic, queue_id, offset);
+        let known = active.get(group).cloned();
+        let mut state = known.as_ref().map(|group| group.state.lock());
+        let queue = (topic.to_owned(), queue_id);
+        let place = state.as_ref().and_then(|state| state.place(&queue));
+        if let (Some(state), Some(place)) = (&mut state, place) {
+            state.change(place, |position| position.store(offset.get()));
+        } else if let Some(live) = &self.live
+            && let Some(live) = live.position(group, topic, queue_id)
+        {
+            // No member has read the queue, but earlier ones may have left a position.
+            live.set(offset.get());
+        }
+        if let (Some(group), Some(state)) = (&known, &mut state) {
+            self.take_offsets(group, state);
+        }
+        drop((state, active));
+        if let Some(group) = known {
+            group.wake_tasks();
+        }
+        self.changed();
+    }
+
+    /// Saves offsets and topics durably if they changed. Syncs the log first. Otherwise offsets
+    /// could survive a power cut that removes messages they rely on: those in a retry topic, and
+    /// those that the program appended before it acknowledged others.
+    pub(crate) fn persist(&self) -> Result<()> {
+        self.collect();
+        self.write()
+    }
+
+    /// Writes the collected offsets and the topics to their files.
+    fn write(&self) -> Result<()> {
+        // An error for one file must not keep the other one from being written.
+        let topics = self.topics().persist();
+        let offsets = self.offsets.persist_after(|| self.log.sync());
+        topics.and(offsets).map(|_| ())
+    }
+
+    /// Whether the store is about to close, so that no message is handed out any more.
+    pub(super) fn is_ending(&self) -> bool {
+        self.is_ending.load(Ordering::Acquire)
+    }
+
+    /// Stops handing out messages. `wake` must end the polls that wait.
+    pub(crate) fn stop(&self, wake: impl Fn()) {
+        // If a listener closes the store, this must not wait for that listener.
+        self.closers.lock().push(std::thread::current().id());
+        self.is_ending.store(true, Ordering::Release);
+        wake();
+        let active: Vec<_> = self.active.lock().values().cloned().collect();
+        active.iter().for_each(|group| group.changed.close());
+    }
+
+    /// Waits at most `limit` for running listeners.
+    pub(crate) fn finish(&self, limit: Duration) {
+        let deadline = Instant::now() + limit;
+        let is_at_work = || {
+            let closers = self.closers.lock().clone();
+            let active = self.active.lock();
+            active.values().any(|group| group.state.lock().is_listened_to(&closers))
+        };
+        while is_at_work() {
+            if Instant::now() >= deadline {
+                tracing::warn!("the store closes although listeners are still at work");
+                return;
+            }
+            std::thread::sleep(Duration::from_millis(2));
+        }
+    }
+}
+
+impl Group {
+    /// Wakes the tasks that wait for a change, if there was one.
+    pub(super) fn wake_tasks(&self) {
+        let generation = self.state.lock().generation();
+        self.changed.advance(generation);
+    }
+
+    /// The key of the group in [`Active`]. With broadcasting it is unique, so that no other member
+    /// joins.
+    fn key(&self) -> String {
+        if self.keeps_offsets { self.name.to_string() } else { format!("{}\n{self:p}", self.name) }
+    }
+}
+
+/// The thread that writes offsets and topics.
+#[derive(Debug)]
+pub(crate) struct ConfigService {
+    groups: Arc<Groups>,
+    thread: ServiceThread,
+}
+
+impl ConfigService {
+    /// Starts the service. It saves a change about `interval` later.
+    pub(crate) fn start(groups: Arc<Groups>, interval: Duration) -> Result<Self> {
+        let (shared, signal) = (Arc::clone(&groups), Arc::clone(&groups.signal));
+        let failure = "offsets and topics cannot be written";
+        let thread =
+            ServiceThread::start_periodic("cairn-config", signal, interval, failure, move |_| {
+                shared.persist().map(|()| false)
+            })?;
+        Ok(Self { groups, thread })
+    }
+
+    pub(crate) fn groups(&self) -> &Arc<Groups> {
+        &self.groups
+    }
+
+    pub(crate) fn stop(&self) {
+        self.thread.stop_and_join();
+    }
+
+    /// Ends the service and writes what changed.
+    pub(crate) fn shutdown(&self) -> Result<()> {
+        self.thread.stop_and_join();
+        self.groups.persist()?;
+        if let Some(live) = &self.groups.live {
+            live.remove();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,530 @@
+//! How far a group has consumed one queue: which messages are in hand, which ones wait, and which
+//! come next.
+//!
+//! 1. No member has read the messages from `next` on. Each message before that is in hand, waits
+//!    for a member, or is done.
+//! 2. Waiting messages are handed out before new ones. A message waits if it was in hand for too
+//!    long, if its member left, or if the members that read it do not want it.
+//! 3. The offset of the group is that of its first message that is not done.
+//! 4. Whatever is done is stored at once where it survives the process ([`LivePosition`]).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+use std::thread::ThreadId;
+use std::time::Instant;
+
+use super::by_offset::ByOffset;
+use crate::files::state::LivePosition;
+
+/// A member of a group, in the order of joining.
+pub(super) type MemberId = u64;
+/// What a member wants from a topic, as a number. Members with equal filters have the same one.
+pub(super) type InterestId = usize;
+
+/// While this many ranges wait for other members, no member reads new messages. A range takes about
+/// 100 bytes.
+const MAX_WAITING: usize = if cfg!(test) { 100 } else { 100_000 };
+/// The most runs of done messages that are saved for a queue. The messages after them come again
+/// after a restart.
+const MAX_SAVED: usize = 10_000;
+
+/// How far a group has come with a queue.
+#[derive(Debug, Default)]
+pub(super) struct Position {
+    next: u64,
+    in_hand: ByOffset<InHand>,
+    waiting: BTreeMap<u64, Waiting>,
+    /// For each interest, a queue offset before which no message waits for it.
+    looked: BTreeMap<InterestId, u64>,
+    /// The queue offset at which the group began, or that the program set. All messages before it
+    /// count as done.
+    stored: u64,
+    /// Counts the calls of [`Position::seek`]. Messages that were read before the last one do not
+    /// count.
+    epoch: u32,
+    /// Nothing in hand is overdue before this time.
+    overdue_from: Option<Instant>,
+    /// `None` if the store does not keep the offsets of the group.
+    live: Option<LivePosition>,
+}
+
+#[derive(Debug)]
+struct InHand {
+    end: u64,
+    holder: Holder,
+    tries: i32,
+    /// Whether the message is being appended to the retry topic. Then it cannot be acknowledged.
+    goes_back: bool,
+}
+
+impl InHand {
+    /// Whether a member can acknowledge the message.
+    fn is_of(&self, member: MemberId) -> bool {
+        self.holder.member == member && !self.goes_back
+    }
+
+    fn is_due(&self, now: Instant) -> bool {
+        !self.goes_back && self.holder.due.is_some_and(|due| due <= now)
+    }
+}
+
+/// The member that has a message in hand.
+#[derive(Debug, Clone)]
+pub(super) struct Holder {
+    pub(super) member: MemberId,
+    pub(super) thread: ThreadId,
+    pub(super) due: Option<Instant>,
+    /// Whether a listener has the message. An overdue message of a listener goes to the retry
+    /// topic.
+    pub(super) is_listener: bool,
+    /// Counts the messages of a member with [`super::limits::Limits`].
+    #[expect(dead_code, reason = "the number of its clones counts")]
+    pub(super) in_flight: Option<Arc<()>>,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Waiting {
+    end: u64,
+    tries: i32,
+    /// The interests of members that have read these messages and do not want them.
+    passed_by: Vec<InterestId>,
+    /// Whether these messages are not skipped, although no present member wants them.
+    is_kept: bool,
+}
+
+impl Waiting {
+    fn is_wanted(&self, interests: &[InterestId]) -> bool {
+        self.is_kept || interests.iter().any(|interest| !self.passed_by.contains(interest))
+    }
+}
+
+/// The result of one read of a queue.
+#[derive(Debug)]
+pub(super) struct Read {
+    pub(super) epoch: u32,
+    /// The queue offsets that the read has examined.
+    pub(super) range: Range<u64>,
+    /// The queue offsets of each message that was found, and whether the reader may have it. If
+    /// not, the message waits for another member.
+    pub(super) found: Vec<(Range<u64>, bool)>,
+}
+
+impl Position {
+    pub(super) fn new(next: u64) -> Self {
+        Self { next, stored: next, ..Self::default() }
+    }
+
+    /// Goes on where an earlier member stopped. `done` are the messages after `next` that are done.
+    pub(super) fn resume(next: u64, done: &[(u64, u64)], live: Option<LivePosition>) -> Self {
+        let mut position = Self { live, ..Self::new(next) };
+        for (start, end) in done {
+            if *start > position.next {
+                let left = Waiting { end: *start, ..Waiting::default() };
+                position.waiting.insert(position.next, left);
+            }
+            position.next = position.next.max(*end);
+        }
+        position.save();
+        position
+    }
+
+    /// The messages after [`Position::committed`] that are done, too.
+    pub(super) fn done(&self) -> Vec<(u64, u64)> {
+        let in_hand = self.in_hand.iter().map(|(start, message)| (start, message.end));
+        let waiting = self.waiting.iter().map(|(start, range)| (*start, range.end));
+        let mut open: Vec<_> = in_hand.chain(waiting).collect();
+        open.sort_unstable();
+        let mut from = self.committed();
+        let mut done = Vec::new();
+        for (start, end) in open.into_iter().chain([(self.next, self.next)]).take(MAX_SAVED) {
+            if start > from {
+                done.push((from, start));
+            }
+            from = from.max(end);
+        }
+        done
+    }
+
+    /// Stores the offset of the group where it survives the process.
+    pub(super) fn save(&self) {
+        if let Some(live) = &self.live {
+            live.store(self.committed());
+        }
+    }
+
+    /// Shows other processes who consumes the queue.
+    pub(super) fn save_processes(&self, processes: &BTreeSet<u32>) {
+        if let Some(live) = &self.live {
+            live.store_processes(processes);
+        }
+    }
+
+    /// Stores that messages are done.
+    fn save_done(&mut self, messages: Range<u64>) {
+        let next = self.committed();
+        let Some(live) = &mut self.live else { return };
+        if messages.start >= next {
+            live.store_done(next, messages);
+        } else {
+            live.store(next);
+        }
+    }
+
+    /// The offset of the first message that is not done.
+    pub(super) fn committed(&self) -> u64 {
+        // The program can store an offset that is after messages in hand.
+        let mut in_hand = self.in_hand.iter();
+        let in_hand = in_hand.find(|(_, message)| message.end > self.stored);
+        let in_hand = in_hand.map(|(offset, _)| offset);
+        let waiting = self.waiting.first_key_value().map(|(offset, _)| *offset);
+        debug_assert!(self.stored <= self.next, "messages are done that no member has read");
+        [in_hand, waiting].into_iter().flatten().fold(self.next, u64::min).max(self.stored)
+    }
+
+    pub(super) fn epoch(&self) -> u32 {
+        self.epoch
+    }
+
+    pub(super) fn is_in_hand(&self) -> bool {
+        self.in_hand.len() > 0
+    }
+
+    /// How many more messages a member can take in hand.
+    pub(super) fn room(&self, member: MemberId, most: usize) -> usize {
+        if self.in_hand.len() < most {
+            return most - self.in_hand.len();
+        }
+        let held = self.in_hand.values().filter(|message| message.holder.member == member);
+        most.saturating_sub(held.count())
+    }
+
+    /// The queue offsets that a member with this interest may read next. `None` if too many
+    /// messages wait for other members.
+    pub(super) fn free(&mut self, interest: InterestId) -> Option<Range<u64>> {
+        if self.waiting.is_empty() {
+            return Some(self.next..u64::MAX);
+        }
+        let looked = self.looked.entry(interest).or_default();
+        let mut waiting = self.waiting.range(*looked..);
+        let free = waiting.find(|(_, range)| !range.passed_by.contains(&interest));
+        if let Some((start, range)) = free {
+            *looked = *start;
+            let end = if range.end == self.next { u64::MAX } else { range.end };
+            return Some(*start..end);
+        }
+        *looked = self.next;
+        (!self.is_full()).then_some(self.next..u64::MAX)
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.waiting.len() >= MAX_WAITING
+    }
+
+    /// Records the result of a read. Returns for each message how often it failed before, or `None`
+    /// if the holder does not get it. `interests` are those of all members. Messages that none of
+    /// them wants are done.
+    pub(super) fn take(
+        &mut self,
+        read: &Read,
+        holder: Holder,
+        interest: InterestId,
+        interests: &[InterestId],
+    ) -> Vec<Option<i32>> {
+        if read.epoch != self.epoch {
+            return vec![None; read.found.len()];
+        }
+        let is_plain = self.waiting.is_empty()
+            && read.range.start == self.next
+            && interests.len() <= 1
+            && read.found.iter().all(|(_, is_mine)| *is_mine);
+        if is_plain {
+            self.next = read.range.end;
+            for (offsets, _) in &read.found {
+                self.hold(offsets, holder.clone(), 0);
+            }
+            return vec![Some(0); read.found.len()];
+        }
+        if read.range.end > self.next {
+            let new = Waiting { end: read.range.end, ..Waiting::default() };
+            self.waiting.insert(self.next, new);
+            self.next = read.range.end;
+        }
+        let take = |(offsets, is_mine): &(Range<u64>, bool)| {
+            // The group can have begun inside an inner batch.
+            let begun = self.waiting.range(offsets.clone()).next();
+            let start = begun.map_or(offsets.start, |(start, _)| *start);
+            let mut waiting = self.take_waiting(&(start..offsets.end), interest)?;
+            if *is_mine {
+                self.hold(offsets, holder.clone(), waiting.tries);
+                return Some(waiting.tries);
+            }
+            waiting.is_kept = true;
+            waiting.passed_by.push(interest);
+            self.waiting.insert(start, waiting);
+            None
+        };
+        let taken = read.found.iter().map(take).collect();
+        self.pass(&read.range, interest, interests);
+        taken
+    }
+
+    /// Gives a message to a member that got it from an earlier writer of the store. Returns false
+    /// if the message is done, or if another member has it.
+    pub(super) fn claim(
+        &mut self,
+        offsets: &Range<u64>,
+        holder: Holder,
+        interest: InterestId,
+        tries: i32,
+    ) -> bool {
+        if offsets.end > self.next {
+            let new = Waiting { end: offsets.end, ..Waiting::default() };
+            self.waiting.insert(self.next, new);
+            self.next = offsets.end;
+        }
+        let waits = self.take_waiting(offsets, interest).is_some();
+        if waits {
+            self.hold(offsets, holder, tries);
+        }
+        waits
+    }
+
+    fn hold(&mut self, offsets: &Range<u64>, holder: Holder, tries: i32) {
+        if let Some(due) = holder.due {
+            self.overdue_from = Some(self.overdue_from.map_or(due, |first| first.min(due)));
+        }
+        let message = InHand { end: offsets.end, holder, tries, goes_back: false };
+        self.in_hand.insert(offsets.start, message);
+    }
+
+    /// Removes the waiting range at the start of `offsets`, at most up to their end, and returns
+    /// it. `None` if no message waits there for this interest.
+    fn take_waiting(&mut self, offsets: &Range<u64>, interest: InterestId) -> Option<Waiting> {
+        let (start, found) = self.waiting.range(..=offsets.start).next_back()?;
+        let start = *start;
+        if found.end <= offsets.start || found.passed_by.contains(&interest) {
+            return None;
+        }
+        let found = self.waiting.remove(&start)?;
+        if start < offsets.start {
+            self.waiting.insert(start, Waiting { end: offsets.start, ..found.clone() });
+        }
+        if offsets.end < found.end {
+            self.waiting.insert(offsets.end, found.clone());
+        }
+        Some(Waiting { end: offsets.end.min(found.end), ..found })
+    }
+
+    /// Notes that this interest does not want the messages that wait in a range. Drops those that
+    /// no interest wants.
+    fn pass(&mut self, range: &Range<u64>, interest: InterestId, interests: &[InterestId]) {
+        let mut at = range.start;
+        while at < range.end {
+            if let Some(mut waiting) = self.take_waiting(&(at..range.end), interest) {
+                let end = waiting.end;
+                waiting.passed_by.push(interest);
+                if waiting.is_wanted(interests) {
+                    self.waiting.insert(at, waiting);
+                }
+                at = end;
+            } else {
+                let behind = self.waiting.range(at + 1..range.end).next();
+                at = behind.map_or(range.end, |(start, _)| *start);
+            }
+        }
+    }
+
+    /// Drops waiting messages that no member wants any more. Members read the others again that are
+    /// kept.
+    pub(super) fn skip_unwanted(&mut self, interests: &[InterestId]) {
+        if interests.is_empty() {
+            return;
+        }
+        self.waiting.retain(|_, range| range.passed_by.is_empty() || range.is_wanted(interests));
+        for range in self.waiting.values_mut().filter(|range| range.is_kept) {
+            range.passed_by.clear();
+        }
+        self.looked.clear();
+    }
+
+    /// Lets a message wait, so that it is handed out again in the order of the queue.
+    fn wait(&mut self, offset: u64, message: &InHand, tries: i32) {
+        if message.end > self.stored {
+            let waiting = Waiting { end: message.end, tries, ..Waiting::default() };
+            self.waiting.insert(offset, waiting);
+            self.looked.values_mut().for_each(|looked| *looked = (*looked).min(offset));
+        }
+    }
+
+    /// Marks a message as done. Returns false if the member does not have it in hand.
+    pub(super) fn finish(&mut self, member: MemberId, offset: u64, epoch: u32) -> bool {
+        let before = if cfg!(debug_assertions) { self.committed() } else { 0 };
+        let is_held = self.holds(member, offset, epoch);
+        if is_held && let Some(message) = self.in_hand.remove(offset) {
+            debug_assert!(before <= self.committed(), "a group goes back by itself");
+            self.save_done(offset..message.end);
+        }
+        is_held
+    }
+
+    /// Hands a message out again, if the member has it in hand.
+    pub(super) fn give_back(&mut self, member: MemberId, offset: u64, epoch: u32) {
+        if self.holds(member, offset, epoch)
+            && let Some(message) = self.in_hand.remove(offset)
+        {
+            self.wait(offset, &message, message.tries);
+        }
+    }
+
+    /// Whether a member can acknowledge a message.
+    pub(super) fn holds(&self, member: MemberId, offset: u64, epoch: u32) -> bool {
+        let message = self.in_hand.get(offset).filter(|_| epoch == self.epoch);
+        message.is_some_and(|message| message.is_of(member))
+    }
+
+    /// Lets a message stay in hand until `due`, unless it has no time limit. Returns false if the
+    /// member does not have it in hand.
+    pub(super) fn extend(
+        &mut self,
+        member: MemberId,
+        offset: u64,
+        epoch: u32,
+        due: Option<Instant>,
+    ) -> bool {
+        let is_held = self.holds(member, offset, epoch);
+        let message = self.in_hand.get_mut(offset).filter(|_| is_held);
+        if let Some(message) = message.filter(|message| message.holder.due.is_some()) {
+            message.holder.due = due;
+            self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
+        }
+        is_held
+    }
+
+    /// Call this before a message is appended to the retry topic. The message stays in hand until
+    /// [`Position::end_return`]. Returns false if the member does not have it in hand.
+    pub(super) fn begin_return(&mut self, member: MemberId, offset: u64, epoch: u32) -> bool {
+        let is_held = self.holds(member, offset, epoch);
+        if let Some(message) = self.in_hand.get_mut(offset).filter(|_| is_held) {
+            message.goes_back = true;
+        }
+        is_held
+    }
+
+    /// Call this after the append to the retry topic. If it failed, the message is in hand as
+    /// before.
+    pub(super) fn end_return(&mut self, offset: u64, epoch: u32, arrived: bool) {
+        if epoch != self.epoch {
+            return;
+        }
+        if arrived {
+            // The member may have left meanwhile. Then the message waits for another one.
+            let in_hand = self.in_hand.remove(offset).map(|message| message.end);
+            let end = in_hand.or_else(|| Some(self.waiting.remove(&offset)?.end));
+            if let Some(end) = end {
+                self.save_done(offset..end);
+            }
+        } else if let Some(message) = self.in_hand.get_mut(offset) {
+            message.goes_back = false;
+            self.overdue_from = [self.overdue_from, message.holder.due].into_iter().flatten().min();
+        }
+    }
+
+    /// Hands the messages out again, in their order, that the member has in hand from this offset
+    /// on. Those in `failed` have one more failed try.
+    pub(super) fn fail(&mut self, member: MemberId, from: u64, failed: &[u64]) {
+        let is_behind = |offset, message: &InHand| {
+            message.holder.member == member && offset >= from && !message.goes_back
+        };
+        self.wait_where(is_behind, |offset| failed.contains(&offset));
+    }
+
+    /// Hands all messages out again that a member has in hand.
+    pub(super) fn leave(&mut self, member: MemberId) {
+        self.wait_where(|_, message| message.holder.member == member, |_| false);
+    }
+
+    fn wait_where(
+        &mut self,
+        which: impl Fn(u64, &InHand) -> bool,
+        is_failed: impl Fn(u64) -> bool,
+    ) {
+        let chosen = self.in_hand.iter().filter(|(offset, message)| which(*offset, message));
+        for offset in chosen.map(|(offset, _)| offset).collect::<Vec<_>>() {
+            if let Some(message) = self.in_hand.remove(offset) {
+                let tries = message.tries.saturating_add(i32::from(is_failed(offset)));
+                self.wait(offset, &message, tries);
+            }
+        }
+    }
+
+    /// Hands messages out again that members have had in hand for too long, except those of
+    /// listeners. Returns whether there may have been any.
+    pub(super) fn expire(&mut self, now: Instant) -> bool {
+        if self.overdue_from.is_none_or(|first| first > now) {
+            return false;
+        }
+        self.wait_where(|_, message| !message.holder.is_listener && message.is_due(now), |_| false);
+        self.find_next_due();
+        true
+    }
+
+    fn find_next_due(&mut self) {
+        let waited_for = self.in_hand.values().filter(|message| !message.goes_back);
+        self.overdue_from = waited_for.filter_map(|message| message.holder.due).min();
+    }
+
+    /// Returns the messages that listeners have had in hand for too long. The caller appends them
+    /// to the retry topic, and then calls [`Position::end_return`].
+    pub(super) fn begin_returns(&mut self, now: Instant) -> Vec<u64> {
+        let mut overdue = Vec::new();
+        for (offset, message) in self.in_hand.iter_mut() {
+            if message.holder.is_listener && message.is_due(now) {
+                message.goes_back = true;
+                overdue.push(offset);
+            }
+        }
+        self.find_next_due();
+        overdue
+    }
+
+    /// When the next message in hand will be overdue. Some may be overdue already, because their
+    /// listener has not sent them back yet.
+    pub(super) fn next_due(&self, now: Instant) -> Option<Instant> {
+        if self.overdue_from.is_none_or(|first| first > now) {
+            return self.overdue_from;
+        }
+        let due = self.in_hand.values().filter_map(|message| message.holder.due);
+        due.filter(|due| *due > now).min()
+    }
+
+    /// Whether a listener has messages in hand, on other threads than these.
+    pub(super) fn is_listened_to(&self, except: &[ThreadId]) -> bool {
+        let mut held = self.in_hand.values().map(|message| &message.holder);
+        held.any(|holder| holder.is_listener && !except.contains(&holder.thread))
+    }
+
+    /// Goes on at a queue offset. After this, no message is in hand.
+    pub(super) fn seek(&mut self, next: u64) {
+        let live = self.live.take();
+        if let Some(live) = &live {
+            live.set(next);
+        }
+        *self = Self { epoch: self.epoch.wrapping_add(1), live, ..Self::new(next) };
+    }
+
+    /// Sets the queue offset that the program has stored. If it is before the offset of the group,
+    /// the group goes back to it. Otherwise messages in hand stay in hand.
+    pub(super) fn store(&mut self, offset: u64) {
+        if offset < self.committed() {
+            self.seek(offset);
+            return;
+        }
+        self.stored = offset;
+        self.next = self.next.max(offset);
+        let behind = self.waiting.split_off(&offset);
+        let before = std::mem::replace(&mut self.waiting, behind);
+        let cut = before.into_values().next_back().filter(|range| range.end > offset);
+        self.waiting.extend(cut.map(|range| (offset, range)));
+    }
+}

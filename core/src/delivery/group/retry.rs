@@ -1,0 +1,288 @@
+//! Appends failed messages to the retry topic of their group, and after the last try to its
+//! dead-letter topic. In the retry topic, each priority has its queue. The records are those of a
+//! RocketMQ broker. With retry delays of its own, a group has them as RocketMQ 5 delays messages:
+//! they wait in its timer.
+//!
+//! Two messages cannot be appended again: one of a group with a name of more than 248 bytes,
+//! because the topic would be too long, and one that fills a log file up to a few hundred bytes.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use super::options::{DEFAULT_TRIES, Tries};
+use crate::files::codec::QueueKind;
+use crate::files::codec::batch::{BatchItem, BatchItems};
+use crate::files::codec::pop::pop_origin;
+use crate::files::codec::properties::{
+    PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_EVERY, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM,
+    PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
+    PROPERTY_RECORD_CRC, PROPERTY_SENDER, PROPERTY_TRANSACTION_PREPARED, PROPERTY_WAIT,
+    PropertyIter,
+};
+use crate::files::codec::record::sys_flag;
+use crate::log::commit_log::MessageView;
+use crate::log::writer::Writer;
+use crate::runtime::error::{Error, Result};
+use crate::types::message::{Due, Message};
+use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX};
+use crate::types::offset::AppendResult;
+use crate::types::status::Status;
+
+/// The topic the message was first appended to.
+const PROPERTY_RETRY_TOPIC: &str = "RETRY_TOPIC";
+/// The `offsetMsgId` the message had first.
+const PROPERTY_ORIGIN_MESSAGE_ID: &str = "ORIGIN_MESSAGE_ID";
+/// The delay level of the first attempt; each further one takes the next level.
+const FIRST_LEVEL: i32 = 3;
+/// The bits of the system flag that do not describe the message, but how this record of it was
+/// stored. A copy has its own.
+const OF_THE_RECORD: i32 =
+    sys_flag::TRANSACTION_TYPE | sys_flag::NEED_UNWRAP | sys_flag::INNER_BATCH;
+/// Properties that do not describe the message, but how this record of it was stored. RocketMQ's
+/// POP consumers add `1ST_POP_TIME`. A copy with the original's offsets in light queues would get
+/// into these queues when they are built again.
+const LEFT_OUT: [&str; 13] = [
+    PROPERTY_DELAY,
+    PROPERTY_ERROR,
+    PROPERTY_EVERY,
+    PROPERTY_REAL_TOPIC,
+    PROPERTY_REAL_QUEUE_ID,
+    PROPERTY_WAIT,
+    PROPERTY_RECORD_CRC,
+    PROPERTY_TRANSACTION_PREPARED,
+    PROPERTY_INNER_NUM,
+    PROPERTY_INNER_BASE,
+    PROPERTY_LIGHT_QUEUE_OFFSETS,
+    PROPERTY_SENDER,
+    "1ST_POP_TIME",
+];
+
+/// The topic to which a message was first appended. `topic` is the topic from which the group read
+/// it. Only messages in retry and dead-letter topics name another one.
+pub(super) fn first_topic(group: &str, topic: &str, message: &MessageView) -> String {
+    let named = message.property(PROPERTY_RETRY_TOPIC).filter(|_| is_of_failed_messages(topic));
+    let topic = named.as_deref().unwrap_or(topic);
+    pop_origin(group, topic).unwrap_or(topic).to_owned()
+}
+
+/// The `offsetMsgId` of the record that was first appended to the topic. Each try of a message has
+/// the same one. `topic` is the topic from which the group read the message.
+pub(super) fn first_id(topic: &str, message: &MessageView) -> String {
+    let noted = message.property(PROPERTY_ORIGIN_MESSAGE_ID);
+    let noted = noted.filter(|_| is_of_failed_messages(topic));
+    noted.map_or_else(|| message.offset_message_id(), Cow::into_owned)
+}
+
+/// Whether a topic has messages that a group could not process.
+fn is_of_failed_messages(topic: &str) -> bool {
+    [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX].iter().any(|prefix| topic.starts_with(prefix))
+}
+
+/// Where a copy of a message goes.
+#[derive(Clone, Copy)]
+struct Destination<'e> {
+    /// The beginning of the topic's name. The name of the group follows.
+    prefix: &'static str,
+    wait: Option<Wait>,
+    /// How often the message was tried.
+    attempts: i32,
+    /// Why the last try failed, if the program has said it.
+    error: Option<&'e str>,
+}
+
+/// How long a copy waits before the group gets it.
+#[derive(Clone, Copy)]
+enum Wait {
+    Level(i32),
+    Time(Duration),
+}
+
+/// A message that a client of RocketMQ has sent to the retry topic of its group.
+pub(crate) struct SentBack<'m> {
+    pub(crate) body: &'m [u8],
+    /// Encoded as in a record. The client has added the first topic and the delay level.
+    pub(crate) properties: &'m str,
+    pub(crate) flag: i32,
+    pub(crate) sys_flag: i32,
+    /// How often the message was tried.
+    pub(crate) attempts: i32,
+    /// `None` if the client has not said it.
+    pub(crate) most_retries: Option<i32>,
+}
+
+/// Appends copies of messages to the retry and dead-letter topics of one group.
+pub(crate) struct Retry<'g> {
+    pub(crate) group: &'g str,
+}
+
+impl Retry<'_> {
+    /// Appends a message to the retry topic, or to the dead-letter topic after its last try.
+    pub(super) fn send_back(
+        &self,
+        writer: &Writer,
+        message: &MessageView,
+        tries: &Tries,
+        error: Option<&str>,
+    ) -> Result<()> {
+        let attempts = message.reconsume_times();
+        if attempts >= tries.most {
+            return self.give_up(writer, message, error);
+        }
+        let level = Wait::Level(FIRST_LEVEL.saturating_add(attempts));
+        let to = Destination {
+            prefix: RETRY_TOPIC_PREFIX,
+            wait: Some(tries.delay(attempts).map_or(level, Wait::Time)),
+            attempts: attempts.saturating_add(1),
+            error,
+        };
+        self.put(writer, message, to)
+    }
+
+    /// Appends a message to the dead-letter topic.
+    pub(super) fn give_up(
+        &self,
+        writer: &Writer,
+        message: &MessageView,
+        error: Option<&str>,
+    ) -> Result<()> {
+        let attempts = message.reconsume_times().saturating_add(1);
+        let to = Destination { prefix: DEAD_LETTER_TOPIC_PREFIX, wait: None, attempts, error };
+        self.put(writer, message, to)
+    }
+
+    /// Appends a message to a retry topic, because the consumer that had it is gone.
+    pub(super) fn take_back(
+        &self,
+        writer: &Writer,
+        message: &MessageView,
+        retry_topic: &str,
+    ) -> Result<()> {
+        let attempts = message.reconsume_times().saturating_add(1);
+        let to = Destination { prefix: RETRY_TOPIC_PREFIX, wait: None, attempts, error: None };
+        self.put_into(retry_topic, writer, message, to)
+    }
+
+    /// Appends a message of a client to the retry topic, or to the dead-letter topic after its last
+    /// try.
+    pub(crate) fn take_sent(&self, writer: &Writer, sent: &SentBack<'_>) -> Result<AppendResult> {
+        let is_dead = sent.attempts > sent.most_retries.unwrap_or(DEFAULT_TRIES);
+        let prefix = if is_dead { DEAD_LETTER_TOPIC_PREFIX } else { RETRY_TOPIC_PREFIX };
+        let topic = format!("{prefix}{}", self.group);
+        let text = |bytes| std::str::from_utf8(bytes).ok();
+        let properties: Vec<_> = PropertyIter::new(sent.properties.as_bytes())
+            .filter_map(|(name, value)| text(name).zip(text(value)))
+            .filter(|(name, _)| !LEFT_OUT.contains(name) || *name == PROPERTY_DELAY && !is_dead)
+            .collect();
+        let mut again = Message::new(&topic, sent.body).properties(&properties);
+        again.flag = sent.flag;
+        again.sys_flag = sent.sys_flag & !OF_THE_RECORD;
+        again.reconsume_times = sent.attempts;
+        writer.append_taken(&again)
+    }
+
+    /// Lets the group try a dead letter again, at once and with all retries.
+    pub(crate) fn revive(&self, writer: &Writer, message: &MessageView) -> Result<()> {
+        let to = Destination { prefix: RETRY_TOPIC_PREFIX, wait: None, attempts: 0, error: None };
+        self.put(writer, message, to)
+    }
+
+    /// Appends a copy to a topic of the group.
+    fn put(&self, writer: &Writer, message: &MessageView, to: Destination<'_>) -> Result<()> {
+        self.put_into(&format!("{}{}", to.prefix, self.group), writer, message, to)
+    }
+
+    /// Appends a copy to a topic. Retry and dead-letter topics take no inner batches, so the
+    /// messages of one are appended one by one.
+    fn put_into(
+        &self,
+        topic: &str,
+        writer: &Writer,
+        message: &MessageView,
+        to: Destination<'_>,
+    ) -> Result<()> {
+        let whole = BatchItem { flag: message.flag(), body: message.body(), properties: &[] };
+        let items = match message.record().queue_kind() {
+            QueueKind::Simple => vec![whole],
+            // A batch that cannot be decoded is appended as one message. RocketMQ writes no such
+            // batch.
+            QueueKind::Batch => {
+                BatchItems::new(message.body()).collect::<Result<_>>().unwrap_or(vec![whole])
+            }
+        };
+        items.iter().try_for_each(|item| self.put_one(writer, topic, message, item, to))
+    }
+
+    /// Appends a copy of one message. If its own properties leave no room for the others, the copy
+    /// goes without its error and its first id, then also without a delay, and then without its
+    /// first topic. Only if it still does not fit, it loses properties of its own.
+    fn put_one(
+        &self,
+        writer: &Writer,
+        topic: &str,
+        message: &MessageView,
+        item: &BatchItem<'_>,
+        to: Destination<'_>,
+    ) -> Result<()> {
+        let own_topic = message.topic();
+        let first_topic = first_topic(self.group, &own_topic, message);
+        let own_id = message.offset_message_id();
+        let priority = message.property(PROPERTY_PRIORITY).and_then(|text| text.parse().ok());
+        let queue_id =
+            priority.and_then(|level| writer.queue_of_priority(&first_topic, level).ok());
+        let (level, mut due) = match to.wait {
+            None => (None, Due::Now),
+            Some(Wait::Level(level)) => (Some(level.to_string()), Due::Now),
+            Some(Wait::Time(time)) => (None, Due::After(time)),
+        };
+        // If a program forwarded this message from a retry topic, it still has the properties of
+        // that earlier retry.
+        let was_forwarded = !is_of_failed_messages(&own_topic);
+        let is_old = |name: &str| {
+            was_forwarded && [PROPERTY_RETRY_TOPIC, PROPERTY_ORIGIN_MESSAGE_ID].contains(&name)
+        };
+        let kept: Vec<_> = PropertyIter::new(item.properties)
+            .chain(message.properties())
+            .map(|(name, value)| (String::from_utf8_lossy(name), String::from_utf8_lossy(value)))
+            .filter(|(name, _)| !LEFT_OUT.contains(&&**name) && !is_old(name))
+            .collect();
+        let has = |wanted: &str| kept.iter().any(|(name, _)| name == wanted);
+        let mut properties: Vec<(&str, &str)> =
+            kept.iter().map(|(name, value)| (&**name, &**value)).collect();
+        let is_note = |name: &str| [PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_ERROR].contains(&name);
+        if !has(PROPERTY_RETRY_TOPIC) {
+            properties.push((PROPERTY_RETRY_TOPIC, &first_topic));
+        }
+        if let Some(level) = &level {
+            properties.push((PROPERTY_DELAY, level));
+        }
+        if !has(PROPERTY_ORIGIN_MESSAGE_ID) {
+            properties.push((PROPERTY_ORIGIN_MESSAGE_ID, &own_id));
+        }
+        properties.extend(to.error.map(|error| (PROPERTY_ERROR, error)));
+        loop {
+            let mut again = Message::new(topic, item.body).properties(&properties);
+            again.queue_id = queue_id.filter(|_| to.prefix == RETRY_TOPIC_PREFIX).unwrap_or(0);
+            again.flag = item.flag;
+            again.sys_flag = message.sys_flag() & !OF_THE_RECORD;
+            again.born_timestamp_ms = Some(message.born_timestamp_ms());
+            again.born_host = Some(message.born_host());
+            again.reconsume_times = to.attempts;
+            again.due = due;
+            match writer.append_taken(&again) {
+                Err(error) if is_too_long(&error) => {
+                    let has_note = properties.last().is_some_and(|(name, _)| is_note(name));
+                    if due != Due::Now && !has_note {
+                        due = Due::Now;
+                    } else if properties.pop().is_none() {
+                        return Err(error);
+                    }
+                }
+                appended => return appended.map(|_| ()),
+            }
+        }
+    }
+}
+
+fn is_too_long(error: &Error) -> bool {
+    matches!(error.status(), Status::PropertiesTooLarge | Status::MessageTooLarge)
+}

@@ -1,0 +1,680 @@
+//! The state of one group: its members, and its position in each queue. These functions read no
+//! clock, make no system call, and start no thread.
+//!
+//! 1. Members with equal filters for a topic divide its queues among them, as RocketMQ does. A
+//!    member with another filter reads all queues, and gets the messages that the others left. If a
+//!    topic has priorities, all members read all its queues, the highest ones first.
+//! 2. Only one member at a time has a message in hand. Messages that no member wants are skipped.
+//! 3. If a member consumes in order, only one member at a time has messages of a queue in hand.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::ops::Range;
+use std::sync::Arc;
+use std::thread::ThreadId;
+use std::time::{Duration, Instant};
+
+use super::allocate::share;
+use super::limits::Limits;
+use super::options::ConsumeOrder;
+use super::position::{Holder, InterestId, MemberId, Position, Read};
+use crate::delivery::filter::Filter;
+use crate::log::commit_log::MessageView;
+use crate::runtime::error::Error;
+use crate::types::names::RETRY_TOPIC_PREFIX;
+
+/// How long messages wait after the only member that wants them has left. A new worker can take its
+/// place in that time.
+const REPLACEMENT: Duration = Duration::from_secs(60);
+/// A member that has so many messages in hand that it gets no more for this long has probably
+/// forgotten to acknowledge them.
+const FORGETFUL: Duration = Duration::from_secs(5);
+
+/// The interest of members that may join soon. No member has this number.
+const OTHERS: InterestId = InterestId::MAX;
+
+/// A queue: its topic and number.
+pub(super) type QueueKey = (String, i32);
+
+/// What a member tells the group when it joins.
+#[derive(Debug, Clone)]
+pub(super) struct Joining {
+    pub(super) topics: BTreeMap<String, Filter>,
+    pub(super) order: ConsumeOrder,
+    pub(super) max_in_hand: usize,
+    pub(super) max_in_flight: usize,
+    pub(super) max_per_second: usize,
+    /// `None` without a limit.
+    pub(super) consume_timeout: Option<Duration>,
+    pub(super) is_listener: bool,
+    /// The id of its process.
+    pub(super) process: u32,
+}
+
+#[derive(Debug)]
+struct Member {
+    wants: Joining,
+    interests: BTreeMap<String, InterestId>,
+    /// Its queues by priority, the highest one first.
+    levels: BTreeMap<Reverse<i32>, Level>,
+    limits: Option<Limits>,
+    /// Since when it has got nothing from a queue, because it has too many messages in hand.
+    full_since: Option<Instant>,
+    /// Whether that was logged.
+    is_told: bool,
+}
+
+/// Queues with the same priority, which take turns.
+#[derive(Debug, Default)]
+struct Level {
+    /// The indexes of the queues in [`GroupState::queues`].
+    places: Vec<usize>,
+    /// The number of the next one.
+    turn: usize,
+}
+
+/// One of a member's queues: its priority and number.
+pub(super) type Step = (Reverse<i32>, usize);
+
+impl Member {
+    /// The member as the holder of a message that it gets now, on this thread.
+    fn holder(&self, id: MemberId, now: Instant) -> Holder {
+        Holder {
+            member: id,
+            thread: std::thread::current().id(),
+            due: self.wants.consume_timeout.and_then(|limit| now.checked_add(limit)),
+            is_listener: self.wants.is_listener,
+            in_flight: self.limits.as_ref().map(|limits| Arc::clone(&limits.in_flight)),
+        }
+    }
+
+    /// Whether it can take no more messages in hand, from whatever queue.
+    fn is_full(&self) -> bool {
+        self.limits.as_ref().is_some_and(|limits| limits.room() == 0)
+    }
+}
+
+#[derive(Debug)]
+struct Queue {
+    key: Arc<QueueKey>,
+    position: Position,
+    /// The interests of all members that read this queue, and of those that left a moment ago.
+    interests: Vec<InterestId>,
+    is_being_read: bool,
+    paused_until: Option<Instant>,
+    /// The error of the last read, if it failed.
+    error: Option<Error>,
+    /// Whether its offset has changed since [`GroupState::take_moved`].
+    has_moved: bool,
+}
+
+/// A member that left, for which messages still wait.
+#[derive(Debug)]
+struct Former {
+    interests: BTreeMap<String, InterestId>,
+    topics: BTreeMap<String, Filter>,
+    until: Instant,
+}
+
+/// The members of a group and their queues.
+#[derive(Debug, Default)]
+pub(super) struct GroupState {
+    members: BTreeMap<MemberId, Member>,
+    former: Vec<Former>,
+    next_member: MemberId,
+    /// The filters of all members so far, as text. The index of a text is its [`InterestId`].
+    interests: Vec<String>,
+    queues: Vec<Queue>,
+    places: BTreeMap<QueueKey, usize>,
+    /// The topics that the group has begun to consume.
+    begun: HashSet<String>,
+    /// Those of them with priorities.
+    ranked: HashSet<String>,
+    /// Whether a member consumes in order.
+    is_orderly: bool,
+    /// Whether members have had different filters for a topic.
+    is_mixed: bool,
+    has_moved: bool,
+    /// Whether the service that saves offsets must be woken.
+    has_news: bool,
+    /// Counts the changes after which a member may get messages that it could not get before.
+    generation: u64,
+}
+
+/// A part of a queue that a member reads now.
+#[derive(Debug)]
+pub(super) struct Turn {
+    /// The index of the queue in [`GroupState::queues`].
+    pub(super) place: usize,
+    pub(super) key: Arc<QueueKey>,
+    pub(super) filter: Filter,
+    interest: InterestId,
+    pub(super) epoch: u32,
+    pub(super) free: Range<u64>,
+    /// How many messages the member may take.
+    pub(super) room: usize,
+}
+
+/// How far a group has consumed a queue.
+#[derive(Debug)]
+pub(super) struct Moved {
+    pub(super) key: Arc<QueueKey>,
+    /// The offset of the first message that is not done.
+    pub(super) next: u64,
+    /// The messages after it that are done, too.
+    pub(super) done: Vec<(u64, u64)>,
+}
+
+/// A message that a listener has in hand for too long.
+#[derive(Debug)]
+pub(super) struct Overdue {
+    pub(super) place: usize,
+    pub(super) key: Arc<QueueKey>,
+    pub(super) offset: u64,
+    pub(super) epoch: u32,
+}
+
+/// The result of [`GroupState::next_turn`].
+#[derive(Debug)]
+pub(super) enum Next {
+    Turn(Turn),
+    /// Another thread is reading the queue.
+    Busy,
+    Nothing,
+}
+
+impl GroupState {
+    /// Adds a member, and divides the queues again.
+    pub(super) fn join(&mut self, wants: Joining) -> MemberId {
+        let id = self.next_member;
+        self.next_member += 1;
+        let whole: String =
+            wants.topics.iter().map(|(topic, filter)| topic.clone() + &filter.identity()).collect();
+        let interest = |(topic, filter): (&String, &Filter)| {
+            // A retry topic has messages of all topics.
+            let text = if is_retry(topic) { whole.clone() } else { filter.identity() };
+            (topic.clone(), intern(&mut self.interests, text))
+        };
+        let interests = wants.topics.iter().map(interest).collect();
+        self.former.retain(|former| former.interests != interests);
+        let (levels, full_since) = (BTreeMap::new(), None);
+        let limits = Limits::new(wants.max_in_flight, wants.max_per_second);
+        let is_told = false;
+        let member = Member { wants, interests, levels, limits, full_since, is_told };
+        self.members.insert(id, member);
+        self.assign();
+        id
+    }
+
+    /// Removes a member. Other members get the messages that it had in hand.
+    pub(super) fn leave(&mut self, member: MemberId, now: Instant) {
+        let Some(left) = self.members.remove(&member) else { return };
+        for queue in &mut self.queues {
+            queue.position.leave(member);
+        }
+        if !self.members.values().any(|member| member.interests == left.interests) {
+            let until = now + REPLACEMENT;
+            let (interests, topics) = (left.interests, left.wants.topics);
+            self.former.push(Former { interests, topics, until });
+        }
+        self.assign();
+    }
+
+    /// Keeps messages for members that join soon. If the members of a group have different filters,
+    /// the first one to join must not skip messages that the others want.
+    pub(super) fn expect_others<'t>(
+        &mut self,
+        topics: impl Iterator<Item = &'t String>,
+        now: Instant,
+    ) {
+        let topics: BTreeMap<_, _> = topics.map(|topic| (topic.clone(), Filter::all())).collect();
+        let interests = topics.keys().map(|topic| (topic.clone(), OTHERS)).collect();
+        self.former.push(Former { interests, topics, until: now + REPLACEMENT });
+    }
+
+    /// Whether members have had different filters for a topic.
+    pub(super) fn is_mixed(&self) -> bool {
+        self.is_mixed
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.members.is_empty()
+    }
+
+    /// The topics to which members subscribe.
+    pub(super) fn topics(&self) -> Vec<String> {
+        let of = |member: &Member| member.wants.topics.keys().cloned().collect::<Vec<_>>();
+        let mut topics: Vec<_> = self.members.values().flat_map(of).collect();
+        topics.sort_unstable();
+        topics.dedup();
+        topics
+    }
+
+    /// Whether the group has begun to consume a topic. It reads later queues of this topic from
+    /// their first message on.
+    pub(super) fn has_begun(&self, topic: &str) -> bool {
+        self.begun.contains(topic)
+    }
+
+    pub(super) fn begin(&mut self, topic: &str) {
+        self.begun.insert(topic.to_owned());
+    }
+
+    /// Notes that a topic has priorities. Returns whether that is new. Call [`GroupState::assign`]
+    /// after it.
+    pub(super) fn rank(&mut self, topic: &str) -> bool {
+        self.ranked.insert(topic.to_owned())
+    }
+
+    pub(super) fn knows(&self, queue: &QueueKey) -> bool {
+        self.places.contains_key(queue)
+    }
+
+    /// Adds a queue with the position of the group in it. Call [`GroupState::assign`] after it.
+    pub(super) fn add_queue(&mut self, key: QueueKey, position: Position) {
+        if self.knows(&key) {
+            return;
+        }
+        self.places.insert(key.clone(), self.queues.len());
+        self.queues.push(Queue {
+            key: Arc::new(key),
+            position,
+            interests: Vec::new(),
+            is_being_read: false,
+            paused_until: None,
+            error: None,
+            has_moved: true,
+        });
+        self.note_move();
+    }
+
+    /// Divides the queues among the members.
+    pub(super) fn assign(&mut self) {
+        let mut by_topic: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        for (key, place) in &self.places {
+            by_topic.entry(&key.0).or_default().push(*place);
+        }
+        for member in self.members.values_mut() {
+            member.levels.values_mut().for_each(|level| level.places.clear());
+        }
+        for (topic, queues) in by_topic {
+            let mut readers: BTreeMap<InterestId, Vec<MemberId>> = BTreeMap::new();
+            for (id, member) in &self.members {
+                if let Some(interest) = member.interests.get(topic) {
+                    readers.entry(*interest).or_default().push(*id);
+                }
+            }
+            let mut interests: Vec<_> = readers.keys().copied().collect();
+            interests.extend(self.former.iter().filter_map(|former| former.interests.get(topic)));
+            interests.sort_unstable();
+            interests.dedup();
+            self.is_mixed |= readers.len() > 1;
+            // Messages of a retry topic keep their priorities.
+            let is_ranked =
+                self.ranked.contains(topic) || is_retry(topic) && !self.ranked.is_empty();
+            let mut processes: BTreeMap<usize, BTreeSet<u32>> = BTreeMap::new();
+            for readers in readers.values() {
+                for (position, id) in readers.iter().enumerate() {
+                    let Some(member) = self.members.get_mut(id) else { continue };
+                    let own = match is_ranked {
+                        true => &queues,
+                        false => share(&queues, position, readers.len()),
+                    };
+                    for place in own {
+                        let number = self.queues.get(*place).map_or(0, |queue| queue.key.1);
+                        let level = Reverse(if is_ranked { number } else { 0 });
+                        member.levels.entry(level).or_default().places.push(*place);
+                        processes.entry(*place).or_default().insert(member.wants.process);
+                    }
+                }
+            }
+            for place in queues {
+                if let Some(queue) = self.queues.get_mut(place) {
+                    queue.position.skip_unwanted(&interests);
+                    queue.position.save();
+                    queue.position.save_processes(&processes.remove(&place).unwrap_or_default());
+                    queue.interests.clone_from(&interests);
+                    queue.has_moved = true;
+                }
+            }
+        }
+        let mut orders = self.members.values().map(|member| member.wants.order);
+        self.is_orderly = orders.any(|order| order == ConsumeOrder::Orderly);
+        self.note_move();
+        self.generation += 1;
+    }
+
+    /// Changes when a member may get messages that it could not get before.
+    pub(super) fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// The queues of a member.
+    pub(super) fn assigned(&self, member: MemberId) -> Vec<QueueKey> {
+        let mut keys: Vec<_> = self.queues_of(member).map(|queue| (*queue.key).clone()).collect();
+        keys.sort_unstable();
+        keys
+    }
+
+    /// The topics of which a member got no queue, because members with equal filters have them all.
+    pub(super) fn topics_without_queue(&self, member: MemberId) -> Vec<String> {
+        let own: HashSet<&str> = self.queues_of(member).map(|queue| &*queue.key.0).collect();
+        let with_queues: HashSet<&str> = self.places.keys().map(|(topic, _)| &**topic).collect();
+        let has_none = |topic: &&String| {
+            let topic = topic.as_str();
+            !is_retry(topic) && with_queues.contains(topic) && !own.contains(topic)
+        };
+        let topics = self.members.get(&member).map(|member| member.wants.topics.keys());
+        topics.into_iter().flatten().filter(has_none).cloned().collect()
+    }
+
+    fn queues_of(&self, member: MemberId) -> impl Iterator<Item = &Queue> {
+        let levels =
+            self.members.get(&member).into_iter().flat_map(|member| member.levels.values());
+        let places = levels.flat_map(|level| &level.places);
+        places.filter_map(|place| self.queues.get(*place))
+    }
+
+    /// One round through the queues of a member, as steps for [`GroupState::next_turn`]. Each
+    /// thread of the member makes its own rounds. Otherwise it could miss a queue in which another
+    /// thread left messages.
+    pub(super) fn round(&mut self, member: MemberId, now: Instant) -> Vec<Step> {
+        if self.members.get(&member).is_some_and(Member::is_full) {
+            // It may have messages in hand that came from queues of other members.
+            for queue in &mut self.queues {
+                self.generation += u64::from(queue.position.expire(now));
+            }
+        }
+        let levels = self.members.get(&member).into_iter().flat_map(|member| &member.levels);
+        let steps = |(priority, level): (&Reverse<i32>, &Level)| {
+            let (priority, turn) = (*priority, level.turn);
+            (turn..turn + level.places.len()).map(move |number| (priority, number))
+        };
+        levels.flat_map(steps).collect()
+    }
+
+    /// Gives a member the turn at one of its queues.
+    pub(super) fn next_turn(&mut self, member: MemberId, step: Step, now: Instant) -> Next {
+        if self.former.iter().any(|former| former.until <= now) {
+            self.former.retain(|former| former.until > now);
+            self.assign();
+        }
+        let Some(state) = self.members.get_mut(&member) else { return Next::Nothing };
+        let Some(level) = state.levels.get_mut(&step.0) else { return Next::Nothing };
+        let number = step.1 % level.places.len().max(1);
+        let Some(place) = level.places.get(number).copied() else { return Next::Nothing };
+        level.turn = number + 1;
+        self.turn_at(member, place, now)
+    }
+
+    pub(super) fn turn_at(&mut self, member: MemberId, place: usize, now: Instant) -> Next {
+        let (Some(state), Some(queue)) =
+            (self.members.get_mut(&member), self.queues.get_mut(place))
+        else {
+            return Next::Nothing;
+        };
+        let (Some(filter), Some(interest)) =
+            (state.wants.topics.get(&queue.key.0), state.interests.get(&queue.key.0))
+        else {
+            return Next::Nothing;
+        };
+        if queue.is_being_read {
+            return Next::Busy;
+        }
+        queue.position.expire(now);
+        let mut room = queue.position.room(member, state.wants.max_in_hand);
+        if room == 0 || state.is_full() && !state.wants.is_listener {
+            state.full_since.get_or_insert(now);
+        }
+        if let Some(limits) = &mut state.limits {
+            if limits.is_reading {
+                return Next::Busy;
+            }
+            room = room.min(limits.room()).min(limits.allowed(now));
+        }
+        let waits = state.wants.order == ConsumeOrder::Orderly && queue.position.is_in_hand();
+        if room == 0 || waits || queue.paused_until.is_some_and(|until| until > now) {
+            return Next::Nothing;
+        }
+        let Some(free) = queue.position.free(*interest) else { return Next::Nothing };
+        queue.is_being_read = true;
+        if let Some(limits) = &mut state.limits {
+            limits.is_reading = true;
+        }
+        Next::Turn(Turn {
+            place,
+            key: Arc::clone(&queue.key),
+            filter: filter.clone(),
+            interest: *interest,
+            epoch: queue.position.epoch(),
+            free,
+            room,
+        })
+    }
+
+    /// Ends a turn. Returns for each message how often it failed before, or `None` if the member
+    /// does not get it. The caller must wake the threads that wait for this read.
+    pub(super) fn end_turn(
+        &mut self,
+        member: MemberId,
+        turn: &Turn,
+        read: &Read,
+        now: Instant,
+    ) -> Vec<Option<i32>> {
+        let Some(queue) = self.queues.get_mut(turn.place) else { return Vec::new() };
+        queue.is_being_read = false;
+        queue.error = None;
+        let Some(state) = self.members.get_mut(&member) else {
+            return vec![None; read.found.len()];
+        };
+        let holder = state.holder(member, now);
+        let taken = queue.position.take(read, holder, turn.interest, &queue.interests);
+        if let Some(limits) = &mut state.limits {
+            limits.is_reading = false;
+            limits.took(taken.iter().flatten().count(), now);
+        }
+        queue.position.save();
+        queue.has_moved = true;
+        // Other members may want the messages that this one left.
+        self.generation += u64::from(queue.interests.len() > 1 && !read.range.is_empty());
+        self.note_move();
+        taken
+    }
+
+    /// Gives a message to a member that got it from an earlier writer of the store. Returns the
+    /// place of the queue and its epoch, or `None` if the member cannot have the message.
+    pub(super) fn claim(
+        &mut self,
+        member: MemberId,
+        key: &QueueKey,
+        offsets: &Range<u64>,
+        tries: i32,
+        now: Instant,
+    ) -> Option<(usize, u32)> {
+        let (state, place) = (self.members.get(&member)?, self.place(key)?);
+        let interest = *state.interests.get(&key.0)?;
+        let holder = state.holder(member, now);
+        let position = &mut self.queues.get_mut(place)?.position;
+        let epoch = position.epoch();
+        position.claim(offsets, holder, interest, tries).then_some((place, epoch))
+    }
+
+    /// Whether so many messages of a queue wait for other members that no member reads new ones.
+    pub(super) fn is_full(&self, place: usize) -> bool {
+        self.queues.get(place).is_some_and(|queue| queue.position.is_full())
+    }
+
+    /// Ends a turn in which the queue could not be read. It is tried again after a pause.
+    pub(super) fn fail_turn(
+        &mut self,
+        member: MemberId,
+        turn: &Turn,
+        error: Error,
+        until: Instant,
+    ) {
+        let member = self.members.get_mut(&member);
+        if let Some(limits) = member.and_then(|member| member.limits.as_mut()) {
+            limits.is_reading = false;
+        }
+        if let Some(queue) = self.queues.get_mut(turn.place) {
+            queue.is_being_read = false;
+            queue.error = Some(error);
+            queue.paused_until = Some(until);
+        }
+    }
+
+    /// The error of one of a member's queues that cannot be read.
+    pub(super) fn error(&self, member: MemberId) -> Option<Error> {
+        self.queues_of(member).find_map(|queue| queue.error.clone())
+    }
+
+    /// Whether another thread reads one of a member's queues.
+    pub(super) fn is_busy(&self, member: MemberId) -> bool {
+        self.queues_of(member).any(|queue| queue.is_being_read)
+    }
+
+    /// The next time at which a member may get messages although nothing else happens.
+    pub(super) fn next_change(&self, member: MemberId, now: Instant) -> Option<Instant> {
+        let times = |queue: &Queue| [queue.paused_until, queue.position.next_due(now)];
+        let times = self.queues_of(member).flat_map(times).flatten();
+        let former = self.former.iter().map(|former| former.until);
+        let member = self.members.get(&member);
+        let complaint = member.filter(|member| !member.is_told);
+        let complaint = complaint.and_then(|member| Some(member.full_since? + FORGETFUL));
+        let allowed = member.and_then(|member| member.limits.as_ref()?.allowed_at());
+        let is_full = member.is_some_and(Member::is_full);
+        let queues = self.queues.iter().filter(|_| is_full);
+        let freed = queues.filter_map(|queue| queue.position.next_due(now));
+        let times = times.chain(former).chain(complaint).chain(allowed).chain(freed);
+        times.filter(|time| *time > now).min()
+    }
+
+    /// Whether to log that a member gets no more messages until it acknowledges some. True only
+    /// once.
+    pub(super) fn is_forgetful(&mut self, member: MemberId, now: Instant) -> bool {
+        let Some(member) = self.members.get_mut(&member).filter(|member| !member.is_told) else {
+            return false;
+        };
+        member.is_told = member.full_since.is_some_and(|since| since + FORGETFUL <= now);
+        member.is_told
+    }
+
+    /// Returns the messages that listeners have had in hand for too long. The caller appends them
+    /// to the retry topic.
+    pub(super) fn begin_returns(&mut self, now: Instant) -> Vec<Overdue> {
+        let mut overdue = Vec::new();
+        for (place, queue) in self.queues.iter_mut().enumerate() {
+            let epoch = queue.position.epoch();
+            for offset in queue.position.begin_returns(now) {
+                overdue.push(Overdue { place, key: Arc::clone(&queue.key), offset, epoch });
+            }
+        }
+        overdue
+    }
+
+    /// Whether a member may get a message of the retry topic that was first in `topic`. It must
+    /// subscribe to that topic. Its filter must want the message, unless no other member's filter
+    /// does. Members that left a moment ago count, too.
+    pub(super) fn is_for(&self, member: MemberId, topic: &str, message: &MessageView) -> bool {
+        let wants = |topics: &BTreeMap<String, Filter>| {
+            topics.get(topic).is_some_and(|filter| filter.matches(message))
+        };
+        let own = self.members.get(&member).map(|member| &member.wants.topics);
+        own.filter(|topics| topics.contains_key(topic)).is_some_and(|own| {
+            let others = self.members.values().map(|other| &other.wants.topics);
+            let mut others = others.chain(self.former.iter().map(|former| &former.topics));
+            wants(own) || !others.any(wants)
+        })
+    }
+
+    /// The index of a queue in [`GroupState::queues`].
+    pub(super) fn place(&self, key: &QueueKey) -> Option<usize> {
+        self.places.get(key).copied()
+    }
+
+    /// Changes the position in a queue after a member is done with a message. Also returns whether
+    /// other members may get messages now.
+    pub(super) fn finish(
+        &mut self,
+        member: MemberId,
+        place: usize,
+        finish: impl FnOnce(&mut Position) -> bool,
+    ) -> (bool, bool) {
+        let holder = self.members.get(&member);
+        let most = holder.map_or(0, |member| member.wants.max_in_hand);
+        let was_full = holder.is_some_and(Member::is_full);
+        let Some(queue) = self.queues.get_mut(place) else { return (false, false) };
+        let was_full = was_full || queue.position.room(member, most) == 0;
+        let is_done = finish(&mut queue.position);
+        queue.has_moved = true;
+        let frees = was_full || self.is_orderly && !queue.position.is_in_hand();
+        if was_full && let Some(member) = self.members.get_mut(&member) {
+            member.full_since = None;
+        }
+        self.generation += u64::from(frees);
+        self.note_move();
+        (is_done, frees)
+    }
+
+    /// Changes the position in a queue so that members can read what they could not before.
+    pub(super) fn change<R>(
+        &mut self,
+        place: usize,
+        change: impl FnOnce(&mut Position) -> R,
+    ) -> Option<R> {
+        self.note_move();
+        self.generation += 1;
+        let queue = self.queues.get_mut(place)?;
+        queue.has_moved = true;
+        let changed = change(&mut queue.position);
+        queue.position.save();
+        Some(changed)
+    }
+
+    /// Keeps all members from reading a queue until this time.
+    pub(super) fn pause(&mut self, place: usize, until: Instant) {
+        if let Some(queue) = self.queues.get_mut(place) {
+            queue.paused_until = Some(until);
+        }
+    }
+
+    fn note_move(&mut self) {
+        self.has_news |= !self.has_moved;
+        self.has_moved = true;
+    }
+
+    /// Whether the service that saves offsets must be woken, because they have changed.
+    pub(super) fn take_news(&mut self) -> bool {
+        std::mem::take(&mut self.has_news)
+    }
+
+    /// The positions that have changed since the last call.
+    pub(super) fn take_moved(&mut self) -> Vec<Moved> {
+        if !std::mem::take(&mut self.has_moved) {
+            return Vec::new();
+        }
+        let moved = self.queues.iter_mut().filter(|queue| queue.has_moved);
+        let position = |queue: &mut Queue| {
+            queue.has_moved = false;
+            let (next, done) = (queue.position.committed(), queue.position.done());
+            Moved { key: Arc::clone(&queue.key), next, done }
+        };
+        moved.map(position).collect()
+    }
+
+    /// Whether a listener has messages in hand, on other threads than these.
+    pub(super) fn is_listened_to(&self, except: &[ThreadId]) -> bool {
+        self.queues.iter().any(|queue| queue.position.is_listened_to(except))
+    }
+}
+
+fn is_retry(topic: &str) -> bool {
+    topic.starts_with(RETRY_TOPIC_PREFIX)
+}
+
+fn intern(texts: &mut Vec<String>, text: String) -> InterestId {
+    texts.iter().position(|known| *known == text).unwrap_or_else(|| {
+        texts.push(text);
+        texts.len() - 1
+    })
+}

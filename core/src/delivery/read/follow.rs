@@ -1,0 +1,368 @@
+//! Follows a store that another process writes: finds the end of its log, and its files.
+//!
+//! The bytes after the end of the log are zero, and a writer stores the size of a record last. So
+//! the word at the end shows in memory whether there is a new record. A waiting thread looks at it
+//! in pauses that double while the log does not grow. Through the file `metrics`, the writer wakes
+//! it earlier.
+//! Directories are listed when the end reaches the end of the last known file, and about once per
+//! second. If the log was removed or replaced for three seconds, all calls fail. A copy of the same
+//! log, such as a restored backup, is followed. After a crash of the writer, everything that was
+//! read stays. Only if the next writer cuts the log (`damage_policy`), the reader may find damage,
+//! and must be opened again.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::gap::Lacking;
+use super::tail_poller::{LEAST_PAUSE, MAX_PAUSE, TailPoller};
+use super::{Follower, LeaderLog};
+use crate::files::codec::record::{CrcCheck, Parsed, parse};
+use crate::files::mapped::{FoundFile, MappedFile, MappedFileQueue, QueuePaths, list_files};
+use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, ReadableLog};
+use crate::indexes::index::Index;
+use crate::log::commit_log::last_shutdown::ends_in_zero;
+use crate::log::commit_log::{FollowLog, find_at, find_record, view};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::metrics::RemoteWriter;
+use crate::sys::disk::Access;
+use crate::types::status::Status;
+
+/// The least time between two listings of a directory, while the next file is missing or a caller
+/// asks for the beginning of the log.
+const LIST_SOON: Duration = Duration::from_millis(10);
+/// The least time between two listings of a directory, while there are records to read.
+const LIST_LATER: Duration = Duration::from_secs(1);
+
+/// How long the files on disk may belong to another log, for example while a backup is being copied
+/// to their place.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// How many of the last readable bytes are compared to tell one log from another.
+const COMPARED_BYTES: u64 = 4096;
+/// How far before the position in the checkpoint a new reader looks for a record.
+const SEARCHED_BYTES: u64 = 64 * 1024;
+
+/// How the files on disk compare with the followed ones.
+enum Compared {
+    Same,
+    /// Other files, which have everything that was read so far. New records are only in them.
+    Copy,
+    Other,
+}
+
+impl Follower {
+    /// Finds the end of the log. Begins at a record near `durable`, up to where the log is durable
+    /// according to the checkpoint. Without one, begins at the newest file that has a record,
+    /// because a file always begins with one.
+    pub(crate) fn new(
+        store_path: &Path,
+        paths: QueuePaths,
+        log: Arc<MappedFileQueue>,
+        queues: Arc<ConsumeQueues>,
+        index: Option<Arc<Index>>,
+        durable: u64,
+    ) -> Self {
+        let used = |file: &&Arc<MappedFile>| log.size_stored_at(file.start()) > 0;
+        let newest = log.files().iter().rev().find(used).map(|file| file.start());
+        let newest = newest.unwrap_or_else(|| log.min_offset());
+        let near = durable.saturating_sub(SEARCHED_BYTES).max(newest);
+        log.set_end(durable);
+        let first = find_record(&log, near..durable);
+        log.set_end(first.unwrap_or(newest));
+        let (listed, lacking) = (Mutex::new(Instant::now()), Lacking::default());
+        let (exchanged, failure) = (Mutex::default(), OnceLock::new());
+        let closed = AtomicBool::new(false);
+        let follower = Self {
+            store_path: store_path.to_owned(),
+            writer: Mutex::default(),
+            paths,
+            log,
+            queues,
+            index,
+            listed,
+            lacking,
+            poller: TailPoller::default(),
+            exchanged,
+            leader: OnceLock::new(),
+            failure,
+            closed,
+        };
+        follower.look();
+        follower
+    }
+
+    /// Ends all waits, and closes the files of queues and index.
+    pub(crate) fn close(&self) {
+        self.closed.store(true, Ordering::Release);
+        self.log.committed().close();
+        self.queues.close();
+        if let Some(index) = &self.index {
+            index.close();
+        }
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed.load(Ordering::Acquire)
+    }
+
+    /// From now on, a read finds every message whose append has returned.
+    pub(crate) fn set_leader(&self, writer: Weak<dyn LeaderLog>) {
+        let _ = self.leader.set(writer);
+    }
+
+    pub(super) fn leader(&self) -> Option<Arc<dyn LeaderLog>> {
+        self.leader.get().and_then(Weak::upgrade)
+    }
+
+    /// Lists the files, unless that was done a moment ago.
+    pub(crate) fn look_at_files(&self) {
+        let mut listed = self.listed.lock();
+        self.list(&mut listed, LIST_SOON);
+    }
+
+    /// Unmaps all files until the next call that needs them. Otherwise a deleted file would keep
+    /// its disk space.
+    pub(crate) fn forget_files(&self) {
+        let mut listed = self.listed.lock();
+        self.log.clear();
+        // The next look must list the files.
+        *listed = listed.checked_sub(LIST_LATER).unwrap_or(*listed);
+    }
+
+    /// Lists the files now.
+    pub(super) fn list_now(&self) {
+        let mut listed = self.listed.lock();
+        self.list(&mut listed, Duration::ZERO);
+    }
+
+    /// The current state of a queue. `None` if it never had a message.
+    pub(crate) fn queue(&self, topic: &str, queue_id: i32) -> Result<Option<Arc<ConsumeQueue>>> {
+        self.check()?;
+        let lacked = self.lacking.find(topic, queue_id);
+        let queue = self.queues.follow(topic, queue_id, lacked.is_some(), self)?;
+        let queue = queue.filter(|queue| queue.exists());
+        if let (Some(queue), Some(lacked)) = (&queue, lacked)
+            && queue.has(lacked.index)?
+        {
+            self.lacking.note(queue, None);
+        }
+        Ok(queue)
+    }
+
+    /// Looks for new queues.
+    pub(crate) fn look_for_queues(&self) -> Result<()> {
+        self.queues.follow_all(self)
+    }
+
+    /// Looks for new queues of one topic.
+    pub(super) fn look_for_queues_of(&self, topic: &str) -> Result<()> {
+        self.queues.follow_topic(topic, self)
+    }
+
+    /// Looks for new keys.
+    pub(crate) fn look_at_index(&self) -> Result<()> {
+        self.look();
+        self.index.as_ref().map_or(Ok(()), |index| index.refresh())
+    }
+
+    /// The writer, if it tells this process of new messages.
+    pub(super) fn writer(&self) -> Option<Arc<RemoteWriter>> {
+        let mut writer = self.writer.lock();
+        if writer.is_none() {
+            *writer = RemoteWriter::find(self.log.disk(), &self.store_path).map(Arc::new);
+        }
+        writer.clone()
+    }
+
+    /// Looks until `there` is true: when the writer tells of new messages, and in pauses that
+    /// double while the log does not grow. False if the deadline passes or the reader is closed
+    /// first.
+    pub(super) fn wait(&self, deadline: Option<Instant>, there: impl Fn() -> bool) -> bool {
+        let mut pause = LEAST_PAUSE;
+        let mut end = self.log.committed().get();
+        let writer = self.writer();
+        loop {
+            // This comes first, so that no message is missed that comes after the look.
+            let signals = writer.as_ref().map(|writer| (writer, writer.signals()));
+            if there() {
+                return true;
+            }
+            let now = Instant::now();
+            if self.is_closed() || deadline.is_some_and(|deadline| deadline <= now) {
+                return false;
+            }
+            let left = deadline.map_or(MAX_PAUSE, |deadline| deadline - now);
+            match signals {
+                Some((writer, seen)) => writer.wait(seen, pause.min(left)),
+                None => std::thread::sleep(pause.min(left)),
+            }
+            self.look();
+            let before = std::mem::replace(&mut end, self.log.committed().get());
+            pause = if before < end { LEAST_PAUSE } else { MAX_PAUSE.min(pause * 2) };
+        }
+    }
+
+    /// Moves the readable end past the records that were stored after it.
+    fn walk(&self, listed: &mut Instant) {
+        let mut end = self.log.committed().get();
+        loop {
+            // The next writer may remove a file without a record and create it again. So such a
+            // file is mapped again until it has one.
+            let at_file = end.is_multiple_of(self.log.file_size_bytes());
+            if at_file && self.log.size_stored_at(end) == 0 {
+                self.list(listed, LIST_SOON);
+                end = end.max(self.log.committed().get());
+            }
+            let Some(next) = self.behind(end) else {
+                break;
+            };
+            end = next;
+            self.log.follow_to(end);
+        }
+    }
+
+    /// The end of the record or blank at a position. `None` if there is no complete one.
+    fn behind(&self, position: u64) -> Option<u64> {
+        let size = self.log.size_stored_at(position);
+        let pin = self.log.pin_stored(position, size).filter(|_| size > 0)?;
+        let end = position + u64::from(size);
+        // If a writer stores the size last, the whole record is there. RocketMQ and writers that
+        // copy a buffer to the file do not. Their record is complete if another one follows. If
+        // none follows, the CRC must be right. It may cover only the body, so the bytes after the
+        // body must not end in zeros.
+        let last = self.log.size_stored_at(end) == 0;
+        let crc = if last { CrcCheck::Verify } else { CrcCheck::Skip };
+        match parse(pin.bytes(), position, crc) {
+            Ok(Parsed::Record(layout)) if layout.size == size => {
+                Some(end).filter(|_| !last || !ends_in_zero(&view(&pin, layout)))
+            }
+            Ok(Parsed::Blank(_)) => Some(end).filter(|end| *end == pin.file().end()),
+            _ => None,
+        }
+    }
+
+    /// Updates the known files, if the last listing is older than `interval`. If the files cannot
+    /// be listed or mapped at the moment, or are no log, the known ones stay.
+    fn list(&self, listed: &mut Instant, interval: Duration) {
+        if listed.elapsed() < interval {
+            return;
+        }
+        *listed = Instant::now();
+        if let Err(error) = self.take_in_files() {
+            tracing::debug!(%error, "the log's files could not be looked at");
+        }
+    }
+
+    /// Compares the files on disk with the mapped ones. Another directory may have replaced the
+    /// store, or a copy may have replaced a file. So this compares the last bytes that were read,
+    /// and whether a record follows them.
+    fn compare(&self, found: &[FoundFile]) -> Result<Compared> {
+        let (size, end) = (self.log.file_size_bytes(), self.log.committed().get());
+        if found.iter().any(|file| file.size_bytes != size) {
+            return Ok(Compared::Other);
+        }
+        let Some(known) = end.checked_sub(1).and_then(|last| self.log.find(last)) else {
+            return Ok(Compared::Same);
+        };
+        let start = known.start();
+        let Some(file) = found.iter().find(|file| file.start == start) else {
+            // Retention may have removed it.
+            let removed = found.first().is_some_and(|first| first.start > start);
+            return Ok(if removed { Compared::Same } else { Compared::Other });
+        };
+        let from = end.saturating_sub(COMPARED_BYTES).max(start);
+        let mut bytes = vec![0; usize::try_from(end - from).unwrap_or(0) + size_of::<u32>()];
+        let opened = self.log.disk().open(&file.path, Access::Read);
+        let read = opened.and_then(|opened| opened.read_full_at(&mut bytes, from - start));
+        read.map_err(|source| Error::io("cannot read", source).at_path(&file.path))?;
+        let (last, next) = bytes.split_at(bytes.len() - size_of::<u32>());
+        if self.log.pin(from).is_none_or(|pin| !pin.bytes().starts_with(last)) {
+            return Ok(Compared::Other);
+        }
+        let follows = next.iter().any(|byte| *byte != 0) && end < known.end();
+        // The mapped file is read second, so that a record that is stored meanwhile is in both. If
+        // only the mapped file has data here, a crash left it, and the files count as the same.
+        let is_copy = follows && self.log.size_stored_at(end).to_be_bytes() != next;
+        Ok(if is_copy { Compared::Copy } else { Compared::Same })
+    }
+
+    fn take_in_files(&self) -> Result<()> {
+        let disk = self.log.disk();
+        let found = list_files(disk, &self.paths)?;
+        if let Some(first) = found.first().filter(|_| self.log.last().is_none()) {
+            // The reader was opened before the log had a file.
+            self.log.set_file_size(first.size_bytes);
+        }
+        let compared = self.compare(&found)?;
+        let mut exchanged = self.exchanged.lock();
+        if matches!(compared, Compared::Other) {
+            if exchanged.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
+                let what = "the log that the reader follows was removed or replaced";
+                let directory = self.paths.writable().first().cloned().unwrap_or_default();
+                let error = Error::new(Status::Corruption, what).at_path(directory);
+                let _ = self.failure.set(error.advise("open the reader again"));
+            }
+            return Ok(());
+        }
+        *exchanged = None;
+        drop(exchanged);
+        let Some(first) = found.first() else {
+            return Ok(());
+        };
+        let is_copy = matches!(compared, Compared::Copy);
+        let (known, end) = (self.log.files(), self.log.committed().get());
+        let mut files = Vec::with_capacity(found.len());
+        for file in &found {
+            let is_same = |known: &Arc<MappedFile>| known.start() == file.start && file.start < end;
+            let same = known.iter().find(|known| !is_copy && is_same(known));
+            files.push(match same {
+                Some(known) => Arc::clone(known),
+                None => Arc::new(self.log.open_file(file)?),
+            });
+        }
+        self.log.set_files(files);
+        // If all known files were removed, the log goes on at the first new one.
+        self.log.follow_to(first.start);
+        Ok(())
+    }
+}
+
+impl FollowLog for Follower {
+    fn look(&self) {
+        let mut listed = self.listed.lock();
+        self.list(&mut listed, LIST_LATER);
+        self.walk(&mut listed);
+        let known_end = self.leader().map_or(0, |writer| writer.known_end());
+        if self.log.committed().get() < known_end {
+            // The rest is in a file that this process has not seen yet.
+            self.list(&mut listed, Duration::ZERO);
+            self.walk(&mut listed);
+        }
+    }
+
+    fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool {
+        self.wait(deadline, || self.log.committed().get() > position || self.check().is_err())
+    }
+
+    fn check(&self) -> Result<()> {
+        self.failure.get().map_or(Ok(()), |error| Err(error.clone()))
+    }
+}
+
+impl ReadableLog for Follower {
+    fn min(&self) -> u64 {
+        self.log.min_offset()
+    }
+
+    fn end_now(&self) -> u64 {
+        self.look();
+        self.log.committed().get()
+    }
+
+    fn topic_at(&self, position: u64) -> Option<String> {
+        find_at(&self.log, position).map(|message| message.topic().into_owned())
+    }
+}

@@ -1,0 +1,152 @@
+//! Gaps in the files of a queue, and whether the missing messages will be added.
+//!
+//! Some gaps are final, and reading goes on after them: RocketMQ's logs may skip queue offsets, and
+//! retention removes the first files of a queue. But files of a queue may also have been deleted by
+//! mistake, in any order. The next writer builds them again, so the reader waits for it. In that
+//! case the log still has the messages.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use parking_lot::Mutex;
+
+use super::{Follower, Reading, Source};
+use crate::files::codec::record::CrcCheck;
+use crate::indexes::consume_queue::{ConsumeQueue, DecodedUnit, MAX_INDEX, Units};
+use crate::log::commit_log::{LogItem, Walk};
+use crate::runtime::error::Result;
+
+/// The queues that lacked a message at their last read, each with that message.
+#[derive(Debug, Default)]
+pub(super) struct Lacking(Mutex<HashMap<(Box<str>, i32), Lacked>>);
+
+/// A message that is in the log, but not in its queue.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Lacked {
+    pub(super) index: u64,
+    physical_offset: u64,
+}
+
+impl Lacking {
+    pub(super) fn find(&self, topic: &str, queue_id: i32) -> Option<Lacked> {
+        let lacking = self.0.lock();
+        // Usually there are none. This case needs no allocation.
+        if lacking.is_empty() { None } else { lacking.get(&(topic.into(), queue_id)).copied() }
+    }
+
+    pub(super) fn note(&self, queue: &ConsumeQueue, lacked: Option<Lacked>) {
+        let key = (queue.topic().into(), queue.queue_id());
+        let mut lacking = self.0.lock();
+        match lacked {
+            Some(lacked) => lacking.insert(key, lacked),
+            None => lacking.remove(&key),
+        };
+    }
+}
+
+impl Reading {
+    /// The queue offset at which a queue goes on after a gap at `index`. `None` if there is no gap.
+    /// `units` are the units that were read from `index` on.
+    pub(super) fn index_behind_gap(
+        &self,
+        queue: &ConsumeQueue,
+        index: u64,
+        units: &Units,
+    ) -> Result<Option<u64>> {
+        match units.iter().next() {
+            None => queue.index_behind_file(units.first).map(|next| Some(next.max(index))),
+            Some((_, DecodedUnit::Unit(unit))) => Ok(Some(unit.index).filter(|next| *next > index)),
+            Some(_) => Ok(None),
+        }
+    }
+
+    /// Whether a queue will get the messages that it lacks, so that the reader must wait for them.
+    pub(super) fn will_come(&self, queue: &ConsumeQueue, lacked: Range<u64>) -> Result<bool> {
+        match &self.source {
+            // An open store does not build queue files again.
+            Source::Dispatcher(_) => Ok(false),
+            Source::Follower(follower) => follower.will_come(queue, lacked),
+        }
+    }
+
+    /// Whether the log has a message of a queue at `index` or later, where `index` is after the end
+    /// of the queue. Always false for an open store, which knows these messages from
+    /// [`Reading::appended_end`].
+    pub(super) fn has_in_log(&self, queue: &ConsumeQueue, index: u64) -> Result<bool> {
+        let Source::Follower(follower) = &self.source else {
+            return Ok(false);
+        };
+        let min = self.log.min_offset();
+        let from = queue.physical_offset_before(queue.range().end)?.unwrap_or(min).max(min);
+        Ok(follower.find_in_log(queue, index, from)?.is_some())
+    }
+
+    /// Whether reading a queue at a queue offset returns a message or goes on after a gap.
+    pub(super) fn brings(&self, topic: &str, queue_id: i32, index: u64) -> Result<bool> {
+        let Some(queue) = self.queue(topic, queue_id)? else {
+            return Ok(false);
+        };
+        let range = queue.range();
+        if index < range.start {
+            return Ok(!self.will_come(&queue, index..range.start)?);
+        }
+        if index >= range.end || queue.has(index)? {
+            return Ok(index < range.end);
+        }
+        match self.index_behind_gap(&queue, index, &queue.read(index, 1)?)? {
+            Some(next) => Ok(!self.will_come(&queue, index..next)?),
+            None => Ok(false),
+        }
+    }
+}
+
+impl Follower {
+    /// Whether the log has a message at one of the queue offsets that a queue lacks.
+    fn will_come(&self, queue: &ConsumeQueue, lacked: Range<u64>) -> Result<bool> {
+        if lacked.end == queue.range().start && queue.begins_behind_a_unit()? {
+            return Ok(false);
+        }
+        // Messages that retention has just removed will not be added.
+        self.list_now();
+        let min = self.log.min_offset();
+        if let Some(known) = self.lacking.find(queue.topic(), queue.queue_id())
+            && lacked.contains(&known.index)
+            && known.physical_offset >= min
+        {
+            return Ok(true);
+        }
+        let from = queue.physical_offset_before(lacked.start)?.unwrap_or(min).max(min);
+        let found = self.find_in_log(queue, lacked.start, from)?;
+        let found = found.filter(|found| found.index < lacked.end);
+        self.lacking.note(queue, found);
+        Ok(found.is_some())
+    }
+
+    /// Searches the log from the position `from` on for the first message of a queue at `index` or
+    /// later.
+    fn find_in_log(&self, queue: &ConsumeQueue, index: u64, from: u64) -> Result<Option<Lacked>> {
+        let mut walk = Walk::new(&self.log, from, CrcCheck::Skip);
+        loop {
+            match walk.step() {
+                LogItem::Record(message) => {
+                    let record = message.record();
+                    let first = record.queue_offset().get();
+                    let is_of_queue = record.is_queued()
+                        && record.queue_id() == queue.queue_id()
+                        && record.topic_bytes() == queue.topic().as_bytes()
+                        && first <= MAX_INDEX;
+                    if is_of_queue && first + u64::from(record.message_count()) > index {
+                        let physical_offset = record.physical_offset().get();
+                        return Ok(Some(Lacked { index: first.max(index), physical_offset }));
+                    }
+                }
+                LogItem::Blank(..) => {}
+                LogItem::Free => match self.log.removed_up_to(walk.position()) {
+                    Some(first) => walk = Walk::new(&self.log, first, CrcCheck::Skip),
+                    None => return Ok(None),
+                },
+                LogItem::Damaged(error) => return Err(error),
+            }
+        }
+    }
+}

@@ -1,0 +1,724 @@
+//! Reads messages by queue. The consume queue gives the position of a message, and the log its
+//! record.
+
+mod async_tail;
+mod follow;
+mod gap;
+mod search;
+mod select;
+mod tail;
+mod tail_poller;
+mod topic;
+mod wait;
+
+pub use async_tail::AsyncTail;
+pub(crate) use search::Search;
+pub use tail::Tail;
+pub use wait::WaitFuture;
+pub(crate) use wait::poll_any;
+
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Instant;
+
+use gap::Lacking;
+use parking_lot::Mutex;
+use tail_poller::TailPoller;
+
+use crate::delivery::dispatch::Dispatcher;
+use crate::delivery::filter::Filter;
+use crate::files::clock::Clock;
+use crate::files::codec::properties::PROPERTY_UNIQUE_KEY;
+use crate::files::codec::record::{CrcCheck, Parsed, parse};
+use crate::files::codec::{QueueKind, RecordView};
+use crate::files::mapped::{MappedFileQueue, Pin, QueuePaths};
+use crate::indexes::consume_queue::{
+    ConsumeQueue, ConsumeQueues, DecodedUnit, Unit, Units, partition_point,
+};
+use crate::indexes::index::{Index, KeyQuery};
+use crate::log::commit_log::{MessageView, check_pages, defect_at};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::metrics::RemoteWriter;
+use crate::types::offset::{QueueOffset, decode_offset_message_id};
+use crate::types::status::{ReadOutcome, Status};
+
+/// The most units that one read looks at, or `max_messages` if that is more.
+const SCANNED_UNITS: u64 = 800;
+/// The fewest units that a read takes from the file at first.
+const FIRST_UNITS: u64 = 16;
+
+/// Which messages to read from a queue.
+///
+/// ```
+/// use cairnlog::{Filter, ReadRequest};
+///
+/// let wanted = Filter::tags("a || b")?;
+/// let request = ReadRequest::new("orders", 0, 42).max_messages(100).filter(wanted);
+/// # Ok::<(), cairnlog::Error>(())
+/// ```
+#[derive(Debug, Clone)]
+pub struct ReadRequest<'a> {
+    /// The topic.
+    pub topic: &'a str,
+    /// The queue.
+    pub queue_id: i32,
+    /// The queue offset of the first wanted message. A negative one is before every message.
+    pub offset: i64,
+    /// The most messages to return, and at least one. An inner batch in a batch queue is returned
+    /// as one message and counts as all that it holds. Default 32.
+    pub max_messages: usize,
+    /// The most bytes of records to return, but always at least one message. Default 128 MiB.
+    pub max_bytes: usize,
+    /// Which messages are wanted. Default all.
+    pub filter: Filter,
+}
+
+impl<'a> ReadRequest<'a> {
+    /// Asks for up to 32 messages, from a queue offset on.
+    #[must_use]
+    pub fn new(topic: &'a str, queue_id: i32, offset: i64) -> Self {
+        let filter = Filter::all();
+        Self { topic, queue_id, offset, max_messages: 32, max_bytes: 128 << 20, filter }
+    }
+
+    /// Sets the most messages to return.
+    #[must_use]
+    pub fn max_messages(mut self, max_messages: usize) -> Self {
+        self.max_messages = max_messages;
+        self
+    }
+
+    /// Sets the most bytes of records to return. The first message is returned in any case.
+    #[must_use]
+    pub fn max_bytes(mut self, max_bytes: usize) -> Self {
+        self.max_bytes = max_bytes;
+        self
+    }
+
+    /// Sets which messages are wanted.
+    #[must_use]
+    pub fn filter(mut self, filter: Filter) -> Self {
+        self.filter = filter;
+        self
+    }
+}
+
+/// Messages that were read from a queue, and where to go on.
+#[derive(Debug, Clone)]
+pub struct QueueBatch {
+    outcome: ReadOutcome,
+    messages: Vec<MessageView>,
+    next_offset: i64,
+    range: std::ops::Range<u64>,
+}
+
+impl QueueBatch {
+    /// The outcome, which says why there are no messages if there are none.
+    #[must_use]
+    pub fn outcome(&self) -> ReadOutcome {
+        self.outcome
+    }
+
+    /// The messages, in the order of the queue. Each pins its log file.
+    #[must_use]
+    pub fn messages(&self) -> &[MessageView] {
+        &self.messages
+    }
+
+    /// The messages, without the batch.
+    #[must_use]
+    pub fn into_messages(self) -> Vec<MessageView> {
+        self.messages
+    }
+
+    /// The queue offset at which to go on reading.
+    #[must_use]
+    pub fn next_offset(&self) -> i64 {
+        self.next_offset
+    }
+
+    /// The queue offset of the queue's first message, at the time of the read.
+    #[must_use]
+    pub fn min_offset(&self) -> QueueOffset {
+        QueueOffset::new(self.range.start)
+    }
+
+    /// The queue offset after the queue's last message, at the time of the read.
+    #[must_use]
+    pub fn max_offset(&self) -> QueueOffset {
+        QueueOffset::new(self.range.end)
+    }
+}
+
+/// Which message to find around a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TimeBoundary {
+    /// The first message stored at or after the time. The end of the queue if there is none.
+    Lower,
+    /// The last message stored at or before the time. The first message if there is none.
+    Upper,
+}
+
+/// The parts of a store that reading needs.
+#[derive(Debug, Clone)]
+pub(crate) struct Reading {
+    pub(crate) log: Arc<MappedFileQueue>,
+    pub(crate) queues: Arc<ConsumeQueues>,
+    /// `None` in a store without a key index.
+    pub(crate) index: Option<Arc<Index>>,
+    pub(crate) source: Source,
+    /// Whether reads check the CRC of a message.
+    pub(crate) crc: CrcCheck,
+    pub(crate) clock: Arc<dyn Clock>,
+}
+
+/// The process that writes the queues.
+#[derive(Debug, Clone)]
+pub(crate) enum Source {
+    /// This process.
+    Dispatcher(Arc<Dispatcher>),
+    /// Another process, which this one follows.
+    Follower(Arc<Follower>),
+}
+
+/// Follows a store that another process writes. It notices changes only when a caller looks.
+#[derive(Debug)]
+pub(crate) struct Follower {
+    paths: QueuePaths,
+    log: Arc<MappedFileQueue>,
+    queues: Arc<ConsumeQueues>,
+    index: Option<Arc<Index>>,
+    /// The time when the log's files were last listed. A thread holds this lock while it looks.
+    listed: Mutex<Instant>,
+    lacking: Lacking,
+    poller: TailPoller,
+    /// The time since which the files on disk belong to another log.
+    exchanged: Mutex<Option<Instant>>,
+    store_path: PathBuf,
+    /// Tells of new messages. `None` until a wait has found it.
+    writer: Mutex<Option<Arc<RemoteWriter>>>,
+    /// Set in a shared store.
+    leader: OnceLock<Weak<dyn LeaderLog>>,
+    /// The reason why the log can no longer be followed.
+    failure: OnceLock<Error>,
+    closed: AtomicBool,
+}
+
+/// The writer of a shared store, which a reader can ask.
+pub(crate) trait LeaderLog: std::fmt::Debug + Send + Sync {
+    /// The log goes on at least to this physical offset.
+    fn known_end(&self) -> u64;
+    /// Brings all messages into their queues. Returns false if they were there at the last call.
+    fn dispatch(&self) -> bool;
+}
+
+/// The progress of a read that fills a batch.
+struct Filling {
+    /// Pins the file of an earlier record, from that record to the readable end. The next record is
+    /// usually in the same file.
+    near: Option<Pin>,
+    messages: usize,
+    bytes: usize,
+    next: u64,
+}
+
+/// The result of looking at one unit.
+enum Examined {
+    Message(MessageView),
+    Filtered,
+    Removed,
+}
+
+impl Reading {
+    /// Reads messages of a queue, starting at a queue offset. Finds everything that was appended
+    /// before the call.
+    pub(crate) fn read(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
+        let before = self.dispatched();
+        let batch = self.read_dispatched(request)?;
+        let is_at_end = matches!(
+            batch.outcome,
+            ReadOutcome::NoMatchedLogicQueue
+                | ReadOutcome::NoMessageInQueue
+                | ReadOutcome::OffsetOverflowOne
+                | ReadOutcome::OffsetOverflowBadly
+        );
+        // The dispatcher may have written the message to its queue since the first read.
+        if is_at_end && (self.refresh() || self.dispatched() != before) {
+            return self.read_dispatched(request);
+        }
+        Ok(batch)
+    }
+
+    /// The physical offset up to which this process has dispatched the log.
+    fn dispatched(&self) -> u64 {
+        match &self.source {
+            Source::Dispatcher(dispatcher) => dispatcher.dispatched().get(),
+            Source::Follower(_) => 0,
+        }
+    }
+
+    /// Dispatches what was appended before this call, or asks the writer of a shared store for it.
+    /// Returns false if that was dispatched already.
+    pub(crate) fn refresh(&self) -> bool {
+        match &self.source {
+            Source::Dispatcher(dispatcher) => dispatcher.refresh(),
+            Source::Follower(follower) => follower.leader().is_some_and(|writer| writer.dispatch()),
+        }
+    }
+
+    fn read_dispatched(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
+        let end = |outcome, next_offset, range| {
+            Ok(QueueBatch { outcome, messages: Vec::new(), next_offset, range })
+        };
+        let offset = u64::try_from(request.offset).unwrap_or(0);
+        let Some(queue) = self.queue(request.topic, request.queue_id)? else {
+            self.check_goes_on(request.topic, request.queue_id, offset)?;
+            return end(ReadOutcome::NoMatchedLogicQueue, 0, 0..0);
+        };
+        let range = queue.range();
+        if offset < range.start && self.will_come(&queue, offset..range.start)? {
+            return end(ReadOutcome::OffsetFoundNull, request.offset, range);
+        }
+        if range.end > 0 && (offset < range.start || request.offset < 0) {
+            return end(ReadOutcome::OffsetTooSmall, signed(range.start), range);
+        }
+        if offset < range.end {
+            return self.read_units(&queue, offset, range, request);
+        }
+        self.check_goes_on(request.topic, request.queue_id, offset)?;
+        if range.end == 0 {
+            return end(ReadOutcome::NoMessageInQueue, 0, range);
+        }
+        if offset <= self.appended_end(request.topic, request.queue_id, range.end) {
+            return end(ReadOutcome::OffsetOverflowOne, request.offset, range);
+        }
+        end(ReadOutcome::OffsetOverflowBadly, signed(range.end), range)
+    }
+
+    /// Looks at units until the batch is full, the queue's file ends, or the limit of units is
+    /// reached.
+    fn read_units(
+        &self,
+        queue: &ConsumeQueue,
+        offset: u64,
+        range: std::ops::Range<u64>,
+        request: &ReadRequest<'_>,
+    ) -> Result<QueueBatch> {
+        let wanted = request.max_messages as u64;
+        let most = SCANNED_UNITS.max(wanted).min(range.end - offset);
+        // The unit after the wanted ones shows that the batch is full. If a filter leaves out
+        // messages, the loop below reads more units.
+        let first = wanted.saturating_add(1).max(FIRST_UNITS).min(most);
+        let units = queue.read(offset, first)?;
+        let count = units.len();
+        if let Some(next) = self.index_behind_gap(queue, offset, &units)? {
+            let will_come = self.will_come(queue, offset..next)?;
+            if will_come || count == 0 {
+                let next_offset = signed(if will_come { offset } else { next });
+                let (outcome, messages) = (ReadOutcome::OffsetFoundNull, Vec::new());
+                return Ok(QueueBatch { outcome, messages, next_offset, range });
+            }
+        }
+        let mut batch = QueueBatch {
+            outcome: ReadOutcome::NoMatchedMessage,
+            messages: Vec::with_capacity(request.max_messages.min(count)),
+            next_offset: signed(offset),
+            range,
+        };
+        let mut filling = Filling { near: None, messages: 0, bytes: 0, next: offset };
+        let (mut units, mut seen) = (units, 0);
+        let first = units.first;
+        loop {
+            let full = self.fill(&mut batch, &mut filling, queue, &units, request)?;
+            let count = units.len() as u64;
+            seen += count;
+            if full || seen >= most {
+                break;
+            }
+            units = queue.read_on(&units, count.saturating_mul(2).min(most - seen))?;
+            if units.len() == 0 {
+                break;
+            }
+        }
+        // With a follower this is no error: another process is building the queue again, and the
+        // reader waits for it.
+        if filling.next == offset && matches!(self.source, Source::Dispatcher(_)) {
+            return Err(mismatch(queue, first, "a unit belongs to other queue offsets"));
+        }
+        batch.next_offset = signed(filling.next);
+        Ok(batch)
+    }
+
+    /// Adds the messages of units to the batch. True if the batch is complete.
+    fn fill(
+        &self,
+        batch: &mut QueueBatch,
+        filling: &mut Filling,
+        queue: &ConsumeQueue,
+        units: &Units,
+        request: &ReadRequest<'_>,
+    ) -> Result<bool> {
+        for (number, decoded) in units.iter() {
+            if decoded == DecodedUnit::Free && matches!(self.source, Source::Follower(_)) {
+                // Another process is building the queue again and will write this unit.
+                return Ok(true);
+            }
+            if decoded == DecodedUnit::Free {
+                // A queue has no free units before its end, so this is damage.
+                if batch.messages.is_empty() {
+                    return Err(mismatch(queue, number, "a unit is missing"));
+                }
+                return Ok(true);
+            }
+            let DecodedUnit::Unit(unit) = decoded else {
+                // This queue offset has no message, or it is inside an inner batch that was already
+                // read.
+                filling.next = filling.next.max(number + 1);
+                continue;
+            };
+            let messages = filling.messages.saturating_add(unit.messages as usize);
+            let bytes = filling.bytes.saturating_add(unit.size_bytes as usize);
+            let full = messages > request.max_messages || bytes > request.max_bytes;
+            if full && !batch.messages.is_empty() || unit.index >= batch.range.end {
+                return Ok(true);
+            }
+            filling.next = filling.next.max(unit.index_end());
+            let examined = self.examine(queue, number, unit, &request.filter, &mut filling.near);
+            if examined.is_err() && !batch.messages.is_empty() {
+                // Returns the good messages first. The next read reports the damage.
+                filling.next = unit.index;
+                return Ok(true);
+            }
+            match examined? {
+                Examined::Filtered => {
+                    batch.outcome = batch.unless_found(ReadOutcome::NoMatchedMessage)
+                }
+                Examined::Removed => {
+                    batch.outcome = batch.unless_found(ReadOutcome::MessageWasRemoving)
+                }
+                Examined::Message(message) => {
+                    (filling.messages, filling.bytes) = (messages, bytes);
+                    if queue.kind() == QueueKind::Simple {
+                        let count = message.record().message_count_in(queue.topic());
+                        filling.next = filling.next.max(unit.index + u64::from(count));
+                    }
+                    batch.messages.push(message);
+                    batch.outcome = ReadOutcome::Found;
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    fn examine(
+        &self,
+        queue: &ConsumeQueue,
+        number: u64,
+        unit: Unit,
+        filter: &Filter,
+        near: &mut Option<Pin>,
+    ) -> Result<Examined> {
+        // With `enableConsumeQueueExt`, RocketMQ stores an address here, which says nothing about
+        // the tag.
+        let is_address = unit.tags_code < i64::from(i32::MIN);
+        if !is_address && !filter.may_match_tags_code(unit.tags_code) {
+            return Ok(Examined::Filtered);
+        }
+        let Some(message) = self.message(queue, number, unit, near)? else {
+            return Ok(Examined::Removed);
+        };
+        Ok(if filter.matches(&message) { Examined::Message(message) } else { Examined::Filtered })
+    }
+
+    /// The message of a unit. `None` if retention removed it. `near` pins an earlier message, which
+    /// is usually in the same file.
+    // Inlined, because the call alone would take a tenth of the time.
+    #[inline(always)]
+    fn message(
+        &self,
+        queue: &ConsumeQueue,
+        number: u64,
+        unit: Unit,
+        near: &mut Option<Pin>,
+    ) -> Result<Option<MessageView>> {
+        let pin = match near.as_ref().and_then(|pin| pin.at(unit.physical_offset)) {
+            Some(pin) => pin,
+            None => match self.pin(queue, number, unit)? {
+                Some(pin) => near.insert(pin).clone(),
+                None => return Ok(None),
+            },
+        };
+        let parsed = parse(pin.bytes(), unit.physical_offset, self.crc);
+        check_pages(&pin, &parsed)?;
+        let layout = match parsed {
+            Ok(Parsed::Record(layout)) => layout,
+            Err(defect) if defect.is_of_crc() => {
+                return Err(defect_at(&pin, unit.physical_offset, defect));
+            }
+            _ => return Err(mismatch(queue, number, "a unit points to no record")),
+        };
+        let message = MessageView::new(pin, layout);
+        if !belongs(&message.record(), queue, unit.index) || message.size_bytes() != unit.size_bytes
+        {
+            return Err(mismatch(queue, number, "a unit points to another message"));
+        }
+        Ok(Some(message))
+    }
+
+    /// Pins the log from the beginning of a unit's record to the readable end of the file. `None`
+    /// if retention removed the record.
+    fn pin(&self, queue: &ConsumeQueue, number: u64, unit: Unit) -> Result<Option<Pin>> {
+        if unit.physical_offset < self.log.min_offset() {
+            return Ok(None);
+        }
+        let pin = self.log.pin(unit.physical_offset);
+        if pin.is_none() && unit.physical_offset >= self.log.min_offset() {
+            return Err(mismatch(queue, number, "a unit points beyond the end of the log"));
+        }
+        Ok(pin)
+    }
+
+    /// The queue offset of the message that was stored around a time. In a batch queue, this is the
+    /// first offset of the batch.
+    ///
+    /// After the clock was set back, a store time can be in the future, and the real one is not
+    /// known. Such a message counts for both boundaries if it may have been stored then.
+    pub(crate) fn offset_at_time(
+        &self,
+        queue: &ConsumeQueue,
+        time_ms: i64,
+        boundary: TimeBoundary,
+    ) -> Result<u64> {
+        let now_ms = self.clock.wall_ms();
+        let range = queue.range();
+        let numbers = queue.numbers_of(range.clone())?;
+        let before = |number: u64| {
+            let Some(time) = self.time_of(queue, number)? else {
+                return Ok(true);
+            };
+            Ok(match boundary {
+                TimeBoundary::Lower => time < time_ms,
+                TimeBoundary::Upper if time > now_ms => {
+                    let message = self.message_of(queue, number)?;
+                    message.is_none_or(|message| {
+                        message.record().may_be_stored_within(i64::MIN, time_ms, now_ms)
+                    })
+                }
+                TimeBoundary::Upper => time <= time_ms,
+            })
+        };
+        let first_behind = partition_point(numbers.clone(), before)?;
+        let number = match boundary {
+            TimeBoundary::Lower => first_behind,
+            TimeBoundary::Upper => first_behind.saturating_sub(1).max(numbers.start),
+        };
+        Ok(queue.index_of(number)?.clamp(range.start, range.end))
+    }
+
+    /// The current state of a queue. `None` if it never had a message.
+    pub(crate) fn queue(&self, topic: &str, queue_id: i32) -> Result<Option<Arc<ConsumeQueue>>> {
+        match &self.source {
+            Source::Dispatcher(_) => {
+                Ok(self.queues.find(topic, queue_id).filter(|queue| queue.exists()))
+            }
+            Source::Follower(follower) => follower.queue(topic, queue_id),
+        }
+    }
+
+    /// The queue offset after the last appended message of a queue, whose files end at `end`. A
+    /// follower knows only `end` without reading the log.
+    fn appended_end(&self, topic: &str, queue_id: i32, end: u64) -> u64 {
+        match &self.source {
+            Source::Dispatcher(dispatcher) => end.max(dispatcher.next_offset(topic, queue_id)),
+            Source::Follower(_) => end,
+        }
+    }
+
+    /// The queue offset after the last message of a queue, also if that is not dispatched yet.
+    pub(crate) fn end(&self, topic: &str, queue_id: i32) -> Result<u64> {
+        let end = self.queue(topic, queue_id)?.map_or(0, |queue| queue.range().end);
+        Ok(self.appended_end(topic, queue_id, end))
+    }
+
+    /// Fails if the log has the message of a queue offset, but the message cannot be written to its
+    /// queue at present.
+    pub(crate) fn check_goes_on(&self, topic: &str, queue_id: i32, index: u64) -> Result<()> {
+        match &self.source {
+            Source::Dispatcher(dispatcher) => dispatcher.check_goes_on(topic, queue_id, index),
+            Source::Follower(_) => Ok(()),
+        }
+    }
+
+    /// The queue offset at which a tail begins that shall begin at `from`. If the queue has
+    /// messages but ends before `from`, this is its end. Otherwise the tail would skip the messages
+    /// that are appended up to there.
+    pub(crate) fn begin_at(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        from: QueueOffset,
+    ) -> Result<QueueOffset> {
+        let index = from.get();
+        let end = self.end(topic, queue_id)?;
+        if end == 0 || index <= end {
+            return Ok(from);
+        }
+        if let Some(queue) = self.queue(topic, queue_id)?
+            && self.has_in_log(&queue, index - 1)?
+        {
+            return Ok(from);
+        }
+        tracing::warn!(topic, queue_id, from = index, end, "a tail begins at the end of its queue");
+        Ok(QueueOffset::new(end))
+    }
+
+    /// Waits until a queue can be read at a queue offset. False if the deadline passes or the store
+    /// is closed first. Also false if there can be no such queue, or if the next message cannot be
+    /// written to the queue at present.
+    pub(crate) fn wait_message(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        offset: u64,
+        deadline: Option<Instant>,
+    ) -> bool {
+        match &self.source {
+            Source::Dispatcher(dispatcher) => {
+                let Some(end) = self.queues.end_of(topic, queue_id) else {
+                    return false;
+                };
+                loop {
+                    let failures = dispatcher.failures();
+                    if dispatcher.check_goes_on(topic, queue_id, offset).is_err() {
+                        return end.get() > offset;
+                    }
+                    let failed = || dispatcher.failures() != failures;
+                    if dispatcher.wait_past(&end, offset, deadline, failed) {
+                        return true;
+                    }
+                    if !failed() {
+                        return false;
+                    }
+                }
+            }
+            Source::Follower(follower) => {
+                // If this fails, the wait ends, and the next read reports the error.
+                let brings = || self.brings(topic, queue_id, offset).unwrap_or(true);
+                follower.wait(deadline, brings)
+            }
+        }
+    }
+
+    /// The newest messages with a key, at most `max_messages`, in the order of the log.
+    pub(crate) fn query_key(
+        &self,
+        query: &KeyQuery<'_>,
+        max_messages: usize,
+    ) -> Result<Vec<MessageView>> {
+        let Some(index) = &self.index else {
+            let what = "the store was opened with message_index_enable off";
+            return Err(Error::new(Status::InvalidArgument, what));
+        };
+        let mut found = Vec::new();
+        if max_messages == 0 {
+            return Ok(found);
+        }
+        if let Source::Follower(follower) = &self.source {
+            follower.look_at_index()?;
+        }
+        index.query(query, |offset| {
+            // The index can still name messages that retention removed, or that recovery cut off.
+            if let Some(message) =
+                self.message_at(offset)?.filter(|message| has_key(&message.record(), query))
+            {
+                found.push(message);
+            }
+            let full = found.len() >= max_messages;
+            Ok(if full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        })?;
+        found.reverse();
+        Ok(found)
+    }
+
+    /// The message with this `offsetMsgId`.
+    pub(crate) fn find_by_offset_id(&self, id: &str) -> Result<Option<MessageView>> {
+        let Some((_, offset)) = decode_offset_message_id(id) else {
+            return Ok(None);
+        };
+        let message = self.message_at(offset.get())?;
+        Ok(message.filter(|message| message.offset_message_id().eq_ignore_ascii_case(id)))
+    }
+
+    /// The message whose record begins at this physical offset. `None` if no record does.
+    pub(crate) fn message_at(&self, offset: u64) -> Result<Option<MessageView>> {
+        let Some(pin) = self.log.pin(offset) else {
+            return Ok(None);
+        };
+        let parsed = parse(pin.bytes(), offset, self.crc);
+        check_pages(&pin, &parsed)?;
+        match parsed {
+            Ok(Parsed::Record(layout)) => Ok(Some(MessageView::new(pin, layout))),
+            Err(defect) if defect.is_of_crc() => Err(defect_at(&pin, offset, defect)),
+            _ => Ok(None),
+        }
+    }
+
+    /// The store time of a unit's message. `None` if the message is gone.
+    fn time_of(&self, queue: &ConsumeQueue, number: u64) -> Result<Option<i64>> {
+        let DecodedUnit::Unit(unit) = queue.unit(number)? else {
+            return Ok(None);
+        };
+        if unit.store_timestamp_ms.is_some() && unit.physical_offset >= self.log.min_offset() {
+            return Ok(unit.store_timestamp_ms);
+        }
+        let message = self.message(queue, number, unit, &mut None)?;
+        Ok(message.map(|message| message.store_timestamp_ms()))
+    }
+
+    /// The message of the unit with this number. `None` if the message is gone.
+    fn message_of(&self, queue: &ConsumeQueue, number: u64) -> Result<Option<MessageView>> {
+        match queue.unit(number)? {
+            DecodedUnit::Unit(unit) => self.message(queue, number, unit, &mut None),
+            DecodedUnit::Free | DecodedUnit::Filler => Ok(None),
+        }
+    }
+}
+
+impl QueueBatch {
+    /// Returns `outcome`, or `Found` if the batch already has messages.
+    fn unless_found(&self, outcome: ReadOutcome) -> ReadOutcome {
+        if self.messages.is_empty() { outcome } else { ReadOutcome::Found }
+    }
+}
+
+/// Whether a message has this topic and key, and may have been stored in this time.
+pub(crate) fn has_key(record: &RecordView<'_>, query: &KeyQuery<'_>) -> bool {
+    record.may_be_stored_within(query.begin_ms, query.end_ms, query.now_ms)
+        && record.topic() == query.topic
+        && (record.property(PROPERTY_UNIQUE_KEY).is_some_and(|key| key == query.key)
+            || record.keys().iter().any(|key| key == query.key))
+}
+
+/// Whether a record is the message at a queue offset, in its own queue or in a light queue.
+fn belongs(record: &RecordView<'_>, queue: &ConsumeQueue, index: u64) -> bool {
+    let in_own_queue = record.queue_offset().get() == index
+        && record.queue_id() == queue.queue_id()
+        && record.topic_bytes() == queue.topic().as_bytes()
+        && record.is_queued();
+    in_own_queue
+        || record
+            .queue_offset_in(queue.topic(), queue.queue_id())
+            .is_some_and(|offset| offset.get() == index)
+}
+
+fn mismatch(queue: &ConsumeQueue, number: u64, what: &'static str) -> Error {
+    let (path, position) = queue.locate(number);
+    Error::new(Status::Corruption, what).at_path(path).at_offset(position)
+}
+
+/// A queue offset as the signed number that RocketMQ's clients use.
+fn signed(index: u64) -> i64 {
+    QueueOffset::new(index).to_i64()
+}

@@ -1,0 +1,122 @@
+//! Reads a queue message by message, and waits for new ones.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use super::{ReadRequest, Reading, WaitFuture};
+use crate::delivery::filter::Filter;
+use crate::log::commit_log::MessageView;
+use crate::runtime::error::Result;
+use crate::types::offset::QueueOffset;
+use crate::types::status::ReadOutcome;
+
+/// The most messages that one read fetches ahead.
+const READ_AHEAD: usize = 32;
+
+/// An iterator over the messages of a queue, which can wait for new ones.
+///
+/// At the end of the queue, `next` returns `None`. Call it again when there is more, or wait with
+/// [`Tail::next_timeout`]. If retention removed messages, the tail goes on with the first one that
+/// is there.
+#[derive(Debug)]
+pub struct Tail {
+    reading: Reading,
+    topic: String,
+    queue_id: i32,
+    filter: Filter,
+    /// The queue offset at which the next read begins.
+    position: i64,
+    /// Messages that were read but not returned yet.
+    ahead: VecDeque<MessageView>,
+}
+
+impl Tail {
+    pub(crate) fn new(
+        reading: Reading,
+        topic: &str,
+        queue_id: i32,
+        from: QueueOffset,
+        filter: Filter,
+    ) -> Self {
+        let position = from.to_i64();
+        let topic = topic.to_owned();
+        Self { reading, topic, queue_id, filter, position, ahead: VecDeque::new() }
+    }
+
+    /// The queue offset after the last returned message. A later tail can go on there.
+    #[must_use]
+    pub fn offset(&self) -> QueueOffset {
+        let ahead = self.ahead.front().map(MessageView::queue_offset);
+        ahead.unwrap_or_else(|| QueueOffset::from_i64(self.position).unwrap_or_default())
+    }
+
+    /// Returns the next message, and waits for it if there is none yet. `None` if the time runs out
+    /// or the store is closed.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::read`](crate::Store::read).
+    pub fn next_timeout(&mut self, timeout: Duration) -> Result<Option<MessageView>> {
+        let deadline = Instant::now().checked_add(timeout);
+        loop {
+            if let Some(message) = self.step()? {
+                return Ok(Some(message));
+            }
+            let position = self.position.cast_unsigned();
+            if !self.reading.wait_message(&self.topic, self.queue_id, position, deadline) {
+                return self.step();
+            }
+        }
+    }
+
+    /// Returns the next message, without waiting.
+    fn step(&mut self) -> Result<Option<MessageView>> {
+        loop {
+            if let Some(message) = self.next_read() {
+                return Ok(Some(message));
+            }
+            if !self.read_on()? {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Returns the next message that was already read.
+    pub(super) fn next_read(&mut self) -> Option<MessageView> {
+        self.ahead.pop_front()
+    }
+
+    /// Reads more messages. False if there are none at present.
+    pub(super) fn read_on(&mut self) -> Result<bool> {
+        let request = ReadRequest::new(&self.topic, self.queue_id, self.position)
+            .max_messages(READ_AHEAD)
+            .filter(self.filter.clone());
+        let batch = self.reading.read(&request)?;
+        let moved = batch.next_offset() > self.position;
+        match batch.outcome() {
+            ReadOutcome::OffsetOverflowOne
+            | ReadOutcome::OffsetOverflowBadly
+            | ReadOutcome::NoMatchedLogicQueue
+            | ReadOutcome::NoMessageInQueue => return Ok(false),
+            _ if !moved => return Ok(false),
+            _ => {}
+        }
+        self.position = batch.next_offset();
+        self.ahead.extend(batch.into_messages());
+        Ok(true)
+    }
+
+    /// Waits for the next message after the end of the queue.
+    pub(super) fn wait_async(&self) -> Result<WaitFuture> {
+        let position = self.position.cast_unsigned();
+        self.reading.wait_message_async(&self.topic, self.queue_id, position)
+    }
+}
+
+impl Iterator for Tail {
+    type Item = Result<MessageView>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.step().transpose()
+    }
+}

@@ -1,0 +1,182 @@
+//! Lets async tasks wait for data that another process writes.
+//!
+//! The other process cannot wake them. So one thread looks for all tasks, in the same pauses as
+//! [`Follower::wait`]. It ends soon after the last wait is over.
+
+use std::fmt;
+use std::sync::{Arc, Weak};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::Follower;
+use super::wait::WaitFuture;
+use crate::log::commit_log::FollowLog;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::watermark::Watermark;
+use crate::sys::sync::Condvar;
+use crate::sys::without_signals;
+use crate::types::status::Status;
+
+/// The pause after the log has grown.
+pub(super) const LEAST_PAUSE: Duration = Duration::from_micros(200);
+/// The pause after the log has not grown for a while.
+pub(super) const MAX_PAUSE: Duration = Duration::from_millis(50);
+/// The thread rests at least this many times as long as it looks.
+const REST: u32 = 4;
+
+/// The waiting tasks, and the thread that looks for them.
+#[derive(Debug, Default)]
+pub(super) struct TailPoller {
+    state: Mutex<State>,
+    added: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    awaited: Vec<Awaited>,
+    /// The pause before the next look.
+    pause: Duration,
+    /// Whether the thread looks.
+    looks: bool,
+    thread: Option<PollerThread>,
+}
+
+#[derive(Debug)]
+struct PollerThread {
+    /// The id of the process that has the thread. A child made by `fork` does not have it.
+    process: u32,
+    handle: JoinHandle<()>,
+}
+
+impl PollerThread {
+    fn is_here(&self) -> bool {
+        self.process == std::process::id()
+    }
+
+    /// Waits until the thread has ended and holds no file anymore.
+    fn join(self) {
+        if self.is_here() && self.handle.thread().id() != thread::current().id() {
+            // If the thread panicked, the standard library has already printed why.
+            let _ = self.handle.join();
+        }
+    }
+}
+
+/// The wait of one task, which is over when `mark` moves to 1. Only the task keeps `mark` alive, so
+/// that the thread notices when the task gives up.
+struct Awaited {
+    mark: Weak<Watermark>,
+    is_there: Box<dyn Fn() -> bool + Send>,
+}
+
+impl fmt::Debug for Awaited {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Awaited").field("mark", &self.mark).finish_non_exhaustive()
+    }
+}
+
+impl Follower {
+    /// Waits until `is_there` returns true or the reader is closed.
+    pub(super) fn wait_async(
+        self: &Arc<Self>,
+        is_there: impl Fn() -> bool + Send + 'static,
+    ) -> Result<WaitFuture> {
+        let mark = Arc::<Watermark>::default();
+        if is_there() {
+            mark.advance(1);
+            return Ok(WaitFuture::new(mark, 1));
+        }
+        let awaited = Awaited { mark: Arc::downgrade(&mark), is_there: Box::new(is_there) };
+        let mut state = self.poller.state.lock();
+        if self.is_closed() {
+            mark.close();
+            return Ok(WaitFuture::new(mark, 1));
+        }
+        state.awaited.push(awaited);
+        state.pause = LEAST_PAUSE;
+        if !state.looks || !state.thread.as_ref().is_some_and(PollerThread::is_here) {
+            if let Some(ended) = state.thread.take() {
+                ended.join();
+            }
+            let follower = Arc::clone(self);
+            let thread = thread::Builder::new().name("cairn-lookout".to_owned());
+            let handle = without_signals(|| thread.spawn(move || follower.look_out())).map_err(
+                |source| {
+                    Error::io("cannot start the thread cairn-lookout", source)
+                        .with_status(Status::OutOfMemory)
+                },
+            )?;
+            state.thread = Some(PollerThread { process: std::process::id(), handle });
+            state.looks = true;
+        }
+        drop(state);
+        self.poller.added.notify_one();
+        Ok(WaitFuture::new(mark, 1))
+    }
+
+    /// Waits until the log can be read past `position`, or can no longer be followed.
+    pub(crate) fn wait_readable_async(self: &Arc<Self>, position: u64) -> Result<WaitFuture> {
+        let follower = Arc::clone(self);
+        self.wait_async(move || {
+            follower.log.committed().get() > position || follower.check().is_err()
+        })
+    }
+
+    /// Waits until the thread has ended, after the follower was closed.
+    pub(crate) fn join_poller(&self) {
+        self.poller.added.notify_one();
+        let thread = self.poller.state.lock().thread.take();
+        if let Some(thread) = thread {
+            thread.join();
+        }
+    }
+
+    /// Runs the thread. It ends when no task has waited for a while.
+    fn look_out(&self) {
+        let mut end = self.log.committed().get();
+        let writer = self.writer();
+        loop {
+            let signals = writer.as_ref().map(|writer| (writer, writer.signals()));
+            let begin = Instant::now();
+            self.look();
+            let before = std::mem::replace(&mut end, self.log.committed().get());
+            let mut awaited = std::mem::take(&mut self.poller.state.lock().awaited);
+            awaited.retain(|awaited| !self.is_over(awaited));
+            // With many tasks one look takes long, so the rest grows with it.
+            thread::sleep(begin.elapsed() * REST);
+            let mut state = self.poller.state.lock();
+            state.awaited.append(&mut awaited);
+            if state.awaited.is_empty() && (state.pause == MAX_PAUSE || self.is_closed()) {
+                state.looks = false;
+                return;
+            }
+            let pause = if before < end { LEAST_PAUSE } else { state.pause };
+            state.pause = MAX_PAUSE.min(pause * 2);
+            match signals {
+                Some((writer, seen)) => {
+                    drop(state);
+                    writer.wait(seen, pause);
+                }
+                None => drop(self.poller.added.wait_for(&mut state, pause)),
+            }
+        }
+    }
+
+    /// Whether this wait is over. If the data is there or the reader is closed, this wakes the
+    /// task.
+    fn is_over(&self, awaited: &Awaited) -> bool {
+        let Some(mark) = awaited.mark.upgrade() else {
+            return true;
+        };
+        if self.is_closed() {
+            mark.close();
+        } else if (awaited.is_there)() {
+            mark.advance(1);
+        } else {
+            return false;
+        }
+        true
+    }
+}

@@ -1,0 +1,102 @@
+//! Lets async tasks wait for messages.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use super::{Reading, Source};
+use crate::delivery::dispatch::{Dispatcher, WaitingReader};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::watermark::{Registration, Watermark};
+use crate::types::status::Status;
+
+/// A future that is ready when a store has what a task waits for, from
+/// [`Store::wait_message_async`](crate::Store::wait_message_async) and the methods beside it.
+///
+/// Its output is true, or false if the store was closed first. It works with every runtime and
+/// without one, and it has no thread. A thread that appends or dispatches wakes the task, so the
+/// waker must neither block nor use the store.
+#[derive(Debug)]
+#[must_use = "a future does nothing unless it is polled"]
+pub struct WaitFuture {
+    mark: Arc<Watermark>,
+    /// The wait is over when `mark` reaches this value.
+    end: u64,
+    /// The dispatcher, which moves `mark` if this is the end of a queue.
+    dispatcher: Option<Arc<Dispatcher>>,
+    waiting: Option<Registered>,
+}
+
+/// The registrations of a waiting task. Dropping this ends both.
+#[derive(Debug)]
+struct Registered {
+    _registration: Registration,
+    _watching: Option<WaitingReader<Arc<Dispatcher>>>,
+}
+
+impl WaitFuture {
+    /// Waits until `mark` reaches `end`.
+    pub(crate) fn new(mark: Arc<Watermark>, end: u64) -> Self {
+        Self { mark, end, dispatcher: None, waiting: None }
+    }
+
+    /// For a mark that the dispatcher moves. The dispatcher then knows that a task waits.
+    pub(crate) fn watching(mut self, dispatcher: &Arc<Dispatcher>) -> Self {
+        self.dispatcher = Some(Arc::clone(dispatcher));
+        self
+    }
+}
+
+impl Future for WaitFuture {
+    type Output = bool;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<bool> {
+        let wait = self.get_mut();
+        if wait.mark.get() < wait.end {
+            // This comes first, because the dispatcher must not gather appends while a task waits.
+            let watching = wait.dispatcher.as_ref().map(Dispatcher::count_waiting_task);
+            let registration = wait.mark.register(wait.end - 1, context.waker().clone());
+            if let Some(registration) = registration {
+                let waiting = Registered { _registration: registration, _watching: watching };
+                wait.waiting = Some(waiting);
+                return Poll::Pending;
+            }
+        }
+        wait.waiting = None;
+        Poll::Ready(wait.mark.get() >= wait.end)
+    }
+}
+
+/// Is ready when one of the waits is over.
+pub(crate) fn poll_any(waits: &mut [WaitFuture], context: &mut Context<'_>) -> Poll<()> {
+    match waits.iter_mut().any(|wait| Pin::new(wait).poll(context).is_ready()) {
+        true => Poll::Ready(()),
+        false => Poll::Pending,
+    }
+}
+
+impl Reading {
+    /// Like [`Reading::wait_message`], for an async task.
+    pub(crate) fn wait_message_async(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        offset: u64,
+    ) -> Result<WaitFuture> {
+        match &self.source {
+            Source::Dispatcher(dispatcher) => {
+                let end = self.queues.end_of(topic, queue_id).ok_or_else(|| {
+                    Error::new(Status::TopicIllegal, "there can be no such queue")
+                })?;
+                Ok(WaitFuture::new(end, offset.saturating_add(1)).watching(dispatcher))
+            }
+            Source::Follower(follower) => {
+                let (reading, topic) = (self.clone(), topic.to_owned());
+                // If this fails, the wait ends, and the next read reports the error.
+                let brings = move || reading.brings(&topic, queue_id, offset).unwrap_or(true);
+                follower.wait_async(brings)
+            }
+        }
+    }
+}

@@ -1,0 +1,396 @@
+//! Transactions: consumers see a message only after it is committed.
+//!
+//! 1. A half message waits in a topic of its own. A commit appends the message itself to its queue,
+//!    then an op message that ends the half message. A rollback appends only the op message.
+//! 2. If the process crashes between the two records of a commit, the message is in its queue, but
+//!    the transaction is open again. It can then be committed a second time, but the message is
+//!    never lost.
+
+mod checks;
+mod half_messages;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use checks::Checking;
+pub(crate) use checks::{CheckerThread, CountedCheck};
+pub use checks::{TransactionAnswer, TransactionCheck, TransactionChecker};
+use half_messages::{ENDED_TAG, OpenHalf, OpenHalves, QUEUE_ID, beginning};
+use parking_lot::Mutex;
+
+use crate::delivery::delay::real_queue;
+use crate::files::codec::QueueKind;
+use crate::files::codec::properties::{PROPERTY_CHECK_IMMUNITY_TIME, PROPERTY_UNIQUE_KEY};
+use crate::log::commit_log::{self, MessageView, check_topic};
+use crate::log::writer::Writer;
+use crate::runtime::error::{Error, Result};
+use crate::types::message::Message;
+use crate::types::names::{HALF_TOPIC, OP_TOPIC, SCHEDULE_TOPIC};
+use crate::types::offset::{AppendResult, PhysicalOffset};
+use crate::types::status::Status;
+
+/// The open transactions of a store.
+pub(crate) struct Transactions {
+    pub(crate) open: Mutex<OpenHalves>,
+    writer: Arc<Writer>,
+    pub(crate) checking: Checking,
+    /// The age at which the store first asks about a transaction, unless its message sets another
+    /// one.
+    timeout_ms: u64,
+    /// The time between two checks of a transaction.
+    interval_ms: u64,
+}
+
+/// Ends transactions, in the process that writes to the store or in another one.
+pub(crate) trait EndTransactions: Send + Sync {
+    fn commit(&self, half: PhysicalOffset) -> Result<AppendResult>;
+    fn rollback(&self, half: PhysicalOffset) -> Result<()>;
+}
+
+impl EndTransactions for Transactions {
+    fn commit(&self, half: PhysicalOffset) -> Result<AppendResult> {
+        self.commit(half)
+    }
+
+    fn rollback(&self, half: PhysicalOffset) -> Result<()> {
+        self.rollback(half, EndedBy::Program)
+    }
+}
+
+/// An open transaction. Its message is stored, but consumers do not see it yet.
+///
+/// Dropping this value does not end the transaction. It stays open, also when the store is closed
+/// and opened again.
+pub struct Transaction {
+    transactions: Arc<dyn EndTransactions>,
+    half: AppendResult,
+    id: Option<String>,
+    /// Whether the store itself ended the transaction without its message.
+    discarded: Arc<AtomicBool>,
+}
+
+impl std::fmt::Debug for Transaction {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Transaction({})", self.half.physical_offset)
+    }
+}
+
+impl Transaction {
+    /// The transaction of a message whose half message is stored.
+    pub(crate) fn new(
+        transactions: Arc<dyn EndTransactions>,
+        half: AppendResult,
+        message: &Message<'_>,
+    ) -> Self {
+        let id = property(message, PROPERTY_UNIQUE_KEY).map(str::to_owned);
+        Self { transactions, half, id, discarded: Arc::default() }
+    }
+
+    /// The physical offset of the half message. It identifies the transaction for
+    /// [`Store::commit_transaction`] and [`Store::rollback_transaction`] until it ends, also after
+    /// a check appended the half message again, or the store was closed and opened.
+    ///
+    /// [`Store::commit_transaction`]: crate::Store::commit_transaction
+    /// [`Store::rollback_transaction`]: crate::Store::rollback_transaction
+    #[must_use]
+    pub fn half_offset(&self) -> PhysicalOffset {
+        self.half.physical_offset
+    }
+
+    /// The position of the half message, as its append returned it.
+    #[must_use]
+    pub fn half(&self) -> AppendResult {
+        self.half
+    }
+
+    /// The unique key of the message (property `UNIQ_KEY`), which RocketMQ uses as the id of the
+    /// transaction.
+    #[must_use]
+    pub fn id(&self) -> Option<&str> {
+        self.id.as_deref()
+    }
+
+    /// Commits the transaction: appends its message to its queue, as [`Store::commit_transaction`]
+    /// does.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::commit_transaction`].
+    ///
+    /// [`Store::commit_transaction`]: crate::Store::commit_transaction
+    pub fn commit(&self) -> Result<AppendResult> {
+        self.transactions.commit(self.half_offset())
+    }
+
+    /// Commits the transaction if it is still open. Use this at the end of work that may have
+    /// committed it or rolled it back.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::NoSuchTransaction`]: the store ended the transaction without its message,
+    ///   because the transaction checker answered [`TransactionAnswer::Rollback`] or did not know
+    ///   the answer too often.
+    /// - Those of [`Store::commit_transaction`](crate::Store::commit_transaction).
+    ///
+    /// [`TransactionAnswer::Rollback`]: crate::TransactionAnswer::Rollback
+    pub fn commit_if_open(&self) -> Result<()> {
+        match self.commit() {
+            Err(error) if error.status() == Status::NoSuchTransaction => {
+                if !self.discarded.load(Ordering::Acquire) {
+                    return Ok(());
+                }
+                let what = "the store ended the transaction without its message";
+                Err(Error::new(Status::NoSuchTransaction, what)
+                    .at_offset(self.half_offset().get())
+                    .advise("look at the answers of the transaction checker"))
+            }
+            committed => committed.map(|_| ()),
+        }
+    }
+
+    /// Rolls the transaction back: its message never gets to a queue.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::rollback_transaction`](crate::Store::rollback_transaction).
+    pub fn rollback(&self) -> Result<()> {
+        self.transactions.rollback(self.half_offset())
+    }
+}
+
+/// Who rolls a transaction back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EndedBy {
+    /// A call of the program.
+    Program,
+    /// The store, because of a check.
+    Store,
+}
+
+impl Transactions {
+    pub(crate) fn new(writer: &Arc<Writer>) -> Self {
+        Self {
+            open: Mutex::default(),
+            writer: Arc::clone(writer),
+            checking: Checking::default(),
+            timeout_ms: writer.options.transaction_timeout_ms,
+            interval_ms: writer.options.transaction_check_interval_ms,
+        }
+    }
+
+    /// Appends the half message of a new transaction, and waits until it is acknowledged.
+    pub(crate) fn begin(self: &Arc<Self>, message: &Message<'_>) -> Result<Transaction> {
+        let discarded = Arc::default();
+        let half = self.write_half(message, &discarded)?;
+        let half = self.writer.acknowledge_now(half, message)?;
+        Ok(Transaction { discarded, ..Transaction::new(Arc::clone(self) as _, half, message) })
+    }
+
+    /// Appends a half message and adds its transaction to the open ones.
+    fn write_half(
+        self: &Arc<Self>,
+        message: &Message<'_>,
+        discarded: &Arc<AtomicBool>,
+    ) -> Result<AppendResult> {
+        self.writer.check_appendable(message)?;
+        check_topic(message.topic)?;
+        let queue_id = self.writer.queue_id_of(message)?;
+        let real = self.writer.topics.queue(message.topic, queue_id);
+        real.topic.check_kind(QueueKind::Simple)?;
+        // Do not use the store time: it can come from a clock that was ahead.
+        let now_ms = self.writer.clock.wall_ms();
+        let born_ms = message.born_timestamp_ms.unwrap_or(now_ms);
+        let message = &Message {
+            queue_id,
+            born_timestamp_ms: Some(born_ms),
+            prepared_transaction_offset: 0,
+            ..*message
+        };
+        let new_record = self.writer.builder.half(message, HALF_TOPIC, QUEUE_ID)?;
+        let half = self.writer.write_records(&[new_record], HALF_TOPIC, QUEUE_ID, 1)?;
+        self.writer.register_queue(message.topic, message.queue_id);
+        let immunity = property(message, PROPERTY_CHECK_IMMUNITY_TIME);
+        let ask_at_ms = self.first_check_ms(born_ms, immunity);
+        let open = OpenHalf {
+            index: half.queue_offset.get(),
+            times: 0,
+            ask_at_ms,
+            former: Vec::new(),
+            unended: Vec::new(),
+            discarded: Arc::downgrade(discarded),
+        };
+        self.open.lock().insert(half.physical_offset.get(), open);
+        self.notice_half(ask_at_ms);
+        Ok(half)
+    }
+
+    pub(crate) fn commit(&self, half: PhysicalOffset) -> Result<AppendResult> {
+        self.end(half, EndedBy::Program, |half, indexes| {
+            let placed = self.write_committed(half)?;
+            let op = self.write_op(indexes).map_err(|error| error.with_appended(placed))?;
+            Ok((placed, op))
+        })
+    }
+
+    pub(crate) fn rollback(&self, half: PhysicalOffset, by: EndedBy) -> Result<()> {
+        let rolled_back = self.end(half, by, |_, indexes| {
+            let op = self.write_op(indexes)?;
+            Ok((op, op))
+        });
+        rolled_back.map(|_| ())
+    }
+
+    /// Removes a transaction from the open ones while `end` ends it, and adds it again if nothing
+    /// was stored.
+    ///
+    /// `end` gets the physical offset of the newest half message, and the queue offsets that the op
+    /// message must end. It returns the position of the record that it appended, and that of the op
+    /// message after it. This call waits for the sync of the op message.
+    fn end(
+        &self,
+        half: PhysicalOffset,
+        by: EndedBy,
+        end: impl FnOnce(PhysicalOffset, &[u64]) -> Result<(AppendResult, AppendResult)>,
+    ) -> Result<AppendResult> {
+        self.writer.check()?;
+        let (offset, mut open) = {
+            let mut halves = self.open.lock();
+            let Some((offset, open)) = halves.take(half.get()) else {
+                let what = "no open transaction has its half message";
+                return Err(Error::new(Status::NoSuchTransaction, what).at_offset(half.get()));
+            };
+            open.set_discarded(by == EndedBy::Store);
+            let is_first = halves.ending.insert(offset);
+            debug_assert!(is_first, "two calls end the transaction at {offset}");
+            (offset, open)
+        };
+        open.unended.push(open.index);
+        let ended = end(PhysicalOffset::new(offset), &open.unended);
+        let mut halves = self.open.lock();
+        halves.ending.remove(&offset);
+        match ended {
+            Err(error) if error.appended().is_none() => {
+                open.unended.pop();
+                open.set_discarded(false);
+                halves.insert(offset, open);
+                Err(error)
+            }
+            ended => {
+                halves.forget_former(&open);
+                drop(halves);
+                let (placed, op) = ended?;
+                self.writer
+                    .acknowledge_now(op, &Message::new(OP_TOPIC, b""))
+                    .map_err(|error| error.with_appended(placed))?;
+                Ok(placed)
+            }
+        }
+    }
+
+    /// Reads the half message at a physical offset, also if it is not committed to the page cache
+    /// yet.
+    fn read_half(&self, half: PhysicalOffset) -> Result<MessageView> {
+        let queue = self.writer.log.queue();
+        if queue.committed().get() <= half.get() {
+            self.writer.log.commit()?;
+        }
+        commit_log::read_at(queue, half)
+    }
+
+    /// Appends an op message, which ends the half messages at these queue offsets.
+    fn write_op(&self, indexes: &[u64]) -> Result<AppendResult> {
+        let body: String = indexes.iter().map(|index| format!("{index},")).collect();
+        let message = Message::new(OP_TOPIC, body.as_bytes()).tag(ENDED_TAG);
+        let mut new_record = self.writer.builder.message(&message, OP_TOPIC, QUEUE_ID);
+        self.writer.builder.check(&message, &mut new_record)?;
+        self.writer.write_records(&[new_record], OP_TOPIC, QUEUE_ID, 1)
+    }
+
+    /// Writes the message of a transaction to its real queue, or to the delay queue if it has a
+    /// delay.
+    fn write_committed(&self, half: PhysicalOffset) -> Result<AppendResult> {
+        let message = self.read_half(half)?;
+        let record = message.record();
+        let (topic, queue_id) = real_queue(&message)?;
+        let level = self.writer.builder.stored_delay_level(&record);
+        if level > 0 {
+            self.writer.jumps.look();
+        }
+        let (topic, queue_id) = match level.checked_sub(1) {
+            Some(waiting) => (SCHEDULE_TOPIC, waiting.cast_signed()),
+            None => (&*topic, queue_id),
+        };
+        let new_record = self.writer.builder.committed(&record, topic, queue_id)?;
+        self.writer.write_records(&[new_record], topic, queue_id, 1)
+    }
+
+    /// Returns the half messages of open transactions that begin before `end`. The second list has
+    /// those that are so old that RocketMQ gives up their transactions. Returns `None` while a call
+    /// ends one of these transactions, because the transaction is open again if that call fails.
+    ///
+    /// Leaves out unreadable half messages, because they cannot be committed.
+    pub(crate) fn halves_before(&self, end: u64) -> Option<(Vec<MessageView>, Vec<MessageView>)> {
+        let offsets: Vec<u64> = {
+            let halves = self.open.lock();
+            if halves.ending.range(..end).next().is_some() {
+                return None;
+            }
+            halves.by_offset.range(..end).map(|(offset, _)| *offset).collect()
+        };
+        let halves = offsets.into_iter().map(PhysicalOffset::new);
+        let readable = halves.filter_map(|offset| self.read_half(offset).ok());
+        Some(readable.partition(|half| !self.is_too_old(half)))
+    }
+
+    /// Whether RocketMQ would give up the transaction of a half message.
+    fn is_too_old(&self, half: &MessageView) -> bool {
+        let old_ms = self.writer.options.file_reserved_time_hours.saturating_mul(3_600_000);
+        // A half message that was appended again keeps the time at which its transaction began.
+        let begun = beginning(&half.record());
+        let age_ms = self.writer.jumps.age_ms(begun, half.born_timestamp_ms());
+        u64::try_from(age_ms).unwrap_or(0) >= old_ms
+    }
+
+    /// Appends a half message again, unless its transaction has ended. Returns false if this is not
+    /// possible, or not yet, for example while a call ends the transaction.
+    pub(crate) fn keep_half(&self, message: &MessageView) -> bool {
+        let half = message.physical_offset();
+        let mut halves = self.open.lock();
+        let Some(times) = halves.by_offset.get(&half.get()).map(|open| open.times) else {
+            return !halves.ending.contains(&half.get());
+        };
+        let record = message.record();
+        // Append it with unchanged properties, because the record may have no room for a check
+        // count.
+        let placed = self.write_renewed(&record, record.own_properties_raw());
+        self.move_half(&mut halves, half, placed, times).is_some_and(|moved| moved != half)
+    }
+}
+
+/// The value of a property. If there are several with this name, the last one counts.
+fn property<'m>(message: &Message<'m>, name: &str) -> Option<&'m str> {
+    message.properties.iter().rev().find(|(other, _)| *other == name).map(|(_, value)| *value)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Store, StoreOptions};
+
+    /// If the call that ends it fails, the transaction is open again and needs its message.
+    #[test]
+    fn a_half_message_stays_while_its_transaction_ends() {
+        let directory = tempfile::tempdir().unwrap();
+        let options = StoreOptions { segment_size_bytes: 64 * 1024, ..StoreOptions::default() };
+        let store = Store::open(directory.path(), &options).unwrap();
+        let half = store.begin_transaction(&Message::new("t", b"x")).unwrap();
+        let transactions = store.transactions();
+        let message = transactions.read_half(half.half_offset()).unwrap();
+        let ended = transactions.end(half.half_offset(), EndedBy::Program, |_, _| {
+            assert!(!transactions.keep_half(&message), "its file can go");
+            Err(Error::new(Status::DiskFull, "on purpose"))
+        });
+        assert_eq!(ended.unwrap_err().status(), Status::DiskFull);
+        assert!(transactions.keep_half(&message));
+    }
+}

@@ -1,0 +1,24 @@
+//! Bodies without the compression of RocketMQ's clients.
+
+use std::borrow::Cow;
+
+#[cfg(feature = "compression")]
+use super::decompress::decompress;
+use super::record::sys_flag;
+use crate::runtime::error::{Error, Result};
+use crate::types::status::Status;
+
+/// The content of a body, which is the body itself if it is not compressed.
+pub(super) fn content(body: &[u8], sys_flag: i32) -> Result<Cow<'_, [u8]>> {
+    if sys_flag & sys_flag::COMPRESSED == 0 {
+        return Ok(Cow::Borrowed(body));
+    }
+    decompress(body, sys_flag).map(Cow::Owned).map_err(|source| {
+        Error::io("the body cannot be decompressed", source).with_status(Status::Corruption)
+    })
+}
+
+#[cfg(not(feature = "compression"))]
+fn decompress(_body: &[u8], _sys_flag: i32) -> std::io::Result<Vec<u8>> {
+    Err(std::io::Error::other("the crate was built without the feature compression"))
+}

@@ -1,0 +1,568 @@
+//! `AllocateMappedFileService`: creates the next log file, reserves disk space and takes page
+//! faults ahead of the append position. While the service keeps up, no append waits for any of
+//! these. Twice a second, it also checks that the current file still exists.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::mapped_file::MappedFile;
+use super::queue::{MappedFileQueue, QueuePaths};
+use super::transient_pool::{PoolBuffer, TransientStorePool};
+use crate::runtime::error::{Error, OrFail, Result};
+use crate::runtime::fence::Fence;
+use crate::runtime::service::{ServiceThread, Signal, Wake};
+use crate::sys::disk::IfExists;
+use crate::sys::region::PAGE_BYTES;
+use crate::sys::sync::Condvar;
+use crate::types::status::Status;
+
+/// How long an append waits for a file or for space.
+const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 60 } else { 5 });
+/// How long a finished file stays locked in memory, so that its dirty pages can be flushed.
+const UNLOCK_DELAY: Duration = Duration::from_secs(6);
+/// How often the service checks that the current file still exists.
+const NAME_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// Before it creates the next file, the service reserves at least this many times the space that
+/// the current file already uses.
+const RESERVED_BEFORE_A_FILE: u64 = 4;
+/// While the number of unsynced bytes is in this range, the service writes no zeros ahead. They
+/// save each sync a journal entry of the file system, but here they cost the device more than that.
+/// With more unsynced bytes, a sync takes longer without the zeros.
+const SYNCED_WITHOUT_ZEROS: Range<u64> = 384 << 10..3 << 20;
+/// Before it creates the next file, the service populates this many times as much memory as usual
+/// for a fast appender.
+const POPULATED_BEFORE_A_FILE: u64 = 4;
+/// The next file is due when one part in this many of the current file is used. Creating a file
+/// takes as long as the file system's journal does, and a fast appender may fill much of a file in
+/// that time.
+const USED_BEFORE_THE_NEXT: u64 = 8;
+/// The service reserves at most one part in this many of the free space ahead. The other files of
+/// the store need space, too.
+const FREE_SPACE_PARTS: u64 = 4;
+/// How much memory the service populates ahead of a slow appender. It doubles the amount whenever
+/// an appender nearly catches up.
+const LEAST_POPULATED_BYTES: u64 = 1 << 20;
+/// The service populates only this much after the opening, until half of it is used. The first
+/// append waits for these pages, and its sync writes them.
+const FIRST_POPULATED_BYTES: u64 = 64 << 10;
+
+#[derive(Debug)]
+pub(crate) struct AllocateSettings {
+    pub(crate) paths: QueuePaths,
+    pub(crate) reserve_ahead_bytes: u64,
+    /// Whether every append may be synced at once. If so, the service populates little memory,
+    /// because populated pages are dirty and the next sync writes them.
+    pub(crate) synced_often: bool,
+    pub(crate) warm: bool,
+    pub(crate) pool: Option<TransientStorePool>,
+    pub(crate) fail_without_buffer: bool,
+}
+
+impl AllocateSettings {
+    fn most_populated_bytes(&self) -> u64 {
+        if self.synced_often { LEAST_POPULATED_BYTES } else { self.reserve_ahead_bytes }
+    }
+}
+
+/// The file to append to. In pool mode, also the buffer that gets the appends first.
+#[derive(Debug, Clone)]
+pub(crate) struct AppendTarget {
+    pub(crate) file: Arc<MappedFile>,
+    pub(crate) buffer: Option<Arc<PoolBuffer>>,
+}
+
+#[derive(Debug, Default)]
+struct NextFiles {
+    current: Option<AppendTarget>,
+    next: Option<AppendTarget>,
+    /// The start of the file that an appender waits for.
+    wanted_file: Option<u64>,
+    /// The end of the space that an appender waits for.
+    wanted_space: Option<u64>,
+    /// How often an appender began to wait.
+    waits: u64,
+    /// Why the service could not do what the waiting appender wants.
+    failure: Option<Error>,
+    unlock_later: VecDeque<(Instant, Arc<MappedFile>)>,
+    /// The position of the first append after the opening.
+    first: Option<u64>,
+    populated: u64,
+    populate_ahead: u64,
+    /// A file that a failed attempt to create it may have left on the disk.
+    leftover: Option<PathBuf>,
+    stopped: bool,
+}
+
+#[derive(Debug)]
+struct Allocator {
+    queue: Arc<MappedFileQueue>,
+    settings: AllocateSettings,
+    state: Mutex<NextFiles>,
+    changed: Condvar,
+    signal: Arc<Signal>,
+    /// The log position at which an append wakes the service.
+    wake_at: AtomicU64,
+    fence: Arc<Fence>,
+}
+
+#[derive(Debug)]
+pub(crate) struct AllocateMappedFileService {
+    shared: Arc<Allocator>,
+    thread: ServiceThread,
+}
+
+impl AllocateMappedFileService {
+    /// Starts the service. It fences the store if the current file is gone or the service panics.
+    pub(crate) fn start(
+        queue: Arc<MappedFileQueue>,
+        settings: AllocateSettings,
+        fence: &Arc<Fence>,
+    ) -> Result<Self> {
+        let signal = Arc::new(Signal::default());
+        let shared = Arc::new(Allocator {
+            queue,
+            settings,
+            state: Mutex::default(),
+            changed: Condvar::new(),
+            signal: Arc::clone(&signal),
+            wake_at: AtomicU64::new(u64::MAX),
+            fence: Arc::clone(fence),
+        });
+        let service = Arc::clone(&shared);
+        let stopped = Arc::clone(&shared);
+        let thread = ServiceThread::start(
+            "cairn-allocate",
+            signal,
+            move |signal| service.run(signal),
+            move |message| {
+                stopped.state.lock().stopped = true;
+                stopped.changed.notify_all();
+                stopped.fence.close_after_panic("AllocateMappedFileService", &message);
+            },
+        )?;
+        Ok(Self { shared, thread })
+    }
+
+    /// Makes `target` the current file, in which the service reserves space.
+    pub(crate) fn set_current(&self, target: AppendTarget) {
+        self.shared.state.lock().adopt(target, self.shared.queue.published());
+        self.shared.signal.wakeup();
+    }
+
+    /// Returns the file that starts at `start`, and makes it the current one. Waits for the service
+    /// if the file does not exist yet.
+    pub(crate) fn take(&self, start: u64) -> Result<AppendTarget> {
+        let mut state = self.shared.state.lock();
+        state.wanted_file = Some(start);
+        let taken = self
+            .shared
+            .wait(&mut state, |state| state.next.take_if(|next| next.file.start() == start));
+        state.wanted_file = None;
+        let target = taken?;
+        state.adopt(target.clone(), start);
+        if !self.shared.settings.warm {
+            // Releases finished files at once: a file that stays mapped keeps its disk space after
+            // retention has removed it.
+            state.unlock_later.clear();
+        }
+        drop(state);
+        self.shared.wake_at.store(u64::MAX, Ordering::Relaxed);
+        self.shared.signal.wakeup();
+        Ok(target)
+    }
+
+    /// Waits until the space below `end` in the current file is reserved.
+    pub(crate) fn wait_reserved(&self, file: &MappedFile, end: u64) -> Result<()> {
+        let mut state = self.shared.state.lock();
+        state.wanted_space = Some(end);
+        let reserved = self.shared.wait(&mut state, |_| (file.reserved_end() >= end).then_some(()));
+        state.wanted_space = None;
+        reserved
+    }
+
+    /// Tells the service the position that appends have reached. Most calls cost only a comparison.
+    pub(crate) fn appended_to(&self, position: u64) {
+        self.shared.appended_to(position);
+    }
+
+    /// Ends the service, and removes the next file if it was created but not used.
+    pub(crate) fn shutdown(&self) -> Result<()> {
+        self.thread.stop_and_join();
+        let unused = {
+            let mut state = self.shared.state.lock();
+            state.stopped = true;
+            state.current = None;
+            state.next.take()
+        };
+        self.shared.changed.notify_all();
+        let Some(unused) = unused else { return Ok(()) };
+        let disk = self.shared.queue.disk();
+        let path = unused.file.path();
+        disk.remove_durably(path).or_fail("cannot remove the unused file", path)
+    }
+}
+
+impl NextFiles {
+    /// Whether the file that starts at `start` was already created.
+    fn has(&self, start: u64) -> bool {
+        let made = |target: &AppendTarget| target.file.start() >= start;
+        self.next.as_ref().is_some_and(made) || self.current.as_ref().is_some_and(made)
+    }
+
+    fn adopt(&mut self, target: AppendTarget, position: u64) {
+        self.first.get_or_insert(position);
+        self.populated = position;
+        self.populate_ahead = self.populate_ahead.max(LEAST_POPULATED_BYTES);
+        if let Some(finished) = self.current.replace(target) {
+            self.unlock_later.push_back((Instant::now() + UNLOCK_DELAY, finished.file));
+        }
+    }
+}
+
+impl Allocator {
+    /// Wakes the service if appends have reached the position that it asked for.
+    fn appended_to(&self, position: u64) {
+        if position >= self.wake_at.load(Ordering::Relaxed) {
+            self.wake_at.store(u64::MAX, Ordering::Relaxed);
+            self.signal.wakeup();
+        }
+    }
+
+    /// Wakes the service and waits until `ready` returns a value. Fails if the service fails or
+    /// takes longer than [`ALLOCATION_TIMEOUT`].
+    fn wait<T>(
+        &self,
+        state: &mut parking_lot::MutexGuard<'_, NextFiles>,
+        mut ready: impl FnMut(&mut NextFiles) -> Option<T>,
+    ) -> Result<T> {
+        let deadline = Instant::now() + ALLOCATION_TIMEOUT;
+        state.failure = None;
+        state.waits += 1;
+        loop {
+            if let Some(value) = ready(state) {
+                return Ok(value);
+            }
+            if let Some(error) = state.failure.take() {
+                return Err(error);
+            }
+            if state.stopped {
+                let what = "the thread that creates log files has ended";
+                return Err(Error::new(Status::NotWriteable, what));
+            }
+            self.signal.wakeup();
+            if self.changed.wait_until(state, deadline).timed_out() {
+                let what = "the file system reserved no space for the message within 5 seconds";
+                return Err(Error::new(Status::NotWriteable, what).advise("try again"));
+            }
+        }
+    }
+
+    /// Asks appends to wake the service when they reach `mark`. At least one more append must come
+    /// first, so that the service does not run in a loop on its own.
+    fn wake_past(&self, position: u64, mark: u64) {
+        self.wake_at.fetch_min(mark.max(position + 1), Ordering::Relaxed);
+    }
+
+    fn run(&self, signal: &Signal) {
+        let mut check_at = Instant::now() + NAME_CHECK_INTERVAL;
+        loop {
+            let limit = self.state.lock().unlock_later.front().map_or(check_at, |(due, _)| *due);
+            let limit = limit.min(check_at).saturating_duration_since(Instant::now());
+            let wake = signal.wait(Some(limit));
+            if wake == Wake::Stopped {
+                break;
+            }
+            let now = Instant::now();
+            self.unlock_finished(now);
+            if now >= check_at {
+                self.check_name();
+                check_at = now + NAME_CHECK_INTERVAL;
+            }
+            if wake == Wake::TimedOut {
+                continue;
+            }
+            let waits = self.state.lock().waits;
+            match self.work() {
+                // An append may have passed the new mark during the work, before the mark was set.
+                Ok(()) => self.appended_to(self.queue.published()),
+                Err(error) => {
+                    tracing::warn!(%error, "no space can be reserved for new messages");
+                    let mut state = self.state.lock();
+                    // Who began to wait during the work gets an attempt of its own: the cause may
+                    // be gone by now.
+                    if state.waits == waits {
+                        state.failure = Some(error);
+                    }
+                }
+            }
+            self.changed.notify_all();
+        }
+        self.check_name();
+        self.unlock_finished(Instant::now() + UNLOCK_DELAY);
+    }
+
+    /// Fences the store if the current file is gone, because everything appended to it would be
+    /// lost.
+    fn check_name(&self) {
+        let current = self.state.lock().current.as_ref().map(|current| Arc::clone(&current.file));
+        let Some(file) = current else { return };
+        match file.check_name() {
+            Err(error) if error.status() == Status::PathNotFound => self.fence.close(&error),
+            // If the check itself fails, that is no reason to refuse messages.
+            _ => {}
+        }
+    }
+
+    fn unlock_finished(&self, now: Instant) {
+        loop {
+            let mut state = self.state.lock();
+            if state.unlock_later.front().is_none_or(|(due, _)| *due > now) {
+                return;
+            }
+            let finished = state.unlock_later.pop_front();
+            drop(state);
+            if let (Some((_, file)), true) = (finished, self.settings.warm)
+                && let Err(error) = file.region().unlock()
+            {
+                tracing::warn!(%error, path = %file.path().display(), "cannot unlock");
+            }
+        }
+    }
+
+    fn work(&self) -> Result<()> {
+        let (current, wanted_file, wanted_space) = {
+            let state = self.state.lock();
+            (state.current.clone(), state.wanted_file, state.wanted_space)
+        };
+        if let Some(start) = wanted_file {
+            self.make(start)?;
+        }
+        let Some(current) = current else {
+            return Ok(());
+        };
+        let position = self.queue.published();
+        let (end, size) = (current.file.end(), current.file.size_bytes());
+        let mark = current.file.start() + size / USED_BEFORE_THE_NEXT;
+        let next_is_due = position >= mark && !self.state.lock().has(end);
+        self.reserve(&current.file, position, wanted_space, next_is_due)?;
+        self.populate(&current, position, next_is_due);
+        if next_is_due {
+            self.make(end)?;
+        } else if position < mark {
+            self.wake_past(position, mark);
+        }
+        Ok(())
+    }
+
+    /// Reserves space ahead of `position`, and more if the next file is due. In any case, reserves
+    /// the space up to `wanted`, for which an appender waits.
+    fn reserve(
+        &self,
+        file: &MappedFile,
+        position: u64,
+        wanted: Option<u64>,
+        next_is_due: bool,
+    ) -> Result<()> {
+        // Reserves at least as much as the file already uses. The larger a file is, the more a fast
+        // appender uses while the system is slow to reserve space or to create the next file.
+        let used = position.saturating_sub(file.start());
+        let times = if next_is_due { RESERVED_BEFORE_A_FILE } else { 1 };
+        let mut step = self.settings.reserve_ahead_bytes.max(used * times);
+        let wanted_end = wanted.map_or(0, |wanted| wanted.next_multiple_of(PAGE_BYTES));
+        let is_short = |step: u64| {
+            let least = wanted_end.max(position + step / 2);
+            file.reserved_end() < file.end() && (next_is_due || file.reserved_end() < least)
+        };
+        if is_short(step) {
+            step = self.limit_to_free_space(file.path(), step);
+        }
+        if is_short(step) {
+            // While the next file is due, this may run many times without an append in between.
+            let from = if next_is_due { position } else { position.max(file.reserved_end()) };
+            let target = (from + step).max(wanted_end);
+            let ahead = file.reserve(target);
+            // A nearly full disk may still have room for what the appender needs now.
+            if let (Err(error), Some(wanted)) = (&ahead, wanted)
+                && error.status() == Status::DiskFull
+                && wanted > file.reserved_end()
+            {
+                file.reserve(wanted_end)?;
+            }
+            if wanted.is_some_and(|wanted| wanted > file.reserved_end()) {
+                ahead?;
+            }
+        }
+        self.changed.notify_all();
+        if file.reserved_end() < file.end() {
+            self.wake_past(position, file.reserved_end().saturating_sub(step / 2));
+        }
+        Ok(())
+    }
+
+    /// How much to reserve ahead at this path, if `wanted` bytes are wanted.
+    fn limit_to_free_space(&self, path: &Path, wanted: u64) -> u64 {
+        match self.queue.disk().usage(path) {
+            Ok(found) if found.total_bytes > 0 => {
+                wanted.min(found.available_bytes / FREE_SPACE_PARTS)
+            }
+            _ => wanted,
+        }
+    }
+
+    /// Takes the page faults ahead of `position`, starting where the last call stopped.
+    ///
+    /// With a staging buffer, appends are written to the file and not stored into its mapping. Then
+    /// this writes zeros ahead instead, because the sync of space that was never written costs the
+    /// file system a journal entry.
+    ///
+    /// Creating the next file may take as long as a sync. So if it is due, this first populates
+    /// more memory for a fast appender.
+    fn populate(&self, current: &AppendTarget, position: u64, next_is_due: bool) {
+        let (from, mut ahead) = {
+            let mut state = self.state.lock();
+            let used = position.saturating_sub(state.first.unwrap_or_default());
+            let first = (used < FIRST_POPULATED_BYTES / 2).then(|| FIRST_POPULATED_BYTES - used);
+            // The appender nearly caught up, so it is faster than assumed.
+            if first.is_none() && state.populated < position + state.populate_ahead / 4 {
+                let most = self.settings.most_populated_bytes();
+                state.populate_ahead = (state.populate_ahead * 2).min(most);
+            }
+            (state.populated.max(position), first.unwrap_or(state.populate_ahead))
+        };
+        let fast = ahead == self.settings.most_populated_bytes();
+        if next_is_due && fast && !self.settings.synced_often {
+            ahead *= POPULATED_BEFORE_A_FILE;
+        }
+        let file = &current.file;
+        let to = (position + ahead).min(file.reserved_end());
+        if to > from {
+            let range = file.index(from)..file.index(to);
+            match &current.buffer {
+                Some(buffer) => {
+                    if let Some(region) = buffer.region() {
+                        region.populate(range);
+                    }
+                }
+                None if self.queue.staging().is_some() => {
+                    if !SYNCED_WITHOUT_ZEROS.contains(&self.queue.unsynced_bytes()) {
+                        self.queue.write_zeros(file, from..to);
+                    }
+                }
+                None => file.region().populate(range),
+            }
+            self.state.lock().populated = to;
+        }
+        if to < file.end() {
+            self.wake_past(position, to.max(from).saturating_sub(ahead / 2));
+        }
+    }
+
+    /// Removes the file that a failed attempt to create it may have left. No other process creates
+    /// log files here, because this one holds the store's lock.
+    fn remove_leftover(&self) -> Result<()> {
+        let Some(path) = self.state.lock().leftover.clone() else { return Ok(()) };
+        let removed = self.queue.disk().remove(&path).if_exists();
+        removed.or_fail("cannot remove the unused file", path)?;
+        self.state.lock().leftover = None;
+        Ok(())
+    }
+
+    /// Creates the file in the first directory that has room for it.
+    fn create_where_room_is(&self, start: u64) -> Result<MappedFile> {
+        let mut paths = self.settings.paths.file(start, self.queue.file_size_bytes()).peekable();
+        let mut fullest = None;
+        while let Some(path) = paths.next() {
+            self.remove_leftover()?;
+            match self.create(path.clone(), start) {
+                Ok(file) => return Ok(file),
+                Err(error) => {
+                    // The failed attempt may have left the file, which would be in the way of the
+                    // next one. But a file that existed before belongs to another program and is
+                    // left alone.
+                    self.state.lock().leftover = (!error.is_already_there()).then_some(path);
+                    if error.status() != Status::DiskFull || paths.peek().is_none() {
+                        return Err(fullest.unwrap_or(error));
+                    }
+                    fullest.get_or_insert(error);
+                }
+            }
+        }
+        Err(Error::new(Status::Internal, "the log has no directory for a new file"))
+    }
+
+    /// Creates a file and reserves space in it. On a nearly full disk this is only the first page,
+    /// and the appender then waits for what its message needs.
+    fn create(&self, path: PathBuf, start: u64) -> Result<MappedFile> {
+        let created = self.queue.create_file(path, start);
+        let file = created.map_err(|error| self.advise_size(error))?;
+        let reserved = if self.settings.warm {
+            file.reserve(u64::MAX).map_err(|error| self.advise_size(error))
+        } else {
+            let ahead = self.limit_to_free_space(file.path(), self.settings.reserve_ahead_bytes);
+            let least = start + PAGE_BYTES;
+            match file.reserve(least.max(start.saturating_add(ahead))) {
+                // A quota may allow less than the free space.
+                Err(error) if error.status() == Status::DiskFull => file.reserve(least),
+                other => other,
+            }
+        };
+        match reserved {
+            Ok(()) => Ok(file),
+            Err(error) => {
+                // A file without space is useless. If it cannot be removed either, the first error
+                // is still the one to report.
+                let _ = self.queue.disk().remove(file.path());
+                Err(error)
+            }
+        }
+    }
+
+    /// If the disk has no room for a whole log file, a store without messages can still have
+    /// smaller ones.
+    fn advise_size(&self, error: Error) -> Error {
+        let is_too_large = matches!(error.status(), Status::DiskFull | Status::FileTooLarge);
+        if !is_too_large || self.queue.last().is_some() {
+            return error;
+        }
+        error.advise("free space, or create the store with a smaller segment_size_bytes")
+    }
+
+    /// Creates the file that starts at `start`, unless it was already created.
+    fn make(&self, start: u64) -> Result<()> {
+        // An appender may have taken the file since the caller looked at the state.
+        if self.state.lock().has(start) {
+            return Ok(());
+        }
+        let settings = &self.settings;
+        let buffer = settings.pool.as_ref().and_then(TransientStorePool::borrow).map(Arc::new);
+        if settings.pool.is_some() && buffer.is_none() {
+            if settings.fail_without_buffer {
+                let what = "all buffers of the transient pool are in use";
+                return Err(Error::new(Status::PoolExhausted, what));
+            }
+            tracing::warn!(start, "no transient pool buffer is free: appends go to the file");
+        }
+        let file = self.create_where_room_is(start)?;
+        if settings.warm {
+            file.region().populate(0..file.index(file.end()));
+            if let Err(error) = file.region().lock() {
+                tracing::warn!(%error, path = %file.path().display(), "cannot lock in memory");
+            }
+        } else if buffer.is_none() && self.queue.staging().is_none() {
+            let first = (start + LEAST_POPULATED_BYTES).min(file.reserved_end());
+            file.region().populate(0..file.index(first));
+        }
+        if let Some(buffer) = &buffer {
+            file.attach_buffer(Arc::clone(buffer));
+        }
+        self.state.lock().next = Some(AppendTarget { file: Arc::new(file), buffer });
+        self.changed.notify_all();
+        Ok(())
+    }
+}

@@ -1,0 +1,383 @@
+//! One log file and its mapping.
+
+use std::io;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::region_writer::{FETCH_MOST_BYTES, published};
+use super::staging::StagingBuffer;
+use super::transient_pool::PoolBuffer;
+use crate::runtime::error::{Error, OrFail, Result};
+use crate::sys::disk::{Access, Disk, DiskFile};
+use crate::sys::region::{Region, fetch};
+use crate::sys::sync::atomic::{AtomicU64, Ordering};
+use crate::types::status::Status;
+
+/// A file of fixed size, mapped as a whole. Its first byte has the physical offset `start`.
+///
+/// The descriptor stays open only while the file may still have to be written or synced.
+///
+/// Aligned so that the `Arc` reference count in front of it has its own cache line. Readers change
+/// that count for every record, and appends read this struct for every record.
+#[derive(Debug)]
+#[repr(align(128))]
+pub(crate) struct MappedFile {
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
+    start: u64,
+    region: Region,
+    handle: Mutex<Option<Arc<dyn DiskFile>>>,
+    /// In pool mode, the buffer that gets the appends before they are committed to the file.
+    buffer: Mutex<Option<Arc<PoolBuffer>>>,
+    /// One past the last byte that was written to a buffer for this file, relative to the file's
+    /// start. The bytes after a blank record are never written, because the file has zeros there
+    /// already.
+    buffered_end: AtomicU64,
+    /// The number of bytes, from the file's beginning, for which disk space is reserved.
+    reserved: AtomicU64,
+}
+
+impl MappedFile {
+    /// Maps an existing file.
+    pub(crate) fn open(
+        disk: &Arc<dyn Disk>,
+        path: PathBuf,
+        start: u64,
+        size_bytes: u64,
+        access: Access,
+    ) -> Result<Self> {
+        let shared = if access == Access::Write { Access::WriteShared } else { access };
+        let handle = disk.open(&path, shared).or_fail("cannot open", &path)?;
+        let region = map(&*handle, &path, size_bytes, access)?;
+        Ok(Self::new(disk, path, start, region, None))
+    }
+
+    /// Creates the file with its full length, makes it durable together with its directory entry,
+    /// and maps it.
+    pub(crate) fn create(
+        disk: &Arc<dyn Disk>,
+        path: PathBuf,
+        start: u64,
+        size_bytes: u64,
+    ) -> Result<Self> {
+        let handle = disk.create(&path, size_bytes).or_fail("cannot create", &path)?;
+        let mapped = handle
+            .sync_all()
+            .and_then(|()| disk.sync_parent(&path))
+            .or_fail("cannot make the new file durable", &path)
+            .and_then(|()| map(&*handle, &path, size_bytes, Access::Write));
+        match mapped {
+            Ok(region) => {
+                let handle = Some(Arc::from(handle));
+                Ok(Self::new(disk, path, start, region, handle))
+            }
+            Err(error) => {
+                // A file is useless if its directory entry is not durable. If it cannot be removed
+                // either, the first error is still the one to report.
+                let _ = disk.remove(&path);
+                Err(error)
+            }
+        }
+    }
+
+    fn new(
+        disk: &Arc<dyn Disk>,
+        path: PathBuf,
+        start: u64,
+        region: Region,
+        handle: Option<Arc<dyn DiskFile>>,
+    ) -> Self {
+        Self {
+            disk: Arc::clone(disk),
+            path,
+            start,
+            region,
+            handle: Mutex::new(handle),
+            buffer: Mutex::new(None),
+            buffered_end: AtomicU64::new(0),
+            reserved: AtomicU64::new(0),
+        }
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The physical offset of the first byte.
+    pub(crate) fn start(&self) -> u64 {
+        self.start
+    }
+
+    pub(crate) fn size_bytes(&self) -> u64 {
+        self.region.len() as u64
+    }
+
+    /// The physical offset one past the last byte.
+    pub(crate) fn end(&self) -> u64 {
+        self.start + self.size_bytes()
+    }
+
+    /// The index in this file of the byte with this physical offset.
+    pub(crate) fn index(&self, position: u64) -> usize {
+        usize::try_from(position.saturating_sub(self.start)).unwrap_or(usize::MAX)
+    }
+
+    /// The open file. Opens it again if the descriptor was closed.
+    pub(crate) fn handle(&self) -> Result<Arc<dyn DiskFile>> {
+        let mut handle = self.handle.lock();
+        if let Some(handle) = &*handle {
+            return Ok(Arc::clone(handle));
+        }
+        let opened: Arc<dyn DiskFile> = self
+            .disk
+            .open(&self.path, Access::WriteShared)
+            .or_fail("cannot open", &self.path)?
+            .into();
+        *handle = Some(Arc::clone(&opened));
+        Ok(opened)
+    }
+
+    /// Fails if the file was removed, replaced or moved. Writes to it would still succeed, but
+    /// their data would be lost when the process ends.
+    pub(crate) fn check_name(&self) -> Result<()> {
+        let removed = self.handle().and_then(|handle| {
+            let unnamed = || Ok(handle.is_removed()? || self.disk.find(&self.path)?.is_none());
+            unnamed().or_fail("cannot look for", &self.path)
+        });
+        match removed {
+            Ok(false) => Ok(()),
+            Ok(true) => {
+                let what = "the log file was removed while the store was open";
+                let missing = io::Error::from_raw_os_error(libc::ENOENT);
+                Err(Error::io(what, missing).at_path(&self.path))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Closes the descriptor. [`MappedFile::handle`] opens it again if necessary.
+    pub(crate) fn release_handle(&self) {
+        self.handle.lock().take();
+    }
+
+    /// Reserves disk space for everything below the physical offset `end`.
+    pub(crate) fn reserve(&self, end: u64) -> Result<()> {
+        let from = self.reserved.load(Ordering::Acquire);
+        let to = end.saturating_sub(self.start).min(self.size_bytes());
+        if to <= from {
+            return Ok(());
+        }
+        let reserved = self.handle()?.allocate(from, to - from);
+        reserved
+            .or_fail("cannot reserve space", &self.path)
+            .map_err(|error| error.at_offset(self.start + from))?;
+        self.reserved.fetch_max(to, Ordering::AcqRel);
+        Ok(())
+    }
+
+    /// Treats everything below the physical offset `end` as reserved, because the file contains it
+    /// already.
+    pub(crate) fn assume_reserved(&self, end: u64) {
+        let to = end.saturating_sub(self.start).min(self.size_bytes());
+        self.reserved.fetch_max(to, Ordering::AcqRel);
+    }
+
+    /// The physical offset up to which disk space is reserved.
+    pub(crate) fn reserved_end(&self) -> u64 {
+        self.start + self.reserved.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn region(&self) -> &Region {
+        &self.region
+    }
+
+    /// Sets the buffer that gets the appends to this file before they are committed.
+    pub(crate) fn attach_buffer(&self, buffer: Arc<PoolBuffer>) {
+        *self.buffer.lock() = Some(buffer);
+    }
+
+    /// Fails if bytes in a range of physical offsets were missing when they were read or written
+    /// through the mapping. Then another program has shortened the file, or its device fails. Call
+    /// this after the access.
+    #[inline(always)]
+    pub(crate) fn check(&self, range: Range<u64>) -> Result<()> {
+        match self.region.lost(self.index(range.start)..self.index(range.end)) {
+            false => Ok(()),
+            true => Err(self.lost(range.start)),
+        }
+    }
+
+    #[cold]
+    fn lost(&self, position: u64) -> Error {
+        let open = self.handle.lock().clone().and_then(|handle| handle.length().ok()?);
+        let length = open.or_else(|| Some(self.disk.find(&self.path).ok()??.size_bytes));
+        match length {
+            Some(length) if length < self.size_bytes() => self.shortened(length),
+            _ => {
+                let source = io::Error::from_raw_os_error(libc::EIO);
+                Error::io("a page cannot be read or written", source)
+                    .at_path(&self.path)
+                    .at_offset(position)
+            }
+        }
+    }
+
+    fn shortened(&self, length: u64) -> Error {
+        Error::new(Status::WrongFileSize, "the file was shortened while it was in use")
+            .at_path(&self.path)
+            .expected(format!("{} bytes", self.size_bytes()), length)
+    }
+
+    /// Records that there are `length` bytes at a physical offset in a buffer.
+    /// [`MappedFile::commit`] writes them to the file.
+    pub(crate) fn note_buffered(&self, position: u64, length: usize) {
+        let end = self.index(position).saturating_add(length);
+        self.buffered_end.fetch_max(end as u64, Ordering::Release);
+    }
+
+    /// Writes the buffered bytes of a range of physical offsets to the file. When the range reaches
+    /// the end of the file, the file's buffer, if any, goes back to its pool.
+    pub(crate) fn commit(&self, staging: Option<&StagingBuffer>, range: Range<u64>) -> Result<()> {
+        debug_assert!(self.start <= range.start && range.end <= self.end(), "{range:?}");
+        let written = self.start + self.buffered_end.load(Ordering::Acquire);
+        let buffered = range.start..range.end.min(written);
+        let buffer = self.buffer.lock().clone();
+        if let (Some(region), false) =
+            (buffer.as_ref().and_then(|b| b.region()), buffered.is_empty())
+        {
+            let indexes = self.index(buffered.start)..self.index(buffered.end);
+            self.write(buffered.start, published(region, indexes))?;
+        } else if let (Some(staging), false) = (staging, buffered.is_empty()) {
+            for (position, bytes) in staging.bytes(buffered) {
+                self.write(position, bytes)?;
+            }
+        }
+        if range.end >= self.end() {
+            self.buffer.lock().take();
+        }
+        Ok(())
+    }
+
+    /// Writes `length` zeros at a physical offset.
+    pub(super) fn write_zeros(&self, position: u64, length: u64) -> Result<()> {
+        self.handle()?.write_zeros(position - self.start, length).map_err(|source| {
+            Error::io("cannot write", source).at_path(&self.path).at_offset(position)
+        })
+    }
+
+    fn write(&self, position: u64, bytes: &[u8]) -> Result<()> {
+        self.handle()?.write_all_at(bytes, position - self.start).map_err(|source| {
+            Error::io("cannot write", source).at_path(&self.path).at_offset(position)
+        })
+    }
+
+    /// Makes the file's bytes durable. Fails like [`MappedFile::check`]. Also fails if the file has
+    /// become shorter, because it does not contain what was written after its new end.
+    pub(crate) fn sync(&self) -> Result<()> {
+        self.sync_with(|handle| match cfg!(target_os = "linux") {
+            true => handle.sync_data_and_measure(),
+            // Other systems need not write what changed in the mapping.
+            false => {
+                handle.sync_range(&self.region, 0..self.region.len()).and_then(|()| handle.length())
+            }
+        })
+    }
+
+    /// Like [`MappedFile::sync`], but for a range of physical offsets. Memory that was populated
+    /// after the range need not be written, and appends to it take no page faults because of this
+    /// sync.
+    pub(crate) fn sync_range(&self, range: Range<u64>) -> Result<()> {
+        debug_assert!(self.start <= range.start && range.end <= self.end(), "{range:?}");
+        let indexes = self.index(range.start)..self.index(range.end);
+        self.sync_with(|handle| {
+            // Ignores failures, because some file systems keep no times.
+            let _ = handle.touch();
+            handle.sync_range(&self.region, indexes)?;
+            handle.length()
+        })
+    }
+
+    /// `sync` returns the length that the file has after it.
+    fn sync_with(&self, sync: impl FnOnce(&dyn DiskFile) -> io::Result<Option<u64>>) -> Result<()> {
+        match sync(&*self.handle()?).or_fail("cannot sync", &self.path)? {
+            Some(length) if length < self.size_bytes() => Err(self.shortened(length)),
+            _ => self.check(self.start..self.end()),
+        }
+    }
+}
+
+fn map(file: &dyn DiskFile, path: &Path, size_bytes: u64, access: Access) -> Result<Region> {
+    usize::try_from(size_bytes)
+        .map_err(|_| io::ErrorKind::OutOfMemory.into())
+        .and_then(|size| file.map(size, access))
+        .map_err(|source| Error::cannot_map(source).at_path(path))
+}
+
+/// The distance between the bytes that are being read and the bytes to fetch.
+const FETCH_DISTANCE_BYTES: usize = 4096;
+
+/// Readable bytes of one file. They stay readable as long as the pin exists, even if the store is
+/// closed or the file removed.
+#[derive(Debug, Clone)]
+pub(crate) struct Pin {
+    file: Arc<MappedFile>,
+    range: Range<usize>,
+}
+
+impl Pin {
+    /// Pins the bytes from `from` to `to`, but not past the end of the file. Everything below `to`
+    /// must be committed, or stored completely by another process that writes the log.
+    pub(super) fn new(file: Arc<MappedFile>, from: u64, to: u64) -> Self {
+        debug_assert!((file.start..file.end()).contains(&from), "{from} is in another file");
+        let end = file.index(to).min(file.region.len());
+        let range = file.index(from).min(end)..end;
+        Self { file, range }
+    }
+
+    pub(crate) fn bytes(&self) -> &[u8] {
+        published(&self.file.region, self.range.clone())
+    }
+
+    /// Fails if some of the first `length` bytes were missing when they were read.
+    #[inline(always)]
+    pub(crate) fn check(&self, length: usize) -> Result<()> {
+        let start = self.file.start + self.range.start as u64;
+        let length = length.min(self.range.len());
+        self.file.check(start..start + length as u64)
+    }
+
+    pub(crate) fn file(&self) -> &MappedFile {
+        &self.file
+    }
+
+    /// The rest of the pin from a physical offset on. `None` if the pin does not contain this
+    /// offset.
+    pub(crate) fn at(&self, position: u64) -> Option<Self> {
+        let start = usize::try_from(position.checked_sub(self.file.start)?).ok()?;
+        let range = start..self.range.end;
+        self.range.contains(&start).then(|| Self { file: Arc::clone(&self.file), range })
+    }
+
+    /// Asks the processor to fetch bytes that the caller will soon read. For callers that read all
+    /// bytes in order, `count` at a time. By itself, the processor does not fetch across the end of
+    /// a page.
+    #[inline(always)]
+    pub(crate) fn fetch_ahead(&self, count: usize) {
+        let start = self.range.start.saturating_add(FETCH_DISTANCE_BYTES);
+        let end = start.saturating_add(count.min(FETCH_MOST_BYTES)).min(self.range.end);
+        fetch(&self.file.region, start..end);
+    }
+
+    /// Removes the first `count` bytes from the pin. Returns false if none are left.
+    ///
+    /// Changes the pin in place. A new pin would have to be read back right after it was written,
+    /// and the processor would wait for that.
+    #[inline]
+    pub(crate) fn advance(&mut self, count: usize) -> bool {
+        self.range.start = self.range.start.saturating_add(count).min(self.range.end);
+        !self.range.is_empty()
+    }
+}

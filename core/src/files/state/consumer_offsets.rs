@@ -1,0 +1,480 @@
+//! `config/consumerOffset.json`: how far each group has consumed each queue.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+
+use serde_json::{Map, Value};
+
+use super::live::{Left, LivePosition, LivePositions};
+use super::{Content, LOG_END, NOTES, State, file_functions, json};
+use crate::files::codec::is_name;
+use crate::runtime::error::{Error, Result};
+use crate::sys::disk::Disk;
+use crate::types::names::LIGHT_QUEUE_PREFIX;
+use crate::types::offset::QueueOffset;
+use crate::types::status::Status;
+
+const OFFSET_TABLE: &str = "offsetTable";
+const GROUP_TOPIC_MAP: &str = "groupTopicMap";
+/// In cairnlog's own field: the topics that each group has begun to consume.
+const BEGUN: &str = "begun";
+/// In cairnlog's own field: the messages after the offset of a group that are done, too.
+const DONE: &str = "done";
+/// In cairnlog's own field: the groups whose consumers had different filters for a topic.
+const MIXED: &str = "mixed";
+/// The file in which a broker with `enableLmq` keeps the offsets.
+const LIGHT_FILE: &str = "lmqConsumerOffset.json";
+/// The offsets of groups of light queues. Each such topic has one queue.
+const LIGHT_TABLE: &str = "lmqOffsetTable";
+const LIGHT_QUEUE_ID: i32 = 0;
+/// Separates topic and group in a key. A group name cannot have this character.
+const SEPARATOR: char = '@';
+/// Up to this number of topics of groups, the file is written whole for each new group. So RocketMQ
+/// finds the group there at once.
+const MAX_WRITTEN_AT_ONCE: usize = 200;
+const MAX_GROUP_BYTES: usize = 255;
+
+/// The queue offsets that groups have committed, from `config/consumerOffset.json`. Any thread can
+/// use it.
+///
+/// ```
+/// # let directory = tempfile::tempdir()?;
+/// # std::fs::create_dir(directory.path().join("config"))?;
+/// # let path = directory.path().join("config/consumerOffset.json");
+/// # std::fs::write(path, r#"{"offsetTable":{"orders@billing":{0:7,1:9}}}"#)?;
+/// let offsets = cairnlog::ConsumerOffsets::read(directory.path())?;
+/// for group in offsets.groups() {
+///     for (topic, queue_id, next) in offsets.queues_of(&group) {
+///         println!("{group} consumed {topic}/{queue_id} up to {next}");
+///     }
+/// }
+/// # assert_eq!(offsets.queues_of("billing").len(), 2);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Debug)]
+pub struct ConsumerOffsets(State<OffsetTable>);
+
+/// The offsets by `topic@group`, then by queue.
+#[derive(Debug, Clone, Default)]
+pub(super) struct OffsetTable {
+    offsets: BTreeMap<String, BTreeMap<i32, i64>>,
+    /// Whether the file has a separate table for groups of light queues.
+    has_light_table: bool,
+    log_end: Option<u64>,
+    /// The topics that each group has begun to consume.
+    begun: BTreeMap<String, BTreeSet<String>>,
+    /// The groups whose consumers had different filters for a topic.
+    mixed: BTreeSet<String>,
+    /// The messages after an offset that are done, too, because they did not end in their order.
+    done: Done,
+    /// The processes that consumed each queue when this was read. They are not saved.
+    processes: BTreeMap<(String, i32), Vec<u32>>,
+}
+
+impl OffsetTable {
+    /// Sets where a group goes on, and which messages after that are done. Returns whether this is
+    /// a change.
+    fn set(&mut self, key: String, queue_id: i32, offset: i64, done: Vec<(u64, u64)>) -> bool {
+        let before = match done.is_empty() {
+            true => self.done.get_mut(&key).and_then(|queues| queues.remove(&queue_id)),
+            false => self.done.entry(key.clone()).or_default().insert(queue_id, done.clone()),
+        };
+        if self.done.get(&key).is_some_and(BTreeMap::is_empty) {
+            self.done.remove(&key);
+        }
+        let queues = self.offsets.entry(key).or_default();
+        queues.insert(queue_id, offset) != Some(offset) || before.unwrap_or_default() != done
+    }
+}
+
+/// Sorts runs, joins those that touch, and cuts off what is not in the range.
+fn joined(mut runs: Vec<(u64, u64)>, within: Range<u64>) -> Vec<(u64, u64)> {
+    runs.sort_unstable();
+    let mut joined: Vec<(u64, u64)> = Vec::new();
+    for (start, end) in runs {
+        let (start, end) = (start.max(within.start), end.min(within.end));
+        match joined.last_mut() {
+            _ if start >= end => {}
+            Some(last) if start <= last.1 => last.1 = last.1.max(end),
+            _ => joined.push((start, end)),
+        }
+    }
+    joined
+}
+
+impl Content for OffsetTable {
+    const FILE: &'static str = "consumerOffset.json";
+
+    /// A broker with `enableLmq` keeps the offsets of all groups in another file. If both files
+    /// exist, the newer one is used.
+    fn file(disk: &dyn Disk, config: &Path) -> &'static str {
+        // RocketMQ removes a file before it renames the new one. In between there is only the
+        // `.bak`.
+        let modified = |name: String| disk.modified(&config.join(name)).ok();
+        let written =
+            |name: &str| modified(name.into()).or_else(|| modified(format!("{name}.bak")));
+        match (written(LIGHT_FILE), written(Self::FILE)) {
+            (Some(light), other) if other.is_none_or(|other| other < light) => LIGHT_FILE,
+            _ => Self::FILE,
+        }
+    }
+
+    fn decode(fields: &mut Map<String, Value>) -> std::result::Result<Self, String> {
+        fields.remove(GROUP_TOPIC_MAP);
+        let mut offsets = BTreeMap::new();
+        for (key, queues) in json::take_object(fields, OFFSET_TABLE)? {
+            let name = format!("{OFFSET_TABLE}.{key}");
+            let queues = json::offsets(&name, json::object(&name, queues)?)?;
+            offsets.insert(key, queues);
+        }
+        let has_light_table = fields.contains_key(LIGHT_TABLE);
+        for (key, offset) in json::take_object(fields, LIGHT_TABLE)? {
+            let offset = json::offset(&format!("{LIGHT_TABLE}.{key}"), &offset)?;
+            offsets.insert(key, BTreeMap::from([(LIGHT_QUEUE_ID, offset)]));
+        }
+        let notes = fields.remove(NOTES).unwrap_or_default();
+        let log_end = notes.get(LOG_END).and_then(Value::as_u64);
+        let begun = notes.get(BEGUN).cloned().unwrap_or_default();
+        let begun = serde_json::from_value(begun).unwrap_or_default();
+        let mixed = notes.get(MIXED).cloned().unwrap_or_default();
+        let mixed = serde_json::from_value(mixed).unwrap_or_default();
+        let done = notes.get(DONE).cloned().unwrap_or_default();
+        let done = serde_json::from_value(done).unwrap_or_default();
+        Ok(Self { offsets, has_light_table, log_end, begun, mixed, done, ..Self::default() })
+    }
+
+    /// Derives the topics of each group from the offsets, as RocketMQ does at every write.
+    fn encode(&self, fields: &mut Map<String, Value>) {
+        let mut topics: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        let (mut all, mut light) = (Map::new(), Map::new());
+        for (key, queues) in &self.offsets {
+            let group = split_key(key).map(|(_, group)| group);
+            if self.has_light_table
+                && group.is_some_and(|group| group.starts_with(LIGHT_QUEUE_PREFIX))
+            {
+                light.extend(queues.get(&LIGHT_QUEUE_ID).map(|next| (key.clone(), (*next).into())));
+                continue;
+            }
+            all.insert(key.clone(), json::offsets_object(queues));
+            if let Some((topic, group)) = split_key(key) {
+                topics.entry(group).or_default().push(topic);
+            }
+        }
+        let topics = topics.into_iter().map(|(group, topics)| (group.to_owned(), topics.into()));
+        fields.insert(GROUP_TOPIC_MAP.to_owned(), Value::Object(topics.collect()));
+        fields.insert(OFFSET_TABLE.to_owned(), all.into());
+        if self.has_light_table {
+            fields.insert(LIGHT_TABLE.to_owned(), light.into());
+        }
+        let mut notes = Map::new();
+        notes.extend(self.log_end.map(|log_end| (LOG_END.to_owned(), log_end.into())));
+        if !self.begun.is_empty() {
+            notes.insert(BEGUN.to_owned(), serde_json::json!(self.begun));
+        }
+        if !self.mixed.is_empty() {
+            notes.insert(MIXED.to_owned(), serde_json::json!(self.mixed));
+        }
+        if !self.done.is_empty() {
+            notes.insert(DONE.to_owned(), serde_json::json!(self.done));
+        }
+        if !notes.is_empty() {
+            fields.insert(NOTES.to_owned(), notes.into());
+        }
+    }
+
+    fn take_in(&mut self, left: Left) {
+        let mut done: Vec<_> = left.done.into_iter().map(|run| (run.start, run.end)).collect();
+        let known = self.done.get(&left.key).and_then(|queues| queues.get(&left.queue_id));
+        // Messages far from the offset are only in the file.
+        done.extend(known.filter(|_| !left.was_set).into_iter().flatten());
+        let offset = QueueOffset::new(left.offset).to_i64();
+        if !left.processes.is_empty() {
+            self.processes.insert((left.key.clone(), left.queue_id), left.processes);
+        }
+        self.set(left.key, left.queue_id, offset, joined(done, left.offset..u64::MAX));
+    }
+
+    /// Takes in where groups began.
+    fn add(&mut self, mut addition: Self) {
+        for (group, topics) in addition.begun {
+            let begun = self.begun.entry(group.clone()).or_default();
+            for topic in topics {
+                let key = key_of(&group, &topic);
+                if begun.insert(topic) {
+                    let queues = addition.offsets.remove(&key).unwrap_or_default();
+                    self.offsets.entry(key).or_default().extend(queues);
+                }
+            }
+        }
+    }
+}
+
+/// Messages by key and queue, as pairs of the first one and the one after the last.
+type Done = BTreeMap<String, BTreeMap<i32, Vec<(u64, u64)>>>;
+
+fn key_of(group: &str, topic: &str) -> String {
+    format!("{topic}{SEPARATOR}{group}")
+}
+
+/// Splits a key into topic and group.
+fn split_key(key: &str) -> Option<(&str, &str)> {
+    key.rsplit_once(SEPARATOR).filter(|(topic, group)| !topic.is_empty() && !group.is_empty())
+}
+
+/// Checks the length and the characters of a group name.
+pub(crate) fn check_group(group: &str) -> Result<()> {
+    if group.is_empty() || group.len() > MAX_GROUP_BYTES {
+        return Err(Error::new(Status::GroupIllegal, "the group name has an illegal length")
+            .expected(format!("1 to {MAX_GROUP_BYTES} bytes"), group.len()));
+    }
+    if !is_name(group) {
+        return Err(Error::new(Status::GroupIllegal, "the group name has an illegal character")
+            .expected("letters, digits, %, -, _ and |", format!("{group:?}")));
+    }
+    Ok(())
+}
+
+file_functions!(ConsumerOffsets);
+
+impl ConsumerOffsets {
+    /// Takes over the content that another store has.
+    pub(crate) fn replace(&self, text: &[u8]) -> Result<()> {
+        self.0.replace(text)
+    }
+
+    /// The queue offset at which a group continues. `None` if it has committed none for this queue.
+    #[must_use]
+    pub fn get(&self, group: &str, topic: &str, queue_id: i32) -> Option<QueueOffset> {
+        self.0.read(|table| {
+            let offset = table.offsets.get(&key_of(group, topic))?.get(&queue_id)?;
+            QueueOffset::from_i64(*offset)
+        })
+    }
+
+    /// The groups that have committed a queue offset or have begun to consume a topic, sorted.
+    #[must_use]
+    pub fn groups(&self) -> Vec<String> {
+        self.0.read(|table| {
+            let committed = table.offsets.keys().filter_map(|key| Some(split_key(key)?.1));
+            let begun = table.begun.keys().map(String::as_str);
+            let groups: BTreeSet<_> = committed.chain(begun).collect();
+            groups.into_iter().map(str::to_owned).collect()
+        })
+    }
+
+    /// The queues of a group: topic, queue id, and the queue offset at which the group continues.
+    /// Sorted.
+    #[must_use]
+    pub fn queues_of(&self, group: &str) -> Vec<(String, i32, QueueOffset)> {
+        self.0.read(|table| {
+            let of_group = table.offsets.iter().filter_map(|(key, queues)| {
+                let (topic, owner) = split_key(key)?;
+                (owner == group).then_some((topic, queues))
+            });
+            let mut queues = Vec::new();
+            for (topic, offsets) in of_group {
+                for (queue_id, offset) in offsets {
+                    if let Some(offset) = QueueOffset::from_i64(*offset) {
+                        queues.push((topic.to_owned(), *queue_id, offset));
+                    }
+                }
+            }
+            queues.sort_unstable();
+            queues
+        })
+    }
+
+    /// The ids of up to 8 processes that consume a queue for a group. They count only while the
+    /// store is open.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn processes(&self, group: &str, topic: &str, queue_id: i32) -> Vec<u32> {
+        let queue = (key_of(group, topic), queue_id);
+        self.0.read(|table| table.processes.get(&queue).cloned().unwrap_or_default())
+    }
+
+    /// Whether a group has acknowledged, sent back or skipped a message.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_done(&self, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) -> bool {
+        let has_it = |(start, end): (u64, u64)| (start..end).contains(&offset.get());
+        self.get(group, topic, queue_id).is_some_and(|next| offset < next)
+            || self.done(group, topic, queue_id).into_iter().any(has_it)
+    }
+
+    /// The messages after the offset of a group that are done, too.
+    pub(crate) fn done(&self, group: &str, topic: &str, queue_id: i32) -> Vec<(u64, u64)> {
+        self.0.read(|table| {
+            let queues = table.done.get(&key_of(group, topic));
+            queues.and_then(|queues| queues.get(&queue_id)).cloned().unwrap_or_default()
+        })
+    }
+
+    /// Lowers offsets that are after the end of their queue, which `end` returns. Messages that are
+    /// done after that end do not count. Returns how many offsets were lowered, and one of them.
+    pub(crate) fn fit(&self, end: impl Fn(&str, i32) -> u64) -> (usize, Option<String>) {
+        let (mut lowered, mut example) = (0, None);
+        self.0.change(|table| {
+            let mut has_changed = false;
+            for (key, queues) in &mut table.offsets {
+                let Some((topic, _)) = split_key(key) else { continue };
+                let mut done = table.done.get_mut(key);
+                for (queue_id, offset) in queues {
+                    let end = end(topic, *queue_id);
+                    if let Some(runs) = done.as_mut().and_then(|done| done.get_mut(queue_id))
+                        && runs.last().is_some_and(|last| last.1 > end)
+                    {
+                        *runs = joined(std::mem::take(runs), 0..end);
+                        has_changed = true;
+                    }
+                    if u64::try_from(*offset).is_ok_and(|offset| offset > end) {
+                        example.get_or_insert_with(|| format!("{key}, queue {queue_id}"));
+                        *offset = QueueOffset::new(end).to_i64();
+                        lowered += 1;
+                    }
+                }
+            }
+            has_changed || lowered > 0
+        });
+        (lowered, example)
+    }
+
+    /// Takes in what groups acknowledged after the last write, if the last process was killed.
+    pub(crate) fn take_left(&self, boot_id: Option<u64>) -> Result<()> {
+        self.0.take_left(boot_id)
+    }
+
+    /// From now on, what groups acknowledge between two writes survives the end of the process.
+    pub(crate) fn start_live(&self, boot_id: Option<u64>) -> Option<LiveOffsets> {
+        self.0.stored.lock().file.start_live(boot_id?).map(LiveOffsets)
+    }
+
+    /// The topics that a group has begun to consume. If one of them gets a new queue, the group
+    /// consumes that queue from its start.
+    pub(crate) fn begun(&self, group: &str) -> Vec<String> {
+        self.0.read(|table| table.begun.get(group).into_iter().flatten().cloned().collect())
+    }
+
+    /// Whether a group has begun to consume a topic.
+    pub(crate) fn has_begun(&self, group: &str, topic: &str) -> bool {
+        self.0.read(|table| table.begun.get(group).is_some_and(|topics| topics.contains(topic)))
+    }
+
+    /// Whether consumers of a group had different filters for a topic.
+    pub(crate) fn is_mixed(&self, group: &str) -> bool {
+        self.0.read(|table| table.mixed.contains(group))
+    }
+
+    /// Saves that consumers of a group have different filters for a topic.
+    pub(crate) fn note_mixed(&self, group: &str) {
+        if !self.is_mixed(group) {
+            self.0.change(|table| table.mixed.insert(group.to_owned()));
+        }
+    }
+
+    /// Notes that a group has begun to consume a topic.
+    pub(crate) fn begin(&self, group: &str, topic: &str) {
+        self.0.change(|table| {
+            table.begun.entry(group.to_owned()).or_default().insert(topic.to_owned())
+        });
+    }
+
+    /// Whether the file is so large that it is not written for a single group.
+    pub(crate) fn is_large(&self) -> bool {
+        self.0.read(|table| table.offsets.len() > MAX_WRITTEN_AT_ONCE)
+    }
+
+    /// Saves durably where a group has begun with these topics. The cost does not depend on the
+    /// number of groups.
+    pub(crate) fn save_begun<'t>(
+        &self,
+        group: &str,
+        topics: impl Iterator<Item = &'t String>,
+    ) -> Result<()> {
+        self.0.save_addition(|table| {
+            let begun: BTreeSet<String> = topics.cloned().collect();
+            let keys = begun.iter().map(|topic| key_of(group, topic));
+            let offsets =
+                keys.filter_map(|key| Some((key.clone(), table.offsets.get(&key)?.clone())));
+            OffsetTable {
+                offsets: offsets.collect(),
+                begun: BTreeMap::from([(group.to_owned(), begun)]),
+                ..OffsetTable::default()
+            }
+        })
+    }
+
+    /// The end of the log for which the offsets were stored, if it is known.
+    pub(crate) fn log_end(&self) -> Option<u64> {
+        self.0.read(|table| table.log_end)
+    }
+
+    /// Sets the end of the log for which the offsets are stored.
+    pub(crate) fn set_log_end(&self, log_end: u64) {
+        self.0.change(|table| table.log_end.replace(log_end) != Some(log_end));
+    }
+
+    /// Whether a group has committed an offset for a topic.
+    pub(crate) fn has(&self, group: &str, topic: &str) -> bool {
+        self.0.read(|table| table.offsets.contains_key(&key_of(group, topic)))
+    }
+
+    /// Sets the queue offset at which a group continues. The caller has checked the group with
+    /// [`check_group`].
+    pub(crate) fn reset(&self, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) {
+        self.keep(group, topic, queue_id, offset, Vec::new());
+    }
+
+    /// Sets the queue offset at which a group continues, and the messages after it that are done.
+    pub(crate) fn keep(
+        &self,
+        group: &str,
+        topic: &str,
+        queue_id: i32,
+        offset: QueueOffset,
+        done: Vec<(u64, u64)>,
+    ) {
+        self.0.change(|table| table.set(key_of(group, topic), queue_id, offset.to_i64(), done));
+    }
+
+    /// Forgets a group. Returns whether it was known.
+    pub(crate) fn remove_group(&self, group: &str) -> bool {
+        self.0.change(|table| {
+            let before = table.offsets.len();
+            table.offsets.retain(|key, _| split_key(key).is_none_or(|(_, owner)| owner != group));
+            table.done.retain(|key, _| split_key(key).is_none_or(|(_, owner)| owner != group));
+            let had_begun = table.begun.remove(group).is_some();
+            table.mixed.remove(group);
+            had_begun || table.offsets.len() < before
+        })
+    }
+
+    /// Like [`Self::persist`], but calls `before` after copying the offsets and before writing
+    /// them. If `before` fails, nothing is written.
+    pub(crate) fn persist_after(&self, before: impl FnOnce() -> Result<()>) -> Result<bool> {
+        self.0.persist_after(before)
+    }
+}
+
+/// What groups acknowledge while a store is open, in memory that outlives the process.
+#[derive(Debug)]
+pub(crate) struct LiveOffsets(Arc<LivePositions>);
+
+impl LiveOffsets {
+    /// The position of a group in a queue. `None` if there is no room for it.
+    pub(crate) fn position(&self, group: &str, topic: &str, id: i32) -> Option<LivePosition> {
+        self.0.position(&key_of(group, topic), id)
+    }
+
+    /// Forgets a group.
+    pub(crate) fn forget(&self, group: &str) {
+        self.0.forget(|key| split_key(key).is_some_and(|(_, owner)| owner == group));
+    }
+
+    /// Removes the file. Call this when `consumerOffset.json` has everything.
+    pub(crate) fn remove(&self) {
+        self.0.remove();
+    }
+}

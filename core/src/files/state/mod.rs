@@ -1,0 +1,333 @@
+//! The JSON files in a store's `config/` directory: the offsets of consumer groups, the topics, and
+//! how far delayed messages were delivered. cairnlog and RocketMQ use the same files.
+//!
+//! - A file is always replaced as a whole. So the file or its `.bak` has complete content at every
+//!   moment, old or new. RocketMQ does not guarantee this when it writes (R11).
+//! - cairnlog keeps fields that it does not know, and writes them back.
+//! - cairnlog writes a file only when its content changed, or when somebody removed it.
+//! - What must be durable at once can be saved without writing the whole file: as a line in a file
+//!   beside it (`.new`), until the next write.
+//! - What groups acknowledge between two writes survives the end of the process in `live.rs`.
+//! - If a file is damaged, its `.bak` is used, and the log has a warning. The next write keeps the
+//!   damaged file under another name. Without a good `.bak`, the store does not open.
+
+pub(crate) mod consumer_offsets;
+pub(crate) mod delay_offsets;
+mod file;
+mod json;
+mod live;
+mod topics;
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, RwLock};
+use serde_json::{Map, Value};
+
+use crate::files::clock::{Clock, SystemClock};
+use crate::runtime::error::{Error, Result};
+use crate::sys::disk::Disk;
+use crate::types::status::Status;
+
+pub use consumer_offsets::ConsumerOffsets;
+pub use delay_offsets::DelayOffsets;
+pub(crate) use file::MAX_STATE_FILE_BYTES;
+use file::StateFile;
+use live::Left;
+pub(crate) use live::LivePosition;
+pub use topics::{TopicConfig, Topics};
+
+/// The directory of the state files in the store.
+pub(crate) const CONFIG_DIRECTORY: &str = "config";
+const DATA_VERSION: &str = "dataVersion";
+/// cairnlog's own field in a file. RocketMQ ignores and drops it.
+const NOTES: &str = "cairnlog";
+/// In cairnlog's own field: the end of the log for which the offsets were stored. If it is after
+/// the end of the log, the file was copied later than the log.
+const LOG_END: &str = "logEnd";
+
+/// The path of a file beside this one, whose name is longer by `suffix`.
+fn beside(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = OsString::from(path);
+    name.push(suffix);
+    name.into()
+}
+
+/// The content of one state file, as far as cairnlog knows its fields.
+trait Content: Clone + Default {
+    /// The file's name.
+    const FILE: &'static str;
+
+    /// The name of the file in this directory that has the content. RocketMQ may use another than
+    /// [`Self::FILE`].
+    fn file(_disk: &dyn Disk, _config: &Path) -> &'static str {
+        Self::FILE
+    }
+
+    /// Takes the known fields out of the file's fields. The error says what is wrong with them.
+    fn decode(fields: &mut Map<String, Value>) -> std::result::Result<Self, String>;
+
+    /// Adds the known fields to the file's fields.
+    fn encode(&self, fields: &mut Map<String, Value>);
+
+    /// Takes in an addition that was saved after the file ([`State::save_addition`]). The file may
+    /// have it already.
+    fn add(&mut self, _addition: Self) {}
+
+    /// Takes in what groups have acknowledged since the file was written.
+    fn take_in(&mut self, _left: Left) {}
+}
+
+/// The functions that all three files have.
+macro_rules! file_functions {
+    ($Type:ident) => {
+        impl $Type {
+            /// Reads the file of a store without opening the store. Empty if there is no such file.
+            /// Does not show later changes.
+            ///
+            /// # Errors
+            ///
+            /// - [`crate::Status::Corruption`]: the file is damaged and has no good `.bak`.
+            /// - [`crate::Status::Io`], [`crate::Status::PermissionDenied`]: the file cannot be
+            ///   read.
+            pub fn read(
+                store_path: impl AsRef<std::path::Path>,
+            ) -> crate::runtime::error::Result<Self> {
+                let disk = std::sync::Arc::new(crate::sys::disk::OsDisk);
+                let state = State::load(disk, store_path.as_ref())?;
+                state.take_left(crate::sys::boot_id())?;
+                Ok(Self(state))
+            }
+
+            /// Loads the file while a store is opened. The errors are those of [`Self::read`].
+            pub(crate) fn load(
+                disk: std::sync::Arc<dyn crate::sys::disk::Disk>,
+                store_path: &std::path::Path,
+            ) -> crate::runtime::error::Result<Self> {
+                State::load(disk, store_path).map(Self)
+            }
+
+            /// What is wrong with the file, if its older copy (`.bak`) was read instead.
+            #[must_use]
+            pub fn damage(&self) -> Option<&crate::runtime::error::Error> {
+                self.0.damage.as_ref()
+            }
+
+            /// The whole content, as the file has it.
+            pub(crate) fn to_json(&self) -> crate::runtime::error::Result<Vec<u8>> {
+                self.0.to_json()
+            }
+
+            /// Writes and syncs the file if the content changed since the last write, or if
+            /// somebody removed the file. Returns whether it did. Other threads can read and change
+            /// the content in the meantime. After an error, the next call tries again.
+            pub(crate) fn persist(&self) -> crate::runtime::error::Result<bool> {
+                self.0.persist_after(|| Ok(()))
+            }
+        }
+    };
+}
+use file_functions;
+
+/// The content of a state file in memory, and the file itself.
+#[derive(Debug)]
+struct State<T> {
+    /// The error for which an older copy was loaded instead of the file.
+    damage: Option<Error>,
+    current: RwLock<Current<T>>,
+    /// Locked while the file is written, so that only one thread writes it. Lock it before
+    /// `current`.
+    stored: Mutex<Stored>,
+}
+
+#[derive(Debug)]
+struct Current<T> {
+    content: T,
+    /// The number of changes since the content was loaded.
+    changes: u64,
+    /// The number of these changes that are in the file.
+    persisted: u64,
+}
+
+#[derive(Debug)]
+struct Stored {
+    file: StateFile,
+    /// The fields that cairnlog does not know, as they were last loaded or written.
+    other: Map<String, Value>,
+}
+
+impl<T: Content> State<T> {
+    /// Loads the file, or its `.bak` if the file is missing, empty or damaged. The content is empty
+    /// if neither exists.
+    fn load(disk: Arc<dyn Disk>, store_path: &Path) -> Result<Self> {
+        let config = store_path.join(CONFIG_DIRECTORY);
+        let path = config.join(T::file(&*disk, &config));
+        // This comes first: another process may write the file now, and then remove the additions.
+        let additions = file::additions(&*disk, &path, |mut fields| T::decode(&mut fields))?;
+        let (file, loaded) = StateFile::load(disk, path, |mut fields| {
+            let content = T::decode(&mut fields)?;
+            Ok((content, fields))
+        })?;
+        let (mut content, other): (T, _) = loaded.unwrap_or_default();
+        let changes = additions.len() as u64;
+        additions.into_iter().for_each(|addition| content.add(addition));
+        Ok(Self {
+            damage: file.damage().cloned(),
+            current: RwLock::new(Current { content, changes, persisted: 0 }),
+            stored: Mutex::new(Stored { file, other }),
+        })
+    }
+
+    /// Takes in what groups have acknowledged since the file was written, by a process that was
+    /// killed or has the store open. Not after a reboot.
+    fn take_left(&self, boot_id: Option<u64>) -> Result<()> {
+        let Some(boot_id) = boot_id else { return Ok(()) };
+        let left = self.stored.lock().file.left(boot_id)?;
+        self.change(|content| {
+            let has_any = !left.is_empty();
+            left.into_iter().for_each(|left| content.take_in(left));
+            has_any
+        });
+        Ok(())
+    }
+
+    fn read<R>(&self, look: impl FnOnce(&T) -> R) -> R {
+        look(&self.current.read().content)
+    }
+
+    /// Calls `change` with the content. `change` returns whether it changed anything, and so does
+    /// this.
+    fn change(&self, change: impl FnOnce(&mut T) -> bool) -> bool {
+        let mut current = self.current.write();
+        let changed = change(&mut current.content);
+        current.changes += u64::from(changed);
+        changed
+    }
+
+    fn to_json(&self) -> Result<Vec<u8>> {
+        let mut fields = self.stored.lock().other.clone();
+        self.read(T::clone).encode(&mut fields);
+        json::encode(fields).map_err(|error| Error::new(Status::Internal, error))
+    }
+
+    /// Takes over the content that another store has.
+    fn replace(&self, text: &[u8]) -> Result<()> {
+        let decoded = json::parse(text).and_then(|fields| {
+            let mut fields = fields.unwrap_or_default();
+            Ok((T::decode(&mut fields)?, fields))
+        });
+        let (content, other) = decoded.map_err(|error| Error::new(Status::Corruption, error))?;
+        let mut stored = self.stored.lock();
+        let mut current = self.current.write();
+        (current.content, stored.other) = (content, other);
+        current.changes += 1;
+        Ok(())
+    }
+
+    /// Whether there are changes that are not in the file yet.
+    fn is_dirty(&self) -> bool {
+        let current = self.current.read();
+        current.changes != current.persisted
+    }
+
+    /// Saves a part of the content durably without writing the whole file.
+    fn save_addition(&self, part: impl FnOnce(&T) -> T) -> Result<()> {
+        let mut stored = self.stored.lock();
+        let mut fields = Map::new();
+        self.read(part).encode(&mut fields);
+        stored.file.add(fields)
+    }
+
+    /// Writes the file if the content changed since the last write, or if somebody removed the
+    /// file. Returns whether it did. The next call writes the changes that were made in the
+    /// meantime. After an error, it writes all changes.
+    ///
+    /// Calls `before` after copying the content and before writing it. If `before` fails, nothing
+    /// is written.
+    fn persist_after(&self, before: impl FnOnce() -> Result<()>) -> Result<bool> {
+        let mut stored = self.stored.lock();
+        let (content, changes) = {
+            let current = self.current.read();
+            if current.changes == current.persisted && !stored.file.is_lost() {
+                return Ok(false);
+            }
+            (current.content.clone(), current.changes)
+        };
+        before()?;
+        let mut fields = stored.other.clone();
+        content.encode(&mut fields);
+        let version = next_version(fields.get(DATA_VERSION), SystemClock.wall_ms());
+        fields.insert(DATA_VERSION.to_owned(), version.clone());
+        stored.file.write(fields)?;
+        stored.other.insert(DATA_VERSION.to_owned(), version);
+        self.current.write().persisted = changes;
+        Ok(true)
+    }
+}
+
+/// Replaces a file in `config/` by the content that another store has.
+pub(crate) fn replace_file(
+    disk: &Arc<dyn Disk>,
+    store: &Path,
+    name: &str,
+    text: &[u8],
+) -> Result<()> {
+    let wrong = |error| Error::new(Status::Corruption, error);
+    let fields = json::parse(text).map_err(wrong)?.unwrap_or_default();
+    let path = store.join(CONFIG_DIRECTORY).join(name);
+    let (mut file, _) = StateFile::load(Arc::clone(disk), path, |_| Ok(()))?;
+    file.write(fields)
+}
+
+/// The content of a file in `config/`, as JSON that RocketMQ may have written.
+pub(crate) fn parse(text: &[u8]) -> Option<Value> {
+    json::parse(text).ok().flatten().map(Value::Object)
+}
+
+/// The version that the next content of a file gets. Its counter is one higher.
+fn next_version(version: Option<&Value>, now_ms: i64) -> Value {
+    let mut fields = version.and_then(Value::as_object).cloned().unwrap_or_default();
+    let counter = fields.get("counter").and_then(Value::as_i64).unwrap_or(0);
+    fields.insert("counter".to_owned(), counter.wrapping_add(1).into());
+    fields.entry("stateVersion").or_insert_with(|| 0.into());
+    fields.insert("timestamp".to_owned(), now_ms.into());
+    Value::Object(fields)
+}
+
+/// The kinds of state files, for fuzz targets.
+#[cfg(feature = "fuzzing")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StateKind {
+    /// `config/consumerOffset.json`.
+    ConsumerOffsets,
+    /// `config/delayOffset.json`.
+    DelayOffsets,
+    /// `config/topics.json`.
+    Topics,
+}
+
+/// Reads a state file from bytes, and returns what a write would store. `None` if the file is
+/// blank.
+///
+/// # Errors
+///
+/// The text says what is wrong with the bytes.
+#[cfg(feature = "fuzzing")]
+pub fn state_round_trip(
+    kind: StateKind,
+    bytes: &[u8],
+) -> std::result::Result<Option<Vec<u8>>, String> {
+    fn round_trip<T: Content>(bytes: &[u8]) -> std::result::Result<Option<Vec<u8>>, String> {
+        let Some(mut fields) = json::parse(bytes)? else {
+            return Ok(None);
+        };
+        T::decode(&mut fields)?.encode(&mut fields);
+        json::encode(fields).map(Some)
+    }
+    match kind {
+        StateKind::ConsumerOffsets => round_trip::<consumer_offsets::OffsetTable>(bytes),
+        StateKind::DelayOffsets => round_trip::<delay_offsets::LevelTable>(bytes),
+        StateKind::Topics => round_trip::<topics::TopicConfigTable>(bytes),
+    }
+}

@@ -1,0 +1,349 @@
+//! `config/topics.json`: the topics that a broker serves from the store.
+
+use std::collections::{BTreeMap, HashMap};
+
+use serde_json::{Map, Value};
+
+use super::{Content, State, file_functions, json};
+use crate::files::codec::QueueKind;
+use crate::runtime::error::{Error, Result};
+use crate::types::names::{
+    CHECK_MAX_TIME_TOPIC, DEAD_LETTER_TOPIC_PREFIX, HALF_TOPIC, OP_TOPIC, RETRY_TOPIC_PREFIX,
+    SCHEDULE_TOPIC,
+};
+use crate::types::status::Status;
+
+const TOPIC_CONFIG_TABLE: &str = "topicConfigTable";
+const QUEUE_TYPE: &str = "queue.type";
+const BATCH_QUEUE: &str = "BatchCQ";
+/// The number of queues that RocketMQ assumes if the field is missing.
+const MISSING_QUEUE_NUMS: i32 = 16;
+const SINGLE_TAG: &str = "SINGLE_TAG";
+/// The attribute with the number of queues that the program has chosen. A broker keeps it.
+const FIXED_QUEUE_COUNT: &str = "cairnlog.queues";
+/// The attribute with the type of a topic's messages. RocketMQ 5.5 knows this one.
+const MESSAGE_TYPE: &str = "message.type";
+const PRIORITY: &str = "PRIORITY";
+/// The permissions to read and to write.
+const READ_WRITE: i32 = 6;
+/// Up to this number of topics, the file is written whole for each new one.
+const MAX_WRITTEN_AT_ONCE: usize = 200;
+/// The number of queues that a broker gives a topic that it creates itself.
+const NEW_TOPIC_QUEUE_NUMS: i32 = 8;
+
+/// The settings of one topic, from `config/topics.json`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TopicConfig {
+    /// The topic.
+    pub topic: String,
+    /// How many queues consumers read, from queue 0 on.
+    pub read_queue_nums: i32,
+    /// How many queues producers write to, from queue 0 on.
+    pub write_queue_nums: i32,
+    /// Permissions, as bits: 1 inherited, 2 write, 4 read, 8 priority.
+    pub perm: i32,
+    /// Whether the topic is consumed in order across brokers.
+    pub order: bool,
+    /// `SINGLE_TAG` or `MULTI_TAG`.
+    pub topic_filter_type: String,
+    /// RocketMQ's bits for topics that span several sites.
+    pub topic_sys_flag: i32,
+    /// More settings, such as `queue.type` and `cleanup.policy`.
+    pub attributes: BTreeMap<String, String>,
+    /// Fields that cairnlog does not know.
+    other: Map<String, Value>,
+}
+
+impl TopicConfig {
+    fn new(topic: &str, kind: QueueKind) -> Self {
+        let queue_nums = new_queue_nums(topic);
+        let mut attributes = BTreeMap::new();
+        if kind == QueueKind::Batch {
+            attributes.insert(QUEUE_TYPE.to_owned(), BATCH_QUEUE.to_owned());
+        }
+        Self {
+            topic: topic.to_owned(),
+            read_queue_nums: queue_nums,
+            write_queue_nums: queue_nums,
+            perm: READ_WRITE,
+            order: false,
+            topic_filter_type: SINGLE_TAG.to_owned(),
+            topic_sys_flag: 0,
+            attributes,
+            other: Map::new(),
+        }
+    }
+
+    /// The kind of the topic's queues.
+    #[must_use]
+    pub fn queue_kind(&self) -> QueueKind {
+        match self.attributes.get(QUEUE_TYPE) {
+            Some(kind) if kind == BATCH_QUEUE => QueueKind::Batch,
+            _ => QueueKind::Simple,
+        }
+    }
+
+    /// How many priorities the topic has, each with its queue. `None` for a topic without them.
+    fn priorities(&self) -> Option<u32> {
+        let has_them = self.attributes.get(MESSAGE_TYPE).is_some_and(|kind| kind == PRIORITY);
+        let count = self.attributes.get(FIXED_QUEUE_COUNT).and_then(|count| count.parse().ok());
+        let count = count.unwrap_or(self.write_queue_nums.unsigned_abs());
+        has_them.then_some(count.clamp(1, i32::MAX.unsigned_abs()))
+    }
+
+    fn decode(topic: &str, fields: Value) -> std::result::Result<Self, String> {
+        let mut fields = json::object(topic, fields)?;
+        let attributes = json::take_object(&mut fields, "attributes")?;
+        let attributes = attributes.into_iter().map(|(name, value)| match value {
+            Value::String(value) => (name, value),
+            // Fastjson reads such values into strings, too.
+            other => (name, other.to_string()),
+        });
+        let nums = MISSING_QUEUE_NUMS;
+        // The key in the table is the topic's name, so this field is not needed.
+        fields.remove("topicName");
+        Ok(Self {
+            topic: topic.to_owned(),
+            attributes: attributes.collect(),
+            order: json::take_bool(&mut fields, "order")?,
+            perm: json::take_i32(&mut fields, "perm", READ_WRITE)?,
+            read_queue_nums: json::take_i32(&mut fields, "readQueueNums", nums)?,
+            topic_filter_type: json::take_string(&mut fields, "topicFilterType", SINGLE_TAG)?,
+            topic_sys_flag: json::take_i32(&mut fields, "topicSysFlag", 0)?,
+            write_queue_nums: json::take_i32(&mut fields, "writeQueueNums", nums)?,
+            other: fields,
+        })
+    }
+
+    fn encode(&self) -> Value {
+        let mut fields = self.other.clone();
+        let attributes = self.attributes.iter().map(|(name, value)| (name, value.as_str()));
+        let known: [(&str, Value); 8] = [
+            ("attributes", attributes.collect()),
+            ("order", self.order.into()),
+            ("perm", self.perm.into()),
+            ("readQueueNums", self.read_queue_nums.into()),
+            ("topicFilterType", self.topic_filter_type.as_str().into()),
+            ("topicName", self.topic.as_str().into()),
+            ("topicSysFlag", self.topic_sys_flag.into()),
+            ("writeQueueNums", self.write_queue_nums.into()),
+        ];
+        fields.extend(known.map(|(name, value)| (name.to_owned(), value)));
+        Value::Object(fields)
+    }
+
+    fn has_queue(&self, queue_id: i32) -> bool {
+        self.read_queue_nums > queue_id && self.write_queue_nums > queue_id
+    }
+}
+
+/// The number of queues of a new topic. RocketMQ's own topics get as many as in RocketMQ, because a
+/// broker reads all of these queues.
+fn new_queue_nums(topic: &str) -> i32 {
+    match topic {
+        SCHEDULE_TOPIC => 18,
+        HALF_TOPIC | OP_TOPIC | CHECK_MAX_TIME_TOPIC => 1,
+        _ if topic.starts_with(RETRY_TOPIC_PREFIX) => 1,
+        _ if topic.starts_with(DEAD_LETTER_TOPIC_PREFIX) => 1,
+        _ => NEW_TOPIC_QUEUE_NUMS,
+    }
+}
+
+/// The topics of a store, from `config/topics.json`. Any thread can use it.
+#[derive(Debug)]
+pub struct Topics(State<TopicConfigTable>);
+
+/// The settings by topic.
+#[derive(Debug, Clone, Default)]
+pub(super) struct TopicConfigTable(HashMap<String, TopicConfig>);
+
+impl Content for TopicConfigTable {
+    const FILE: &'static str = "topics.json";
+
+    fn decode(fields: &mut Map<String, Value>) -> std::result::Result<Self, String> {
+        json::take_object(fields, TOPIC_CONFIG_TABLE)?
+            .into_iter()
+            .map(|(topic, fields)| {
+                let config = TopicConfig::decode(&topic, fields)
+                    .map_err(|error| format!("{TOPIC_CONFIG_TABLE}.{topic}: {error}"))?;
+                Ok((topic, config))
+            })
+            .collect::<std::result::Result<_, String>>()
+            .map(Self)
+    }
+
+    fn encode(&self, fields: &mut Map<String, Value>) {
+        let table = self.0.iter().map(|(topic, config)| (topic, config.encode()));
+        fields.insert(TOPIC_CONFIG_TABLE.to_owned(), table.collect());
+    }
+
+    /// Takes in topics that the program has created. The file may have newer settings of them.
+    fn add(&mut self, addition: Self) {
+        for (topic, created) in addition.0 {
+            let Some(known) = self.0.get_mut(&topic) else {
+                self.0.insert(topic, created);
+                continue;
+            };
+            known.read_queue_nums = known.read_queue_nums.max(created.read_queue_nums);
+            known.write_queue_nums = known.write_queue_nums.max(created.write_queue_nums);
+            let chosen = |(name, _): &(String, String)| {
+                [FIXED_QUEUE_COUNT, MESSAGE_TYPE].contains(&name.as_str())
+            };
+            known.attributes.extend(created.attributes.into_iter().filter(chosen));
+        }
+    }
+}
+
+file_functions!(Topics);
+
+impl Topics {
+    /// Takes over the content that another store has.
+    pub(crate) fn replace(&self, text: &[u8]) -> Result<()> {
+        self.0.replace(text)
+    }
+
+    /// The settings of a topic. `None` if the file does not have it.
+    #[must_use]
+    pub fn get(&self, topic: &str) -> Option<TopicConfig> {
+        self.0.read(|table| table.0.get(topic).cloned())
+    }
+
+    /// The topics, sorted.
+    #[must_use]
+    pub fn names(&self) -> Vec<String> {
+        let mut names: Vec<_> = self.0.read(|table| table.0.keys().cloned().collect());
+        names.sort_unstable();
+        names
+    }
+
+    /// The kind of a topic's queues. `None` if the file does not have the topic.
+    #[must_use]
+    pub fn kind_of(&self, topic: &str) -> Option<QueueKind> {
+        self.0.read(|table| table.0.get(topic).map(TopicConfig::queue_kind))
+    }
+
+    /// How many priorities a topic has. `None` for a topic without them.
+    pub(crate) fn priorities(&self, topic: &str) -> Option<u32> {
+        self.0.read(|table| table.0.get(topic).and_then(TopicConfig::priorities))
+    }
+
+    /// The topics over whose queues the store spreads messages, with the number of queues that the
+    /// program has chosen.
+    pub(crate) fn fixed_queue_counts(&self) -> Vec<(String, u32)> {
+        self.0.read(|table| {
+            let of = |config: &TopicConfig| match config.priorities() {
+                None => config.attributes.get(FIXED_QUEUE_COUNT)?.parse().ok(),
+                Some(_) => None,
+            };
+            let topics = table.0.iter();
+            topics.filter_map(|(topic, config)| Some((topic.clone(), of(config)?))).collect()
+        })
+    }
+
+    /// Saves the settings of one topic durably. If there are many topics, this does not write the
+    /// whole file: RocketMQ finds the topic there after the next [`Topics::persist`].
+    pub(crate) fn save(&self, topic: &str) -> Result<()> {
+        if !self.0.is_dirty() {
+            return Ok(());
+        }
+        if self.0.read(|table| table.0.len()) <= MAX_WRITTEN_AT_ONCE {
+            return self.persist().map(|_| ());
+        }
+        self.0.save_addition(|table| {
+            let config = table.0.get(topic).cloned();
+            TopicConfigTable(config.into_iter().map(|config| (topic.to_owned(), config)).collect())
+        })
+    }
+
+    /// Sets the number of queues to which the store spreads the messages of a topic.
+    pub(crate) fn fix_queue_count(&self, topic: &str, queue_count: u32) -> Result<()> {
+        let kind = self.kind_of(topic).unwrap_or(QueueKind::Simple);
+        self.ensure(topic, queue_count.cast_signed() - 1, kind)?;
+        self.0.change(|table| {
+            let number = queue_count.to_string();
+            let config = table.0.get_mut(topic);
+            config.is_some_and(|config| {
+                let before = config.attributes.insert(FIXED_QUEUE_COUNT.to_owned(), number.clone());
+                before != Some(number)
+            })
+        });
+        Ok(())
+    }
+
+    /// Gives a topic a queue for each of its priorities.
+    pub(crate) fn set_priorities(&self, topic: &str, count: u32) -> Result<()> {
+        let is_new = self.kind_of(topic).is_none();
+        self.fix_queue_count(topic, count)?;
+        self.0.change(|table| {
+            let Some(config) = table.0.get_mut(topic) else { return false };
+            if is_new {
+                // A broker gives the last queue to all higher priorities.
+                config.read_queue_nums = count.cast_signed();
+                config.write_queue_nums = count.cast_signed();
+            }
+            let before = config.attributes.insert(MESSAGE_TYPE.to_owned(), PRIORITY.to_owned());
+            is_new || before.as_deref() != Some(PRIORITY)
+        });
+        Ok(())
+    }
+
+    /// Makes sure that a broker serves this queue. Returns whether that changed anything.
+    ///
+    /// A new topic gets 8 queues as in RocketMQ, or more if the queue id needs them. A known topic
+    /// gets more queues if necessary.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::QueueIdIllegal`]: the queue id is negative, or 2^31 - 1.
+    /// - [`Status::BatchIllegal`]: the topic's queues are of the other kind. Nothing was changed.
+    pub(crate) fn ensure(&self, topic: &str, queue_id: i32, kind: QueueKind) -> Result<bool> {
+        let needed = queue_id.checked_add(1).filter(|needed| *needed > 0).ok_or_else(|| {
+            Error::new(Status::QueueIdIllegal, "the queue id cannot be served")
+                .expected("0 to 2147483646", queue_id)
+        })?;
+        let known = self.0.read(|table| {
+            table.0.get(topic).map(|config| (config.queue_kind(), config.has_queue(queue_id)))
+        });
+        if known == Some((kind, true)) {
+            return Ok(false);
+        }
+        let mut found = kind;
+        let changed = self.0.change(|table| {
+            let made = !table.0.contains_key(topic);
+            let config =
+                table.0.entry(topic.to_owned()).or_insert_with(|| TopicConfig::new(topic, kind));
+            found = config.queue_kind();
+            if found != kind || (!made && config.has_queue(queue_id)) {
+                return false;
+            }
+            config.read_queue_nums = config.read_queue_nums.max(needed);
+            config.write_queue_nums = config.write_queue_nums.max(needed);
+            true
+        });
+        if found != kind {
+            let what = format!("the queues of topic {topic:?} are of another kind");
+            return Err(Error::new(Status::BatchIllegal, what)
+                .expected(format!("{kind:?}"), format!("{found:?}")));
+        }
+        Ok(changed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::files::state::file::MAX_STATE_FILE_BYTES;
+
+    /// If the file were too large, the store could not save the settings of any topic.
+    #[test]
+    fn the_file_has_room_for_half_a_million_topics() {
+        let topic = "a/topic/for/each/device/of/a/customer";
+        let config = TopicConfig::new(topic, QueueKind::Simple);
+        let mut fields = Map::new();
+        TopicConfigTable(HashMap::from([(topic.to_owned(), config)])).encode(&mut fields);
+        let text = String::from_utf8(json::encode(fields).unwrap()).unwrap();
+        assert!(json::count_values(&text) * 500_000 <= json::MAX_VALUES, "{text}");
+        assert!(text.len() * 500_000 <= MAX_STATE_FILE_BYTES, "{text}");
+    }
+}

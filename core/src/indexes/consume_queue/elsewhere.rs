@@ -1,0 +1,134 @@
+//! RocketMQ stores whose data cairnlog cannot use. Their queues or group offsets are in RocksDB
+//! (`storeType=defaultRocksDB`, `configManagerVersion=V2`), or their log belongs to a DLedger group
+//! (`enableDLegerCommitLog`).
+
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use super::{for_each_queue, list};
+use crate::files::codec::QueueKind;
+use crate::files::state::CONFIG_DIRECTORY;
+use crate::runtime::error::{Error, OrFail, Result};
+use crate::sys::disk::{Access, Disk, IfExists};
+use crate::types::status::Status;
+
+/// Every RocksDB database has this file.
+const DATABASE_FILE: &str = "CURRENT";
+/// The databases in `config/` that may contain group offsets.
+const OFFSET_DATABASES: [&str; 2] = ["consumerOffsets", "rdb"];
+const OFFSET_FILE: &str = "consumerOffset.json";
+
+/// The RocksDB database with the store's queues, if there are no queue files beside it. With
+/// `rocksdbCQDoubleWriteEnable`, RocketMQ writes both, and the files are complete.
+pub(super) fn queue_database(disk: &dyn Disk, store_path: &Path) -> Result<Option<PathBuf>> {
+    let root = store_path.join(QueueKind::Simple.directory());
+    if !is_database(disk, &root)? {
+        return Ok(None);
+    }
+    let mut has_files = false;
+    for_each_queue(
+        disk,
+        &root,
+        |_| true,
+        |_, _, directory| {
+            has_files = has_files || !list(disk, directory)?.is_empty();
+            Ok(())
+        },
+    )?;
+    Ok((!has_files).then_some(root))
+}
+
+/// The RocksDB database with the group offsets, unless the JSON file with offsets is newer.
+fn offset_database(disk: &dyn Disk, store_path: &Path) -> Result<Option<PathBuf>> {
+    let config = store_path.join(CONFIG_DIRECTORY);
+    for name in OFFSET_DATABASES {
+        let database = config.join(name);
+        if is_database(disk, &database)? {
+            let file = modified(disk, &config.join(OFFSET_FILE))?;
+            let mut newest = None;
+            for entry in list(disk, &database)? {
+                newest = newest.max(modified(disk, &database.join(entry.name))?);
+            }
+            if file.is_none() || newest > file {
+                return Ok(Some(database));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// The directory with the log of a DLedger group. By default it is `dledger-<member>/data`.
+fn dledger_log(disk: &dyn Disk, store_path: &Path) -> Option<PathBuf> {
+    // Other entries may be links or pipes of other programs, so this needs only names.
+    let names = disk.names(store_path).unwrap_or_default().into_iter();
+    let members = names.filter(|name| name.as_bytes().starts_with(b"dledger-"));
+    let mut logs = members.map(|member| store_path.join(member).join("data"));
+    logs.find(|log| disk.list(log).is_ok_and(|files| !files.is_empty()))
+}
+
+/// Fails if the log of a store is that of a DLedger group. `first` is the first log file that the
+/// options name, and the physical offset at which it begins.
+pub(crate) fn refuse_dledger(
+    disk: &dyn Disk,
+    store_path: &Path,
+    first: Option<(&Path, u64)>,
+) -> Result<()> {
+    let log = match first {
+        Some((path, start)) => is_of_dledger(disk, path, start).then(|| path.to_owned()),
+        None => dledger_log(disk, store_path),
+    };
+    let Some(log) = log else { return Ok(()) };
+    let what = "the log is that of a DLedger group, which cairnlog cannot use";
+    let error = Error::new(Status::ForeignFile, what).at_path(log);
+    Err(error.advise("consume its messages from RocketMQ's broker"))
+}
+
+/// Whether a log file begins with an entry of DLedger. This has a type (1 or 2), its size, its
+/// index and term, and its position. A record of RocketMQ begins with its size, which is larger.
+fn is_of_dledger(disk: &dyn Disk, path: &Path, start: u64) -> bool {
+    let mut head = [0; 32];
+    let read = disk.open(path, Access::Read).and_then(|file| file.read_full_at(&mut head, 0));
+    let position = head.last_chunk().copied().map(u64::from_be_bytes);
+    read.is_ok() && matches!(head[..4], [0, 0, 0, 1 | 2]) && position == Some(start)
+}
+
+/// Fails if the store is one of these. If cairnlog wrote to it, the store would get a second log or
+/// a second set of queues, or all groups would start again from the beginning.
+pub(super) fn refuse(disk: &dyn Disk, store_path: &Path) -> Result<()> {
+    let refused = |what, path, advice| {
+        Err(Error::new(Status::ForeignFile, what).at_path(path).advise(advice))
+    };
+    refuse_dledger(disk, store_path, None)?;
+    if let Some(database) = offset_database(disk, store_path)? {
+        let what = "the offsets of the consumer groups are in RocksDB, which cairnlog cannot use";
+        let advice = "readers can read the log; to write, export the offsets to \
+                      config/consumerOffset.json with RocketMQ's `mqadmin rocksDBConfigToJson`, \
+                      and move this directory elsewhere";
+        return refused(what, database, advice);
+    }
+    if let Some(database) = queue_database(disk, store_path)? {
+        let what = "the queues are in RocksDB, which cairnlog cannot use";
+        let advice = "readers can read the log; to write, first move this directory elsewhere, and \
+                      cairnlog builds the queues from the log";
+        return refused(what, database, advice);
+    }
+    Ok(())
+}
+
+/// The error for a reader that looks for a queue when the queues are in RocksDB.
+pub(super) fn queues_are_in(database: &Path) -> Error {
+    let what = "the queues are in RocksDB, which cairnlog cannot read";
+    Error::new(Status::ForeignFile, what).at_path(database).advise("read the log instead")
+}
+
+fn is_database(disk: &dyn Disk, directory: &Path) -> Result<bool> {
+    let path = directory.join(DATABASE_FILE);
+    let found = disk.find(&path).or_fail("cannot look at", path)?;
+    Ok(found.is_some_and(|entry| entry.is_file))
+}
+
+/// When a file was last written. `None` if it does not exist.
+fn modified(disk: &dyn Disk, path: &Path) -> Result<Option<SystemTime>> {
+    disk.modified(path).if_exists().or_fail("cannot look at", path)
+}

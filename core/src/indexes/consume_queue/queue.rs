@@ -1,0 +1,411 @@
+//! One consume queue: its range of indexes, and the units that wait to be written.
+
+mod follow;
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+pub(super) use follow::Followed;
+
+use super::FoundQueue;
+use super::files::{QueueFiles, QueueFilesContext, Run};
+use super::unit::{DecodedUnit, MAX_BATCH_MESSAGES, Unit, Units, partition_point, put_filler};
+use crate::files::codec::QueueKind;
+use crate::runtime::error::Result;
+use crate::runtime::watermark::{Watermark, Woken};
+use crate::sys::sync::atomic::{AtomicU64, Ordering};
+
+/// The queue of a topic. For every index it has the position of a message in the log.
+///
+/// Indexes from `min` up to `max` can be read. Only the thread that dispatches writes. In a simple
+/// queue, a unit's number is its index. In a batch queue, units are numbered in the order in which
+/// they were added, and each one contains its range of indexes.
+#[derive(Debug)]
+pub(crate) struct ConsumeQueue {
+    topic: Box<str>,
+    queue_id: i32,
+    pub(super) files: QueueFiles,
+    min: AtomicU64,
+    max: Arc<Watermark>,
+    /// One past the number of the last unit. It changes before `max` does.
+    end: AtomicU64,
+    /// The physical offset of the last unit's message, or [`NOWHERE`] if the unit is a filler.
+    last_offset: AtomicU64,
+    staging: Mutex<Staging>,
+}
+
+/// The number of units that [`ConsumeQueue::units`] reads at once.
+const UNITS_AT_ONCE: u64 = 1024;
+
+/// Takes the place of the physical offset of a unit without a message.
+const NOWHERE: u64 = u64::MAX;
+
+/// The largest buffer for units that a queue keeps between writes. It is small because there may be
+/// ten thousand queues.
+const MAX_KEPT_BYTES: usize = 1 << 10;
+
+/// Units that wait to be written.
+#[derive(Debug, Default)]
+struct Staging {
+    /// The units, in ascending runs without gaps. An empty run is a buffer to use again.
+    runs: Vec<Run>,
+    /// The first index.
+    first: u64,
+    /// One past the last unit's number, and one past its last index. `None` if nothing is staged.
+    end: Option<(u64, u64)>,
+    /// The physical offset of the last unit's message, or [`NOWHERE`].
+    last_offset: u64,
+}
+
+impl Staging {
+    /// Forgets the units that were written, but keeps a small buffer. So a queue that gets its
+    /// messages one by one allocates no memory for them.
+    fn clear(&mut self) {
+        self.end = None;
+        self.runs.truncate(1);
+        self.runs.retain(|run| run.bytes.capacity() <= MAX_KEPT_BYTES);
+        self.runs.iter_mut().for_each(|run| run.bytes.clear());
+    }
+}
+
+impl ConsumeQueue {
+    /// Creates a queue without reading its files. [`ConsumeQueue::find_range`] finds its range.
+    /// Readers may wait for its end `max` already.
+    pub(super) fn new(
+        shared: &Arc<QueueFilesContext>,
+        found: FoundQueue,
+        max: Arc<Watermark>,
+    ) -> Self {
+        let FoundQueue { topic, queue_id, directory, starts } = found;
+        Self {
+            topic,
+            queue_id,
+            files: QueueFiles::new(shared, directory, starts),
+            min: AtomicU64::new(0),
+            max,
+            end: AtomicU64::new(0),
+            last_offset: AtomicU64::new(NOWHERE),
+            staging: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn topic(&self) -> &str {
+        &self.topic
+    }
+
+    pub(crate) fn queue_id(&self) -> i32 {
+        self.queue_id
+    }
+
+    pub(crate) fn kind(&self) -> QueueKind {
+        self.files.kind()
+    }
+
+    /// The size of the queue's files.
+    pub(super) fn file_bytes(&self) -> u64 {
+        self.files.file_bytes()
+    }
+
+    /// The indexes that can be read.
+    pub(crate) fn range(&self) -> Range<u64> {
+        // Read `min` first. `max` never falls, so the range cannot end before it starts.
+        let min = self.min.load(Ordering::Acquire);
+        min..self.max.get().max(min)
+    }
+
+    /// A hash of the queue's name and end. It differs between queues, and changes when the queue
+    /// grows. Call this only while no thread writes to the queue.
+    pub(super) fn fingerprint(&self) -> u64 {
+        let queue_id = self.queue_id.to_be_bytes();
+        let end = self.max.get().to_be_bytes();
+        let last_offset = self.last_offset.load(Ordering::Relaxed).to_be_bytes();
+        fnv_1a(&[self.topic.as_bytes(), &queue_id, &end, &last_offset])
+    }
+
+    /// The number of files that begin before the queue's end.
+    pub(super) fn used_files(&self) -> u64 {
+        self.files.count_before(self.end.load(Ordering::Acquire))
+    }
+
+    /// Whether the queue ever had a message.
+    pub(crate) fn exists(&self) -> bool {
+        self.max.get() > 0
+    }
+
+    /// One past the last index, to wait for.
+    pub(crate) fn max(&self) -> &Arc<Watermark> {
+        &self.max
+    }
+
+    /// Stages units for the next [`ConsumeQueue::write_staged`], in their order. Returns whether
+    /// they are the first since the last write.
+    pub(crate) fn stage(&self, units: &[Unit]) -> bool {
+        let (kind, staging) = (self.kind(), &mut *self.staging.lock());
+        let was_empty = staging.end.is_none();
+        for unit in units {
+            // Nearly every unit follows the one before it, and needs no fillers.
+            if kind == QueueKind::Simple
+                && unit.messages == 1
+                && staging.end == Some((unit.index, unit.index))
+                && let Some(run) = staging.runs.last_mut()
+            {
+                unit.encode(kind, &mut run.bytes);
+                staging.end = Some((unit.index + 1, unit.index + 1));
+                staging.last_offset = unit.physical_offset;
+            } else {
+                self.stage_any(staging, unit);
+            }
+        }
+        was_empty && staging.end.is_some()
+    }
+
+    /// Stages one unit. Skips it if the queue has its index already.
+    ///
+    /// An index always means the message that it was assigned to. So a simple queue that starts at
+    /// a later index gets filler units before it, and so does a gap. A log can only have a gap if
+    /// its writer lost a message. Fillers also take the indexes of the second and later messages of
+    /// an inner batch in a simple queue.
+    fn stage_any(&self, staging: &mut Staging, unit: &Unit) {
+        let kind = self.kind();
+        let written = || (self.end.load(Ordering::Acquire), self.max.get());
+        let (end, end_index) = staging.end.unwrap_or_else(written);
+        if unit.index < end_index {
+            return;
+        }
+        if end_index > 0 && unit.index > end_index {
+            self.files.note_skipped(|| {
+                let Self { topic, queue_id, .. } = self;
+                format!("{topic} queue {queue_id}: expected {end_index}, found {}", unit.index)
+            });
+        }
+        let (number, units, messages) = match kind {
+            QueueKind::Simple => (unit.index, u64::from(unit.messages), unit.messages),
+            QueueKind::Batch => (end, 1, unit.messages.min(MAX_BATCH_MESSAGES)),
+        };
+        // Fills the rest of a file that exists, but creates no file that would have only fillers.
+        let (begun, beside) = (self.files.first_beside(end), self.files.first_beside(number));
+        if begun < end && begun < beside {
+            let bytes = self.staged_from(staging, end);
+            (end..self.files.end_beside(end)).for_each(|_| put_filler(bytes));
+        }
+        let fill_from = end.max(beside);
+        let bytes = self.staged_from(staging, fill_from);
+        (fill_from..number).for_each(|_| put_filler(bytes));
+        unit.encode(kind, bytes);
+        (1..units).for_each(|_| put_filler(bytes));
+        debug_assert!(
+            staging.runs.last().is_some_and(|run| self.run_end(run) == number + units),
+            "the units of a queue have no gap"
+        );
+        if staging.end.is_none() {
+            staging.first = unit.index;
+        }
+        staging.end = Some((number + units, unit.index + u64::from(messages)));
+        staging.last_offset = if units == 1 { unit.physical_offset } else { NOWHERE };
+    }
+
+    /// One past the number of the last unit in a run.
+    fn run_end(&self, run: &Run) -> u64 {
+        run.first + self.files.units_in(run)
+    }
+
+    /// The buffer to which the unit with this number must be appended.
+    fn staged_from<'s>(&self, staging: &'s mut Staging, number: u64) -> &'s mut Vec<u8> {
+        match staging.runs.last_mut() {
+            Some(unused) if unused.bytes.is_empty() => unused.first = number,
+            Some(run) if self.run_end(run) == number => {}
+            last => {
+                debug_assert!(last.is_none_or(|run| self.run_end(run) < number), "{number}");
+                staging.runs.push(Run { first: number, bytes: Vec::new() });
+            }
+        }
+        let last = staging.runs.len() - 1;
+        &mut staging.runs[last].bytes
+    }
+
+    /// Writes the staged units and makes them readable. If it fails, none of them becomes readable,
+    /// and the caller may try again. Returns the tasks that waited for the new messages.
+    pub(crate) fn write_staged(&self) -> Result<Woken> {
+        let mut staging = self.staging.lock();
+        let Some((end, end_index)) = staging.end else {
+            return Ok(Woken::default());
+        };
+        debug_assert!(
+            self.end.load(Ordering::Acquire) <= end && self.max.get() <= end_index,
+            "a queue's end moves back"
+        );
+        debug_assert!(
+            self.kind() == QueueKind::Batch || end == end_index,
+            "in a simple queue, the number of a unit is its index"
+        );
+        staging.runs.iter().try_for_each(|run| self.files.write(run))?;
+        if !self.exists() {
+            self.min.store(staging.first, Ordering::Release);
+        }
+        self.end.store(end, Ordering::Release);
+        self.last_offset.store(staging.last_offset, Ordering::Relaxed);
+        let woken = self.max.advance_quietly(end_index);
+        staging.clear();
+        Ok(woken)
+    }
+
+    /// Reads at most `most` units of one file, from the unit that contains `index`. Returns none if
+    /// the file is missing.
+    pub(crate) fn read(&self, index: u64, most: u64) -> Result<Units> {
+        let end = self.end.load(Ordering::Acquire);
+        let from = self.number_of(index, end)?;
+        self.files.read(from, end.min(from.saturating_add(most)))
+    }
+
+    /// The units of the messages with these indexes, in order. Skips fillers and missing files.
+    pub(crate) fn units(&self, range: Range<u64>) -> impl Iterator<Item = Result<Unit>> {
+        let (mut next, mut block) = (range.start, Vec::new().into_iter());
+        std::iter::from_fn(move || {
+            loop {
+                if let Some(unit) = block.next() {
+                    return Some(Ok(unit));
+                }
+                if next >= range.end {
+                    return None;
+                }
+                match self.read_block(&mut next, range.end) {
+                    Ok(units) => block = units.into_iter(),
+                    Err(error) => {
+                        next = range.end;
+                        return Some(Err(error));
+                    }
+                }
+            }
+        })
+    }
+
+    /// Reads units from the index `next` on, and sets it to the index after them.
+    fn read_block(&self, next: &mut u64, end: u64) -> Result<Vec<Unit>> {
+        let units = self.read(*next, UNITS_AT_ONCE.min(end - *next))?;
+        if units.len() == 0 {
+            // There is no file for these indexes, because a log can skip any number of them.
+            *next = self.index_behind_file(units.first)?.max(*next + 1);
+        }
+        let mut found = Vec::with_capacity(units.len());
+        for (_, decoded) in units.iter() {
+            *next = decoded.unit().map_or(*next + 1, |unit| unit.index_end());
+            found.extend(decoded.unit());
+        }
+        Ok(found)
+    }
+
+    /// Reads at most `most` units that follow `units` in the same file. Returns none at the end of
+    /// the file.
+    pub(crate) fn read_on(&self, units: &Units, most: u64) -> Result<Units> {
+        let from = units.first + units.len() as u64;
+        let same_file = self.files.first_beside(from) == self.files.first_beside(units.first);
+        let end = if same_file { self.end.load(Ordering::Acquire) } else { from };
+        self.files.read(from, end.min(from.saturating_add(most)))
+    }
+
+    /// The number of the unit that contains `index`, or of the next unit if none does.
+    fn number_of(&self, index: u64, end: u64) -> Result<u64> {
+        match self.kind() {
+            QueueKind::Simple => Ok(index),
+            QueueKind::Batch => partition_point(self.files.first()..end, |number| {
+                let unit = match self.files.unit(number)?.unit() {
+                    // The file is missing: retention removed it from the front of the queue, or
+                    // another program deleted it.
+                    None => self.files.unit_before(number)?,
+                    found => found,
+                };
+                Ok(unit.is_none_or(|unit| unit.index_end() <= index))
+            }),
+        }
+    }
+
+    /// The first index of the unit with this number. After the last unit, this is the queue's end.
+    pub(crate) fn index_of(&self, number: u64) -> Result<u64> {
+        if self.kind() == QueueKind::Simple {
+            return Ok(number);
+        }
+        if number >= self.end.load(Ordering::Acquire) {
+            return Ok(self.max.get());
+        }
+        // Retention may have removed the unit in the meantime.
+        let unit = self.files.unit(number)?.unit();
+        Ok(unit.map_or_else(|| self.range().start, |unit| unit.index))
+    }
+
+    /// The numbers of the units that contain these indexes.
+    pub(crate) fn numbers_of(&self, range: Range<u64>) -> Result<Range<u64>> {
+        let end = self.end.load(Ordering::Acquire);
+        Ok(self.number_of(range.start, end)?..self.number_of(range.end, end)?)
+    }
+
+    pub(crate) fn unit(&self, number: u64) -> Result<DecodedUnit> {
+        self.files.unit(number)
+    }
+
+    /// The last unit. `None` also if it is a filler.
+    pub(super) fn last_unit(&self) -> Result<Option<Unit>> {
+        let last = self.end.load(Ordering::Acquire).checked_sub(1);
+        Ok(last.map(|last| self.files.unit(last)).transpose()?.and_then(DecodedUnit::unit))
+    }
+
+    /// The physical offset of the last unit's message. `None` if the unit is a filler. Only for a
+    /// queue whose units this process writes, or has just loaded.
+    pub(crate) fn last_offset(&self) -> Option<u64> {
+        Some(self.last_offset.load(Ordering::Relaxed)).filter(|offset| *offset != NOWHERE)
+    }
+
+    /// The first index in the next file after the one that contains unit `number`, or the queue's
+    /// end if there is no such file.
+    pub(crate) fn index_behind_file(&self, number: u64) -> Result<u64> {
+        let next = self.files.first_behind(number);
+        next.map_or_else(|| Ok(self.max.get()), |next| self.index_of(next))
+    }
+
+    /// The file that contains a unit, and the unit's byte position in the queue.
+    pub(crate) fn locate(&self, number: u64) -> (PathBuf, u64) {
+        self.files.locate(number)
+    }
+
+    /// Finds the range from the files. The queue ends before the first unit whose record ends after
+    /// `log_end`, and starts after the units that point below `log_min`. Changes no file.
+    pub(super) fn find_range(&self, log_min: u64, log_end: u64) -> Result<()> {
+        let is_in_log = |unit: Unit| unit.physical_end() <= log_end;
+        let end = self.files.end_of(|decoded| decoded.passes(is_in_log))?;
+        self.end.store(end, Ordering::Release);
+        let last = self.last_unit()?;
+        let last_offset = last.map_or(NOWHERE, |last| last.physical_offset);
+        self.last_offset.store(last_offset, Ordering::Relaxed);
+        let max = match self.kind() {
+            QueueKind::Batch => last.map_or(0, |last| last.index_end()),
+            QueueKind::Simple => end,
+        };
+        self.max.reset(max);
+        self.min.store(0, Ordering::Release);
+        self.find_min(log_min)
+    }
+
+    /// Raises the first index to that of the first message at or above `log_min`.
+    pub(super) fn find_min(&self, log_min: u64) -> Result<()> {
+        let end = self.end.load(Ordering::Acquire);
+        let is_removed = |unit: Unit| unit.physical_offset < log_min;
+        let first = self.files.first_not(end, |decoded| decoded.passes(is_removed))?;
+        let min = self.index_of(first.min(end))?;
+        self.min.fetch_max(min, Ordering::AcqRel);
+        Ok(())
+    }
+
+    /// Durably removes everything after the queue's end.
+    pub(super) fn cut_behind_end(&self) -> Result<()> {
+        self.files.cut(self.end.load(Ordering::Acquire))
+    }
+}
+
+/// The 64-bit FNV-1a hash (Fowler, Noll and Vo), which is the same on every machine.
+fn fnv_1a(parts: &[&[u8]]) -> u64 {
+    parts.iter().copied().flatten().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+        (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
+    })
+}

@@ -1,0 +1,79 @@
+//! The slots of the index file that is being written, as far as they were needed.
+
+use super::layout::SLOT_BYTES;
+use crate::files::codec::read_i32;
+use crate::runtime::error::Result;
+
+/// Slots are read and kept in pieces of this many bytes.
+const PIECE_BYTES: usize = 64 << 10;
+const PIECE_SLOTS: u32 = (PIECE_BYTES / SLOT_BYTES) as u32;
+
+/// A copy of a file's slots, for the thread that writes the file. With RocketMQ's defaults, it
+/// grows to 20 MB as keys use more of the pieces.
+#[derive(Debug)]
+pub(super) struct SlotTable {
+    slots: u32,
+    pieces: Vec<Option<Box<[u8]>>>,
+}
+
+impl SlotTable {
+    /// Creates a table for a file with this many slots. No slot is in memory yet.
+    pub(super) fn new(slots: u32) -> Self {
+        let mut pieces = Vec::new();
+        pieces.resize_with(slots.div_ceil(PIECE_SLOTS) as usize, || None);
+        Self { slots, pieces }
+    }
+
+    /// The value of a slot. If its piece is not in memory, calls `read` with the piece's first slot
+    /// and the buffer to fill.
+    pub(super) fn get(
+        &mut self,
+        slot: u32,
+        read: impl FnOnce(u32, &mut [u8]) -> Result<()>,
+    ) -> Result<u32> {
+        let first = slot / PIECE_SLOTS * PIECE_SLOTS;
+        let Some(piece) = self.pieces.get_mut((slot / PIECE_SLOTS) as usize) else {
+            return Ok(0);
+        };
+        if piece.is_none() {
+            let count = PIECE_SLOTS.min(self.slots - first) as usize;
+            let mut bytes = vec![0; count * SLOT_BYTES].into_boxed_slice();
+            read(first, &mut bytes)?;
+            *piece = Some(bytes);
+        }
+        let at = (slot - first) as usize * SLOT_BYTES;
+        let value = piece.as_deref().and_then(|bytes| read_i32(bytes, at));
+        Ok(value.unwrap_or_default().cast_unsigned())
+    }
+
+    /// Changes a slot. Its piece must be in memory.
+    pub(super) fn set(&mut self, slot: u32, number: u32) {
+        let piece = self.pieces.get_mut((slot / PIECE_SLOTS) as usize);
+        let at = (slot % PIECE_SLOTS) as usize * SLOT_BYTES;
+        let target = piece.and_then(|piece| piece.as_mut()?.get_mut(at..at + SLOT_BYTES));
+        if let Some(target) = target {
+            target.copy_from_slice(&number.to_be_bytes());
+        }
+    }
+
+    /// Copies the slots from `first` to `last`, inclusive. Their pieces must be in memory.
+    pub(super) fn span(&self, first: u32, last: u32, into: &mut Vec<u8>) {
+        into.clear();
+        let (first, end) = (first as usize * SLOT_BYTES, (last as usize + 1) * SLOT_BYTES);
+        let mut at = first;
+        while at < end {
+            let start = at % PIECE_BYTES;
+            let length = (PIECE_BYTES - start).min(end - at);
+            let piece = self.pieces.get(at / PIECE_BYTES).and_then(|piece| piece.as_deref());
+            into.extend_from_slice(
+                piece.and_then(|bytes| bytes.get(start..start + length)).unwrap_or_default(),
+            );
+            at += length;
+        }
+    }
+
+    #[cfg(test)]
+    pub(super) fn kept_bytes(&self) -> usize {
+        self.pieces.iter().flatten().map(|piece| piece.len()).sum()
+    }
+}

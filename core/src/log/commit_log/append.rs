@@ -1,0 +1,709 @@
+//! Appends records to the log. Under the append lock, each record gets its physical offset, queue
+//! offset and store time, and is written.
+
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+use super::append_lock::{AppendGuard, AppendLock};
+use super::topics::{QueueState, RecentQueues, TopicTable};
+use crate::files::clock::{Clock, WallReading};
+use crate::files::codec::plain::{PlainBody, PlainRecord};
+use crate::files::codec::record::{BLANK_BYTES, LogRecord, NewRecord, Stamp, encode_blank};
+use crate::files::codec::{QueueKind, Sink};
+use crate::files::mapped::allocate::{AllocateMappedFileService, AppendTarget};
+use crate::files::mapped::{
+    MappedFile, MappedFileQueue, PoolBuffer, RegionWriter, StagingBuffer, WritesHeld,
+};
+use crate::options::{Role, StoreOptions};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::fence::Fence;
+use crate::runtime::metrics::{Measured, Recorder};
+use crate::sys::Moment;
+use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
+use crate::types::stats::LockedCounter;
+use crate::types::status::Status;
+
+const NO_FILE: &str = "there is no file to append to";
+
+/// The state that the append lock protects.
+#[derive(Debug)]
+struct AppendState {
+    /// The file to which records are appended. `None` if the next append needs a new file.
+    target: Option<AppendTarget>,
+    /// The physical offset of the next record.
+    position: u64,
+    last_timestamp_ms: i64,
+    clock: WallReading,
+    recent: RecentQueues,
+}
+
+/// The parts of a commit log.
+#[derive(Debug)]
+pub(crate) struct CommitLogParts {
+    pub(crate) queue: Arc<MappedFileQueue>,
+    pub(crate) allocate: AllocateMappedFileService,
+    pub(crate) fence: Arc<Fence>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) metrics: Arc<Recorder>,
+    /// The store time of the newest record.
+    pub(crate) last_timestamp_ms: i64,
+}
+
+impl CommitLogParts {
+    /// Commits everything published to the page cache. A failure fences the store.
+    fn commit(&self) -> Result<()> {
+        self.queue.commit(0).map(|_| ()).inspect_err(|error| self.fence.close(error))
+    }
+
+    /// Publishes the log up to a position. `mapped` says that the records are in the mapping, and
+    /// so already in the page cache.
+    #[inline(always)]
+    fn publish(&self, position: u64, mapped: bool) {
+        self.queue.publish(position, mapped);
+        self.allocate.appended_to(position);
+    }
+
+    /// Fails if a write to the mapping was lost, because another program shortened the file or its
+    /// device fails. This also fences the store, because nothing is known about the file any more.
+    #[inline(always)]
+    fn check(&self, place: &WriteTarget<'_>, position: u64, length: u32) -> Result<()> {
+        let Err(error) = place.check(position, length) else { return Ok(()) };
+        self.fence.close(&error);
+        Err(error)
+    }
+
+    #[inline(always)]
+    fn finish(&self, writer: RegionWriter<'_>, position: u64) -> Result<()> {
+        if writer.finish() {
+            return Ok(());
+        }
+        Err(self.bug("a record has another length than computed", position))
+    }
+
+    /// The error of a bug in cairnlog. This also fences the store, because the end of the log may
+    /// be in any state.
+    #[cold]
+    fn bug(&self, what: &'static str, position: u64) -> Error {
+        let error = Error::new(Status::Internal, what).at_offset(position);
+        self.fence.close(&error);
+        error
+    }
+}
+
+/// The log, for appends.
+#[derive(Debug)]
+pub(crate) struct CommitLog {
+    parts: CommitLogParts,
+    lock: AppendLock<AppendState>,
+    busy_timeout_ms: u64,
+    store_host: SocketAddr,
+    /// One of the constants below.
+    takes: AtomicU8,
+}
+
+/// The log takes appends.
+const APPENDS: u8 = 0;
+/// The store is a slave. Its log takes only bytes of the master's log.
+const COPIES: u8 = 1;
+/// The log was closed.
+const NOTHING: u8 = 2;
+
+/// When records are published.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Publish {
+    AtOnce,
+    /// Together with the next ones, by [`LockedLog::publish`].
+    Later,
+}
+
+/// The log while this thread holds the append lock, for one append or several.
+pub(crate) struct LockedLog<'l> {
+    log: &'l CommitLog,
+    state: AppendGuard<'l, AppendState>,
+    /// The clock's time and the store time of the records that are not published yet. `None` if
+    /// there are none.
+    unpublished_ms: Option<(i64, i64)>,
+}
+
+impl CommitLog {
+    pub(crate) fn new(parts: CommitLogParts, options: &StoreOptions) -> Self {
+        let position = parts.queue.published();
+        let target = parts
+            .queue
+            .last()
+            .filter(|last| position < last.end())
+            .map(|file| AppendTarget { file, buffer: None });
+        if let Some(target) = &target {
+            parts.allocate.set_current(target.clone());
+        }
+        let state = AppendState {
+            target,
+            position,
+            last_timestamp_ms: parts.last_timestamp_ms,
+            clock: WallReading::default(),
+            recent: RecentQueues::default(),
+        };
+        Self {
+            parts,
+            lock: AppendLock::new(options.append_lock, state),
+            busy_timeout_ms: options.page_cache_busy_timeout_ms,
+            store_host: options.store_host,
+            takes: AtomicU8::new(if options.role == Role::Slave { COPIES } else { APPENDS }),
+        }
+    }
+
+    /// The log files, and how far the log is published, committed and durable.
+    pub(crate) fn queue(&self) -> &Arc<MappedFileQueue> {
+        &self.parts.queue
+    }
+
+    /// Commits everything published to the page cache. It can then be read, and survives a crash of
+    /// the process. A failure fences the store.
+    pub(crate) fn commit(&self) -> Result<()> {
+        self.parts.commit()
+    }
+
+    /// Takes the append lock. Fails if the store is closed or fenced, or if another append holds
+    /// the lock for too long.
+    #[inline(always)]
+    pub(crate) fn lock(&self) -> Result<LockedLog<'_>> {
+        self.check_open()?;
+        let held = self.lock.held_ms(|| self.parts.clock.monotonic_ms());
+        if held > self.busy_timeout_ms {
+            let what = "another append holds the append lock for too long";
+            return Err(Error::new(Status::PageCacheBusy, what)
+                .expected(format!("at most {} ms", self.busy_timeout_ms), format!("{held} ms"))
+                .advise("try again"));
+        }
+        let state = if self.lock.is_held() { self.wait_for_lock() } else { self.lock.lock() };
+        // Check again, because the store may have been closed while this thread waited.
+        self.check_open()?;
+        Ok(LockedLog { log: self, state, unpublished_ms: None })
+    }
+
+    /// Whether a thread holds the append lock.
+    #[inline(always)]
+    pub(crate) fn is_locked(&self) -> bool {
+        self.lock.is_held()
+    }
+
+    /// Writes a plain message to the mapping of a log without buffers. `None` if it would have to
+    /// wait for the lock or for space, or if the log takes no appends. Counts the call in `calls`.
+    #[inline(always)]
+    pub(crate) fn write_at_once(
+        &self,
+        body: PlainBody<'_>,
+        queue: impl FindQueue,
+        calls: &LockedCounter,
+    ) -> Option<Result<AppendResult>> {
+        let mut locked =
+            LockedLog { log: self, state: self.lock.try_lock()?, unpublished_ms: None };
+        if self.check_open().is_err() || !locked.has_room(body.most_record_bytes()) {
+            return None;
+        }
+        calls.add(1);
+        Some(queue.with(
+            &mut locked,
+            #[inline(always)]
+            |locked, queue| {
+                queue.topic.check_kind(QueueKind::Simple)?;
+                let record = plain_record(body, queue);
+                locked.write_in_room::<_, true>(&[record], queue, 1, Publish::AtOnce)
+            },
+        ))
+    }
+
+    #[inline(never)]
+    fn wait_for_lock(&self) -> AppendGuard<'_, AppendState> {
+        let begin = Moment::now();
+        let state = self.lock.lock();
+        self.parts.metrics.measured(Measured::LockWait, begin.elapsed_ns(), 1);
+        state
+    }
+
+    /// Fails if the log takes no appends.
+    #[inline(always)]
+    pub(crate) fn check_open(&self) -> Result<()> {
+        if self.takes.load(Ordering::Acquire) != APPENDS {
+            return Err(self.takes_no_appends());
+        }
+        self.parts.fence.check()
+    }
+
+    #[cold]
+    fn takes_no_appends(&self) -> Error {
+        if !self.is_copy() {
+            return Error::new(Status::StoreClosed, "the store was closed");
+        }
+        Error::new(Status::ReadOnly, "the store is a slave: only its master takes messages")
+            .advise("if the master is gone for good, promote the slave")
+    }
+
+    /// Whether the store is a slave.
+    pub(crate) fn is_copy(&self) -> bool {
+        self.takes.load(Ordering::Acquire) == COPIES
+    }
+
+    /// Takes the append lock for bytes of the master's log.
+    pub(crate) fn lock_for_copy(&self) -> Result<LockedLog<'_>> {
+        let state = self.lock.lock();
+        if !self.is_copy() {
+            return Err(Error::new(Status::StoreClosed, "the store copies no other log any more"));
+        }
+        self.parts.fence.check()?;
+        Ok(LockedLog { log: self, state, unpublished_ms: None })
+    }
+
+    /// Makes the log of a slave take appends, and nothing more from a master.
+    pub(crate) fn take_appends(&self) {
+        let _no_piece_now = self.lock.lock();
+        // If the log was closed, it stays closed.
+        let _ = self.takes.compare_exchange(COPIES, APPENDS, Ordering::AcqRel, Ordering::Acquire);
+    }
+
+    /// Whether another thread asked for the append lock while it was held.
+    #[cfg(test)]
+    pub(crate) fn is_asked_for(&self) -> bool {
+        self.lock.is_asked_for()
+    }
+
+    /// Ends appending. When this returns, no append is running, and no new one can begin.
+    pub(crate) fn close(&self) {
+        self.takes.store(NOTHING, Ordering::Release);
+        self.lock.lock().target = None;
+    }
+
+    /// Stops the service that creates log files. Call this after [`CommitLog::close`].
+    pub(crate) fn shutdown_allocation(&self) -> Result<()> {
+        self.parts.allocate.shutdown()
+    }
+
+    /// The store time of the newest record.
+    pub(crate) fn last_timestamp_ms(&self) -> i64 {
+        self.lock.lock().last_timestamp_ms
+    }
+}
+
+/// A prepared queue, or the name of one.
+pub(crate) trait FindQueue {
+    /// Calls `write` with the queue.
+    fn with<'l, T>(
+        self,
+        locked: &mut LockedLog<'l>,
+        write: impl FnOnce(&mut LockedLog<'l>, &QueueState) -> T,
+    ) -> T;
+}
+
+impl FindQueue for &QueueState {
+    #[inline(always)]
+    fn with<'l, T>(
+        self,
+        locked: &mut LockedLog<'l>,
+        write: impl FnOnce(&mut LockedLog<'l>, &QueueState) -> T,
+    ) -> T {
+        write(locked, self)
+    }
+}
+
+/// A topic and a queue id, which the caller has checked.
+impl FindQueue for (&TopicTable, (&str, i32)) {
+    #[inline(always)]
+    fn with<'l, T>(
+        self,
+        locked: &mut LockedLog<'l>,
+        write: impl FnOnce(&mut LockedLog<'l>, &QueueState) -> T,
+    ) -> T {
+        let (topics, (topic, queue_id)) = self;
+        let queue = locked.state.recent.take(topics, topic, queue_id);
+        let placed = write(locked, &queue);
+        locked.state.recent.give_back(queue);
+        placed
+    }
+}
+
+#[inline(always)]
+fn plain_record<'m>(body: PlainBody<'m>, queue: &'m QueueState) -> PlainRecord<'m> {
+    PlainRecord { body, end: &queue.topic.plain_end, queue_id: queue.queue_id }
+}
+
+impl LockedLog<'_> {
+    /// Finds the queue by its topic and queue id, which the caller has checked, and writes the
+    /// records as [`LockedLog::write`] does.
+    #[inline(always)]
+    pub(crate) fn write_found(
+        &mut self,
+        records: &[NewRecord<'_>],
+        queue: impl FindQueue,
+        message_count: u32,
+        publish: Publish,
+    ) -> Result<AppendResult> {
+        queue.with(
+            self,
+            #[inline(always)]
+            |locked, queue| locked.write(records, queue, message_count, publish),
+        )
+    }
+
+    /// Like [`LockedLog::write`], for a plain message.
+    #[inline(always)]
+    pub(crate) fn write_plain(
+        &mut self,
+        body: PlainBody<'_>,
+        queue: impl FindQueue,
+        publish: Publish,
+    ) -> Result<AppendResult> {
+        queue.with(
+            self,
+            #[inline(always)]
+            |locked, queue| locked.write(&[plain_record(body, queue)], queue, 1, publish),
+        )
+    }
+
+    /// Writes the records one after the other into one log file. They count as `message_count`
+    /// messages of their queue. On failure, nothing is in the log and no queue offset is used.
+    ///
+    /// The first message of a topic decides the kind of its queues. Records of the other kind then
+    /// fail.
+    #[inline(always)]
+    pub(crate) fn write<R: LogRecord>(
+        &mut self,
+        records: &[R],
+        queue: &QueueState,
+        message_count: u32,
+        publish: Publish,
+    ) -> Result<AppendResult> {
+        queue.topic.check_kind(kind_of(records))?;
+        self.make_room(size_of_all(records))?;
+        self.write_in_room::<R, false>(records, queue, message_count, publish)
+    }
+
+    /// Writes records of the right kind, for which there is room. `MAPPED` says that the log has no
+    /// buffers.
+    #[inline(always)]
+    fn write_in_room<R: LogRecord, const MAPPED: bool>(
+        &mut self,
+        records: &[R],
+        queue: &QueueState,
+        message_count: u32,
+        publish: Publish,
+    ) -> Result<AppendResult> {
+        let (kind, size) = (kind_of(records), size_of_all(records));
+        let (parts, state) = (&self.log.parts, &mut *self.state);
+        let first = state.position;
+        let Some(target) = &state.target else {
+            return Err(parts.bug(NO_FILE, first));
+        };
+        // Records that are published together have the same store time. Read the clock again after
+        // each publish. Otherwise a record could have a store time before the moment at which an
+        // earlier record became readable.
+        let (now_ms, store_timestamp_ms) = match self.unpublished_ms {
+            Some(times) => times,
+            None => {
+                let now_ms = parts.clock.wall_ms_since(&mut state.clock);
+                (now_ms, now_ms.max(state.last_timestamp_ms))
+            }
+        };
+        debug_assert!(store_timestamp_ms >= state.last_timestamp_ms, "store times never decrease");
+        debug_assert!(
+            first + size + u64::from(BLANK_BYTES) <= target.file.end(),
+            "after a record there is room for a blank"
+        );
+        debug_assert!(
+            self.unpublished_ms.is_some() || first == parts.queue.published(),
+            "all records before this one are published"
+        );
+        let takes_offset = records.first().is_some_and(R::takes_queue_offset);
+        let first_queue_offset = if takes_offset { queue.next_offset() } else { 0 };
+        let mut stamp = Stamp {
+            physical_offset: first,
+            queue_offset: first_queue_offset,
+            store_timestamp_ms,
+            now_ms,
+        };
+        debug_assert!(!MAPPED || target.buffer.is_none() && parts.queue.staging().is_none());
+        let place = match MAPPED {
+            true => WriteTarget::Mapping(&target.file),
+            false => WriteTarget::find(parts, target, first, size)?,
+        };
+        for record in records {
+            let mut writer = place.writer(parts, stamp.physical_offset, record.size_bytes())?;
+            record.encode(stamp, &mut writer);
+            parts.check(&place, stamp.physical_offset, record.size_bytes())?;
+            parts.finish(writer, stamp.physical_offset)?;
+            stamp.physical_offset += u64::from(record.size_bytes());
+            stamp.queue_offset += u64::from(takes_offset);
+        }
+        state.last_timestamp_ms = store_timestamp_ms;
+        state.position = stamp.physical_offset;
+        if takes_offset {
+            debug_assert!(
+                kind == QueueKind::Batch || records.len() == message_count as usize,
+                "each message of a simple queue has its own record"
+            );
+            queue.topic.set_kind(kind);
+            queue.set_next_offset(first_queue_offset + u64::from(message_count));
+        }
+        queue.topic.messages.add(u64::from(message_count));
+        queue.topic.bytes.add(size);
+        parts.metrics.appended(u64::from(message_count), size);
+        match (publish, &place) {
+            (Publish::Later, WriteTarget::Mapping(_)) => {
+                self.unpublished_ms = Some((now_ms, store_timestamp_ms));
+            }
+            _ => parts.publish(state.position, place.is_mapped()),
+        }
+        Ok(AppendResult {
+            physical_offset: PhysicalOffset::new(first),
+            // All records are in one file, and a file has at most 1 GiB.
+            size_bytes: size as u32,
+            queue_offset: QueueOffset::new(first_queue_offset),
+            queue_id: queue.queue_id,
+            message_count,
+            store_timestamp_ms,
+            store_host: self.log.store_host,
+            is_repeated: false,
+        })
+    }
+
+    /// Appends bytes of the master's log at the same physical offsets: whole records, or the end of
+    /// a file. If `range` is longer than `bytes`, zeros follow them.
+    pub(crate) fn write_copy(
+        &mut self,
+        bytes: &[u8],
+        range: Range<u64>,
+        newest_ms: i64,
+    ) -> Result<()> {
+        let (parts, state) = (&self.log.parts, &mut *self.state);
+        if state.target.is_none() {
+            roll(parts, state)?;
+        }
+        let (first, end) = (state.position, range.end);
+        let fits = |target: &&AppendTarget| range.start == first && end <= target.file.end();
+        let Some(target) = state.target.as_ref().filter(fits) else {
+            return Err(parts.bug("a piece of another log does not continue this one", first));
+        };
+        let is_full = end == target.file.end();
+        let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
+        let written = first + u64::from(length);
+        debug_assert!(written <= end, "a piece is longer than its range");
+        if written > target.file.reserved_end() {
+            parts.allocate.wait_reserved(&target.file, written)?;
+        }
+        let place = WriteTarget::find(parts, target, first, u64::from(length))?;
+        let mut writer = place.writer(parts, first, length)?;
+        if let Some((size, rest)) = bytes.split_first_chunk() {
+            writer.put_size(*size);
+            writer.put(rest);
+        }
+        parts.check(&place, first, length)?;
+        parts.finish(writer, first)?;
+        state.position = end;
+        state.last_timestamp_ms = state.last_timestamp_ms.max(newest_ms);
+        parts.publish(end, place.is_mapped());
+        drop(place);
+        if is_full {
+            state.target = None;
+        }
+        Ok(())
+    }
+
+    /// Begins an empty log at a physical offset other than 0.
+    pub(crate) fn begin_at(&mut self, position: u64) {
+        debug_assert!(self.log.parts.queue.last().is_none(), "the log has files");
+        self.log.parts.queue.set_end(position);
+        self.state.position = position;
+    }
+
+    /// Publishes the records that were written so far.
+    #[inline(always)]
+    pub(crate) fn publish(&mut self) {
+        if self.unpublished_ms.take().is_some() {
+            self.log.parts.publish(self.state.position, true);
+        }
+    }
+
+    /// Makes sure that the current file has reserved space for `size` bytes and a blank. If it is
+    /// full, goes on to the next file.
+    #[inline(always)]
+    fn make_room(&mut self, size: u64) -> Result<()> {
+        if self.has_room(size + u64::from(BLANK_BYTES)) { Ok(()) } else { self.wait_for_room(size) }
+    }
+
+    #[inline(always)]
+    fn has_room(&self, bytes: u64) -> bool {
+        let end = self.state.position + bytes;
+        self.state.target.as_ref().is_some_and(|target| end <= target.file.reserved_end())
+    }
+
+    /// The slow path of [`LockedLog::make_room`]. Publishes the earlier records first, so that
+    /// their readers do not have to wait for the new space.
+    #[cold]
+    fn wait_for_room(&mut self, size: u64) -> Result<()> {
+        self.publish();
+        let state = &mut *self.state;
+        let parts = &self.log.parts;
+        let blank = u64::from(BLANK_BYTES);
+        let target = match &state.target {
+            Some(target) if state.position + size + blank <= target.file.end() => target,
+            _ => {
+                roll(parts, state)?;
+                state.target.as_ref().ok_or_else(|| parts.bug(NO_FILE, state.position))?
+            }
+        };
+        let end = state.position + size + blank;
+        if end > target.file.reserved_end() {
+            parts.allocate.wait_reserved(&target.file, end.min(target.file.end()))?;
+        }
+        Ok(())
+    }
+}
+
+#[inline(always)]
+fn kind_of<R: LogRecord>(records: &[R]) -> QueueKind {
+    records.first().map_or(QueueKind::Simple, R::queue_kind)
+}
+
+#[inline(always)]
+fn size_of_all<R: LogRecord>(records: &[R]) -> u64 {
+    records.iter().map(|record| u64::from(record.size_bytes())).sum()
+}
+
+impl Drop for LockedLog<'_> {
+    /// Fences the store if an append panics, because it can leave the end of the log in any state.
+    #[inline(always)]
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.log.parts.fence.close_after_panic("an append", "under the append lock");
+        }
+    }
+}
+
+/// Ends the current file with a blank and goes on to the next one. Creates the next file first, so
+/// that nothing changes if this fails. As a rule, the space for the blank was reserved with the
+/// record before.
+fn roll(parts: &CommitLogParts, state: &mut AppendState) -> Result<()> {
+    let start = match &state.target {
+        None => state.position,
+        Some(target) => {
+            if target.file.reserved_end() < state.position + u64::from(BLANK_BYTES) {
+                let end = state.position + u64::from(BLANK_BYTES);
+                parts.allocate.wait_reserved(&target.file, end)?;
+            }
+            target.file.end()
+        }
+    };
+    let next = parts.allocate.take(start)?;
+    if let Some(finished) = &state.target {
+        let room = u32::try_from(finished.file.end() - state.position).unwrap_or(u32::MAX);
+        let place = WriteTarget::find(parts, finished, state.position, u64::from(BLANK_BYTES))?;
+        let mut writer = place.writer(parts, state.position, BLANK_BYTES)?;
+        encode_blank(room, &mut writer);
+        parts.check(&place, state.position, BLANK_BYTES)?;
+        parts.finish(writer, state.position)?;
+        parts.queue.publish(start, place.is_mapped());
+        if finished.buffer.is_some() && next.buffer.is_none() {
+            // If the process is killed, records in a buffer are lost, but records in a mapping are
+            // not. So commit the buffer before the first record goes to a mapping. Otherwise a
+            // record could survive although an earlier one is lost.
+            parts.commit()?;
+        }
+    }
+    parts.queue.push(Arc::clone(&next.file));
+    state.position = start;
+    state.target = Some(next);
+    Ok(())
+}
+
+/// The memory to which an append writes.
+enum WriteTarget<'p> {
+    Mapping(&'p MappedFile),
+    /// The mapping, while no other thread can write to the log files.
+    MappingAlone(
+        &'p MappedFile,
+        #[allow(dead_code, reason = "held until the bytes are published")] WritesHeld<'p>,
+    ),
+    Pool(&'p MappedFile, &'p PoolBuffer),
+    /// The staging buffer, at an index that belongs to this log position.
+    Staging(&'p MappedFile, &'p StagingBuffer, usize, u64),
+}
+
+impl<'p> WriteTarget<'p> {
+    /// Decides where to write `size` bytes for a log position.
+    #[inline(always)]
+    fn find(
+        parts: &'p CommitLogParts,
+        target: &'p AppendTarget,
+        position: u64,
+        size: u64,
+    ) -> Result<Self> {
+        let file = &*target.file;
+        if let Some(buffer) = &target.buffer {
+            return Ok(Self::Pool(file, buffer));
+        }
+        let Some(staging) = parts.queue.staging() else {
+            return Ok(Self::Mapping(file));
+        };
+        if size > staging.most_bytes() {
+            // Records in the mapping are committed at once. So commit all records before them
+            // first.
+            parts.commit()?;
+            return Ok(Self::MappingAlone(file, parts.queue.hold_writes()));
+        }
+        let place = || staging.place(position, size, parts.queue.committed().get());
+        if let Some(index) = place() {
+            return Ok(Self::Staging(file, staging, index, position));
+        }
+        parts.commit()?;
+        let index = place().ok_or_else(|| parts.bug("the staging buffer has no room", position))?;
+        Ok(Self::Staging(file, staging, index, position))
+    }
+
+    /// Whether the bytes are committed as soon as they are published.
+    fn is_mapped(&self) -> bool {
+        matches!(self, Self::Mapping(_) | Self::MappingAlone(..))
+    }
+
+    /// Fails if a write to the mapping was lost. A write to a buffer is never lost.
+    #[inline(always)]
+    fn check(&self, position: u64, length: u32) -> Result<()> {
+        match *self {
+            Self::Mapping(file) | Self::MappingAlone(file, _) => {
+                file.check(position..position + u64::from(length))
+            }
+            Self::Pool(..) | Self::Staging(..) => Ok(()),
+        }
+    }
+
+    /// Returns a writer for `length` bytes at a log position. It writes the first four bytes last.
+    #[inline(always)]
+    fn writer(
+        &self,
+        parts: &CommitLogParts,
+        position: u64,
+        length: u32,
+    ) -> Result<RegionWriter<'_>> {
+        let length = usize::try_from(length).unwrap_or(usize::MAX);
+        let (region, start) = match *self {
+            Self::Mapping(file) | Self::MappingAlone(file, _) => {
+                (Some(file.region()), file.index(position))
+            }
+            Self::Pool(file, buffer) => {
+                file.note_buffered(position, length);
+                (buffer.region(), file.index(position))
+            }
+            Self::Staging(file, staging, index, first) => {
+                file.note_buffered(position, length);
+                let before = usize::try_from(position - first).unwrap_or(usize::MAX);
+                (Some(staging.region()), index.saturating_add(before))
+            }
+        };
+        // Create the writer at a single place in the code. With several places, the compiler copies
+        // it to where it is used.
+        match region.and_then(|region| RegionWriter::new(region, start, length)) {
+            Some(writer) => Ok(writer),
+            None => Err(parts.bug("a record lies outside its file", position)),
+        }
+    }
+}

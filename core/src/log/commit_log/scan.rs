@@ -1,0 +1,305 @@
+//! Reads messages from the log: a single one, a batch, or with an iterator. Each message is a view
+//! that pins its log file.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::message_view::MessageView;
+use super::walk::{Cursor, LogItem, NoRecord, Walk, check_pages, defect_at};
+use crate::files::codec::RecordView;
+use crate::files::codec::record::{CrcCheck, Parsed, parse};
+use crate::files::mapped::{MappedFileQueue, Pin};
+use crate::runtime::error::{Error, Result};
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
+
+/// Messages that were read from the log together.
+#[derive(Debug, Clone)]
+pub struct Batch {
+    messages: Vec<MessageView>,
+    next_offset: PhysicalOffset,
+}
+
+impl Batch {
+    /// The messages, in log order.
+    #[must_use]
+    pub fn messages(&self) -> &[MessageView] {
+        &self.messages
+    }
+
+    /// The physical offset at which to go on reading.
+    #[must_use]
+    pub fn next_offset(&self) -> PhysicalOffset {
+        self.next_offset
+    }
+
+    /// The messages, without the batch.
+    #[must_use]
+    pub fn into_messages(self) -> Vec<MessageView> {
+        self.messages
+    }
+}
+
+/// Fails if `offset` is before the beginning of the log or after its readable end. The end itself
+/// is allowed.
+fn check_range(queue: &MappedFileQueue, offset: PhysicalOffset) -> Result<()> {
+    let (min, max) = (queue.min_offset(), queue.committed().get());
+    if (min..=max).contains(&offset.get()) {
+        return Ok(());
+    }
+    Err(Error::new(Status::OffsetOutOfRange, "the log has no message")
+        .at_offset(offset.get())
+        .expected(format!("{min} to {max}"), offset))
+}
+
+/// Reads the message whose record begins at a physical offset.
+pub(crate) fn read_at(queue: &MappedFileQueue, offset: PhysicalOffset) -> Result<MessageView> {
+    check_range(queue, offset)?;
+    let Some(pin) = queue.pin(offset.get()) else {
+        // Retention removed the file after the check, or `offset` is the end of the log.
+        check_range(queue, offset)?;
+        let what = "nothing is stored yet";
+        return Err(Error::new(Status::OffsetOutOfRange, what).at_offset(offset.get()));
+    };
+    let parsed = parse(pin.bytes(), offset.get(), CrcCheck::Verify);
+    check_pages(&pin, &parsed)?;
+    match parsed {
+        Ok(Parsed::Record(layout)) => Ok(MessageView::new(pin, layout)),
+        Err(defect) if defect.is_of_crc() => Err(defect_at(&pin, offset.get(), defect)),
+        _ => Err(not_a_record(&pin, offset)),
+    }
+}
+
+/// The message whose record begins at a physical offset, with its CRC not checked. `None` if there
+/// is none.
+pub(crate) fn find_at(queue: &MappedFileQueue, offset: u64) -> Option<MessageView> {
+    match Walk::new(queue, offset, CrcCheck::Skip).step() {
+        LogItem::Record(message) => Some(message),
+        LogItem::Blank(..) | LogItem::Free | LogItem::Damaged(_) => None,
+    }
+}
+
+fn not_a_record(pin: &Pin, offset: PhysicalOffset) -> Error {
+    Error::new(Status::NotARecord, "no record begins")
+        .at_path(pin.file().path())
+        .at_offset(offset.get())
+}
+
+/// Finds new records in a log that another process writes.
+pub(crate) trait FollowLog: std::fmt::Debug + Send + Sync {
+    /// Looks for new records, and moves the readable end of the log after them.
+    fn look(&self);
+    /// Waits until the readable end is after `position`. Returns false if the deadline passes or
+    /// the reader is closed first.
+    fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool;
+    /// Fails if the log can no longer be followed.
+    fn check(&self) -> Result<()>;
+}
+
+/// Decides whether a scan returns a record.
+struct Wanted(Box<dyn Fn(&RecordView<'_>) -> bool + Send + Sync>);
+
+impl std::fmt::Debug for Wanted {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Wanted")
+    }
+}
+
+/// An iterator over the messages of the log.
+///
+/// At the end of the log, `next` returns `None`. Call it again when there is more, or wait with
+/// [`Scan::next_timeout`].
+///
+/// Damage is an error, and the scan stays there. If retention removes the next file, the scan fails
+/// with [`Status::OffsetOutOfRange`], and the error names the new beginning of the log. Begin a new
+/// scan there. The messages of the file that the scan is reading stay readable.
+#[derive(Debug)]
+pub struct Scan {
+    queue: Arc<MappedFileQueue>,
+    cursor: Cursor,
+    /// Whether a record or a blank was found where the scan began. If not, the scan perhaps began
+    /// inside a record, and this is not damage.
+    on_boundary: bool,
+    /// Finds new records if another process writes the log.
+    follower: Option<Arc<dyn FollowLog>>,
+    /// Decides which records are returned. `None` for all.
+    wanted: Option<Wanted>,
+}
+
+/// Begins a scan at the beginning of a record.
+pub(crate) fn open_scan(
+    queue: &Arc<MappedFileQueue>,
+    from: PhysicalOffset,
+    crc: CrcCheck,
+) -> Result<Scan> {
+    check_range(queue, from)?;
+    let (queue, cursor) = (Arc::clone(queue), Cursor::new(from.get(), crc));
+    Ok(Scan { queue, cursor, on_boundary: false, follower: None, wanted: None })
+}
+
+impl Scan {
+    /// Makes the scan find new records of another process.
+    pub(crate) fn following(mut self, follower: Arc<dyn FollowLog>) -> Self {
+        self.follower = Some(follower);
+        self
+    }
+
+    /// Makes the scan return only the records for which this returns true.
+    pub(crate) fn where_record(
+        mut self,
+        is_wanted: impl Fn(&RecordView<'_>) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.wanted = Some(Wanted(Box::new(is_wanted)));
+        self
+    }
+
+    /// Like `next`, but looks at no more than `most` messages. `Some(Ok(None))` if it did not find
+    /// one and did not reach the end.
+    #[doc(hidden)]
+    pub fn look(&mut self, most: usize) -> Option<Result<Option<MessageView>>> {
+        for _ in 0..most {
+            match self.step()? {
+                Ok(message) if !self.is_wanted(&message) => {}
+                found => return Some(found.map(Some)),
+            }
+        }
+        Some(Ok(None))
+    }
+
+    fn is_wanted(&self, message: &MessageView) -> bool {
+        self.wanted.as_ref().is_none_or(|Wanted(is_wanted)| is_wanted(&message.record()))
+    }
+
+    fn wait(&self, deadline: Option<Instant>) -> bool {
+        match &self.follower {
+            None => self.queue.committed().wait_past(self.cursor.position, deadline),
+            Some(follower) => follower.wait_past(self.cursor.position, deadline),
+        }
+    }
+
+    /// The physical offset at which the scan goes on.
+    #[must_use]
+    pub fn offset(&self) -> PhysicalOffset {
+        PhysicalOffset::new(self.cursor.position)
+    }
+
+    /// Returns the next message, and waits for it if there is none yet. `None` if the time runs out
+    /// or the store is closed.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::NotARecord`]: no record begins where the scan began.
+    /// - [`Status::OffsetOutOfRange`]: retention removed the next message.
+    /// - [`Status::Corruption`]: the next record is damaged.
+    /// - [`Status::WrongFileSize`], [`Status::Io`]: another program shortened the log file, or its
+    ///   device fails.
+    pub fn next_timeout(&mut self, timeout: Duration) -> Result<Option<MessageView>> {
+        let deadline = Instant::now().checked_add(timeout);
+        loop {
+            if let Some(message) = self.next() {
+                return message.map(Some);
+            }
+            let moved = self.wait(deadline);
+            if self.queue.committed().is_closed() {
+                // The store was closed. The messages before its end can still be read if their file
+                // is still pinned.
+                return self.next().transpose();
+            }
+            if !moved {
+                return Ok(None);
+            }
+        }
+    }
+
+    fn step(&mut self) -> Option<Result<MessageView>> {
+        loop {
+            let Self { queue, follower, .. } = self;
+            let pin = |at| {
+                queue.pin(at).or_else(|| {
+                    follower.as_ref()?.look();
+                    queue.pin(at)
+                })
+            };
+            let (pin, reason) = match self.cursor.read(pin, MessageView::holding) {
+                Some(Ok(message)) => {
+                    self.on_boundary = true;
+                    return Some(Ok(message));
+                }
+                Some(Err(other)) => *other,
+                None => return self.why_ended().map(Err),
+            };
+            let at = self.offset();
+            return Some(Err(match reason {
+                NoRecord::Blank(_) => {
+                    self.cursor.position = pin.file().end();
+                    self.on_boundary = true;
+                    continue;
+                }
+                NoRecord::Defect(defect) if self.on_boundary || defect.is_of_crc() => {
+                    defect_at(&pin, at.get(), defect)
+                }
+                NoRecord::Defect(_) => not_a_record(&pin, at),
+                NoRecord::Unreadable(error) => error,
+            }));
+        }
+    }
+
+    /// The error if the end of the log is not the reason why there are no more messages.
+    fn why_ended(&self) -> Option<Error> {
+        let followed = self.follower.as_ref().map_or(Ok(()), |follower| follower.check());
+        let at = self.cursor.position;
+        followed.err().or_else(|| Some(was_removed(at, self.queue.removed_up_to(at)?)))
+    }
+}
+
+fn was_removed(at: u64, first: u64) -> Error {
+    let what = "retention removed the next message";
+    Error::new(Status::OffsetOutOfRange, what)
+        .at_offset(at)
+        .expected(format!("{first} or more, where the log begins now"), at)
+}
+
+impl Iterator for Scan {
+    type Item = Result<MessageView>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.wanted.is_none() {
+            return self.step();
+        }
+        self.look(usize::MAX)?.transpose()
+    }
+}
+
+/// Reads messages from a physical offset on. Returns at most `max_messages`, and at most
+/// `max_bytes` of records, but always the first message.
+pub(crate) fn read_log(
+    queue: &Arc<MappedFileQueue>,
+    from: PhysicalOffset,
+    (max_messages, max_bytes): (usize, usize),
+    crc: CrcCheck,
+) -> Result<Batch> {
+    let mut scan = open_scan(queue, from, crc)?;
+    let mut messages = Vec::new();
+    let mut bytes = 0usize;
+    let mut next_offset = from;
+    while messages.len() < max_messages {
+        match scan.next() {
+            None => break,
+            Some(Err(error)) if messages.is_empty() => return Err(error),
+            // Return the good messages first. The next read reports the damage.
+            Some(Err(_)) => break,
+            Some(Ok(message)) => {
+                bytes = bytes.saturating_add(message.size_bytes() as usize);
+                if !messages.is_empty() && bytes > max_bytes {
+                    break;
+                }
+                next_offset = message.end_offset();
+                messages.push(message);
+            }
+        }
+    }
+    if messages.is_empty() {
+        next_offset = scan.offset();
+    }
+    Ok(Batch { messages, next_offset })
+}

@@ -1,0 +1,288 @@
+//! Reads a log from record to record, and searches for records after damage.
+
+use std::ops::Range;
+
+use super::message_view::{MessageView, view};
+use crate::files::codec::RecordView;
+use crate::files::codec::record::{BLANK_BYTES, CrcCheck, Defect, Parsed, RecordLayout, parse};
+use crate::files::mapped::{MappedFile, MappedFileQueue, Pin};
+use crate::runtime::error::{Error, OrFail, Result};
+use crate::sys::disk::{Access, IfExists};
+use crate::types::status::Status;
+
+/// Bytes that are compared with zeros at a time.
+const ZERO_BLOCK: usize = 4096;
+
+/// The result of one step of a [`Walk`].
+#[derive(Debug)]
+pub(crate) enum LogItem<R = MessageView> {
+    Record(R),
+    /// The blank that ends a file: its physical offset, and the size that it contains.
+    Blank(u64, u32),
+    /// The readable end of the log, or free space.
+    Free,
+    /// Damage. The error has [`Status::Corruption`], or another status if the bytes cannot be read.
+    Damaged(Error),
+}
+
+/// Up to this size, the head and the end of a record are in most of its cache lines.
+const SMALL_RECORD_BYTES: usize = 320;
+
+/// The reason why there is no record at a position.
+#[derive(Debug)]
+pub(super) enum NoRecord {
+    /// A blank of this size ends the file.
+    Blank(u32),
+    Defect(Defect),
+    /// A page cannot be read.
+    Unreadable(Error),
+}
+
+/// A position in a log, and the rest of its file.
+#[derive(Debug)]
+pub(super) struct Cursor {
+    pub(super) position: u64,
+    crc: CrcCheck,
+    pin: Option<Pin>,
+}
+
+impl Cursor {
+    pub(super) fn new(position: u64, crc: CrcCheck) -> Self {
+        Self { position, crc, pin: None }
+    }
+
+    /// Reads the record at the position and moves to its end. If there is none, the position stays,
+    /// and the pin that is returned begins there. `None` at the readable end of the log, where
+    /// `pin` finds nothing.
+    #[inline(always)]
+    pub(super) fn read<R>(
+        &mut self,
+        pin: impl FnOnce(u64) -> Option<Pin>,
+        take: impl FnOnce(&Pin, RecordLayout) -> R,
+    ) -> Option<std::result::Result<R, Box<(Pin, NoRecord)>>> {
+        let at = self.position;
+        if self.pin.is_none() {
+            self.pin = pin(at);
+        }
+        let rest = self.pin.as_mut()?;
+        let parsed = parse(rest.bytes(), at, self.crc);
+        let reason = match (check_pages(rest, &parsed), parsed) {
+            (Ok(()), Ok(Parsed::Record(layout))) => {
+                let size = layout.size as usize;
+                let taken = take(rest, layout);
+                self.position += size as u64;
+                if self.crc == CrcCheck::Verify || size <= SMALL_RECORD_BYTES {
+                    // Most bytes are read, so the processor can load the next ones now.
+                    rest.fetch_ahead(size);
+                }
+                if !rest.advance(size) {
+                    self.pin = None;
+                }
+                return Some(Ok(taken));
+            }
+            (Ok(()), Ok(Parsed::Blank(size))) => NoRecord::Blank(size),
+            (Ok(()), Err(defect)) => NoRecord::Defect(defect),
+            (Err(error), _) => NoRecord::Unreadable(error),
+        };
+        Some(Err(Box::new((self.pin.take()?, reason))))
+    }
+}
+
+/// Reads a log record by record.
+#[derive(Debug)]
+pub(crate) struct Walk<'q> {
+    queue: &'q MappedFileQueue,
+    cursor: Cursor,
+}
+
+impl<'q> Walk<'q> {
+    pub(crate) fn new(queue: &'q MappedFileQueue, from: u64, crc: CrcCheck) -> Self {
+        Self { queue, cursor: Cursor::new(from, crc) }
+    }
+
+    /// The physical offset at which the walk goes on.
+    pub(crate) fn position(&self) -> u64 {
+        self.cursor.position
+    }
+
+    /// Reads the record or blank at the current position and moves to its end. At free space and
+    /// damage, the position stays.
+    #[inline]
+    pub(crate) fn step(&mut self) -> LogItem {
+        self.step_with(MessageView::holding)
+    }
+
+    /// Like [`Walk::step`], but only shows a record to `see`. This saves two atomic operations for
+    /// its pin.
+    #[inline(always)]
+    pub(crate) fn visit<R>(&mut self, see: impl FnOnce(&RecordView<'_>) -> R) -> LogItem<R> {
+        self.step_with(|pin, layout| see(&view(pin, layout)))
+    }
+
+    #[inline(always)]
+    fn step_with<R>(&mut self, take: impl FnOnce(&Pin, RecordLayout) -> R) -> LogItem<R> {
+        let at = self.cursor.position;
+        let (pin, reason) = match self.cursor.read(|at| self.queue.pin(at), take) {
+            Some(Ok(taken)) => return LogItem::Record(taken),
+            Some(Err(other)) => *other,
+            None => return LogItem::Free,
+        };
+        match reason {
+            NoRecord::Defect(Defect::Free) => LogItem::Free,
+            NoRecord::Defect(defect) => LogItem::Damaged(defect_at(&pin, at, defect)),
+            NoRecord::Unreadable(error) => LogItem::Damaged(error),
+            NoRecord::Blank(size) => {
+                let found = blank(&pin, at, size);
+                if matches!(found, LogItem::Blank(..)) {
+                    self.cursor.position = pin.file().end();
+                }
+                found
+            }
+        }
+    }
+}
+
+/// Checks the blank at the beginning of a pin: it must end where the file ends.
+fn blank<R>(pin: &Pin, at: u64, size: u32) -> LogItem<R> {
+    let room = pin.file().end() - at;
+    if u64::from(size) != room || size < BLANK_BYTES {
+        let error = damage_at(pin.file(), at, "bad size of a blank");
+        return LogItem::Damaged(error.expected(room, size));
+    }
+    LogItem::Blank(at, size)
+}
+
+/// Fails if a page that was parsed could not be read. The parser then saw zeros that are not in the
+/// file.
+#[inline(always)]
+pub(crate) fn check_pages(pin: &Pin, parsed: &std::result::Result<Parsed, Defect>) -> Result<()> {
+    let looked_at = match parsed {
+        Ok(Parsed::Record(layout)) => layout.size as usize,
+        Ok(Parsed::Blank(_)) => BLANK_BYTES as usize,
+        Err(_) => usize::MAX,
+    };
+    pin.check(looked_at)
+}
+
+/// The error for damage at a physical offset in a file.
+pub(crate) fn damage_at(file: &MappedFile, offset: u64, what: &'static str) -> Error {
+    Error::new(Status::Corruption, what).at_path(file.path()).at_offset(offset)
+}
+
+/// The range of the log from the first to the last byte that is not zero, looking from `from` on.
+/// `None` if there are only zeros.
+pub(crate) fn used_range(queue: &MappedFileQueue, from: u64) -> Result<Option<Range<u64>>> {
+    let mut used: Option<Range<u64>> = None;
+    for range in data_ranges(queue, from)? {
+        let Some(pin) = queue.pin(range.start) else {
+            continue;
+        };
+        let length = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
+        let bytes = pin.bytes().get(..length).unwrap_or(pin.bytes());
+        let found = nonzero_range(bytes);
+        pin.check(length)?;
+        if let Some(found) = found {
+            let start = used.map_or(range.start + found.start as u64, |used| used.start);
+            used = Some(start..range.start + found.end as u64);
+        }
+    }
+    Ok(used)
+}
+
+/// The parts of the log from `from` on that can have other bytes than zeros. Each part is in one
+/// file.
+pub(crate) fn data_ranges(queue: &MappedFileQueue, from: u64) -> Result<Vec<Range<u64>>> {
+    let mut ranges = Vec::new();
+    for file in queue.files().iter().filter(|file| file.end() > from) {
+        let begin = from.saturating_sub(file.start());
+        let all = begin..file.size_bytes();
+        let found = queue
+            .disk()
+            .open(file.path(), Access::Read)
+            .and_then(|handle| handle.data_ranges(all.clone()));
+        let found = found.if_exists().or_fail("cannot look for data", file.path())?;
+        // Its writer may have removed the file after it was mapped. As a rule this is the next
+        // file, which was created in advance.
+        let in_log = found.unwrap_or_else(|| vec![all]).into_iter();
+        ranges.extend(in_log.map(|range| file.start() + range.start..file.start() + range.end));
+    }
+    Ok(ranges)
+}
+
+/// The range from the first to the last byte that is not zero. Compares whole blocks, because
+/// usually there are only zeros: each open looks through the free space after the end of the log.
+fn nonzero_range(bytes: &[u8]) -> Option<Range<usize>> {
+    let (blocks, rest) = bytes.as_chunks::<ZERO_BLOCK>();
+    let is_used = |block: &[u8; ZERO_BLOCK]| *block != [0; ZERO_BLOCK];
+    let first = blocks.iter().position(is_used).unwrap_or(blocks.len()) * ZERO_BLOCK;
+    let start = first + bytes.get(first..)?.iter().position(|&byte| byte != 0)?;
+    let end = match rest.iter().rposition(|&byte| byte != 0) {
+        Some(last) => blocks.len() * ZERO_BLOCK + last,
+        None => {
+            let block = blocks.iter().rposition(is_used)?;
+            let last = blocks.get(block)?.iter().rposition(|&byte| byte != 0)?;
+            block * ZERO_BLOCK + last
+        }
+    };
+    Some(start..end + 1)
+}
+
+/// Finds the first good record that begins in `range`. Its CRC must be right, and it must contain
+/// its own physical offset.
+pub(crate) fn find_record(queue: &MappedFileQueue, range: Range<u64>) -> Option<u64> {
+    let finder = memchr::memmem::Finder::new(&[0xDA, 0xA3, 0x20]);
+    let mut position = range.start;
+    while position < range.end {
+        let pin = queue.pin(position)?;
+        let bytes = pin.bytes();
+        // The magic code ends 8 bytes after the beginning of its record.
+        let searched = (range.end - position).saturating_add(8).min(bytes.len() as u64) as usize;
+        for magic in finder.find_iter(&bytes[..searched]) {
+            let Some(start) = magic.checked_sub(4) else {
+                continue;
+            };
+            let offset = position + start as u64;
+            if offset >= range.end {
+                return None;
+            }
+            let candidate = bytes.get(start..).unwrap_or_default();
+            if let Ok(Parsed::Record(_)) = parse(candidate, offset, CrcCheck::Verify) {
+                return Some(offset);
+            }
+        }
+        position = pin.file().end();
+    }
+    None
+}
+
+/// The error for a damaged record at a physical offset.
+pub(crate) fn defect_at(pin: &Pin, at: u64, defect: Defect) -> Error {
+    match defect {
+        Defect::Free => damage_at(pin.file(), at, "a record is missing"),
+        Defect::Damaged { what, expected, found } => {
+            damage_at(pin.file(), at, what).expected(expected, found)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_not_zero_is_found_wherever_it_stands() {
+        let places = [0, 1, ZERO_BLOCK - 1, ZERO_BLOCK, 2 * ZERO_BLOCK + 9, 3 * ZERO_BLOCK - 1];
+        for length in [0, 1, ZERO_BLOCK, 3 * ZERO_BLOCK, 3 * ZERO_BLOCK + 100] {
+            let within = places.iter().copied().chain([3 * ZERO_BLOCK, 3 * ZERO_BLOCK + 99]);
+            let within: Vec<_> = within.filter(|&place| place < length).collect();
+            assert_eq!(nonzero_range(&vec![0; length]), None, "{length}");
+            for &first in &within {
+                for &last in within.iter().filter(|&&last| last >= first) {
+                    let mut bytes = vec![0; length];
+                    (bytes[first], bytes[last]) = (1, 1);
+                    assert_eq!(nonzero_range(&bytes), Some(first..last + 1), "of {length}");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! Decides when a waiting append is acknowledged.
+
+use std::sync::Arc;
+
+use crate::files::mapped::MappedFileQueue;
+use crate::runtime::error::Error;
+use crate::runtime::replica_acks::ReplicaAcks;
+use crate::types::status::Status;
+
+/// Knows the position up to which waiting appends are acknowledged.
+#[derive(Debug, Clone)]
+pub(crate) struct Acknowledged {
+    pub(crate) log: Arc<MappedFileQueue>,
+    /// Whether an append waits until it is durable here.
+    pub(crate) waits_for_sync: bool,
+    pub(crate) copies: Arc<ReplicaAcks>,
+}
+
+impl Acknowledged {
+    pub(crate) fn get(&self) -> u64 {
+        let durable = if self.waits_for_sync { self.log.durable().get() } else { u64::MAX };
+        match self.copies.are_needed() {
+            true => durable.min(self.copies.copied().get()),
+            false => durable,
+        }
+    }
+
+    /// The error of an append that ends at `end` and was not acknowledged in time.
+    pub(crate) fn too_late(&self, end: u64) -> Error {
+        let (status, what) = match self.waits_for_sync && self.log.durable().get() < end {
+            true => (Status::FlushTimeout, "its sync did not finish in time"),
+            false => (Status::ReplicaTimeout, "the slaves did not have it in time"),
+        };
+        Error::new(status, format!("the record is in the log, but {what}"))
+    }
+}

@@ -1,0 +1,25 @@
+//! `CheckpointService`: saves in the checkpoint how far the log is durable. It runs in a store
+//! without consume queues. With them, `FlushConsumeQueueService` does this.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::files::mapped::MappedFileQueue;
+use crate::log::checkpoint::CheckpointFile;
+use crate::runtime::error::Result;
+use crate::runtime::service::{ServiceThread, Signal};
+
+/// Starts the service. It updates the checkpoint about `interval` after `signal` was woken.
+///
+/// If it panics, the next recovery only writes more of the log again.
+pub(crate) fn start_checkpoint_service(
+    log: Arc<MappedFileQueue>,
+    checkpoint: Arc<CheckpointFile>,
+    interval: Duration,
+    signal: Arc<Signal>,
+) -> Result<ServiceThread> {
+    let failure = "the checkpoint cannot be written";
+    ServiceThread::start_periodic("cairn-notes", signal, interval, failure, move |_| {
+        checkpoint.note_durable(log.durable().get()).map(|()| false)
+    })
+}

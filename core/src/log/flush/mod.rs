@@ -1,0 +1,193 @@
+//! The services that write and sync the log.
+//!
+//! They know positions and files, but not messages. A store runs either [`GroupCommitService`] or
+//! [`FlushRealTimeService`], and only this one moves the durable position. In pool mode,
+//! `CommitRealTimeService` runs beside it.
+//!
+//! The first failure closes the fence. All waiting callers then get the error, and no write or sync
+//! is tried again.
+
+mod acknowledged;
+mod checkpoint;
+mod commit_real_time;
+mod completion;
+mod flush_real_time;
+mod group;
+mod group_commit;
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+pub(crate) use acknowledged::Acknowledged;
+pub(crate) use checkpoint::start_checkpoint_service;
+use commit_real_time::start_commit_real_time;
+use completion::CompletionService;
+pub use completion::{Completion, CompletionSink};
+pub(crate) use completion::{Completions, PendingCompletion};
+use flush_real_time::FlushRealTimeService;
+pub(crate) use group::{FlushGroup, FlushGroups};
+use group_commit::GroupCommitService;
+pub(crate) use group_commit::store_closed;
+
+use crate::files::mapped::MappedFileQueue;
+use crate::options::{FlushMode, StoreOptions};
+use crate::runtime::error::Result;
+use crate::runtime::fence::Fence;
+use crate::runtime::metrics::{Measured, Recorder};
+use crate::runtime::replica_acks::ReplicaAcks;
+use crate::runtime::service::{ServiceThread, Signal};
+use crate::sys::Moment;
+
+/// A service that moves a position of the log forward to the published one.
+pub(crate) trait FlushService: Debug + Send + Sync {
+    /// Call this after an append for which no caller waits.
+    fn wakeup(&self);
+    /// Joins the group of the service's next run. That run covers everything published before this
+    /// call.
+    fn request_flush(&self) -> Arc<FlushGroup>;
+    /// Like [`FlushService::request_flush`], for a caller that does nothing but wait. The service
+    /// may run on the caller's thread.
+    fn request_flush_here(&self) -> Arc<FlushGroup> {
+        self.request_flush()
+    }
+    /// Waits for the end of the present run, if there is one and runs are short.
+    fn wait_until_idle(&self) {}
+    /// Runs once more and ends.
+    fn shutdown(&self);
+}
+
+/// The flush services of one store.
+#[derive(Debug)]
+pub(crate) struct FlushServices {
+    pub(crate) sync: Arc<dyn FlushService>,
+    /// Only in pool mode.
+    pub(crate) commit: Option<ServiceThread>,
+    pub(crate) completions: Arc<Completions>,
+    completion_service: CompletionService,
+    /// Woken each time the durable position has moved.
+    pub(crate) moved: Arc<Signal>,
+}
+
+impl FlushServices {
+    pub(crate) fn start(
+        acknowledged: &Acknowledged,
+        fence: &Arc<Fence>,
+        metrics: &Arc<Recorder>,
+        options: &StoreOptions,
+    ) -> Result<Self> {
+        let queue = &acknowledged.log;
+        let completion_service = CompletionService::start(acknowledged.clone(), Arc::clone(fence))?;
+        let completions = Arc::clone(&completion_service.completions);
+        let moved = Arc::new(Signal::default());
+        let context = Arc::new(FlushContext {
+            queue: Arc::clone(queue),
+            fence: Arc::clone(fence),
+            completions: Arc::clone(&completions),
+            moved: Arc::clone(&moved),
+            metrics: Arc::clone(metrics),
+            copies: Arc::clone(&acknowledged.copies),
+            synced_messages: AtomicU64::new(0),
+        });
+        let sync: Arc<dyn FlushService> = match options.flush_mode {
+            FlushMode::Sync => Arc::new(GroupCommitService::start(Arc::clone(&context))?),
+            FlushMode::Async => {
+                Arc::new(FlushRealTimeService::start(Arc::clone(&context), options)?)
+            }
+        };
+        let commit = match options.transient_store_pool_enable {
+            true => Some(start_commit_real_time(context, Arc::clone(&sync), options)?),
+            false => None,
+        };
+        Ok(Self { sync, commit, completions, completion_service, moved })
+    }
+
+    /// Commits and syncs everything that was appended, delivers the results of all appends, and
+    /// ends the services.
+    pub(crate) fn shutdown(&self) {
+        if let Some(commit) = &self.commit {
+            commit.stop_and_join();
+        }
+        self.sync.shutdown();
+        self.completion_service.shutdown();
+    }
+}
+
+/// The parts that all services use.
+#[derive(Debug)]
+struct FlushContext {
+    queue: Arc<MappedFileQueue>,
+    fence: Arc<Fence>,
+    /// Woken after each run of the flush service, even if it failed.
+    completions: Arc<Completions>,
+    /// Woken each time the durable position has moved.
+    moved: Arc<Signal>,
+    metrics: Arc<Recorder>,
+    copies: Arc<ReplicaAcks>,
+    /// How many messages were appended before the last sync.
+    synced_messages: AtomicU64,
+}
+
+impl FlushContext {
+    /// Commits if at least `least_pages` pages are waiting, or any byte if that is 0. True if the
+    /// committed position moved.
+    fn commit(&self, least_pages: u64) -> Result<bool> {
+        self.guarded(|| self.queue.commit(least_pages))
+    }
+
+    /// Syncs if at least `least_pages` committed pages are waiting, or any byte if that is 0. True
+    /// if the durable position moved.
+    fn flush(&self, least_pages: u64) -> Result<bool> {
+        let (begin, messages) = (Moment::now(), self.metrics.messages());
+        let moved = self.guarded(|| self.queue.flush(least_pages))?;
+        if moved {
+            self.metrics.measured(Measured::Sync, begin.elapsed_ns(), 1);
+            let before = self.synced_messages.swap(messages, Ordering::Relaxed);
+            self.metrics.measured(Measured::GroupSize, messages.saturating_sub(before), 1);
+            self.moved.wakeup();
+        }
+        Ok(moved)
+    }
+
+    /// Commits and syncs everything published.
+    fn force(&self) -> Result<()> {
+        self.commit(0)?;
+        self.flush(0)?;
+        Ok(())
+    }
+
+    /// Runs `act`, and closes the fence if it fails. If the fence is already closed, this only
+    /// returns its cause: the callers that wait for the run appended before the fence was closed.
+    fn guarded(&self, act: impl FnOnce() -> Result<bool>) -> Result<bool> {
+        if let Some(cause) = self.fence.cause() {
+            return Err(cause.clone());
+        }
+        act().inspect_err(|error| {
+            self.fence.close(error);
+            // Callers that wait for slaves get the error at once.
+            self.copies.close(error);
+        })
+    }
+
+    /// Closes the fence after a service panicked, and reports it to all waiting callers.
+    fn panicked(&self, service: &str, message: &str, groups: &FlushGroups) {
+        self.fence.close_after_panic(service, message);
+        groups.close(&self.fence.check());
+        self.completions.wakeup();
+    }
+}
+
+/// Wakes a service, and collects the callers that wait for its next run.
+#[derive(Debug, Default)]
+struct FlushRequests {
+    signal: Arc<Signal>,
+    groups: FlushGroups,
+}
+
+impl FlushRequests {
+    fn request_flush(&self) -> Arc<FlushGroup> {
+        let group = self.groups.join();
+        self.signal.wakeup();
+        group
+    }
+}

@@ -1,0 +1,497 @@
+//! The way into the log, except for what a slave copies from its master. A message takes these
+//! steps, and the functions stand in this order:
+//!
+//! 1. *Refuse* it if the store is closed or fenced, if the disk is full, or if it must wait for
+//!    slaves and there are too few.
+//! 2. *Choose its queue*. A delayed message goes to the queue of its delay level.
+//! 3. *Check it*, and compute its size and its CRC, while other threads can append. For a message
+//!    with only a body, most of this is known already.
+//! 4. *Lock the log*, take the next queue offset, and encode the record where the log keeps it: in
+//!    the file's mapping, or before a sync in a buffer.
+//! 5. *Publish the record*, which wakes readers and the dispatcher.
+//! 6. *Join a sync*, and wait for it if the caller wants that.
+//!
+//! Steps 4 and 5 are in `commit_log/append.rs`. `quick.rs` is a short way through the steps for a
+//! message with only a body. Delays, transactions, groups and replication also hold the [`Writer`],
+//! and append through it.
+
+mod deduplicator;
+mod many;
+mod partitioner;
+mod pending;
+mod quick;
+mod series;
+mod special;
+mod unique_key;
+
+use std::path::PathBuf;
+use std::slice;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+pub(crate) use deduplicator::{Deduplicator, repeated};
+pub use partitioner::ANY_QUEUE;
+pub(crate) use partitioner::Partitioner;
+pub(crate) use pending::Caller;
+pub use pending::{AppendFuture, Pending};
+pub(crate) use quick::has_quick_way;
+pub(crate) use series::Series;
+
+use crate::files::clock::{Clock, ClockSteps};
+use crate::files::codec::QueueKind;
+use crate::files::codec::properties::InnerBatch;
+use crate::files::codec::record::NewRecord;
+use crate::files::state::Topics;
+use crate::log::commit_log::{
+    CommitLog, Delayed, Publish, QueueState, RecordBuilder, SPECIAL, TopicTable, check_topic, waits,
+};
+use crate::log::flush::{Acknowledged, CompletionSink, FlushServices, PendingCompletion};
+use crate::options::StoreOptions;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::fence::Fence;
+use crate::runtime::metrics::Recorder;
+use crate::runtime::service::Signal;
+use crate::sys::{ForkWatch, Moment};
+use crate::types::message::{EncodedBatch, Message};
+use crate::types::names::SCHEDULE_TOPIC;
+use crate::types::offset::AppendResult;
+use crate::types::stats::Counters;
+use crate::types::status::Status;
+
+/// What an append needs. All features of an open store share it.
+pub(crate) struct Writer {
+    pub(crate) options: StoreOptions,
+    pub(crate) has_quick_way: bool,
+    pub(crate) fork: ForkWatch,
+    pub(crate) closed: AtomicBool,
+    pub(crate) fence: Arc<Fence>,
+    pub(crate) disk_limit: DiskLimit,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) jumps: Arc<ClockSteps>,
+    pub(crate) log: CommitLog,
+    pub(crate) builder: RecordBuilder,
+    pub(crate) topics: Arc<TopicTable>,
+    pub(crate) partitioner: Partitioner,
+    pub(crate) deduplicator: Deduplicator,
+    pub(crate) series: Series,
+    /// `None` in a store without queues.
+    pub(crate) registry: Option<Registry>,
+    pub(crate) counters: Counters,
+    pub(crate) metrics: Arc<Recorder>,
+    pub(crate) flush: FlushServices,
+    pub(crate) acknowledged: Acknowledged,
+}
+
+/// Whether the disk has room for appends. Retention measures that.
+#[derive(Debug)]
+pub(crate) struct DiskLimit {
+    pub(crate) store_path: PathBuf,
+    /// Above this, appends are refused.
+    pub(crate) most_per_cent: u32,
+    /// How full the file system is while appends are refused for it, in per cent. Otherwise 0.
+    pub(crate) refusing_per_cent: AtomicU32,
+}
+
+impl DiskLimit {
+    /// Fails with [`Status::DiskUsageHigh`] while the file system is too full for appends. Costs
+    /// one relaxed load.
+    fn check(&self) -> Result<()> {
+        match self.refusing_per_cent.load(Ordering::Relaxed) {
+            0 => Ok(()),
+            per_cent => Err(self.none(per_cent)),
+        }
+    }
+
+    #[cold]
+    fn none(&self, per_cent: u32) -> Error {
+        Error::new(Status::DiskUsageHigh, "the file system is too full for appends")
+            .at_path(&self.store_path)
+            .expected(format!("at most {} per cent in use", self.most_per_cent), per_cent)
+    }
+}
+
+/// The file `config/topics.json`. RocketMQ serves only the topics in it.
+#[derive(Debug)]
+pub(crate) struct Registry {
+    pub(crate) topics: Arc<Topics>,
+    /// Wakes the service that saves the file.
+    pub(crate) changed: Arc<Signal>,
+}
+
+impl std::fmt::Debug for Writer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Writer({})", self.disk_limit.store_path.display())
+    }
+}
+
+// The functions of a single append are always inlined, so that the new record and the result stay
+// in registers. Otherwise the program copies a struct that it has just written, and the processor
+// must wait until these writes are done. That costs more than the instructions.
+impl Writer {
+    /// Appends a message and waits until it is acknowledged.
+    pub(crate) fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
+        let append = || self.acknowledge_now(self.write_message(&self.builder, message)?, message);
+        self.quickly_or(message, None, |placed| placed, append)
+    }
+
+    /// Appends a message that was in the store before, for example one that a consumer sends back.
+    /// Unlike [`Writer::append`], it does not apply the limits for new messages.
+    pub(crate) fn append_taken(&self, message: &Message<'_>) -> Result<AppendResult> {
+        let builder = self.builder.for_taken();
+        self.timed(|| self.acknowledge_now(self.write_message(&builder, message)?, message))
+    }
+
+    /// Writes a message to the log as a call of the program, without waiting for its sync.
+    pub(crate) fn write_counted(&self, message: &Message<'_>) -> Result<AppendResult> {
+        let write = || self.write_message(&self.builder, message);
+        self.quickly_or(message, None, |placed| placed, write)
+    }
+
+    /// Runs an append, and counts its duration and whether it was refused.
+    #[inline(always)]
+    pub(crate) fn timed<T>(&self, append: impl FnOnce() -> Result<T>) -> Result<T> {
+        let (begin, sampled) = (self.clock.monotonic_ms(), self.begin_sample());
+        let result = append();
+        if let Err(error) = &result {
+            self.count_refused(error);
+        }
+        self.counters.appends_took(1, self.clock.monotonic_ms().saturating_sub(begin));
+        if let Some(begin) = sampled {
+            self.metrics.append_took(begin.elapsed_ns());
+        }
+        result
+    }
+
+    /// Where a measurement begins, if this append is to be measured. Measuring takes a tenth of the
+    /// time of an append that waits for no sync.
+    #[inline(always)]
+    fn begin_sample(&self) -> Option<Moment> {
+        (self.syncs_appends() || self.metrics.is_sampled()).then(Moment::now)
+    }
+
+    #[cold]
+    fn count_refused(&self, error: &Error) {
+        if error.appended().is_none() {
+            self.metrics.refused();
+        }
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed.load(Ordering::Acquire)
+    }
+
+    /// Fails if the store was closed, or belongs to the parent process.
+    pub(crate) fn check_readable(&self) -> Result<()> {
+        if self.fork.is_child() {
+            let what = "a forked child cannot use the store of its parent";
+            return Err(Error::new(Status::Forked, what));
+        }
+        if self.is_closed() {
+            return Err(Error::new(Status::StoreClosed, "the store was closed"));
+        }
+        Ok(())
+    }
+
+    /// Fails if the store was closed or fenced, or belongs to the parent process.
+    pub(crate) fn check(&self) -> Result<()> {
+        self.check_readable()?;
+        self.fence.check()
+    }
+
+    /// Like [`Writer::check`], but fails also if the disk is too full for appends, or if there are
+    /// not enough slaves for a message that waits for them.
+    #[inline(always)]
+    pub(crate) fn check_appendable(&self, message: &Message<'_>) -> Result<()> {
+        self.check()?;
+        self.disk_limit.check()?;
+        self.check_copies(message)
+    }
+
+    /// Whether [`Writer::check_appendable`] can fail for another reason than the fence, which the
+    /// log checks, too. This is quicker, because it makes no error.
+    #[inline(always)]
+    fn may_refuse(&self) -> bool {
+        self.fork.is_child()
+            || self.is_closed()
+            || self.disk_limit.refusing_per_cent.load(Ordering::Relaxed) != 0
+            || self.acknowledged.copies.are_needed()
+    }
+
+    /// Checks that a message which waits for slaves could be acknowledged now.
+    #[inline(always)]
+    fn check_copies(&self, message: &Message<'_>) -> Result<()> {
+        match self.acknowledged.copies.are_needed() && waits(message) {
+            true => self.acknowledged.copies.check(self.log.queue().published()),
+            false => Ok(()),
+        }
+    }
+
+    /// Checks that the store takes appends and that the queue of the message is legal. Returns its
+    /// topic and queue id.
+    #[inline(always)]
+    fn queue_of<'m>(&self, message: &Message<'m>) -> Result<(&'m str, i32)> {
+        self.check_appendable(message)?;
+        check_topic(message.topic)?;
+        Ok((message.topic, self.queue_id_of(message)?))
+    }
+
+    /// Writes a message to the log, without waiting for its sync.
+    #[inline(always)]
+    pub(crate) fn write_message(
+        &self,
+        builder: &RecordBuilder,
+        message: &Message<'_>,
+    ) -> Result<AppendResult> {
+        let (topic, queue_id) = self.queue_of(message)?;
+        if let Some(body) = builder.plain(message, topic) {
+            let queue = (topic, queue_id);
+            return self.log.lock()?.write_plain(body, (&*self.topics, queue), Publish::AtOnce);
+        }
+        let level = builder.delay_level(message, topic)?;
+        if level > 0 {
+            return self.write_delayed(builder, message, topic, queue_id, level);
+        }
+        let mut new_record = builder.message(message, topic, queue_id);
+        builder.check(message, &mut new_record)?;
+        self.write_records(slice::from_ref(&new_record), topic, queue_id, 1)
+    }
+
+    /// Like [`Writer::write_message`], for a prepared queue.
+    #[inline(always)]
+    pub(crate) fn write_to_queue(
+        &self,
+        message: &Message<'_>,
+        queue: &QueueState,
+    ) -> Result<AppendResult> {
+        self.check_appendable(message)?;
+        let (topic, queue_id) = (queue.topic_name(), queue.queue_id);
+        if let Some(body) = self.builder.plain(message, topic) {
+            return self.log.lock()?.write_plain(body, queue, Publish::AtOnce);
+        }
+        let level = self.builder.delay_level(message, topic)?;
+        if level > 0 {
+            return self.write_delayed(&self.builder, message, topic, queue_id, level);
+        }
+        let mut new_record = self.builder.message(message, topic, queue_id);
+        self.builder.check(message, &mut new_record)?;
+        self.log.lock()?.write(slice::from_ref(&new_record), queue, 1, Publish::AtOnce)
+    }
+
+    /// Writes a delayed message, which waits until it is due, or one with a unique key or an end.
+    fn write_delayed(
+        &self,
+        builder: &RecordBuilder,
+        message: &Message<'_>,
+        topic: &str,
+        real_queue_id: i32,
+        level: u32,
+    ) -> Result<AppendResult> {
+        self.jumps.look();
+        if level == SPECIAL {
+            return self.write_special(builder, message, topic, real_queue_id, None);
+        }
+        let Delayed { record: new_record, queue_id } =
+            builder.delayed(message, topic, real_queue_id, level)?;
+        self.write_waiting(&new_record, (SCHEDULE_TOPIC, queue_id), topic, real_queue_id)
+    }
+
+    /// Writes the record of a delayed message to the queue where it waits. The message already
+    /// counts as one of its real topic: a topic with inner batches refuses it, and a new topic
+    /// takes no inner batches after it.
+    fn write_waiting(
+        &self,
+        new_record: &NewRecord<'_>,
+        queue: (&str, i32),
+        topic: &str,
+        real_queue_id: i32,
+    ) -> Result<AppendResult> {
+        let real = self.topics.queue(topic, real_queue_id);
+        let mut locked = self.log.lock()?;
+        real.topic.check_kind(QueueKind::Simple)?;
+        let new_records = slice::from_ref(new_record);
+        let placed = locked.write_found(new_records, (&*self.topics, queue), 1, Publish::AtOnce)?;
+        real.topic.set_kind(QueueKind::Simple);
+        drop(locked);
+        self.register_queue(topic, real_queue_id);
+        Ok(placed)
+    }
+
+    /// Adds a queue to `config/topics.json` because it will get a message later. RocketMQ serves
+    /// only the topics in this file, and nothing else in the store names the queue until then.
+    pub(crate) fn register_queue(&self, topic: &str, queue_id: i32) {
+        let Some(Registry { topics, changed }) = &self.registry else { return };
+        match topics.ensure(topic, queue_id, QueueKind::Simple) {
+            Ok(true) => changed.wakeup(),
+            Ok(false) => {}
+            Err(error) => tracing::debug!(%error, topic, "a topic's configuration differs"),
+        }
+    }
+
+    /// Writes the messages of a batch to the log, one record for each.
+    pub(crate) fn write_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
+        let (topic, queue_id) = self.queue_of(&batch.shared)?;
+        let new_records = self.builder.batch(batch, topic, queue_id)?;
+        let count = u32::try_from(new_records.len())
+            .map_err(|_| Error::new(Status::BatchIllegal, "the batch has too many items"))?;
+        self.write_records(&new_records, topic, queue_id, count)
+    }
+
+    /// Writes a batch to the log as one record.
+    pub(crate) fn write_inner_batch(
+        &self,
+        builder: &RecordBuilder,
+        batch: &EncodedBatch<'_>,
+    ) -> Result<AppendResult> {
+        let (topic, queue_id) = self.queue_of(&batch.shared)?;
+        let count = builder.inner_batch_count(batch)?;
+        let queue = self.topics.queue(topic, queue_id);
+        let mut locked = self.log.lock()?;
+        // The record contains its queue offset, so it must be built under the lock.
+        let numbers = InnerBatch { count, base: queue.next_offset() };
+        let new_record = builder.inner_batch(batch, topic, queue_id, numbers)?;
+        locked.write(slice::from_ref(&new_record), &queue, count, Publish::AtOnce)
+    }
+
+    /// Writes records to the log. They count as `count` messages of their queue. The caller has
+    /// checked the topic and the queue id.
+    #[inline(always)]
+    pub(crate) fn write_records(
+        &self,
+        new_records: &[NewRecord<'_>],
+        topic: &str,
+        queue_id: i32,
+        count: u32,
+    ) -> Result<AppendResult> {
+        let queue = (&*self.topics, (topic, queue_id));
+        self.log.lock()?.write_found(new_records, queue, count, Publish::AtOnce)
+    }
+
+    /// Whether an append waits for its sync, unless its message says no.
+    pub(crate) fn syncs_appends(&self) -> bool {
+        self.acknowledged.waits_for_sync
+    }
+
+    /// Whether the append of a message waits for its sync or for slaves.
+    #[inline]
+    fn waits(&self, message: &Message<'_>) -> bool {
+        (self.syncs_appends() || self.acknowledged.copies.are_needed()) && waits(message)
+    }
+
+    /// Waits until a message that is in the log can be acknowledged.
+    #[inline(always)]
+    pub(crate) fn acknowledge_now(
+        &self,
+        placed: AppendResult,
+        message: &Message<'_>,
+    ) -> Result<AppendResult> {
+        let waited = match self.waits(message) {
+            true => Pending::of_append(self, placed, Caller::WaitsHere).wait(),
+            false => self.after_async_append(),
+        };
+        match waited {
+            Ok(()) => Ok(self.with_host(placed)),
+            Err(error) => Err(error.with_appended(placed)),
+        }
+    }
+
+    /// Takes `store_host` from the options again. Copying it from the result, which was written a
+    /// moment ago, would stall the processor.
+    #[inline(always)]
+    fn with_host(&self, placed: AppendResult) -> AppendResult {
+        AppendResult { store_host: self.options.store_host, ..placed }
+    }
+
+    /// Like [`Writer::acknowledge_now`], but returns a [`Pending`] instead of waiting.
+    #[inline(always)]
+    pub(crate) fn acknowledge_later(
+        &self,
+        placed: AppendResult,
+        message: &Message<'_>,
+    ) -> Result<(AppendResult, Pending)> {
+        if !self.waits(message) {
+            self.after_async_append().map_err(|error| error.with_appended(placed))?;
+            return Ok((self.with_host(placed), Pending::done()));
+        }
+        Ok((placed, Pending::of_append(self, placed, Caller::WaitsLater)))
+    }
+
+    pub(crate) fn pending_flush(&self, caller: Caller) -> Result<Pending> {
+        self.check()?;
+        let end = self.log.queue().published();
+        Ok(Pending::of_flush(self, end, Arc::default(), caller))
+    }
+
+    /// Finishes appends that do not wait for a sync. With synchronous flush, commits them to the
+    /// page cache. Wakes the flush or commit thread if the options require it.
+    #[inline]
+    pub(crate) fn after_async_append(&self) -> Result<()> {
+        if self.syncs_appends() {
+            // The group commit service syncs these records soon. But from now on they must survive
+            // a crash of the process.
+            self.log.commit()?;
+            self.flush.sync.wakeup();
+            return Ok(());
+        }
+        match &self.flush.commit {
+            Some(commit) if self.options.wake_commit_when_append => commit.wakeup(),
+            None if self.options.wake_flush_when_append => self.flush.sync.wakeup(),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// How long an append waits to be acknowledged.
+    fn longest_wait(&self) -> Duration {
+        Duration::from_millis(match self.acknowledged.copies.are_needed() {
+            true => self.options.replica_timeout_ms,
+            false => self.options.sync_flush_timeout_ms,
+        })
+    }
+
+    /// Sends new records to slaves now, and not after the pause in which a sender gathers them. In
+    /// a sync store, each sync does this.
+    fn hurry_copies(&self) {
+        let Acknowledged { copies, waits_for_sync, .. } = &self.acknowledged;
+        // If the commit fails, the store is fenced, and the append fails when its time is over.
+        if copies.are_needed() && !waits_for_sync && self.log.commit().is_ok() {
+            copies.hurry();
+        }
+    }
+
+    pub(crate) fn future(
+        &self,
+        placed: AppendResult,
+        message: &Message<'_>,
+    ) -> Result<AppendFuture> {
+        AppendFuture::new(|sink| self.submit(placed, message, sink, 0))
+    }
+
+    /// Lets the completion service report the acknowledgement of an append to `sink`.
+    pub(crate) fn submit(
+        &self,
+        placed: AppendResult,
+        message: &Message<'_>,
+        sink: &Arc<dyn CompletionSink>,
+        token: u64,
+    ) -> Result<AppendResult> {
+        let waits = self.waits(message);
+        // With synchronous flush, a message that does not wait for its sync must survive a crash of
+        // the process before it is acknowledged. If its commit fails, the store is fenced, and the
+        // completion has the error.
+        let settled = !waits && self.after_async_append().is_ok();
+        let (end, deadline) = if settled {
+            (0, None)
+        } else {
+            (placed.end_offset().get(), Instant::now().checked_add(self.longest_wait()))
+        };
+        let sink = Arc::clone(sink);
+        let pending = PendingCompletion { end, deadline, appended: placed, token, sink };
+        self.flush.completions.submit(pending);
+        if !settled {
+            self.flush.sync.wakeup();
+            self.hurry_copies();
+        }
+        Ok(placed)
+    }
+}

@@ -1,0 +1,103 @@
+//! Topics with a fixed number of queues. The store chooses the queue of a message that names none,
+//! or that has a priority.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+
+use parking_lot::RwLock;
+
+use super::Writer;
+use crate::files::codec::java_hash;
+use crate::files::state::Topics;
+use crate::log::commit_log::check_queue_id;
+use crate::runtime::error::{Error, Result};
+use crate::types::message::Message;
+use crate::types::status::Status;
+
+/// As the queue id of a [`Message`]: the store chooses the queue.
+///
+/// Messages with the same first key get to the same queue, and all others take turns. A topic
+/// without a fixed number of queues has all these messages in queue 0; see [`Store::create_topic`].
+///
+/// [`Store::create_topic`]: crate::Store::create_topic
+pub const ANY_QUEUE: i32 = -1;
+
+/// The topics with a fixed number of queues.
+#[derive(Debug, Default)]
+pub(crate) struct Partitioner {
+    /// False while there is no such topic. Then appends do not look for theirs.
+    is_used: AtomicBool,
+    topics: RwLock<HashMap<String, Turns>>,
+}
+
+#[derive(Debug)]
+struct Turns {
+    queue_count: u32,
+    next: AtomicU32,
+}
+
+impl Partitioner {
+    /// Takes over the topics of the file `topics.json`.
+    pub(crate) fn load(&self, topics: &Topics) {
+        for (topic, queue_count) in topics.fixed_queue_counts() {
+            self.set(topic, queue_count);
+        }
+    }
+
+    pub(crate) fn set(&self, topic: String, queue_count: u32) {
+        let turns = Turns { queue_count: queue_count.max(1), next: AtomicU32::new(0) };
+        self.topics.write().insert(topic, turns);
+        self.is_used.store(true, Ordering::Release);
+    }
+
+    /// Leaves the messages of a topic in queue 0 from now on.
+    pub(crate) fn end(&self, topic: &str) {
+        self.topics.write().remove(topic);
+    }
+
+    /// The queue of a message, if it is legal and needs no choice.
+    #[inline(always)]
+    pub(super) fn known(&self, message: &Message<'_>) -> Option<i32> {
+        match message.queue_id {
+            ANY_QUEUE => (!self.is_used.load(Ordering::Acquire)).then_some(0),
+            queue_id => (queue_id >= 0).then_some(queue_id),
+        }
+    }
+
+    fn choose(&self, message: &Message<'_>) -> i32 {
+        let topics = self.topics.read();
+        let Some(turns) = topics.get(message.topic) else {
+            return 0;
+        };
+        let number = match message.keys.first() {
+            Some(key) => java_hash(key).unsigned_abs(),
+            None => turns.next.fetch_add(1, Ordering::Relaxed),
+        };
+        (number % turns.queue_count).cast_signed()
+    }
+}
+
+impl Writer {
+    /// The queue of a message.
+    #[inline(always)]
+    pub(crate) fn queue_id_of(&self, message: &Message<'_>) -> Result<i32> {
+        if let Some(queue_id) = self.partitioner.known(message) {
+            return Ok(queue_id);
+        }
+        if message.queue_id == ANY_QUEUE {
+            return Ok(self.partitioner.choose(message));
+        }
+        check_queue_id(message.queue_id).map(|()| message.queue_id)
+    }
+
+    /// The queue of messages with this priority. Fails if the topic has no priorities.
+    pub(crate) fn queue_of_priority(&self, topic: &str, priority: u32) -> Result<i32> {
+        let registry = self.registry.as_ref();
+        let count = registry.and_then(|registry| registry.topics.priorities(topic));
+        let count = count.ok_or_else(|| {
+            let what = format!("topic {topic:?} has no priorities: create it with priorities");
+            Error::new(Status::InvalidArgument, what)
+        })?;
+        Ok(priority.min(count - 1).cast_signed())
+    }
+}

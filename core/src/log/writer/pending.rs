@@ -1,0 +1,299 @@
+//! Waiting until appends are durable: in one call, in slices, or as a future.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::Writer;
+use crate::log::flush::{Acknowledged, Completion, CompletionSink, FlushGroup, store_closed};
+use crate::runtime::error::Result;
+use crate::runtime::replica_acks::ReplicaAcks;
+use crate::runtime::watermark::Registration;
+use crate::sys::sync::Condvar;
+use crate::types::offset::AppendResult;
+
+/// The sync of an append or a flush, which may still be running. Dropping this value does not undo
+/// the append.
+///
+/// A task can await it. As a future it has the output of [`Pending::wait`], but no limit of time.
+#[must_use = "the append or flush may not be durable yet"]
+pub struct Pending {
+    /// `None` when there is nothing to wait for.
+    awaited: Option<Awaited>,
+    deadline: Option<Instant>,
+    appended: Option<AppendResult>,
+}
+
+/// How the caller waits for its sync.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Caller {
+    /// It blocks at once, so the flush service may sync on its thread.
+    WaitsHere,
+    /// It does something else first, or waits in slices.
+    WaitsLater,
+}
+
+struct Awaited {
+    /// `None` if the append waits only for slaves.
+    group: Option<Arc<FlushGroup>>,
+    /// What is waited for.
+    acknowledged: Acknowledged,
+    end: u64,
+    /// Keeps the waker of a task that waits for slaves.
+    registration: Option<Registration>,
+}
+
+impl std::fmt::Debug for Pending {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Pending")
+            .field("done", &self.awaited.is_none())
+            .field("appended", &self.appended)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Pending {
+    /// For an append: joins the group of callers that the next sync covers, unless the message is
+    /// acknowledged already.
+    pub(crate) fn of_append(writer: &Writer, appended: AppendResult, caller: Caller) -> Self {
+        let end = appended.end_offset().get();
+        let awaited = Awaited::new(writer, end, writer.acknowledged.clone(), caller);
+        let deadline = Instant::now().checked_add(writer.longest_wait());
+        Self { awaited, deadline, appended: Some(appended) }
+    }
+
+    /// For a flush of the log up to `end`. Waits for the sync here, and for `copies`.
+    pub(crate) fn of_flush(
+        writer: &Writer,
+        end: u64,
+        copies: Arc<ReplicaAcks>,
+        caller: Caller,
+    ) -> Self {
+        let log = Arc::clone(writer.log.queue());
+        let waits_for_sync = log.durable().get() < end;
+        let acknowledged = Acknowledged { log, waits_for_sync, copies };
+        let awaited = Awaited::new(writer, end, acknowledged, caller);
+        Self { awaited, deadline: None, appended: None }
+    }
+
+    /// For a sync that another process does. Its outcome comes to `group`.
+    pub(crate) fn of_group(
+        group: Arc<FlushGroup>,
+        acknowledged: Acknowledged,
+        end: u64,
+        deadline: Option<Instant>,
+        appended: Option<AppendResult>,
+    ) -> Self {
+        let awaited = Awaited { group: Some(group), acknowledged, end, registration: None };
+        Self { awaited: Some(awaited), deadline, appended }
+    }
+
+    /// Returns a value with nothing to wait for.
+    pub(crate) fn done() -> Self {
+        Self { awaited: None, deadline: None, appended: None }
+    }
+
+    /// Waits until the append or flush is durable. For an append at most `sync_flush_timeout_ms`,
+    /// for a flush without a limit.
+    ///
+    /// # Errors
+    ///
+    /// For an append, [`Error::appended`](crate::Error::appended) has the position of the message.
+    ///
+    /// - [`crate::Status::FlushTimeout`]: the time ran out.
+    /// - [`crate::Status::Io`], [`crate::Status::DiskFull`], [`crate::Status::Fenced`]: the sync
+    ///   failed. The store is now fenced.
+    /// - [`crate::Status::StoreClosed`]: the store was closed before the sync.
+    pub fn wait(self) -> Result<()> {
+        self.name(self.wait_until(self.deadline).unwrap_or_else(|| self.too_late()))
+    }
+
+    /// Adds the position of the message to an error.
+    fn name(&self, outcome: Result<()>) -> Result<()> {
+        outcome.map_err(|error| match self.appended {
+            Some(appended) => error.with_appended(appended),
+            None => error,
+        })
+    }
+
+    /// Waits at most for `slice`. Returns `None` if the sync has not ended and there is time left.
+    ///
+    /// For programs that must look at something else from time to time, such as signals. The errors
+    /// are those of [`Pending::wait`].
+    pub fn wait_for(&self, slice: Duration) -> Option<Result<()>> {
+        if self.awaited.is_none() {
+            return Some(Ok(()));
+        }
+        let end = Instant::now().checked_add(slice);
+        let until = match (self.deadline, end) {
+            (Some(deadline), Some(end)) => Some(deadline.min(end)),
+            (one, other) => one.or(other),
+        };
+        let outcome = match self.wait_until(until) {
+            None if self.deadline.is_some_and(|at| at <= Instant::now()) => Some(self.too_late()),
+            other => other,
+        };
+        outcome.map(|outcome| self.name(outcome))
+    }
+
+    fn wait_until(&self, until: Option<Instant>) -> Option<Result<()>> {
+        self.awaited.as_ref().map_or(Some(Ok(())), |awaited| awaited.wait(until))
+    }
+
+    fn too_late(&self) -> Result<()> {
+        self.awaited.as_ref().map_or(Ok(()), |it| Err(it.acknowledged.too_late(it.end)))
+    }
+}
+
+impl Awaited {
+    /// `None` if everything below `end` is acknowledged already.
+    fn new(writer: &Writer, end: u64, acknowledged: Acknowledged, caller: Caller) -> Option<Self> {
+        if acknowledged.get() >= end {
+            return None;
+        }
+        let group = acknowledged.waits_for_sync.then(|| match caller {
+            Caller::WaitsHere => writer.flush.sync.request_flush_here(),
+            Caller::WaitsLater => writer.flush.sync.request_flush(),
+        });
+        writer.hurry_copies();
+        Some(Self { group, acknowledged, end, registration: None })
+    }
+
+    fn wait(&self, until: Option<Instant>) -> Option<Result<()>> {
+        // The slaves come first. They need longer than the sync here, so the thread sleeps once.
+        let copies = &self.acknowledged.copies;
+        let copied = !copies.are_needed() || copies.copied().wait_past(self.end - 1, until);
+        let synced = self.group.as_ref().map_or(Some(Ok(())), |group| group.wait(until))?;
+        if synced.is_ok() && !copied {
+            return copies.end().map(Err);
+        }
+        Some(self.settle(synced))
+    }
+
+    /// If everything below `end` is acknowledged, the wait succeeds, although the store was closed
+    /// or a later sync failed.
+    fn settle(&self, outcome: Result<()>) -> Result<()> {
+        if self.acknowledged.get() >= self.end { Ok(()) } else { outcome }
+    }
+
+    fn poll(&mut self, waker: &Waker) -> Poll<Result<()>> {
+        if let Some(group) = &self.group {
+            match group.poll(waker) {
+                Poll::Ready(Ok(())) => {}
+                other => return other.map(|outcome| self.settle(outcome)),
+            }
+        }
+        let copies = &self.acknowledged.copies;
+        if copies.are_needed() {
+            self.registration = copies.copied().register(self.end - 1, waker.clone());
+            if self.registration.is_some() {
+                return Poll::Pending;
+            }
+            if copies.copied().get() < self.end {
+                return Poll::Ready(Err(copies.end().unwrap_or_else(store_closed)));
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl Future for Pending {
+    type Output = Result<()>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {
+        let polled = match &mut self.awaited {
+            Some(awaited) => awaited.poll(context.waker()),
+            None => Poll::Ready(Ok(())),
+        };
+        polled.map(|outcome| self.name(outcome))
+    }
+}
+
+#[derive(Default)]
+struct FutureState {
+    result: Option<Result<AppendResult>>,
+    waker: Option<Waker>,
+}
+
+/// The sink of one [`AppendFuture`].
+#[derive(Default)]
+struct FutureSink {
+    state: Mutex<FutureState>,
+    done: Condvar,
+}
+
+impl CompletionSink for FutureSink {
+    fn complete(&self, group: Vec<Completion>) {
+        let mut state = self.state.lock();
+        state.result = group.into_iter().next().map(|completion| completion.result);
+        let waker = state.waker.take();
+        drop(state);
+        self.done.notify_all();
+        if let Some(waker) = waker {
+            waker.wake();
+        }
+    }
+}
+
+/// An append that resolves when the message is acknowledged. Works with every runtime and without
+/// one.
+#[must_use = "the message may not be acknowledged yet"]
+pub struct AppendFuture {
+    sink: Arc<FutureSink>,
+    placed: AppendResult,
+}
+
+impl std::fmt::Debug for AppendFuture {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("AppendFuture").field("placed", &self.placed).finish_non_exhaustive()
+    }
+}
+
+impl AppendFuture {
+    /// A future for the append that `submit` gives to the sink.
+    pub(crate) fn new(
+        submit: impl FnOnce(&Arc<dyn CompletionSink>) -> Result<AppendResult>,
+    ) -> Result<Self> {
+        let sink = Arc::new(FutureSink::default());
+        let placed = submit(&(Arc::clone(&sink) as _))?;
+        Ok(Self { sink, placed })
+    }
+
+    /// The position of the message, which is known before the message is acknowledged.
+    #[must_use]
+    pub fn placed(&self) -> AppendResult {
+        self.placed
+    }
+
+    /// Blocks the thread until the message is acknowledged.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Pending::wait`].
+    pub fn wait(self) -> Result<AppendResult> {
+        let mut state = self.sink.state.lock();
+        loop {
+            if let Some(result) = state.result.take() {
+                return result;
+            }
+            self.sink.done.wait(&mut state);
+        }
+    }
+}
+
+impl Future for AppendFuture {
+    type Output = Result<AppendResult>;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let mut state = self.sink.state.lock();
+        if let Some(result) = state.result.take() {
+            return Poll::Ready(result);
+        }
+        state.waker = Some(context.waker().clone());
+        Poll::Pending
+    }
+}

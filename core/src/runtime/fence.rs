@@ -1,0 +1,54 @@
+//! The fence. After the first failed write or sync of records, the store refuses all writes until
+//! it is opened again. The processes that share a store do this by themselves
+//! (`store/shared/office.rs`). A failure in the queues closes no fence: they follow from the log.
+
+use std::sync::{Arc, OnceLock};
+
+use crate::runtime::error::{Error, Result};
+use crate::runtime::metrics::Recorder;
+use crate::types::status::Status;
+
+/// Has the first error that makes later writes unsafe. It is never cleared, because the kernel may
+/// drop pages after a failed sync. Only recovery can find out what is on the disk.
+#[derive(Debug, Default)]
+pub(crate) struct Fence {
+    cause: OnceLock<Error>,
+    /// Where other processes see that it is closed.
+    metrics: Option<Arc<Recorder>>,
+}
+
+impl Fence {
+    pub(crate) fn shown_in(metrics: &Arc<Recorder>) -> Self {
+        Self { cause: OnceLock::new(), metrics: Some(Arc::clone(metrics)) }
+    }
+
+    /// Refuses all writes from now on. If the fence was closed before, the first cause stays.
+    pub(crate) fn close(&self, cause: &Error) {
+        if self.cause.set(cause.clone()).is_ok() {
+            self.metrics.iter().for_each(|metrics| metrics.fenced(cause.status()));
+            tracing::error!(%cause, "the store refuses writes until it is opened again");
+        }
+    }
+
+    /// Closes the fence because a thread of the store panicked.
+    pub(crate) fn close_after_panic(&self, thread: &str, message: &str) {
+        self.close(&Error::new(Status::Internal, format!("{thread} panicked: {message}")));
+    }
+
+    /// The error that closed the fence.
+    pub(crate) fn cause(&self) -> Option<&Error> {
+        self.cause.get()
+    }
+
+    /// Fails with [`Status::Fenced`] when the fence is closed.
+    #[inline(always)]
+    pub(crate) fn check(&self) -> Result<()> {
+        self.cause().map_or(Ok(()), |cause| Err(fenced(cause)))
+    }
+}
+
+#[cold]
+fn fenced(cause: &Error) -> Error {
+    let what = format!("the store refuses writes after a failure; open it again ({cause})");
+    Error::new(Status::Fenced, what)
+}

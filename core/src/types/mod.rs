@@ -1,0 +1,7 @@
+//! Public types without logic, and the names that RocketMQ uses.
+
+pub(crate) mod message;
+pub(crate) mod names;
+pub(crate) mod offset;
+pub(crate) mod stats;
+pub(crate) mod status;
