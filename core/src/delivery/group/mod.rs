@@ -6,9 +6,9 @@
 //! out messages of its queues and waits for more. *Push*: a [`PushConsumer`] polls on threads of
 //! its own and calls a listener.
 //!
-//! Members of a group live in one process, in one open store. Delivery is at least once. `state.rs`
-//! and `position.rs` decide which member gets a message. The other files read messages, save
-//! offsets and wake members.
+//! A group lives in the engine. In a shared store, each consumer has a member there, and both speak
+//! of messages by receipts. Delivery is at least once. `state.rs` and `position.rs` decide which
+//! member gets a message. The other files read messages, save offsets and wake members.
 
 mod allocate;
 mod by_offset;
@@ -17,6 +17,7 @@ mod delivery;
 mod groups;
 mod limits;
 mod local_consumer;
+mod membership;
 #[cfg(test)]
 mod model;
 mod options;

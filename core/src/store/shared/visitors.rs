@@ -221,13 +221,13 @@ impl Store {
             let done = messages.iter().map(|message| member.acknowledge_at(message));
             return Ok(Some(done.collect()));
         }
+        if finish == Finish::GiveBack {
+            return Ok(Some(messages.iter().map(|one| member.release_at(one)).collect()));
+        }
         let mut deliveries = Vec::new();
         for message in &messages {
             let view = self.read_at(message.physical_offset)?;
             deliveries.push(Delivery::new(view, member.receiver(), message));
-        }
-        if finish == Finish::GiveBack {
-            return Ok(Some(deliveries.iter().map(|one| member.give_back(one)).collect()));
         }
         let was_held = match &*deliveries {
             [one] => member.retry_later(one)?,
