@@ -24,7 +24,7 @@ use crate::types::status::Status;
 mod broker_conf;
 pub(crate) mod delay_levels;
 mod properties_file;
-mod values;
+pub(crate) mod values;
 
 /// File sizes are multiples of this.
 pub(crate) const SEGMENT_SIZE_UNIT_BYTES: u64 = 4096;

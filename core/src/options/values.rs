@@ -66,6 +66,18 @@ pub(crate) fn small<T: TryFrom<u64>>(text: &str) -> Parsed<T> {
     T::try_from(positive(text)?).map_err(|_| format!("1 to {limit}"))
 }
 
+/// A count of 0 or more, with the units of [`size`].
+pub(crate) fn count(text: &str) -> Parsed<usize> {
+    let count = size(text).ok().and_then(|count| usize::try_from(count).ok());
+    count.ok_or_else(|| format!("a number from 0 to {}, as in 1000 or 4K", usize::MAX))
+}
+
+/// A count that can be negative. Only a count of 0 or more can have a unit.
+pub(crate) fn signed(text: &str) -> Parsed<i32> {
+    let count = text.parse().ok().or_else(|| i32::try_from(size(text).ok()?).ok());
+    count.ok_or_else(|| format!("a number from {} to {}", i32::MIN, i32::MAX))
+}
+
 /// A time in milliseconds: `500`, `5s`, `10 min`, `2h` or `1d`.
 pub(crate) fn ms(text: &str) -> Parsed<u64> {
     time(text, 1).ok_or_else(|| "a time in milliseconds, as in 5000, or as in 5s".to_owned())
@@ -112,6 +124,25 @@ pub fn parse_duration(text: &str) -> Result<Duration> {
         let what = "a time cannot be read";
         Error::new(Status::InvalidArgument, what).expected("a time such as 30s, 5m or 1h", text)
     })
+}
+
+/// Times with their units, separated by commas: `500ms, 30s, 1h`. The unit `ns` works, too, so that
+/// every [`Duration`] has a text. An empty text is an empty list.
+pub(crate) fn durations(text: &str) -> Parsed<Vec<Duration>> {
+    const NS_PER_SECOND: u128 = 1_000_000_000;
+    let one = |part: &str| {
+        let (number, unit) = number_and_unit(part.trim());
+        if unit != "ns" {
+            return parse_duration(part).ok();
+        }
+        let ns: u128 = number.parse().ok()?;
+        Some(Duration::new(u64::try_from(ns / NS_PER_SECOND).ok()?, (ns % NS_PER_SECOND) as u32))
+    };
+    if text.is_empty() {
+        return Ok(Vec::new());
+    }
+    let times: Option<_> = text.split(',').map(one).collect();
+    times.ok_or_else(|| "times with units, separated by commas, as in 30s,5m,1h".to_owned())
 }
 
 /// A percentage, with or without the sign.

@@ -1,10 +1,13 @@
-//! The options of a consumer.
+//! The options of a consumer in one table, with the default, unit and limits of each.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::time::Duration;
 
 use crate::delivery::filter::Filter;
 use crate::log::commit_log::check_topic;
+use crate::options::OptionInfo;
+use crate::options::values::{self as value, Parsed};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
@@ -47,63 +50,118 @@ pub enum ConsumeOrder {
     Orderly,
 }
 
-/// The options of a consumer. The defaults are RocketMQ's.
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub struct ConsumerOptions {
-    /// The topics, and a filter for each. At least one. Consumers of a group can subscribe to
-    /// different topics, and with different filters: each message goes to one that wants it.
-    pub subscriptions: BTreeMap<String, Filter>,
-    /// Which consumers of the group get a message. Default [`ConsumeMode::Clustering`].
-    pub mode: ConsumeMode,
-    /// Whether the consumer gets several messages of one queue at the same time. Default
-    /// [`ConsumeOrder::Concurrent`].
-    pub order: ConsumeOrder,
-    /// Where the group begins with a topic that it never consumed. Default [`StartFrom::Last`].
-    pub start_from: StartFrom,
-    /// How many messages of one queue the consumer can have in hand. At least 1; default 1000.
-    pub max_in_hand: usize,
-    /// How many messages the consumer can have in hand in all its queues together. 0 means no
-    /// limit; default 0.
-    pub max_in_flight: usize,
-    /// How many messages the consumer gets in any second at most. It gets the others later. 0 means
-    /// no limit; default 0.
-    pub max_per_second: usize,
-    /// How long a message can stay in hand. After that, the group gets it again at once. If the
-    /// consumer belongs to a listener, the message goes to the retry topic, as if the listener had
-    /// failed; a listener with [`ConsumeOrder::Orderly`] has no limit. In milliseconds; 0 means no
-    /// limit; default 900000 (15 minutes).
-    pub consume_timeout_ms: u64,
-    /// How often a message is tried again before it goes to the dead-letter topic `%DLQ%group`. 0
-    /// or more; default 16. -1 means 16 with [`ConsumeOrder::Concurrent`], and no limit with
-    /// [`ConsumeOrder::Orderly`].
-    pub max_reconsume_times: i32,
-    /// How long a message waits before each retry. The first delay follows the first failed try,
-    /// and the last one follows all later tries. With [`ConsumeOrder::Orderly`], the queue waits
-    /// for so long. Each at most 100 years. Default empty: the delays of RocketMQ, from 10 seconds
-    /// to 2 hours, or [`Self::suspend_queue_ms`].
-    pub retry_delays: Vec<Duration>,
-    /// How long a queue with [`ConsumeOrder::Orderly`] waits before it tries a message again. In
-    /// milliseconds, at most 100 years; default 1000.
-    pub suspend_queue_ms: u64,
+/// Each entry has the text for all languages, the field with its type and default, the function
+/// that reads it from text, and its limits in words and as a check. After a change, run
+/// `make generated`.
+macro_rules! consumer_options {
+    ($($(#[doc = $doc:literal])+ $field:ident: $type:ty = $default:expr, $parse:expr
+       $(, $limits:literal if $is_within:expr)?;)+) => {
+        /// The options of a consumer. The defaults are RocketMQ's. Joining a group checks the
+        /// limits.
+        ///
+        /// ```
+        /// use cairnlog::ConsumerOptions;
+        ///
+        /// let mut options = ConsumerOptions::of_topic("orders");
+        /// options.max_in_flight = 8;
+        /// options.set("retry_delays", "30s,5m,1h")?;
+        /// # Ok::<(), cairnlog::Error>(())
+        /// ```
+        #[derive(Debug, Clone)]
+        #[non_exhaustive]
+        pub struct ConsumerOptions {
+            /// The topics, and a filter for each. At least one. Consumers of a group can subscribe
+            /// to different topics, and with different filters: each message goes to one that wants
+            /// it.
+            pub subscriptions: BTreeMap<String, Filter>,
+            $(
+                $(#[doc = $doc])+
+                #[doc = concat!("\n\nDefault `", stringify!($default), "`" $(, "; ", $limits)?,
+                    ".")]
+                pub $field: $type,
+            )+
+        }
+
+        impl Default for ConsumerOptions {
+            fn default() -> Self {
+                Self { subscriptions: BTreeMap::new(), $($field: $default,)+ }
+            }
+        }
+
+        impl ConsumerOptions {
+            /// Describes every option except `subscriptions`, for the bindings and for the lists
+            /// that `make generated` writes.
+            #[doc(hidden)]
+            #[must_use]
+            pub fn table() -> Vec<OptionInfo> {
+                let rows = [$((
+                    stringify!($type),
+                    [$($doc.trim()),+].join(" "),
+                    concat!($($limits)?),
+                )),+];
+                Self::default().texts().into_iter().zip(rows).map(describe).collect()
+            }
+
+            /// Returns the name and the value of every option except `subscriptions`. [`Self::set`]
+            /// reads each value back exactly, also one that is outside its limits.
+            pub(crate) fn texts(&self) -> Vec<(&'static str, String)> {
+                vec![$((stringify!($field), self.$field.text())),+]
+            }
+
+            fn assign(&mut self, name: &str, text: &str) -> Option<Parsed<()>> {
+                match name {
+                    $(stringify!($field) => {
+                        let parse: fn(&str) -> Parsed<$type> = $parse;
+                        Some(parse(text).map(|parsed| self.$field = parsed))
+                    })+
+                    _ => None,
+                }
+            }
+
+            fn check_limits_of_table(&self) -> Result<()> {
+                $($(
+                    let is_within: fn(&$type) -> bool = $is_within;
+                    if !is_within(&self.$field) {
+                        return Err(out_of_limits(stringify!($field), $limits, self.$field.text()));
+                    }
+                )?)+
+                Ok(())
+            }
+        }
+    };
 }
 
-impl Default for ConsumerOptions {
-    fn default() -> Self {
-        Self {
-            subscriptions: BTreeMap::new(),
-            mode: ConsumeMode::Clustering,
-            order: ConsumeOrder::Concurrent,
-            start_from: StartFrom::Last,
-            max_in_hand: 1000,
-            max_in_flight: 0,
-            max_per_second: 0,
-            consume_timeout_ms: 900_000,
-            max_reconsume_times: DEFAULT_TRIES,
-            retry_delays: Vec::new(),
-            suspend_queue_ms: 1000,
-        }
-    }
+consumer_options! {
+    /// Which consumers of the group get a message: one of them (`clustering`), or all
+    /// (`broadcasting`). With `broadcasting` the store keeps no queue offsets, and does not retry.
+    mode: ConsumeMode = ConsumeMode::Clustering, mode;
+    /// Whether the consumer gets several messages of one queue at the same time. With `orderly` it
+    /// gets the next ones only when the last ones are acknowledged.
+    order: ConsumeOrder = ConsumeOrder::Concurrent, order;
+    /// Where the group begins with a topic that it never consumed. `last` skips all messages that
+    /// are already there. Later queues of the topic begin with their first message.
+    start_from: StartFrom = StartFrom::Last, start_from;
+    /// How many unacknowledged messages of one queue the consumer can have.
+    max_in_hand: usize = 1000, value::count, "at least 1" if |&most| most >= 1;
+    /// How many unacknowledged messages the consumer can have in all its queues together. The
+    /// threads of a listener share this limit. 0 means no limit.
+    max_in_flight: usize = 0, value::count;
+    /// How many messages the consumer gets in any second at most. It gets the others later. 0 means
+    /// no limit.
+    max_per_second: usize = 0, value::count;
+    /// The visibility timeout: how long a message can stay unacknowledged. Then the group gets it
+    /// again at once. For a listener this counts as a failed attempt; an `orderly` listener has no
+    /// limit. 0 means no limit.
+    consume_timeout_ms: u64 = 900_000, value::ms;
+    /// How many retries a message gets before it goes to the dead-letter topic, `%DLQ%` followed by
+    /// the group's name. -1 means 16, and with `orderly` no limit.
+    max_reconsume_times: i32 = 16, value::signed, "-1 or more" if |&times| times >= -1;
+    /// The backoff: one delay for each retry, at most 100 years. The last one also counts for all
+    /// later retries. An `orderly` queue pauses for so long. Without any, RocketMQ's delays apply
+    /// (10 seconds to 2 hours), or `suspend_queue_ms`.
+    retry_delays: Vec<Duration> = Vec::new(), value::durations;
+    /// How long an `orderly` queue pauses before a retry, if there are no `retry_delays`.
+    suspend_queue_ms: u64 = 1000, value::ms, "at most 100 years" if |&ms| ms <= MAX_PAUSE_MS;
 }
 
 impl ConsumerOptions {
@@ -120,6 +178,36 @@ impl ConsumerOptions {
         self
     }
 
+    /// Sets an option by the name of its field, from text. Joining a group checks the limits. For
+    /// `subscriptions`, call [`Self::subscribe`].
+    ///
+    /// - Counts and times have the units of [`StoreOptions::set`](crate::StoreOptions::set), as in
+    ///   `4K` and `30s`.
+    /// - `mode` and `order` take the names of [`ConsumeMode`] and [`ConsumeOrder`].
+    /// - `start_from` is `first`, `last`, or a time in milliseconds since the Unix epoch.
+    /// - `retry_delays` is a list of times with units, separated by commas: `30s,5m,1h`. The unit
+    ///   `ns` works there, too. An empty text is an empty list.
+    ///
+    /// Units and modes can be in any case.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::InvalidArgument`]: there is no such option, or it cannot have this value. The
+    ///   options stay as they were.
+    pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
+        let value = value.trim();
+        let Some(assigned) = self.assign(name, value) else {
+            let names: Vec<_> = self.texts().into_iter().map(|(name, _)| name).collect();
+            let what = "a consumer has no option that can be set by this name";
+            return Err(Error::new(Status::InvalidArgument, what)
+                .expected(format!("one of {}", names.join(", ")), format!("{name:?}")));
+        };
+        assigned.map_err(|expected| {
+            Error::new(Status::InvalidArgument, format!("option {name} cannot have this value"))
+                .expected(expected, format!("{value:?}"))
+        })
+    }
+
     pub(super) fn tries(&self) -> Tries {
         let most = match (self.max_reconsume_times, self.order) {
             (-1, ConsumeOrder::Orderly) => i32::MAX,
@@ -134,21 +222,100 @@ impl ConsumerOptions {
             let what = "a consumer subscribes to at least one topic";
             return Err(Error::new(Status::InvalidArgument, what));
         }
-        let check = |ok: bool, name: &str, expected: &str, found: &dyn std::fmt::Display| {
-            let what = || format!("option {name} is out of its limits");
-            let error = || Error::new(Status::InvalidArgument, what()).expected(expected, found);
-            if ok { Ok(()) } else { Err(error()) }
-        };
-        let (tries, pause) = (self.max_reconsume_times, self.suspend_queue_ms);
-        check(self.max_in_hand >= 1, "max_in_hand", "at least 1", &self.max_in_hand)?;
-        check(tries >= -1, "max_reconsume_times", "-1 or more", &tries)?;
-        check(pause <= MAX_PAUSE_MS, "suspend_queue_ms", "at most 100 years", &pause)?;
-        if let Some(delay) = self.retry_delays.iter().max() {
-            let is_short = *delay <= Duration::from_millis(MAX_PAUSE_MS);
-            let seconds = format_args!("{} seconds", delay.as_secs());
-            check(is_short, "retry_delays", "at most 100 years", &seconds)?;
-        }
+        self.check_limits()?;
         self.subscriptions.keys().try_for_each(|topic| check_topic(topic))
+    }
+
+    /// Checks the limits of every option except `subscriptions`.
+    #[doc(hidden)]
+    pub fn check_limits(&self) -> Result<()> {
+        self.check_limits_of_table()?;
+        match self.retry_delays.iter().max() {
+            Some(delay) if *delay > Duration::from_millis(MAX_PAUSE_MS) => {
+                let seconds = format!("{} seconds", delay.as_secs());
+                Err(out_of_limits("retry_delays", "at most 100 years", seconds))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn out_of_limits(name: &str, limits: &str, found: String) -> Error {
+    Error::new(Status::InvalidArgument, format!("option {name} is out of its limits"))
+        .expected(limits, found)
+}
+
+/// Describes an option from its name and default, and its type, text and limits in the table.
+fn describe(
+    ((name, default), (kind, text, limits)): ((&'static str, String), (&'static str, String, &str)),
+) -> OptionInfo {
+    // The limits of a mode are its values. Its parser names them when it refuses a text.
+    let is_mode = limits.is_empty() && kind.starts_with(char::is_uppercase);
+    let refused = ConsumerOptions::default().assign(name, "").and_then(Parsed::err);
+    let limits = refused.filter(|_| is_mode).unwrap_or_else(|| limits.to_owned());
+    let default = value::show(name, &format_args!("{default}"));
+    OptionInfo { name, rocketmq: "", kind, text, default, limits }
+}
+
+fn mode(text: &str) -> Parsed<ConsumeMode> {
+    match text.to_ascii_lowercase().as_str() {
+        "clustering" => Ok(ConsumeMode::Clustering),
+        "broadcasting" => Ok(ConsumeMode::Broadcasting),
+        _ => Err("clustering or broadcasting".to_owned()),
+    }
+}
+
+fn order(text: &str) -> Parsed<ConsumeOrder> {
+    match text.to_ascii_lowercase().as_str() {
+        "concurrent" => Ok(ConsumeOrder::Concurrent),
+        "orderly" => Ok(ConsumeOrder::Orderly),
+        _ => Err("concurrent or orderly".to_owned()),
+    }
+}
+
+fn start_from(text: &str) -> Parsed<StartFrom> {
+    match text.to_ascii_lowercase().as_str() {
+        "first" => Ok(StartFrom::First),
+        "last" => Ok(StartFrom::Last),
+        time => time
+            .parse()
+            .map(StartFrom::Timestamp)
+            .map_err(|_| "first, last or a time in milliseconds since the Unix epoch".to_owned()),
+    }
+}
+
+/// The type of an option.
+trait Value: Debug {
+    /// Returns the text that the option's parser reads as this value.
+    fn text(&self) -> String {
+        format!("{self:?}").to_ascii_lowercase()
+    }
+}
+
+impl Value for bool {}
+impl Value for i32 {}
+impl Value for u64 {}
+impl Value for usize {}
+impl Value for ConsumeMode {}
+impl Value for ConsumeOrder {}
+
+impl Value for StartFrom {
+    fn text(&self) -> String {
+        match self {
+            Self::First => "first".to_owned(),
+            Self::Last => "last".to_owned(),
+            Self::Timestamp(time_ms) => time_ms.to_string(),
+        }
+    }
+}
+
+impl Value for Vec<Duration> {
+    fn text(&self) -> String {
+        let text = |time: &Duration| match u64::try_from(time.as_millis()) {
+            Ok(ms) if Duration::from_millis(ms) == *time => format!("{ms}ms"),
+            _ => format!("{}ns", time.as_nanos()),
+        };
+        self.iter().map(text).collect::<Vec<_>>().join(",")
     }
 }
 
@@ -167,5 +334,123 @@ impl Tries {
     pub(super) fn delay(&self, before: i32) -> Option<Duration> {
         let own = self.delays.get(usize::try_from(before).unwrap_or(0));
         own.or(self.delays.last()).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refusal(name: &str, value: &str) -> String {
+        let mut options = ConsumerOptions::default();
+        let error = options.set(name, value).unwrap_err();
+        assert_eq!(error.status(), Status::InvalidArgument);
+        assert_eq!(options.texts(), ConsumerOptions::default().texts());
+        error.to_string()
+    }
+
+    #[test]
+    fn texts_are_read_back_exactly() {
+        let (ms, ns) = (Duration::from_millis, Duration::from_nanos);
+        let least = ConsumerOptions {
+            start_from: StartFrom::Timestamp(i64::MIN),
+            max_in_hand: 0,
+            consume_timeout_ms: 0,
+            max_reconsume_times: i32::MIN,
+            retry_delays: vec![Duration::ZERO],
+            suspend_queue_ms: 0,
+            ..ConsumerOptions::default()
+        };
+        let most = ConsumerOptions {
+            mode: ConsumeMode::Broadcasting,
+            order: ConsumeOrder::Orderly,
+            start_from: StartFrom::Timestamp(i64::MAX),
+            max_in_hand: usize::MAX,
+            max_in_flight: usize::MAX - 1,
+            max_per_second: usize::MAX - 2,
+            consume_timeout_ms: u64::MAX,
+            max_reconsume_times: i32::MAX,
+            retry_delays: vec![ns(1), ns(1_000_001), ms(1500), ms(u64::MAX), Duration::MAX],
+            suspend_queue_ms: u64::MAX - 1,
+            ..ConsumerOptions::default()
+        };
+        let first = ConsumerOptions { start_from: StartFrom::First, ..ConsumerOptions::default() };
+        let all = [ConsumerOptions::default(), least, most, first];
+        for sent in &all {
+            // No value of the receiver may remain.
+            for mut received in all.clone() {
+                for (name, text) in sent.texts() {
+                    received.set(name, &text).unwrap();
+                }
+                assert_eq!(format!("{received:?}"), format!("{sent:?}"));
+            }
+        }
+    }
+
+    #[test]
+    fn values_have_the_units_of_store_options() {
+        let mut options = ConsumerOptions::default();
+        for (name, text) in [
+            ("order", " ORDERLY "),
+            ("max_in_hand", "4K"),
+            ("max_reconsume_times", "1_000"),
+            ("consume_timeout_ms", "2 min"),
+            ("retry_delays", "500ms, 30 s,1H"),
+        ] {
+            options.set(name, text).unwrap();
+        }
+        assert_eq!(options.order, ConsumeOrder::Orderly);
+        assert_eq!((options.max_in_hand, options.max_reconsume_times), (4096, 1000));
+        assert_eq!(options.consume_timeout_ms, 120_000);
+        assert_eq!(options.retry_delays, [500, 30_000, 3_600_000].map(Duration::from_millis));
+    }
+
+    #[test]
+    fn wrong_names_and_values_are_refused() {
+        assert_eq!(
+            refusal("order", "fifo"),
+            "option order cannot have this value: expected concurrent or orderly, found \"fifo\""
+        );
+        for name in ["maxInHand", "subscriptions", ""] {
+            let text = refusal(name, "1");
+            assert!(text.contains("max_in_hand") && text.ends_with(&format!("{name:?}")), "{text}");
+        }
+        for (name, values) in [
+            ("start_from", ["", "1.5", "9223372036854775808"]),
+            ("max_in_flight", ["", "-1", "18446744073709551616"]),
+            ("max_reconsume_times", ["many", "2147483648", "-2147483649"]),
+            ("consume_timeout_ms", ["soon", "-1", "1ns"]),
+            ("retry_delays", ["30", "1s,,2s", "18446744073709551616000000000ns"]),
+        ] {
+            for value in values {
+                assert!(refusal(name, value).starts_with(&format!("option {name} cannot")));
+            }
+        }
+    }
+
+    #[test]
+    fn joining_checks_the_limits() {
+        for (name, within, outside, end) in [
+            ("max_in_hand", "1", "0", "at least 1, found 0"),
+            ("max_reconsume_times", "-1", "-2", "-1 or more, found -2"),
+            ("suspend_queue_ms", "36500d", "36501d", "at most 100 years, found 3153686400000"),
+            ("retry_delays", "36500d", "36501d,1s", "at most 100 years, found 3153686400 seconds"),
+        ] {
+            let mut options = ConsumerOptions::of_topic("orders");
+            options.set(name, within).unwrap();
+            options.check().unwrap();
+            options.set(name, outside).unwrap();
+            let expected = format!("option {name} is out of its limits: expected {end}");
+            assert_eq!(options.check().unwrap_err().to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn every_default_of_the_table_can_be_set() {
+        let mut options = ConsumerOptions::default();
+        for option in ConsumerOptions::table() {
+            options.set(option.name, &option.default).unwrap();
+        }
+        assert_eq!(options.texts(), ConsumerOptions::default().texts());
     }
 }
