@@ -156,7 +156,7 @@ template <typename Struct> inline Struct cairn_init() {
 
 // The version of the ABI in this header. The upper 16 bits change only together with the soname.
 // The lower 16 bits change with every added function, number or field.
-#define CAIRN_ABI_VERSION 4
+#define CAIRN_ABI_VERSION 5
 
 // A timeout in milliseconds that never ends.
 #define CAIRN_WAIT_FOREVER 18446744073709551615ull
@@ -2008,6 +2008,18 @@ cairn_status cairn_consumer_options_subscribe(struct cairn_consumer_options *opt
                                               struct cairn_str topic,
                                               const struct cairn_filter *filter,
                                               struct cairn_error **out_error);
+
+// Sets any option except the topics by its name, from text, for example `max_per_second` to `10`.
+// Counts and times have the units of `cairn_options_set`. `retry_delays` is a list of times with
+// units, as in `30s,5m,1h`, and replaces all earlier delays.
+//
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT`, and changes nothing, if the option does not exist or
+// cannot have this value.
+CAIRN_MUST_CHECK
+cairn_status cairn_consumer_options_set(struct cairn_consumer_options *options,
+                                        struct cairn_str name,
+                                        struct cairn_str value,
+                                        struct cairn_error **out_error);
 
 // Sets which members of a group get a message. A `cairn_consume_mode`; default
 // `CAIRN_CONSUME_MODE_CLUSTERING`.

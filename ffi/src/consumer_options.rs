@@ -87,6 +87,32 @@ pub unsafe extern "C" fn cairn_consumer_options_subscribe(
     })
 }
 
+/// Sets any option except the topics by its name, from text, for example `max_per_second` to `10`.
+/// Counts and times have the units of `cairn_options_set`. `retry_delays` is a list of times with
+/// units, as in `30s,5m,1h`, and replaces all earlier delays.
+///
+/// Gives `CAIRN_STATUS_INVALID_ARGUMENT`, and changes nothing, if the option does not exist or
+/// cannot have this value.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_consumer_options_set(
+    options: *mut cairn_consumer_options,
+    name: cairn_str,
+    value: cairn_str,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let options = require!(mut options);
+        let name = text!(name, InvalidArgument);
+        let value = text!(value, InvalidArgument);
+        let mut changed = options.engine_options();
+        changed.set(name, value)?;
+        changed.check_limits()?;
+        options.options = changed;
+        Ok(())
+    })
+}
+
 /// Sets which members of a group get a message. A `cairn_consume_mode`; default
 /// `CAIRN_CONSUME_MODE_CLUSTERING`.
 #[unsafe(no_mangle)]

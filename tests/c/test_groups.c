@@ -349,6 +349,28 @@ static void the_program_sets_times_and_limits(const char *directory) {
     close_store(store);
 }
 
+static void options_are_set_by_name(const char *directory) {
+    cairn_error *error = NULL;
+    cairn_store *store = open_quick(directory, "named");
+    fill(store, "t", 0, 1);
+    fill(store, "t", QUEUES, QUEUES + 1);
+    cairn_consumer_options *options = from_first("t");
+    const cairn_str in_hand = CAIRN_STR("max_in_hand");
+    CHECK_OK(cairn_consumer_options_set(options, in_hand, CAIRN_STR("1"), &error));
+    CHECK_OK(cairn_consumer_options_set(options, CAIRN_STR("consume_timeout_ms"),
+                                        CAIRN_STR("18446744073709551615"), &error));
+    // These change nothing.
+    INVALID(cairn_consumer_options_set(options, in_hand, CAIRN_STR("0"), &error));
+    INVALID(cairn_consumer_options_set(options, in_hand, CAIRN_STR("many"), &error));
+    INVALID(cairn_consumer_options_set(options, CAIRN_STR("no_such"), CAIRN_STR("1"), &error));
+    cairn_consumer *consumer = join(store, options);
+    cairn_batch *batch = poll(consumer, 9, LONG_MS);
+    CHECK(cairn_batch_len(batch) == 1);
+    cairn_batch_free(batch);
+    cairn_consumer_free(consumer);
+    close_store(store);
+}
+
 static void a_rate_and_a_shorter_visibility_timeout(const char *directory) {
     cairn_error *error = NULL;
     bool done = false;
@@ -484,6 +506,7 @@ int main(int argc, char **argv) {
     offsets_are_told_set_and_kept(directory);
     options_are_kept_and_checked(directory);
     the_program_sets_times_and_limits(directory);
+    options_are_set_by_name(directory);
     a_rate_and_a_shorter_visibility_timeout(directory);
     closing_ends_a_poll(directory, false);
     closing_ends_a_poll(directory, true);

@@ -28,7 +28,7 @@ pub(super) fn options_new(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn options_set(world: &mut World, input: &mut Input<'_>) {
     let options = world.consumer_options.pick(input);
-    let which = input.below(11);
+    let which = input.below(12);
     let value = input.number();
     let enumeration = if input.u8() < 200 { (value % 3) as i32 } else { value as i32 };
     let status = match which {
@@ -45,6 +45,14 @@ pub(super) fn options_set(world: &mut World, input: &mut Input<'_>) {
         7 => call!(cairn_consumer_options_set_max_in_flight, options, value as usize),
         8 => call!(cairn_consumer_options_set_max_per_second, options, value as usize),
         9 => call!(cairn_consumer_options_add_retry_delay_ms, options, value),
+        11 => {
+            let table = cairnlog::ConsumerOptions::table();
+            let name = world.arena.given(table[input.below(table.len())].name.as_bytes());
+            let name = c::text::cairn_str { data: name.data.cast(), length: name.length };
+            let text = world.arena.text(input);
+            let error = world.out_error(input);
+            call!(cairn_consumer_options_set, options, name, text, error)
+        }
         _ => {
             let topic = world.arena.name(input);
             let filter = world.filters.pick(input);
