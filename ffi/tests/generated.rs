@@ -13,10 +13,14 @@ use engine::{ConsumerOptions, OptionInfo, PushOptions, StoreOptions};
 
 /// Replaces the line of each option. `line` gives its beginning, by which it is found, and the
 /// rest. A new option gets a line after the option that it follows in the table.
-fn generate(text: &str, line: impl Fn(&OptionInfo) -> (String, String)) -> String {
+fn generate(
+    table: Vec<OptionInfo>,
+    text: &str,
+    line: impl Fn(&OptionInfo) -> (String, String),
+) -> String {
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
     let mut last = 0;
-    for option in StoreOptions::table() {
+    for option in table {
         let (start, rest) = line(&option);
         match lines.iter().position(|line| line.starts_with(&start)) {
             Some(found) => last = found,
@@ -33,25 +37,28 @@ fn generate(text: &str, line: impl Fn(&OptionInfo) -> (String, String)) -> Strin
 #[test]
 fn the_page_of_options() {
     let path = root_directory().join("docs/options.md");
-    let page = generate(&read_to_string(&path).unwrap(), |option| {
-        let OptionInfo { name, rocketmq, text, default, limits, .. } = option;
-        let code = |text: &str, none: &str| match text {
-            "" => none.to_owned(),
-            _ => format!("`{text}`"),
-        };
-        let (rocketmq, default) = (code(rocketmq, "-"), code(default, "none"));
+    let page = read_to_string(&path).unwrap();
+    let (stores, consumers) = page.split_at(page.find("## Consumers\n").unwrap());
+    let code = |text: &str, none: &str| match text {
+        "" => none.to_owned(),
+        _ => format!("`{text}`"),
+    };
+    let cells = |OptionInfo { text, default, limits, .. }: &OptionInfo| {
         let limits = if limits.is_empty() { limits } else { &format!("{limits} ") };
-        (format!("| `{name}` |"), format!(" {rocketmq} | {default} | {limits}| {text} |"))
+        format!(" {} | {limits}| {text} |", code(default, "none"))
+    };
+    let start = |option: &OptionInfo| format!("| `{}` |", option.name);
+    let stores = generate(StoreOptions::table(), stores, |option| {
+        (start(option), format!(" {} |{}", code(option.rocketmq, "-"), cells(option)))
     });
+    let consumers =
+        generate(ConsumerOptions::table(), consumers, |option| (start(option), cells(option)));
+    let page = stores + &consumers;
     compare_or_bless(&path, &page);
 
-    let others = format!("{:#?}\n{:#?}", ConsumerOptions::default(), PushOptions::default());
+    let others = format!("{:#?}", PushOptions::default());
     for (name, default) in others.lines().filter_map(|line| line.trim().split_once(": ")) {
-        let default = default
-            .trim_end_matches(',')
-            .to_lowercase()
-            .replace("{}", "none")
-            .replace("[]", "none");
+        let default = default.trim_end_matches(',');
         let row = page.lines().find(|line| line.starts_with(&format!("| `{name}` | ")));
         let cell = row.and_then(|row| row.split(" | ").nth(1)).unwrap_or("no row");
         assert_eq!(cell.trim_matches('`').trim_end_matches(" ms"), default, "{name}");
@@ -79,7 +86,7 @@ fn python_type(option: &OptionInfo) -> String {
 #[test]
 fn the_arguments_in_python() {
     let path = root_directory().join("python/cairnlog/_native.pyi");
-    let stub = generate(&read_to_string(&path).unwrap(), |option| {
+    let stub = generate(StoreOptions::table(), &read_to_string(&path).unwrap(), |option| {
         let kind = python_type(option).replace("S", "_S").replace("_StorePaths", "_Paths");
         (format!("        {}: ", option.name), format!("{kind} | None = ...,"))
     });
@@ -101,13 +108,37 @@ fn the_arguments_in_python() {
 }
 
 #[test]
+fn the_arguments_of_consumers_in_python() {
+    let mut fields = String::new();
+    for option in ConsumerOptions::table() {
+        let kind = match option.kind {
+            "u64" if option.name.ends_with("_ms") => "int | timedelta",
+            "i32" | "u64" | "usize" => "int",
+            "StartFrom" => "Literal[\"last\", \"first\"] | Moment",
+            "Vec<Duration>" => "Sequence[str | Seconds]",
+            _ => &python_type(&option),
+        };
+        fields += &format!("    {}: {kind}\n", option.name);
+    }
+    let marker = "    # The rest is written by `make generated`.\n";
+    write_between("python/cairnlog/_arguments.py", marker, "", &fields);
+}
+
+#[test]
 fn the_help_in_python() {
-    let path = root_directory().join("python/src/store/open.txt");
+    let first_sentence = |text: &str| text.split(". ").next().unwrap().to_owned();
+    write_help("python/src/store/open.txt", StoreOptions::table(), first_sentence);
+    write_help("python/src/store/consumer.txt", ConsumerOptions::table(), str::to_owned);
+}
+
+/// Writes the line of each option in a help text. `shorten` gives the part of its text to show.
+fn write_help(file: &str, table: Vec<OptionInfo>, shorten: impl Fn(&str) -> String) {
+    let path = root_directory().join(file);
     // Long lines go on with six spaces.
     let text = read_to_string(&path).unwrap().replace("\n      ", " ");
-    let text = generate(&text, |option| {
+    let text = generate(table, &text, |option| {
         let OptionInfo { name, text, default, limits, .. } = option;
-        let mut line = format!(" {}", text.split(". ").next().unwrap().trim_end_matches('.'));
+        let mut line = format!(" {}", shorten(text).trim_end_matches('.'));
         if !limits.is_empty() {
             line += &format!("; {limits}");
         }
@@ -125,12 +156,21 @@ fn the_help_in_python() {
 
 #[test]
 fn the_methods_in_java() {
+    write_methods("StoreOptions", StoreOptions::table());
+    let mut plain = ConsumerOptions::table();
+    // Their methods take types of Java that need a conversion, so they are written by hand.
+    plain.retain(|option| !["start_from", "retry_delays"].contains(&option.name));
+    write_methods("ConsumerOptions", plain);
+}
+
+/// Writes a method for each option at the end of the builder of a class.
+fn write_methods(class: &str, table: Vec<OptionInfo>) {
     let mut methods = String::new();
-    for OptionInfo { name, kind, text, default, limits, .. } in StoreOptions::table() {
+    for OptionInfo { name, kind, text, default, limits, .. } in table {
         let number = if name.ends_with("_ms") || name.ends_with("_bytes") { "long" } else { "int" };
         let kind = match kind {
             "bool" => "boolean",
-            "u32" | "u64" | "usize" => number,
+            "i32" | "u32" | "u64" | "usize" => number,
             "Vec<PathBuf>" => "Path...",
             "SocketAddr" => "InetSocketAddress",
             other => other,
@@ -148,7 +188,8 @@ fn the_methods_in_java() {
         );
     }
     let marker = "    // The rest is written by `make generated`.\n";
-    write_between("java/src/main/java/io/cairnlog/StoreOptions.java", marker, "  }\n}\n", &methods);
+    let file = format!("java/src/main/java/io/cairnlog/{class}.java");
+    write_between(&file, marker, "  }\n}\n", &methods);
 }
 
 #[test]

@@ -42,6 +42,7 @@ class RareFields(TypedDict, total=False):
 class ConsumerOptions(TypedDict, total=False):
     """The options of a consumer, besides its topics."""
 
+    # The rest is written by `make generated`.
     mode: Literal["clustering", "broadcasting"]
     order: Literal["concurrent", "orderly"]
     start_from: Literal["last", "first"] | Moment

@@ -1863,30 +1863,46 @@ class Store(ReadableStore):
           filter: a Filter or tags, for topics without their own; default None: all messages
           timeout: iteration stops after so many seconds, or a timedelta, without a message;
               default None: never
-          mode: a message goes to one member ("clustering") or to all ("broadcasting");
-              default "clustering"
-          order: "orderly" waits for each message of a queue before the next; default
-              "concurrent"
-          start_from: where a new group begins: "last" (only new messages), "first", or a
-              time: a datetime, or milliseconds since the Unix epoch; default "last"
-          max_in_hand: messages of one queue in hand at the same time; at least 1; default
-              1000
-          max_in_flight: messages of all queues in hand at the same time; default 0: no limit
-          max_per_second: messages that it gets in any second at most; default 0: no limit
-          consume_timeout_ms: after this time a message in hand is handed out again; 0 for no
-              limit; default 900000
-          max_reconsume_times: retries before a message goes to the topic "%DLQ%" + group; 0
-              or more; -1 for 16, or with "orderly" for no limit; default 16
-          retry_delays: how long a message waits before each retry; the last one counts for
-              all later ones; a list of texts such as "30s" or "1h", seconds, or timedeltas;
-              default []: from 10 seconds to 2 hours, as in RocketMQ
-          suspend_queue_ms: pause of an orderly queue before a retry; up to 100 years; default
-              1000
+
+        All other arguments are options. Names with _ms are milliseconds, or a timedelta.
+        `start_from` can be a datetime. `retry_delays` is a list of texts such as "30s" or
+        "1h", seconds, or timedeltas.
+
+          mode: Which consumers of the group get a message: one of them (`clustering`), or all
+              (`broadcasting`). With `broadcasting` the store keeps no queue offsets, and does
+              not retry; clustering or broadcasting; default clustering
+          order: Whether the consumer gets several messages of one queue at the same time.
+              With `orderly` it gets the next ones only when the last ones are acknowledged;
+              concurrent or orderly; default concurrent
+          start_from: Where the group begins with a topic that it never consumed. `last` skips
+              all messages that are already there. Later queues of the topic begin with their
+              first message; first, last or a time in milliseconds since the Unix epoch;
+              default last
+          max_in_hand: How many unacknowledged messages of one queue the consumer can have; at
+              least 1; default 1000
+          max_in_flight: How many unacknowledged messages the consumer can have in all its
+              queues together. The threads of a listener share this limit. 0 means no limit;
+              default 0
+          max_per_second: How many messages the consumer gets in any second at most. It gets
+              the others later. 0 means no limit; default 0
+          consume_timeout_ms: The visibility timeout: how long a message can stay
+              unacknowledged. Then the group gets it again at once. For a listener this counts
+              as a failed attempt; an `orderly` listener has no limit. 0 means no limit;
+              default 900000 ms
+          max_reconsume_times: How many retries a message gets before it goes to the
+              dead-letter topic, `%DLQ%` followed by the group's name. -1 means 16, and with
+              `orderly` no limit; -1 or more; default 16
+          retry_delays: The backoff: one delay for each retry, at most 100 years. The last one
+              also counts for all later retries. An `orderly` queue pauses for so long.
+              Without any, RocketMQ's delays apply (10 seconds to 2 hours), or
+              `suspend_queue_ms`; default none
+          suspend_queue_ms: How long an `orderly` queue pauses before a retry, if there are no
+              `retry_delays`; at most 100 years; default 1000 ms
 
         If the consumers of a group have different topics and filters, each gets messages that
         it wants. A message that none of them wants counts as done for the group.
 
-        With "broadcasting" the store keeps no positions: each member begins at `start_from`.
+        With "broadcasting", each member begins at `start_from`.
 
         Raises GroupError if the name of the group is not allowed.
         """

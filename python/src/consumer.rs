@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use cairnlog::{ConsumeMode, ConsumeOrder, ConsumerOptions, Error, Polled, StartFrom, Status};
+use cairnlog::{ConsumerOptions, Error, OptionInfo, Polled, StartFrom, Status};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
@@ -457,9 +457,14 @@ pub(crate) fn options(
     let py = topics.py();
     let filter = read::filter(py, filter)?;
     let mut options = keyword("topics", topics, || subscriptions(topics, &filter))?;
+    let table = ConsumerOptions::table();
     for (name, value) in keywords.into_iter().flatten() {
         let name: PyBackedStr = name.extract()?;
-        keyword(&name, &value, || set(&mut options, &name, &value))?;
+        let name = &*name;
+        keyword(name, &value, || match table.iter().find(|option| option.name == name) {
+            Some(option) => set(&mut options, option, &value),
+            None => Err(PyTypeError::new_err(format!("there is no keyword argument {name:?}"))),
+        })?;
     }
     Ok(options)
 }
@@ -487,52 +492,42 @@ fn subscriptions(
     Ok(options)
 }
 
-fn set(options: &mut ConsumerOptions, name: &str, value: &Bound<'_, PyAny>) -> PyResult<()> {
-    match name {
-        "mode" => {
-            options.mode = one_of(
-                name,
-                value,
-                &[
-                    ("clustering", ConsumeMode::Clustering),
-                    ("broadcasting", ConsumeMode::Broadcasting),
-                ],
-            )?;
-        }
-        "order" => {
-            options.order = one_of(
-                name,
-                value,
-                &[("concurrent", ConsumeOrder::Concurrent), ("orderly", ConsumeOrder::Orderly)],
-            )?;
-        }
+fn set(
+    options: &mut ConsumerOptions,
+    option: &OptionInfo,
+    value: &Bound<'_, PyAny>,
+) -> PyResult<()> {
+    match option.name {
+        "retry_delays" => options.retry_delays = time::retry_delays(value)?,
         "start_from" if !value.is_instance_of::<PyString>() => {
             options.start_from = StartFrom::Timestamp(value.extract::<Moment>()?.0);
         }
-        "start_from" => {
-            let known = [("last", StartFrom::Last), ("first", StartFrom::First)];
-            options.start_from = one_of(name, value, &known)?;
-        }
-        "max_in_hand" => options.max_in_hand = value.extract()?,
-        "max_in_flight" => options.max_in_flight = value.extract()?,
-        "max_per_second" => options.max_per_second = value.extract()?,
-        "retry_delays" => options.retry_delays = time::retry_delays(value)?,
-        "consume_timeout_ms" => options.consume_timeout_ms = time::duration_ms(value)?,
-        "max_reconsume_times" => options.max_reconsume_times = value.extract()?,
-        "suspend_queue_ms" => options.suspend_queue_ms = time::duration_ms(value)?,
-        _ => {
-            return Err(PyTypeError::new_err(format!("there is no keyword argument {name:?}")));
-        }
+        name => options.set(name, &text_of(option, value)?).or_raise(value.py())?,
     }
     Ok(())
 }
 
-fn one_of<T: Copy>(name: &str, value: &Bound<'_, PyAny>, known: &[(&str, T)]) -> PyResult<T> {
-    let given: PyBackedStr = value.extract()?;
-    let found = known.iter().find(|(word, _)| *word == &*given);
-    found.map(|(_, option)| *option).ok_or_else(|| {
-        let words: Vec<_> = known.iter().map(|(word, _)| format!("{word:?}")).collect();
-        let what = format!("{name} must be {}: found {:?}", words.join(" or "), &*given);
-        invalid_argument(value.py(), what)
+/// The value of an option in the form that the engine reads. The option's type in the engine
+/// decides which types of Python it takes.
+fn text_of(option: &OptionInfo, value: &Bound<'_, PyAny>) -> PyResult<String> {
+    Ok(match option.kind {
+        "bool" => value.extract::<bool>()?.to_string(),
+        "i32" => value.extract::<i32>()?.to_string(),
+        "u64" if option.name.ends_with("_ms") => time::duration_ms(value)?.to_string(),
+        "u64" | "usize" => value.extract::<u64>()?.to_string(),
+        "StartFrom" => one_of(option.name, "last or first", value)?,
+        _ => one_of(option.name, &option.limits, value)?,
     })
+}
+
+/// Reads a mode. `modes` lists them as in "a, b or c".
+fn one_of(name: &str, modes: &str, value: &Bound<'_, PyAny>) -> PyResult<String> {
+    let given: String = value.extract()?;
+    let modes = modes.split(", ").flat_map(|part| part.split(" or "));
+    if modes.clone().any(|mode| mode == given) {
+        return Ok(given);
+    }
+    let quoted: Vec<_> = modes.map(|mode| format!("{mode:?}")).collect();
+    let what = format!("{name} must be {}: found {given:?}", quoted.join(" or "));
+    Err(invalid_argument(value.py(), what))
 }

@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use cairnlog::{
-    ConsumeMode, ConsumeOrder, Consumer, ConsumerOptions, Delivery, Error, QueueOffset, Result,
-    StartFrom, Status,
-};
+use cairnlog::{Consumer, ConsumerOptions, Delivery, Error, QueueOffset, Result, Status};
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
 use jni::sys::{jboolean, jint, jlong};
@@ -22,10 +19,6 @@ pub(crate) fn not_negative(value: i64, what: &'static str) -> Result<u64> {
         .map_err(|_| Error::new(Status::InvalidArgument, what).expected("at least 0", value))
 }
 
-fn unknown(what: &'static str) -> Error {
-    Error::new(Status::Internal, what)
-}
-
 /// Reads a group and the options of its consumer, which `io.cairnlog.ConsumerOptions.toBytes`
 /// wrote.
 fn read_options(bytes: &[u8]) -> Result<(&str, ConsumerOptions)> {
@@ -36,34 +29,8 @@ fn read_options(bytes: &[u8]) -> Result<(&str, ConsumerOptions)> {
         let topic = reader.text()?;
         options = options.subscribe(topic, read_filter(&mut reader)?);
     }
-    options.mode = match reader.i32()? {
-        0 => ConsumeMode::Clustering,
-        1 => ConsumeMode::Broadcasting,
-        _ => return Err(unknown("the Java package passed no consume mode")),
-    };
-    options.order = match reader.i32()? {
-        0 => ConsumeOrder::Concurrent,
-        1 => ConsumeOrder::Orderly,
-        _ => return Err(unknown("the Java package passed no consume order")),
-    };
-    let (start, time_ms) = (reader.i32()?, reader.i64()?);
-    options.start_from = match start {
-        0 => StartFrom::Last,
-        1 => StartFrom::First,
-        2 => StartFrom::Timestamp(time_ms),
-        _ => return Err(unknown("the Java package passed no start")),
-    };
-    options.max_in_hand = limit(reader.i32()?, "maxInHand of a consumer is negative")?;
-    options.consume_timeout_ms =
-        not_negative(reader.i64()?, "consumeTimeoutMs of a consumer is negative")?;
-    options.max_reconsume_times = reader.i32()?;
-    options.suspend_queue_ms =
-        not_negative(reader.i64()?, "suspendQueueMs of a consumer is negative")?;
-    options.max_in_flight = limit(reader.i32()?, "maxInFlight of a consumer is negative")?;
-    options.max_per_second = limit(reader.i32()?, "maxPerSecond of a consumer is negative")?;
     for _ in 0..reader.length()? {
-        let delay_ms = not_negative(reader.i64()?, "a delay in retryDelays is negative")?;
-        options.retry_delays.push(Duration::from_millis(delay_ms));
+        options.set(reader.text()?, reader.text()?)?;
     }
     reader.finish()?;
     Ok((group, options))
@@ -225,29 +192,23 @@ mod tests {
     use super::*;
     use crate::wire::Writer;
 
-    fn request(mode: i32, order: i32, start: i32, in_hand: i32, timeout_ms: i64) -> Vec<u8> {
+    fn request(options: &[(&str, &str)]) -> Vec<u8> {
         let mut writer = Writer::default();
         writer.text("billing").i32(2).text("orders").i32(1).text("a || b");
-        writer.text("returns").i32(0).text("*");
-        writer.i32(mode).i32(order).i32(start).i64(7);
-        writer.i32(in_hand).i64(timeout_ms).i32(3).i64(11);
-        writer.i32(13).i32(17).i32(2).i64(19).i64(23);
+        writer.text("returns").i32(0).text("*").count(options.len());
+        for (name, value) in options {
+            writer.text(name).text(value);
+        }
         writer.as_slice().to_vec()
     }
 
     #[test]
     fn every_option_arrives() {
-        let bytes = request(1, 1, 2, 5, 9);
+        let bytes = request(&[("max_in_hand", "5"), ("consume_timeout_ms", "9s")]);
         let (group, options) = read_options(&bytes).unwrap();
         assert_eq!(group, "billing");
         assert!(options.subscriptions.keys().eq(["orders", "returns"]));
-        assert_eq!(options.mode, ConsumeMode::Broadcasting);
-        assert_eq!(options.order, ConsumeOrder::Orderly);
-        assert_eq!(options.start_from, StartFrom::Timestamp(7));
-        assert_eq!((options.max_in_hand, options.consume_timeout_ms), (5, 9));
-        assert_eq!((options.max_reconsume_times, options.suspend_queue_ms), (3, 11));
-        assert_eq!((options.max_in_flight, options.max_per_second), (13, 17));
-        assert_eq!(options.retry_delays, [19, 23].map(Duration::from_millis));
+        assert_eq!((options.max_in_hand, options.consume_timeout_ms), (5, 9000));
         for cut in 0..bytes.len() {
             assert!(read_options(&bytes[..cut]).is_err(), "cut at {cut}");
         }
@@ -255,14 +216,9 @@ mod tests {
 
     #[test]
     fn impossible_options_are_refused() {
-        for (bytes, status) in [
-            (request(2, 0, 0, 1, 1), Status::Internal),
-            (request(0, 2, 0, 1, 1), Status::Internal),
-            (request(0, 0, 3, 1, 1), Status::Internal),
-            (request(0, 0, 0, -1, 1), Status::InvalidArgument),
-            (request(0, 0, 0, 1, -1), Status::InvalidArgument),
-        ] {
-            assert_eq!(read_options(&bytes).unwrap_err().status(), status);
+        for option in [("max_in_hand", "-1"), ("no_such", "1")] {
+            let error = read_options(&request(&[option])).unwrap_err();
+            assert_eq!(error.status(), Status::InvalidArgument);
         }
     }
 }

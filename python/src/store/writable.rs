@@ -345,37 +345,7 @@ impl Store {
         Ok(Wait::to_look(wait.or_raise(py)?))
     }
 
-    /// Joins a consumer group. The consumer that it returns hands out messages when you ask for
-    /// them.
-    ///
-    ///   group: 1 to 255 ASCII letters, digits and the characters % - _ |
-    ///   topics: a topic, a list of topics, or a dict of topics and their filters
-    ///   filter: a Filter or tags, for topics without their own; default None: all messages
-    ///   timeout: iteration stops after so many seconds, or a timedelta, without a message;
-    ///       default None: never
-    ///   mode: a message goes to one member ("clustering") or to all ("broadcasting");
-    ///       default "clustering"
-    ///   order: "orderly" waits for each message of a queue before the next; default "concurrent"
-    ///   start_from: where a new group begins: "last" (only new messages), "first", or a time: a
-    ///       datetime, or milliseconds since the Unix epoch; default "last"
-    ///   max_in_hand: messages of one queue in hand at the same time; at least 1; default 1000
-    ///   max_in_flight: messages of all queues in hand at the same time; default 0: no limit
-    ///   max_per_second: messages that it gets in any second at most; default 0: no limit
-    ///   consume_timeout_ms: after this time a message in hand is handed out again; 0 for no limit;
-    ///       default 900000
-    ///   max_reconsume_times: retries before a message goes to the topic "%DLQ%" + group;
-    ///       0 or more; -1 for 16, or with "orderly" for no limit; default 16
-    ///   retry_delays: how long a message waits before each retry; the last one counts for all
-    ///       later ones; a list of texts such as "30s" or "1h", seconds, or timedeltas; default []:
-    ///       from 10 seconds to 2 hours, as in RocketMQ
-    ///   suspend_queue_ms: pause of an orderly queue before a retry; up to 100 years; default 1000
-    ///
-    /// If the consumers of a group have different topics and filters, each gets messages that it
-    /// wants. A message that none of them wants counts as done for the group.
-    ///
-    /// With "broadcasting" the store keeps no positions: each member begins at `start_from`.
-    ///
-    /// Raises GroupError if the name of the group is not allowed.
+    #[doc = include_str!("consumer.txt")]
     #[pyo3(signature = (group, topics, *, filter=None, timeout=None, **options))]
     fn consumer(
         slf: &Bound<'_, Self>,

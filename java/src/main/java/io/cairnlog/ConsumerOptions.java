@@ -2,28 +2,24 @@ package io.cairnlog;
 
 import java.time.Duration;
 import java.time.Instant;
+import java.util.Arrays;
 import java.util.LinkedHashMap;
-import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
+import java.util.stream.Collectors;
 
 /**
  * The options of a consumer: its group, its topics, and how to consume. The defaults are
  * RocketMQ's. Joining the group checks the limits.
  */
 public final class ConsumerOptions {
-  private static final int START_LAST = 0;
-  private static final int START_FIRST = 1;
-  private static final int START_TIME = 2;
-
   private final String group;
-  private final ConsumeOrder order;
   private final byte[] encoded;
   private final String text;
 
   private ConsumerOptions(Builder builder) {
     group = builder.group;
-    order = builder.order;
     encoded = builder.encode();
     text = builder.toString();
   }
@@ -57,17 +53,7 @@ public final class ConsumerOptions {
   public static final class Builder {
     private final String group;
     private final Map<String, Filter> subscriptions = new LinkedHashMap<>();
-    private ConsumeMode mode = ConsumeMode.CLUSTERING;
-    private ConsumeOrder order = ConsumeOrder.CONCURRENT;
-    private int start = START_LAST;
-    private long startTimeMs;
-    private int maxInHand = 1000;
-    private int maxInFlight;
-    private int maxPerSecond;
-    private long consumeTimeoutMs = 900_000;
-    private int maxReconsumeTimes = 16;
-    private List<Duration> retryDelays = List.of();
-    private long suspendQueueMs = 1000;
+    private final Map<String, String> values = new LinkedHashMap<>();
 
     private Builder(String group) {
       this.group = Objects.requireNonNull(group, "group");
@@ -96,29 +82,36 @@ public final class ConsumerOptions {
     }
 
     /**
-     * Sets which members of the group get a message.
+     * Sets any option except the topics by its name. Joining the group checks the name and the
+     * value.
      *
-     * @param mode default {@link ConsumeMode#CLUSTERING}
+     * @param name the name, for example {@code max_per_second}
+     * @param value the value. Counts and times have the units of {@link
+     *     StoreOptions.Builder#set(String, String)}. {@code retry_delays} is a list of times with
+     *     units, as in {@code 30s,5m,1h}
      */
-    public Builder mode(ConsumeMode mode) {
-      this.mode = Objects.requireNonNull(mode, "mode");
+    public Builder set(String name, String value) {
+      values.put(Objects.requireNonNull(name, "name"), Objects.requireNonNull(value, "value"));
       return this;
     }
 
     /**
-     * Sets whether the messages of a queue are processed in their order.
+     * Sets an option that is a time, for example {@code consume_timeout_ms}.
      *
-     * @param order default {@link ConsumeOrder#CONCURRENT}
+     * @param name the name, as for {@link #set(String, String)}
+     * @param value the time, in whole milliseconds
      */
-    public Builder order(ConsumeOrder order) {
-      this.order = Objects.requireNonNull(order, "order");
-      return this;
+    public Builder set(String name, Duration value) {
+      return set(name, value.toMillis() + "ms");
+    }
+
+    private Builder set(String name, Object value) {
+      return set(name, Objects.requireNonNull(value, name).toString());
     }
 
     /** Begins with the first message of a queue, if the group has no offset for it yet. */
     public Builder startFromFirst() {
-      start = START_FIRST;
-      return this;
+      return set("start_from", "first");
     }
 
     /**
@@ -127,8 +120,7 @@ public final class ConsumerOptions {
      * there.
      */
     public Builder startFromLast() {
-      start = START_LAST;
-      return this;
+      return set("start_from", "last");
     }
 
     /**
@@ -138,52 +130,7 @@ public final class ConsumerOptions {
      * @param time the time; the store's times have milliseconds
      */
     public Builder startFrom(Instant time) {
-      startTimeMs = TimeBoundary.LOWER.millisecond(time);
-      start = START_TIME;
-      return this;
-    }
-
-    /**
-     * Sets how many messages of one queue the consumer can have in hand. A message is in hand from
-     * the poll until it is acknowledged, sent back, or its time runs out.
-     *
-     * @param messages at least 1; default 1000
-     */
-    public Builder maxInHand(int messages) {
-      maxInHand = messages;
-      return this;
-    }
-
-    /**
-     * Sets how many messages the consumer can have in hand in all its queues together.
-     *
-     * @param messages at least 0; 0 for no limit, which is the default
-     */
-    public Builder maxInFlight(int messages) {
-      maxInFlight = messages;
-      return this;
-    }
-
-    /**
-     * Sets how many messages the consumer gets in any second at most. It gets the others later.
-     *
-     * @param messages at least 0; 0 for no limit, which is the default
-     */
-    public Builder maxPerSecond(int messages) {
-      maxPerSecond = messages;
-      return this;
-    }
-
-    /**
-     * Sets how long the consumer can have a message in hand. Then the group gets the message again.
-     * If a {@link MessageListener} has it, it counts as failed. A listener with {@link
-     * ConsumeOrder#ORDERLY} has no limit.
-     *
-     * @param timeoutMs milliseconds; 0 for no limit; default 900000 (15 minutes)
-     */
-    public Builder consumeTimeoutMs(long timeoutMs) {
-      consumeTimeoutMs = timeoutMs;
-      return this;
+      return set("start_from", TimeBoundary.LOWER.millisecond(time));
     }
 
     /**
@@ -196,18 +143,6 @@ public final class ConsumerOptions {
     }
 
     /**
-     * Sets how often the group gets a failed message again before it goes to the dead-letter topic,
-     * {@code %DLQ%} followed by the group's name.
-     *
-     * @param times at least 0; -1 for 16, or with {@link ConsumeOrder#ORDERLY} for no limit;
-     *     default 16
-     */
-    public Builder maxReconsumeTimes(int times) {
-      maxReconsumeTimes = times;
-      return this;
-    }
-
-    /**
      * Sets how long a message waits before each retry. With {@link ConsumeOrder#ORDERLY}, its queue
      * pauses for so long.
      *
@@ -216,18 +151,11 @@ public final class ConsumerOptions {
      *     delays are those of RocketMQ, from 10 seconds to 2 hours
      */
     public Builder retryDelays(Duration... delays) {
-      retryDelays = List.of(delays);
-      return this;
-    }
-
-    /**
-     * Sets how long a queue pauses after a message has failed, with {@link ConsumeOrder#ORDERLY}.
-     *
-     * @param pauseMs milliseconds, at least 0; default 1000
-     */
-    public Builder suspendQueueMs(long pauseMs) {
-      suspendQueueMs = pauseMs;
-      return this;
+      return set(
+          "retry_delays",
+          Arrays.stream(delays)
+              .map(delay -> delay.toMillis() + "ms")
+              .collect(Collectors.joining(",")));
     }
 
     /**
@@ -253,13 +181,8 @@ public final class ConsumerOptions {
       Wire.Writer writer = new Wire.Writer();
       writer.putText(group).putInt(subscriptions.size());
       subscriptions.forEach((topic, filter) -> filter.write(writer.putText(topic)));
-      writer.putInt(mode == ConsumeMode.CLUSTERING ? 0 : 1);
-      writer.putInt(order == ConsumeOrder.CONCURRENT ? 0 : 1);
-      writer.putInt(start).putLong(startTimeMs);
-      writer.putInt(maxInHand).putLong(consumeTimeoutMs);
-      writer.putInt(maxReconsumeTimes).putLong(suspendQueueMs);
-      writer.putInt(maxInFlight).putInt(maxPerSecond).putInt(retryDelays.size());
-      retryDelays.forEach(delay -> writer.putLong(delay.toMillis()));
+      writer.putInt(values.size());
+      values.forEach((name, value) -> writer.putText(name).putText(value));
       return writer.toBytes();
     }
 
@@ -267,7 +190,84 @@ public final class ConsumerOptions {
     public String toString() {
       return String.format(
           "ConsumerOptions[group=%s, subscriptions=%s, mode=%s, order=%s]",
-          group, subscriptions, mode, order);
+          group,
+          subscriptions,
+          nameOfMode("mode", ConsumeMode.CLUSTERING),
+          nameOfMode("order", ConsumeOrder.CONCURRENT));
+    }
+
+    private String nameOfMode(String option, Enum<?> unset) {
+      return values.getOrDefault(option, unset.name()).trim().toUpperCase(Locale.ROOT);
+    }
+
+    // The rest is written by `make generated`.
+
+    /**
+     * Which consumers of the group get a message: one of them ({@code clustering}), or all ({@code
+     * broadcasting}). With {@code broadcasting} the store keeps no queue offsets, and does not
+     * retry. Clustering or broadcasting; default clustering.
+     */
+    public Builder mode(ConsumeMode value) {
+      return set("mode", value);
+    }
+
+    /**
+     * Whether the consumer gets several messages of one queue at the same time. With {@code
+     * orderly} it gets the next ones only when the last ones are acknowledged. Concurrent or
+     * orderly; default concurrent.
+     */
+    public Builder order(ConsumeOrder value) {
+      return set("order", value);
+    }
+
+    /**
+     * How many unacknowledged messages of one queue the consumer can have. At least 1; default
+     * 1000.
+     */
+    public Builder maxInHand(int value) {
+      return set("max_in_hand", value);
+    }
+
+    /**
+     * How many unacknowledged messages the consumer can have in all its queues together. The
+     * threads of a listener share this limit. 0 means no limit. Default 0.
+     */
+    public Builder maxInFlight(int value) {
+      return set("max_in_flight", value);
+    }
+
+    /**
+     * How many messages the consumer gets in any second at most. It gets the others later. 0 means
+     * no limit. Default 0.
+     */
+    public Builder maxPerSecond(int value) {
+      return set("max_per_second", value);
+    }
+
+    /**
+     * The visibility timeout: how long a message can stay unacknowledged. Then the group gets it
+     * again at once. For a listener this counts as a failed attempt; an {@code orderly} listener
+     * has no limit. 0 means no limit. Default 900000 ms.
+     */
+    public Builder consumeTimeoutMs(long value) {
+      return set("consume_timeout_ms", value);
+    }
+
+    /**
+     * How many retries a message gets before it goes to the dead-letter topic, {@code %DLQ%}
+     * followed by the group's name. -1 means 16, and with {@code orderly} no limit. -1 or more;
+     * default 16.
+     */
+    public Builder maxReconsumeTimes(int value) {
+      return set("max_reconsume_times", value);
+    }
+
+    /**
+     * How long an {@code orderly} queue pauses before a retry, if there are no {@code
+     * retry_delays}. At most 100 years; default 1000 ms.
+     */
+    public Builder suspendQueueMs(long value) {
+      return set("suspend_queue_ms", value);
     }
   }
 }

@@ -358,6 +358,29 @@ class GroupTest extends StoreTestCase {
   }
 
   @Test
+  void optionsAreSetByName() {
+    try (CairnStore store = openSmall()) {
+      fill(store, 1, 0, 3);
+      ConsumerOptions options =
+          first("g")
+              .maxInHand(1)
+              .set("max_in_hand", "2")
+              .set("mode", "broadcasting")
+              .set("consume_timeout_ms", Duration.ofDays(1))
+              .retryDelays()
+              .build();
+      assertTrue(options.toString().contains("mode=BROADCASTING"), options.toString());
+      try (Consumer consumer = store.groups().consumer(options)) {
+        assertEquals(2, consumer.poll(8, LONG).size(), "the last value counts");
+      }
+      for (String name : List.of("no_such", "order", "max_in_hand", "retry_delays")) {
+        ConsumerOptions wrong = first("h").set(name, "0").build();
+        refused(Status.INVALID_ARGUMENT, () -> store.groups().consumer(wrong));
+      }
+    }
+  }
+
+  @Test
   void aDeliveryGetsAnotherVisibilityTimeout() {
     ConsumerOptions options = first("g").consumeTimeout(NEVER).build();
     try (CairnStore store = openPrompt();
