@@ -282,10 +282,12 @@ fmt:
 	$(CARGO) fmt --manifest-path tests/loom/Cargo.toml
 	$(CARGO) fmt --manifest-path fuzz/Cargo.toml --all
 
-# Writes the lists of options, statuses and read outcomes in all languages. They come from
-# core/src/options/mod.rs and core/src/types/status.rs.
+# Writes the lists of options, statuses and read outcomes in all languages, and Native.java. They
+# come from core/src/options/mod.rs, core/src/delivery/group/options.rs, core/src/types/status.rs
+# and java/native/src/natives.rs.
 generated: header
 	BLESS=1 $(CARGO) test $(all) --test generated --test abi
+	BLESS=1 $(CARGO) test $(all) --lib natives::generated
 	python/run-tests.sh build debug
 	target/venv/bin/python python/stub.py
 

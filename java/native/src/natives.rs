@@ -3,6 +3,8 @@
 //! `JNI_OnLoad` registers only the methods that `NativeLoader` needs to compare the ABI versions.
 //! If they are equal, `NativeLoader` registers the others. The virtual machine then checks each
 //! name and signature against `io.cairnlog.Native`.
+//!
+//! `make generated` writes that class from the table, with the ABI version.
 #![allow(
     unsafe_code,
     reason = "the library's entry point, and the promise that longs in signatures are handles"
@@ -34,9 +36,43 @@ use crate::store::*;
 use crate::transactions::*;
 use crate::values::{byte_array, milliseconds, physical_offset};
 
-/// Must change with every change of a native method or a format. `NativeLoader.ABI_VERSION` must be
-/// equal.
-const ABI_VERSION: jint = 12;
+#[cfg(test)]
+mod generated;
+
+/// Count this up when the bytes of a request or result change, or the meaning of an argument. A new
+/// method or a changed signature changes [`ABI_VERSION`] without it.
+const FORMAT_VERSION: u32 = 13;
+
+/// The library and the Java package fit each other only if they have the same number.
+const ABI_VERSION: jint = abi_version_of(FORMAT_VERSION, NATIVES);
+
+/// A row of the table.
+struct Entry {
+    method: NativeMethod<'static>,
+    /// The name, the arguments and the result, as the table has them.
+    signature: &'static str,
+}
+
+/// Hashes the version of the formats and all signatures with FNV-1a, to a number of 0 or more.
+/// Skips white space, because `stringify!` places it differently in different compilers.
+const fn abi_version_of(format_version: u32, entries: &[Entry]) -> jint {
+    const fn add(hash: u32, value: u32) -> u32 {
+        (hash ^ value).wrapping_mul(0x0100_0193)
+    }
+    let mut hash = add(0x811c_9dc5, format_version);
+    let mut entries = entries;
+    while let [entry, later @ ..] = entries {
+        let mut bytes = entry.signature.as_bytes();
+        while let [byte, rest @ ..] = bytes {
+            if !byte.is_ascii_whitespace() {
+                hash = add(hash, *byte as u32);
+            }
+            bytes = rest;
+        }
+        entries = later;
+    }
+    hash.cast_signed() & jint::MAX
+}
 
 /// A static native method whose errors become exceptions. The types of handles are `long` in Java.
 /// `unsafe` states that Java passes only handles of existing objects.
@@ -56,19 +92,22 @@ macro_rules! native {
         native! { $name($($arg: $type),*) $(-> $out)? }
     }};
     ($($signature:tt)*) => {
-        jni::native_method! {
-            error_policy = CairnErrorPolicy,
-            type_map = {
-                unsafe StoreHandle => long,
-                unsafe QueueHandle => long,
-                unsafe TailHandle => long,
-                unsafe ConsumerHandle => long,
-                unsafe CheckerHandle => long,
-                unsafe BatchHandle => long,
-                unsafe PinHandle => long,
-                unsafe ScratchAddress => long,
+        Entry {
+            signature: stringify!($($signature)*),
+            method: jni::native_method! {
+                error_policy = CairnErrorPolicy,
+                type_map = {
+                    unsafe StoreHandle => long,
+                    unsafe QueueHandle => long,
+                    unsafe TailHandle => long,
+                    unsafe ConsumerHandle => long,
+                    unsafe CheckerHandle => long,
+                    unsafe BatchHandle => long,
+                    unsafe PinHandle => long,
+                    unsafe ScratchAddress => long,
+                },
+                static fn $($signature)*
             },
-            static fn $($signature)*
         }
     };
 }
@@ -77,23 +116,26 @@ macro_rules! native {
 /// throw, so it runs without an environment. See [`boundary::without_env`].
 macro_rules! hot_native {
     ($($signature:tt)*) => {
-        jni::native_method! {
-            type_map = {
-                unsafe StoreHandle => long,
-                unsafe QueueHandle => long,
-                unsafe ScratchAddress => long,
+        Entry {
+            signature: stringify!($($signature)*),
+            method: jni::native_method! {
+                type_map = {
+                    unsafe StoreHandle => long,
+                    unsafe QueueHandle => long,
+                    unsafe ScratchAddress => long,
+                },
+                static raw fn $($signature)*
             },
-            static raw fn $($signature)*
         }
     };
 }
 
 /// The methods that `NativeLoader` needs before it knows that the ABI versions are equal.
-const LOADER_NATIVES: &[NativeMethod] =
+const LOADER_NATIVES: &[Entry] =
     &[native! { abi_version() -> jint { ABI_VERSION } }, native! { register_natives() }];
 
-/// All other methods, in the order of `io.cairnlog.Native`.
-const NATIVES: &[NativeMethod] = &[
+/// The methods of `io.cairnlog.Native`. After a change, run `make generated`.
+const NATIVES: &[Entry] = &[
     native! {
         store_open(request: jbyte[], listener: io.cairnlog.RecoveryProgressListener) -> jlong
     },
@@ -324,16 +366,20 @@ pub(crate) unsafe extern "system" fn JNI_OnLoad(
     }
 }
 
+fn methods(entries: &[Entry]) -> Vec<NativeMethod<'static>> {
+    entries.iter().map(|entry| entry.method).collect()
+}
+
 fn register_loader(env: &mut Env<'_>) -> jni::errors::Result<()> {
     let loader = env.find_class(jni_str!("io/cairnlog/NativeLoader"))?;
     // SAFETY: `native!` makes the function of each entry match its signature.
-    unsafe { env.register_native_methods(loader, LOADER_NATIVES) }
+    unsafe { env.register_native_methods(loader, &methods(LOADER_NATIVES)) }
 }
 
 fn register_natives<'local>(env: &mut Env<'local>, _class: JClass<'local>) -> Outcome<()> {
     let natives = env.find_class(jni_str!("io/cairnlog/Native"))?;
     // SAFETY: `native!` makes the function of each entry match its signature.
-    unsafe { env.register_native_methods(natives, NATIVES) }?;
+    unsafe { env.register_native_methods(natives, &methods(NATIVES)) }?;
     diagnostics::install();
     Ok(())
 }

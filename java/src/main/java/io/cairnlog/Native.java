@@ -1,9 +1,11 @@
+// `make generated` writes this file from the table in java/native/src/natives.rs.
 package io.cairnlog;
 
-import java.nio.ByteBuffer;
-
-/** The native methods of the engine. natives.rs registers them, and has them in the same order. */
+/** The native methods of the engine. */
 final class Native {
+  /** A hash of these methods and the version of their formats. The library must have the same. */
+  static final int ABI_VERSION = 950296488;
+
   private Native() {}
 
   static native long storeOpen(byte[] request, RecoveryProgressListener listener);
@@ -150,8 +152,6 @@ final class Native {
 
   static native boolean consumerExtend(long consumer, long batch, int index, long timeMs);
 
-  static native void batchNoteError(long batch, int index, byte[] text);
-
   static native void consumerRetryAllLater(long consumer, long batch);
 
   static native boolean consumerSeek(long consumer, byte[] topic, int queueId, long offset);
@@ -181,15 +181,17 @@ final class Native {
 
   static native byte[] batchDeliveryId(long batch, int index);
 
+  static native void batchNoteError(long batch, int index, byte[] error);
+
   static native long batchPin(long batch, int index);
 
   static native void batchRelease(long batch);
 
-  static native ByteBuffer pinBuffer(long pin);
+  static native java.nio.ByteBuffer pinBuffer(long pin);
 
   static native void pinRelease(long pin);
 
-  static native long scratchAddress(ByteBuffer scratch);
+  static native long scratchAddress(java.nio.ByteBuffer scratch);
 
   static native byte[] awaitCompletions();
 

@@ -39,9 +39,6 @@ final class NativeLoader {
   /** The library file to load instead of searching. */
   static final String PATH_PROPERTY = "io.cairnlog.library.path";
 
-  /** Must change with every change of a native method or a format, here and in natives.rs. */
-  static final int ABI_VERSION = 12;
-
   private static final String LIBRARY = "cairnlog_jni";
   private static final Set<PosixFilePermission> OWNER_ONLY =
       PosixFilePermissions.fromString("rwx------");
@@ -103,10 +100,10 @@ final class NativeLoader {
 
   private static boolean checkAbi(String place, List<String> tried) {
     int found = abiVersion();
-    if (found == ABI_VERSION) {
+    if (found == Native.ABI_VERSION) {
       return true;
     }
-    tried.add(place + " (its ABI number is " + found + ", expected " + ABI_VERSION + ")");
+    tried.add(place + " (its ABI number is " + found + ", expected " + Native.ABI_VERSION + ")");
     return false;
   }
 
