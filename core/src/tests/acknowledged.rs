@@ -97,10 +97,7 @@ fn it_survives_far_from_the_first_message_in_hand() {
         assert!(consumer.acknowledge(one));
     }
     assert_eq!(offset_of(&first[0]), 0);
-    // Between two writes of the file, 16,000 messages after the first one are kept.
-    let left = rest(&scene.copy().open().unwrap());
-    assert_eq!(left[0], 0);
-    assert!((16_000..17_000).contains(&left[1]), "{}", left[1]);
+    assert_eq!(rest(&scene.copy().open().unwrap()), [0]);
     consumer.commit().unwrap();
     assert_eq!(rest(&scene.copy().open().unwrap()), [0]);
 }

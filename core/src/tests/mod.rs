@@ -23,6 +23,7 @@ mod index;
 mod lag;
 mod letter_case;
 mod limits;
+mod long_jobs;
 mod many;
 mod many_queues;
 mod next_offsets;

@@ -25,9 +25,6 @@ pub(super) type InterestId = usize;
 /// While this many ranges wait for other members, no member reads new messages. A range takes about
 /// 100 bytes.
 const MAX_WAITING: usize = if cfg!(test) { 100 } else { 100_000 };
-/// The most runs of done messages that are saved for a queue. The messages after them come again
-/// after a restart.
-const MAX_SAVED: usize = 10_000;
 
 /// How far a group has come with a queue.
 #[derive(Debug, Default)]
@@ -137,7 +134,7 @@ impl Position {
         open.sort_unstable();
         let mut from = self.committed();
         let mut done = Vec::new();
-        for (start, end) in open.into_iter().chain([(self.next, self.next)]).take(MAX_SAVED) {
+        for (start, end) in open.into_iter().chain([(self.next, self.next)]) {
             if start > from {
                 done.push((from, start));
             }

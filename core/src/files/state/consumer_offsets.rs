@@ -34,6 +34,9 @@ const SEPARATOR: char = '@';
 /// Up to this number of topics of groups, the file is written whole for each new group. So RocketMQ
 /// finds the group there at once.
 const MAX_WRITTEN_AT_ONCE: usize = 200;
+/// The most runs of done messages in the file, for all groups together. A run takes three of the
+/// values that the file can have. The messages of further runs are redelivered after a restart.
+const MAX_SAVED_RUNS: usize = 1_000_000;
 const MAX_GROUP_BYTES: usize = 255;
 
 /// The queue offsets that groups have committed, from `config/consumerOffset.json`. Any thread can
@@ -102,6 +105,29 @@ fn joined(mut runs: Vec<(u64, u64)>, within: Range<u64>) -> Vec<(u64, u64)> {
         }
     }
     joined
+}
+
+/// The lists of all queues as JSON, with at most `most` items together. Only the longest lists lose
+/// items, at their ends.
+fn first_of_each<T: Copy + Into<Value>>(lists: &ByQueue<(u64, T)>, most: usize) -> Value {
+    let mut lengths: Vec<_> = lists.values().flat_map(BTreeMap::values).map(Vec::len).collect();
+    lengths.sort_unstable();
+    let (mut room, mut longest) = (most, 0);
+    for (index, length) in lengths.iter().enumerate() {
+        let kept = (*length).min(room / (lengths.len() - index));
+        (room, longest) = (room - kept, kept);
+        if kept < *length {
+            break;
+        }
+    }
+    let pair = |(first, second): &(u64, T)| Value::Array(vec![(*first).into(), (*second).into()]);
+    let list = |(id, list): (&i32, &Vec<_>)| {
+        (id.to_string(), list.iter().take(longest).map(pair).collect::<Value>())
+    };
+    lists
+        .iter()
+        .map(|(key, queues)| (key.clone(), queues.iter().map(list).collect::<Value>()))
+        .collect()
 }
 
 impl Content for OffsetTable {
@@ -177,7 +203,7 @@ impl Content for OffsetTable {
             notes.insert(MIXED.to_owned(), serde_json::json!(self.mixed));
         }
         if !self.done.is_empty() {
-            notes.insert(DONE.to_owned(), serde_json::json!(self.done));
+            notes.insert(DONE.to_owned(), first_of_each(&self.done, MAX_SAVED_RUNS));
         }
         if !notes.is_empty() {
             fields.insert(NOTES.to_owned(), notes.into());
@@ -187,7 +213,7 @@ impl Content for OffsetTable {
     fn take_in(&mut self, left: Left) {
         let mut done: Vec<_> = left.done.into_iter().map(|run| (run.start, run.end)).collect();
         let known = self.done.get(&left.key).and_then(|queues| queues.get(&left.queue_id));
-        // Messages far from the offset are only in the file.
+        // The file also has skipped messages, and those that earlier processes were done with.
         done.extend(known.filter(|_| !left.was_set).into_iter().flatten());
         let offset = QueueOffset::new(left.offset).to_i64();
         if !left.processes.is_empty() {
@@ -211,8 +237,10 @@ impl Content for OffsetTable {
     }
 }
 
-/// Messages by key and queue, as pairs of the first one and the one after the last.
-type Done = BTreeMap<String, BTreeMap<i32, Vec<(u64, u64)>>>;
+/// Lists by key and queue.
+type ByQueue<T> = BTreeMap<String, BTreeMap<i32, Vec<T>>>;
+/// Messages, as pairs of the first one and the one after the last.
+type Done = ByQueue<(u64, u64)>;
 
 fn key_of(group: &str, topic: &str) -> String {
     format!("{topic}{SEPARATOR}{group}")
@@ -299,9 +327,12 @@ impl ConsumerOffsets {
     #[doc(hidden)]
     #[must_use]
     pub fn is_done(&self, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) -> bool {
-        let has_it = |(start, end): (u64, u64)| (start..end).contains(&offset.get());
-        self.get(group, topic, queue_id).is_some_and(|next| offset < next)
-            || self.done(group, topic, queue_id).into_iter().any(has_it)
+        let has_it = |(start, end): &(u64, u64)| (*start..*end).contains(&offset.get());
+        let is_in_run = |table: &OffsetTable| {
+            let runs = table.done.get(&key_of(group, topic)).and_then(|all| all.get(&queue_id));
+            runs.is_some_and(|runs| runs.iter().any(has_it))
+        };
+        self.get(group, topic, queue_id).is_some_and(|next| offset < next) || self.0.read(is_in_run)
     }
 
     /// The messages after the offset of a group that are done, too.
@@ -476,5 +507,21 @@ impl LiveOffsets {
     /// Removes the file. Call this when `consumerOffset.json` has everything.
     pub(crate) fn remove(&self) {
         self.0.remove();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_longest_lists_are_cut_to_fit_the_file() {
+        let queues =
+            BTreeMap::from([9, 1, 6].map(|length| (length, vec![(1, 2); length as usize])));
+        let lists: Done = BTreeMap::from([("t@g".to_owned(), queues)]);
+        for (most, expected) in [(16, [1, 6, 9]), (15, [1, 6, 8]), (8, [1, 3, 3])] {
+            let saved: Done = serde_json::from_value(first_of_each(&lists, most)).unwrap();
+            assert!(saved["t@g"].values().map(Vec::len).eq(expected), "{most}: {saved:?}");
+        }
     }
 }

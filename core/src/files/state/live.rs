@@ -8,12 +8,16 @@
 //! another program has changed that file since, its positions count, and these do not.
 //!
 //! The file consists of words of eight bytes, in the order of the machine. The head is followed by
-//! blocks. The first word of a block is stored last, and has its length in words. There are two
+//! blocks. The first word of a block is stored last, and has its length in words. There are three
 //! kinds:
 //!
 //! - A *position* has the key `topic@group`, the queue id, and the offset where the group goes on.
 //!   It ends with the processes that consume the queue, for people who look at the store.
 //! - A *done block* belongs to a position. It has the messages after that offset that are done.
+//! - An *extra block* also belongs to a position. It has messages that are done and too far from
+//!   the offset for the done block.
+
+mod extra;
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -23,6 +27,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use self::extra::Extras;
 use super::beside;
 use crate::sys::crc;
 use crate::sys::disk::{Access, Disk, IfExists};
@@ -48,7 +53,7 @@ const DONE_AT: usize = 4;
 const KEY_AT: usize = 5;
 /// The words after the key. Each has the id of a process, or zero.
 const PROCESS_WORDS: usize = 8;
-/// Set in the first word of a position, and not in that of a done block.
+/// Set in the first word of a position, and not in that of another block.
 const IS_POSITION: u64 = 1 << 63;
 
 /// Each further word of a done block has the bits of 32 messages. Above them is the number of the
@@ -77,6 +82,8 @@ struct Table {
     used: usize,
     /// Where the positions are, by key and queue id.
     places: HashMap<String, HashMap<i32, usize>>,
+    /// Where the extra blocks are, by the place of their position.
+    extras: HashMap<usize, Vec<usize>>,
     /// Whether there is no room for more. Also after the store was closed.
     is_full: bool,
 }
@@ -88,6 +95,7 @@ pub(crate) struct LivePosition {
     position: Block,
     /// Made when a message is done before an earlier one.
     done: Option<Block>,
+    extras: Extras,
 }
 
 #[derive(Debug)]
@@ -105,6 +113,15 @@ impl Block {
     #[inline]
     fn set(&self, at: usize, value: u64) {
         self.words.store(self.place + at, value);
+    }
+
+    /// Sets the bit of a message in the ring of so many words that begins at `start`.
+    #[inline]
+    fn mark(&self, start: usize, words: u64, message: u64) {
+        let (at, lap) = ring_place(message / BITS, words);
+        let word = self.get(start + at);
+        let others = if word >> BITS == lap { word } else { lap << BITS };
+        self.set(start + at, others | 1 << (message % BITS));
     }
 }
 
@@ -136,7 +153,8 @@ impl LivePositions {
         let (disk, path) = (Arc::clone(disk), beside(path, SUFFIX));
         disk.remove(&path).if_exists()?;
         let (head, places, used) = ([0; HEAD_WORDS], HashMap::new(), HEAD_WORDS);
-        let mut table = Table { disk, path, head, words: None, used, places, is_full: false };
+        let (words, extras) = (None, HashMap::new());
+        let mut table = Table { disk, path, head, words, used, places, extras, is_full: false };
         MARKS_AT.iter().for_each(|at| table.set_head(*at, mark));
         table.set_head(BOOT_AT, boot_id);
         table.set_head(MAGIC_AT, MAGIC);
@@ -164,8 +182,11 @@ impl LivePositions {
         let place = known.or_else(|| table.add(key, queue_id))?;
         let position = Block { words: table.words.clone()?, place };
         let done = usize::try_from(position.get(DONE_AT)).ok().filter(|place| *place > 0);
-        let done = done.map(|place| Block { words: Arc::clone(&position.words), place });
-        Some(LivePosition { positions: Arc::clone(self), position, done })
+        let block = |place| Block { words: Arc::clone(&position.words), place };
+        let done = done.map(block);
+        let extras =
+            Extras::new(table.extras.get(&place).into_iter().flatten().copied().map(block));
+        Some(LivePosition { positions: Arc::clone(self), position, done, extras })
     }
 
     /// Forgets the positions with keys for which `is_gone` returns true.
@@ -278,36 +299,65 @@ impl LivePosition {
         if let Some(done) = &self.done {
             (1..DONE_WORDS).for_each(|at| done.set(at, 0));
         }
+        self.extras.clear();
         self.position.set(WAS_SET_AT, 1);
         self.store(offset);
     }
 
     /// Stores that messages are done, although the group goes on at `offset`, which is before them.
-    /// Messages that are too far from there are left out.
+    /// Messages that are too far from there for the largest ring are left out.
     pub(crate) fn store_done(&mut self, offset: u64, done: Range<u64>) {
         if self.done.is_none() {
             self.done = self.add_done();
         }
-        let Some(block) = &self.done else { return };
-        for message in done.take_while(|message| message / BITS < offset / BITS + RING_WORDS) {
-            let (at, lap) = ring_place(message / BITS);
-            let word = block.get(at);
-            let others = if word >> BITS == lap { word } else { lap << BITS };
-            block.set(at, others | 1 << (message % BITS));
+        for message in done {
+            if message / BITS >= offset / BITS + RING_WORDS {
+                self.store_far(offset, message);
+            } else if let Some(block) = &self.done {
+                block.mark(1, RING_WORDS, message);
+            }
         }
     }
 
     fn add_done(&self) -> Option<Block> {
-        let block = self.positions.table.lock().reserve(DONE_WORDS)?;
+        // Keep the lock, because a reader finds no later block until this one has its length.
+        let mut table = self.positions.table.lock();
+        let block = table.reserve(DONE_WORDS)?;
         block.set(0, DONE_WORDS as u64);
         self.position.set(DONE_AT, block.place as u64);
         Some(block)
     }
 }
 
-/// Where the ring has the bits of 32 messages, and the number of their lap.
-fn ring_place(number: u64) -> (usize, u64) {
-    (1 + (number % RING_WORDS) as usize, number / RING_WORDS + 1)
+/// Where a ring has the bits of 32 messages, and the number of their lap. `words` is a power of 2.
+#[inline]
+fn ring_place(number: u64, words: u64) -> (usize, u64) {
+    ((number & (words - 1)) as usize, (number >> words.trailing_zeros()) + 1)
+}
+
+/// The messages after `offset` that are done, from the ring of so many words at `start`.
+fn done_in(
+    word: impl Fn(usize) -> u64,
+    (start, words): (usize, u64),
+    offset: u64,
+) -> Vec<Range<u64>> {
+    let mut done: Vec<Range<u64>> = Vec::new();
+    for number in offset / BITS..offset / BITS + words {
+        let (at, lap) = ring_place(number, words);
+        let found = word(start + at);
+        if found >> BITS != lap {
+            continue;
+        }
+        for message in (0..BITS).filter(|bit| found >> bit & 1 == 1).map(|bit| number * BITS + bit)
+        {
+            match done.last_mut() {
+                _ if message <= offset => {}
+                Some(last) if last.end == message => last.end += 1,
+                _ => done.push(message..message + 1),
+            }
+        }
+    }
+    done
 }
 
 /// Reads the positions that another process has stored for a content of the state file at `path`.
@@ -328,39 +378,39 @@ pub(super) fn left_for(
         tracing::info!(path = %path.display(), "another program has changed the file");
         return Ok(Vec::new());
     }
-    let mut left = Vec::new();
+    let (mut positions, mut extras) = (Vec::new(), HashMap::<u64, Vec<usize>>::new());
     let mut place = HEAD_WORDS;
     while word(place) != 0 {
         if word(place) & IS_POSITION != 0 {
-            left.extend(position_at(&bytes, word, place));
+            positions.push(place);
+        } else if word(place) != DONE_WORDS as u64 {
+            extras.entry(word(place + extra::OWNER_AT)).or_default().push(place);
         }
         let length = (word(place) & !IS_POSITION).clamp(1, MAX_BYTES as u64);
         place += length as usize;
     }
-    Ok(left)
+    let left = |place: usize| {
+        position_at(&bytes, word, place, &extras.remove(&(place as u64)).unwrap_or_default())
+    };
+    Ok(positions.into_iter().filter_map(left).collect())
 }
 
-/// The position at a place. `None` if the group has lost it.
-fn position_at(bytes: &[u8], word: impl Fn(usize) -> u64, place: usize) -> Option<Left> {
+/// The position at a place, with its extra blocks. `None` if the group has lost it.
+fn position_at(
+    bytes: &[u8],
+    word: impl Fn(usize) -> u64 + Copy,
+    place: usize,
+    extras: &[usize],
+) -> Option<Left> {
     let offset = word(place + OFFSET_AT).checked_sub(1)?;
     let queue = word(place + QUEUE_AT);
     let (start, length) = ((place + KEY_AT) * 8, (queue & u64::from(u32::MAX)) as usize);
     let key = std::str::from_utf8(bytes.get(start..start + length)?).ok()?.to_owned();
-    let mut done: Vec<Range<u64>> = Vec::new();
-    let ring = usize::try_from(word(place + DONE_AT)).ok().filter(|ring| *ring > 0);
-    let numbers = ring.map(|_| offset / BITS..offset / BITS + RING_WORDS).unwrap_or_default();
-    for number in numbers {
-        let (at, lap) = ring_place(number);
-        let found = word(ring.unwrap_or_default() + at);
-        let is_done = |bit: &u64| found >> BITS == lap && found >> bit & 1 == 1;
-        for message in (0..BITS).filter(is_done).map(|bit| number * BITS + bit) {
-            match done.last_mut() {
-                _ if message <= offset => {}
-                Some(last) if last.end == message => last.end += 1,
-                _ => done.push(message..message + 1),
-            }
-        }
-    }
+    let near = usize::try_from(word(place + DONE_AT)).ok().filter(|at| (1..MAX_BYTES).contains(at));
+    let far = extras.iter().filter_map(|place| extra::ring_at(word, *place));
+    let rings = near.map(|place| (place + 1, RING_WORDS)).into_iter().chain(far);
+    let mut done = rings.flat_map(|ring| done_in(word, ring, offset)).collect();
+    extra::unite(&mut done);
     let queue_id = ((queue >> 32) as u32).cast_signed();
     let after_key = KEY_AT + length.div_ceil(8)..(word(place) & !IS_POSITION) as usize;
     let processes = after_key.take(PROCESS_WORDS).map(|at| word(place + at) as u32);
@@ -396,7 +446,7 @@ mod tests {
         let last = (5 * ring - 1) / 1000 * 1000;
         let found = left().into_iter().find(|left| left.key == "t@g").unwrap();
         assert_eq!((found.queue_id, found.offset, found.was_set), (3, last, false));
-        let near = |next: u64| next + ring - 40..(next / BITS + RING_WORDS) * BITS;
+        let near = |next: u64| next + ring - 40..next + 2 * ring;
         let done = (0..=last).step_by(1000).flat_map(|next| (next + 1..next + 3).chain(near(next)));
         let done: BTreeSet<u64> = done.filter(|message| *message > last).collect();
         assert!(found.done.into_iter().flatten().eq(done));

@@ -1,0 +1,173 @@
+//! The blocks that only some positions need. Each has its kind and the place of its position.
+//!
+//! Older versions skip these blocks by their length, and then redeliver more messages. No extra
+//! block has the length of a done block, which has no word for a kind.
+
+use std::ops::Range;
+
+use super::{BITS, Block, LivePosition, MAX_BYTES, RING_WORDS};
+
+/// The words of an extra block, after its length.
+const KIND_AT: usize = 1;
+pub(super) const OWNER_AT: usize = 2;
+const CONTENT_AT: usize = 3;
+
+/// The kind of a ring that is like that of a done block, but larger.
+const LARGE_RING: u64 = 1;
+/// The words of each large ring. The last one reaches 67,108,864 messages, and takes 16 MiB.
+const LARGE_RING_WORDS: [u64; 4] =
+    [RING_WORDS << 3, RING_WORDS << 6, RING_WORDS << 9, RING_WORDS << 12];
+
+/// Extra blocks end before this word, so that they leave room for the positions of other groups.
+const MAX_END: usize = MAX_BYTES / 8 / 2;
+
+/// The extra blocks of a position.
+#[derive(Debug, Default)]
+pub(super) struct Extras {
+    rings: Vec<Block>,
+}
+
+impl Extras {
+    pub(super) fn new(blocks: impl Iterator<Item = Block>) -> Self {
+        Self { rings: blocks.filter(|block| block.get(KIND_AT) == LARGE_RING).collect() }
+    }
+
+    pub(super) fn clear(&self) {
+        for ring in &self.rings {
+            // Most words are zero. Storing them would make the system write their pages.
+            let used = (CONTENT_AT..ring.get(0) as usize).filter(|at| ring.get(*at) != 0);
+            used.for_each(|at| ring.set(at, 0));
+        }
+    }
+}
+
+impl LivePosition {
+    /// Stores that a message is done, in the smallest large ring that reaches it from `offset`.
+    /// Leaves it out if no ring does, or if there is no room for the ring.
+    #[inline(never)]
+    pub(super) fn store_far(&mut self, offset: u64, message: u64) {
+        let reaches = |words: &u64| message / BITS < offset / BITS + words;
+        let Some(words) = LARGE_RING_WORDS.into_iter().find(reaches) else { return };
+        let length = CONTENT_AT + words as usize;
+        if let Some(ring) = self.extras.rings.iter().find(|ring| ring.get(0) == length as u64) {
+            ring.mark(CONTENT_AT, words, message);
+        } else if let Some(ring) =
+            self.add_extra(LARGE_RING, length, |ring| ring.mark(CONTENT_AT, words, message))
+        {
+            self.extras.rings.push(ring);
+        }
+    }
+
+    /// Adds a block. A reader finds it only after `fill` has stored its content.
+    fn add_extra(&self, kind: u64, length: usize, fill: impl FnOnce(&Block)) -> Option<Block> {
+        let mut table = self.positions.table.lock();
+        if table.used + length > MAX_END {
+            return None;
+        }
+        let block = table.reserve(length)?;
+        block.set(KIND_AT, kind);
+        block.set(OWNER_AT, self.position.place as u64);
+        fill(&block);
+        block.set(0, length as u64);
+        table.extras.entry(self.position.place).or_default().push(block.place);
+        Some(block)
+    }
+}
+
+/// Where the ring of an extra block begins, and its number of words. `None` for other kinds.
+pub(super) fn ring_at(word: impl Fn(usize) -> u64, place: usize) -> Option<(usize, u64)> {
+    let words = word(place).checked_sub(CONTENT_AT as u64)?;
+    let is_ring = word(place + KIND_AT) == LARGE_RING && LARGE_RING_WORDS.contains(&words);
+    is_ring.then_some((place + CONTENT_AT, words))
+}
+
+/// Sorts runs of messages, and joins those that touch.
+pub(super) fn unite(runs: &mut Vec<Range<u64>>) {
+    runs.sort_by_key(|run| run.start);
+    runs.dedup_by(|run, before| {
+        let touches = run.start <= before.end;
+        if touches {
+            before.end = before.end.max(run.end);
+        }
+        touches
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::sync::Arc;
+
+    use super::super::{DONE_WORDS, HEAD_WORDS, IS_POSITION, Left, LivePositions, SUFFIX};
+    use super::super::{beside, left_for};
+    use super::*;
+    use crate::sys::disk::{Disk, OsDisk};
+
+    fn start(path: &Path) -> Arc<LivePositions> {
+        let disk: Arc<dyn Disk> = Arc::new(OsDisk);
+        LivePositions::start(&disk, path, 7, 1).unwrap()
+    }
+
+    fn left(path: &Path) -> Vec<Left> {
+        left_for(&OsDisk, path, 7, 1).unwrap()
+    }
+
+    fn done(left: &Left) -> Vec<u64> {
+        left.done.iter().cloned().flatten().collect()
+    }
+
+    #[test]
+    fn each_ring_keeps_its_messages_in_each_lap() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("offsets.json");
+        let live = start(&path);
+        let reaches = [RING_WORDS].into_iter().chain(LARGE_RING_WORDS).map(|words| words * BITS);
+        let edges: Vec<_> = reaches.flat_map(|reach| [reach - 1, reach]).collect();
+        let (last, edges) = edges.split_last().unwrap();
+        let mut expected = std::collections::BTreeSet::new();
+        for offset in [0, 64, 1 << 17, 1 << 20, 3 << 26] {
+            let mut position = live.position("t@g", 0).unwrap();
+            position.store(offset);
+            for message in edges.iter().chain([last]).map(|edge| offset + edge) {
+                position.store_done(offset, message..message + 1);
+            }
+            expected.extend(edges.iter().map(|edge| offset + edge));
+            expected.retain(|message| *message > offset);
+            assert!(done(&left(&path)[0]).iter().eq(&expected), "at {offset}");
+        }
+        let table_words = live.table.lock().used as u64;
+        assert!(table_words < 1000 + LARGE_RING_WORDS.iter().sum::<u64>(), "one of each size");
+        live.position("t@g", 0).unwrap().set(3 << 26);
+        assert_eq!(left(&path)[0].done, []);
+    }
+
+    /// Version 0.0.3 steps from block to block by their lengths, and reads only positions and done
+    /// blocks.
+    #[test]
+    fn a_reader_that_skips_extra_blocks_finds_the_near_messages_and_all_positions() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("offsets.json");
+        let live = start(&path);
+        for key in ["t@g", "t@h"] {
+            let mut position = live.position(key, 0).unwrap();
+            position.store(0);
+            [20_000, 5, 200_000].into_iter().for_each(|at| position.store_done(0, at..at + 1));
+        }
+        assert!(left(&path).iter().map(done).eq([[5, 20_000, 200_000]; 2]));
+        let words = live.table.lock().words.clone().unwrap();
+        let mut place = HEAD_WORDS;
+        while words.load(place) != 0 {
+            let first = words.load(place);
+            if first & IS_POSITION == 0 && first != DONE_WORDS as u64 {
+                words.store(place + KIND_AT, 99);
+            }
+            place += (first & !IS_POSITION) as usize;
+        }
+        assert!(left(&path).iter().map(done).eq([[5]; 2]));
+        // A file that was cut short loses only what is missing.
+        let file = std::fs::read(beside(&path, SUFFIX)).unwrap();
+        let other = directory.path().join("other.json");
+        std::fs::write(beside(&other, SUFFIX), &file[..10_000]).unwrap();
+        assert!(left(&other).iter().map(done).eq([[5]]));
+    }
+}
