@@ -15,6 +15,7 @@ mod fault_disk;
 mod faults;
 mod following;
 mod foreign_files;
+mod group_attempts;
 mod group_commit;
 mod group_timeouts;
 mod groups;

@@ -53,10 +53,14 @@ impl<V> ByOffset<V> {
         }
     }
 
-    #[inline]
     pub(super) fn remove(&mut self, offset: u64) -> Option<V> {
+        self.remove_if(offset, |_| true)
+    }
+
+    #[inline]
+    pub(super) fn remove_if(&mut self, offset: u64, is_it: impl FnOnce(&V) -> bool) -> Option<V> {
         let at = self.find(offset).ok()?;
-        let value = self.slots[at].1.take()?;
+        let value = self.slots[at].1.take_if(|value| is_it(value))?;
         self.len -= 1;
         while self.slots.pop_front_if(|(_, value)| value.is_none()).is_some() {}
         if self.slots.len() > 2 * self.len {

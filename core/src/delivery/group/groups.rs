@@ -144,10 +144,10 @@ impl Groups {
         if !group.keeps_offsets {
             return Position::new(next);
         }
-        let done = self.offsets.done(&group.name, topic, queue_id);
+        let ahead = self.offsets.ahead(&group.name, topic, queue_id);
         let live = self.live.as_ref();
         let live = live.and_then(|live| live.position(&group.name, topic, queue_id));
-        Position::resume(next, &done, live)
+        Position::resume(next, &ahead, live)
     }
 
     /// The settings of the topics. First adds all queues that have had a message.
@@ -415,8 +415,8 @@ impl Groups {
             if state.is_mixed() {
                 self.offsets.note_mixed(&group.name);
             }
-            for Moved { key, next, done } in state.take_moved() {
-                self.offsets.keep(&group.name, &key.0, key.1, QueueOffset::new(next), done);
+            for Moved { key, next, ahead } in state.take_moved() {
+                self.offsets.keep(&group.name, &key.0, key.1, QueueOffset::new(next), ahead);
             }
         }
     }

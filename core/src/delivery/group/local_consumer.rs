@@ -116,8 +116,8 @@ impl LocalConsumer {
             let message = read_at(&member.reading.log, one.physical_offset).ok()?;
             let count = u64::from(message.record().message_count_in(&one.topic));
             let offsets = one.offset..one.offset + count;
-            let (place, epoch) = state.claim(member.id, &key, &offsets, one.tries, now)?;
-            (one.queue_index, one.epoch) = (place as u64, epoch);
+            let (place, epoch, tries) = state.claim(member.id, &key, &offsets, one.tries, now)?;
+            (one.queue_index, one.epoch, one.tries) = (place as u64, epoch, tries);
             Some(one)
         };
         let claimed = held.into_iter().filter_map(claim).collect();

@@ -1,5 +1,7 @@
 //! Random schedules of a group beside a plain list of its messages.
 
+mod cases;
+
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -10,6 +12,7 @@ use super::options::ConsumeOrder;
 use super::position::{Holder, MemberId, Position, Read};
 use super::state::{GroupState, Joining, Moved, Next, Step, Turn};
 use crate::delivery::filter::Filter;
+use crate::files::state::consumer_offsets::Ahead;
 use crate::runtime::error::Error;
 use crate::types::status::Status;
 
@@ -80,8 +83,8 @@ struct World {
     former: Vec<(usize, Instant)>,
     queues: Vec<Vec<Message>>,
     committed: Vec<u64>,
-    /// What is done after the offset of each queue, as the store saves it.
-    done: Vec<Vec<(u64, u64)>>,
+    /// What is done or has failed from the offset of each queue on, as the store saves it.
+    ahead: Vec<Ahead>,
     /// How often the program let each queue begin anew.
     restarts: Vec<u32>,
     /// Until when nobody reads each queue.
@@ -93,6 +96,10 @@ struct World {
 
 fn is_in(runs: &[(u64, u64)], offset: u64) -> bool {
     runs.iter().any(|(start, end)| (*start..*end).contains(&offset))
+}
+
+fn attempts_of(ahead: &Ahead, offset: u64) -> i32 {
+    ahead.attempts.iter().find(|(message, _)| *message == offset).map_or(0, |(_, count)| *count)
 }
 
 fn wants(wish: usize, tag: usize) -> bool {
@@ -109,7 +116,7 @@ impl World {
             former: Vec::new(),
             queues: vec![Vec::new(); 2],
             committed: vec![0; 2],
-            done: vec![Vec::new(); 2],
+            ahead: vec![Ahead::default(); 2],
             restarts: vec![0; 2],
             paused: vec![now; 2],
             returning: Vec::new(),
@@ -125,21 +132,22 @@ impl World {
         if self.is_ranked {
             self.group.rank(TOPIC);
         }
-        for (queue, (committed, done)) in self.committed.iter().zip(&self.done).enumerate() {
-            let position = Position::resume(*committed, done, None);
+        for (queue, (committed, ahead)) in self.committed.iter().zip(&self.ahead).enumerate() {
+            let position = Position::resume(*committed, ahead, None);
             self.group.add_queue((TOPIC.to_owned(), queue as i32), position);
         }
         self.members.clear();
         self.former.clear();
         self.returning.clear();
         self.paused.fill(self.now);
-        let stored = self.committed.iter().zip(&self.done);
-        for (messages, (committed, done)) in self.queues.iter_mut().zip(stored) {
+        let stored = self.committed.iter().zip(&self.ahead);
+        for (messages, (committed, ahead)) in self.queues.iter_mut().zip(stored) {
             for (offset, message) in (0..).zip(messages) {
-                if offset < *committed || is_in(done, offset) {
+                if offset < *committed || is_in(&ahead.done, offset) {
                     message.holder = None;
                 } else {
-                    *message = Message { tag: message.tag, ..Message::default() };
+                    let tries = attempts_of(ahead, offset);
+                    *message = Message { tag: message.tag, tries, ..Message::default() };
                 }
             }
         }
@@ -222,19 +230,20 @@ impl World {
 
     /// Takes the offsets, as the store does before it writes them.
     fn store(&mut self) {
-        for Moved { key, next, done } in self.group.take_moved() {
+        for Moved { key, next, ahead } in self.group.take_moved() {
             let queue = key.1 as usize;
             assert!(next >= self.committed[queue], "the offset went back");
             let left = self.queues[queue].iter().take(next as usize);
             let lost = left.clone().position(|message| !message.is_done && !message.was_unwanted);
             assert_eq!(lost, None, "message of queue {queue} before the offset {next}");
             for (offset, message) in (0..).zip(&self.queues[queue]).skip(next as usize) {
-                let is_saved = is_in(&done, offset);
+                let is_saved = is_in(&ahead.done, offset);
                 assert!(is_saved || !message.is_done, "done message {offset} would come again");
                 let is_over = message.is_done || message.was_unwanted;
                 assert!(is_over || !is_saved, "message {offset} would never come");
+                assert!(is_saved || attempts_of(&ahead, offset) == message.tries, "{offset}");
             }
-            (self.committed[queue], self.done[queue]) = (next, done);
+            (self.committed[queue], self.ahead[queue]) = (next, ahead);
         }
         for (messages, committed) in self.queues.iter().zip(&self.committed) {
             let done = messages.iter().take_while(|message| message.is_done).count();
@@ -258,9 +267,10 @@ impl World {
                 *message = Message { tag: message.tag, ..Message::default() };
             }
             message.was_unwanted |= at < offset;
+            message.tries = 0;
         }
         self.restarts[queue] += u32::from(restarts == Some(true));
-        (self.committed[queue], self.done[queue]) = (offset as u64, Vec::new());
+        (self.committed[queue], self.ahead[queue]) = (offset as u64, Ahead::default());
         self.look();
     }
 
@@ -631,105 +641,4 @@ proptest! {
         }
         world.drain();
     }
-}
-
-#[test]
-fn each_member_takes_the_highest_priority_first() {
-    let mut world = World::new(true);
-    let members = [0; 2].map(|_| world.join(2, ConsumeOrder::Concurrent, false));
-    world.queues = vec![vec![Message::default(); 4], vec![Message::default(); 2]];
-    let take = |world: &mut World, id| {
-        while world.begin_read(id) && world.end_read(id, 1) != Some(1) {}
-        world.members[&id].in_hand.last().unwrap().queue
-    };
-    let [one, other] = members;
-    assert_eq!([one, other, other, one].map(|id| take(&mut world, id)), [1, 1, 0, 0]);
-    world.queues[1].push(Message::default());
-    assert_eq!([other, one].map(|id| take(&mut world, id)), [1, 0]);
-}
-
-/// Two threads of a member look for messages at the same time.
-#[test]
-fn each_thread_looks_at_all_queues() {
-    let mut world = World::new(false);
-    let id = world.join(2, ConsumeOrder::Concurrent, false);
-    let mut seen = [Vec::new(), Vec::new()];
-    for number in world.group.round(id, world.now) {
-        for places in &mut seen {
-            let Next::Turn(turn) = world.group.next_turn(id, number, world.now) else { panic!() };
-            places.push(turn.place);
-            let read = Read { epoch: turn.epoch, range: 0..0, found: Vec::new() };
-            world.group.end_turn(id, &turn, &read, world.now);
-        }
-    }
-    assert_eq!(seen, [[0, 1], [0, 1]]);
-}
-
-/// The timer of a listener sleeps until the next message is overdue, not longer.
-#[test]
-fn a_message_that_is_sent_back_hides_no_later_one() {
-    let mut world = World::new(false);
-    let id = world.join(2, ConsumeOrder::Concurrent, true);
-    world.queues[0] = vec![Message::default(); 2];
-    for _ in 0..2 {
-        while world.end_read(id, 1) != Some(1) {
-            world.begin_read(id);
-        }
-        world.now += TIMEOUT / 2;
-    }
-    world.begin_returns();
-    world.end_returns(true);
-    assert_eq!(world.group.next_change(id, world.now), Some(world.now + TIMEOUT / 2));
-}
-
-#[test]
-fn a_group_can_begin_inside_an_inner_batch() {
-    let mut position = Position::new(7);
-    let thread = std::thread::current().id();
-    let holder = Holder { member: 0, thread, due: None, is_listener: false, in_flight: None };
-    let read = Read { epoch: 0, range: 7..10, found: vec![(5..10, true)] };
-    assert_eq!(position.take(&read, holder, 0, &[0, 1]), [Some(0)]);
-    assert!(position.finish(0, 5, 0));
-    assert_eq!(position.committed(), 10);
-}
-
-#[test]
-fn a_member_that_acknowledges_nothing_is_noticed_once() {
-    let mut world = World::new(false);
-    let id = world.join(2, ConsumeOrder::Concurrent, false);
-    world.queues = vec![vec![Message::default(); MAX_IN_HAND + 1]; 2];
-    let seconds = Duration::from_secs;
-    let mut look = |after: u64, finish: bool| {
-        for _ in 0..2 {
-            world.begin_read(id);
-            world.end_read(id, MAX_IN_HAND);
-        }
-        world.begin_read(id);
-        if finish {
-            world.finish(id, 0);
-        }
-        world.group.is_forgetful(id, world.now + seconds(after))
-    };
-    assert!(!look(4, true), "it acknowledges in time");
-    assert!(!look(4, false));
-    assert!(look(5, false));
-    assert!(!look(50, false), "once is enough");
-}
-
-/// A message that a full member has forgotten can be of a queue that another member reads now.
-#[test]
-fn a_full_member_goes_on_when_a_message_of_any_queue_is_overdue() {
-    let mut world = World::new(false);
-    let full = world.join_limited(2, ConsumeOrder::Concurrent, false, true);
-    world.queues[1] = vec![Message::default(); MAX_IN_FLIGHT];
-    world.wait(full);
-    world.join(2, ConsumeOrder::Concurrent, false);
-    world.queues[0] = vec![Message::default()];
-    world.wait(full);
-    assert_eq!(world.members[&full].in_hand.len(), MAX_IN_FLIGHT);
-    let later = world.now + TIMEOUT * 2 / 3;
-    assert_eq!(world.group.next_change(full, later), Some(world.now + TIMEOUT));
-    world.now += TIMEOUT;
-    world.wait(full);
-    assert_eq!(world.members[&full].in_hand.len(), MAX_IN_FLIGHT + 1);
 }

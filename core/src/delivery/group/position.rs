@@ -6,7 +6,8 @@
 //! 2. Waiting messages are handed out before new ones. A message waits if it was in hand for too
 //!    long, if its member left, or if the members that read it do not want it.
 //! 3. The offset of the group is that of its first message that is not done.
-//! 4. Whatever is done is stored at once where it survives the process ([`LivePosition`]).
+//! 4. Whatever is done is stored at once where it survives the process ([`LivePosition`]). So are
+//!    the failed attempts of messages in an orderly queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -16,6 +17,7 @@ use std::time::Instant;
 
 use super::by_offset::ByOffset;
 use crate::files::state::LivePosition;
+use crate::files::state::consumer_offsets::Ahead;
 
 /// A member of a group, in the order of joining.
 pub(super) type MemberId = u64;
@@ -32,6 +34,8 @@ pub(super) struct Position {
     next: u64,
     in_hand: ByOffset<InHand>,
     waiting: BTreeMap<u64, Waiting>,
+    /// How often messages have failed. See [`Ahead::attempts`].
+    attempts: BTreeMap<u64, i32>,
     /// For each interest, a queue offset before which no message waits for it.
     looked: BTreeMap<InterestId, u64>,
     /// The queue offset at which the group began, or that the program set. All messages before it
@@ -50,7 +54,6 @@ pub(super) struct Position {
 struct InHand {
     end: u64,
     holder: Holder,
-    tries: i32,
     /// Whether the message is being appended to the retry topic. Then it cannot be acknowledged.
     goes_back: bool,
 }
@@ -83,7 +86,6 @@ pub(super) struct Holder {
 #[derive(Debug, Clone, Default)]
 struct Waiting {
     end: u64,
-    tries: i32,
     /// The interests of members that have read these messages and do not want them.
     passed_by: Vec<InterestId>,
     /// Whether these messages are not skipped, although no present member wants them.
@@ -112,10 +114,11 @@ impl Position {
         Self { next, stored: next, ..Self::default() }
     }
 
-    /// Goes on where an earlier member stopped. `done` are the messages after `next` that are done.
-    pub(super) fn resume(next: u64, done: &[(u64, u64)], live: Option<LivePosition>) -> Self {
-        let mut position = Self { live, ..Self::new(next) };
-        for (start, end) in done {
+    /// Goes on where an earlier member stopped.
+    pub(super) fn resume(next: u64, ahead: &Ahead, live: Option<LivePosition>) -> Self {
+        let attempts = ahead.attempts.iter().copied().filter(|(_, count)| *count > 0).collect();
+        let mut position = Self { live, attempts, ..Self::new(next) };
+        for (start, end) in &ahead.done {
             if *start > position.next {
                 let left = Waiting { end: *start, ..Waiting::default() };
                 position.waiting.insert(position.next, left);
@@ -126,8 +129,31 @@ impl Position {
         position
     }
 
+    /// What the group must save about the messages from [`Position::committed`] on.
+    pub(super) fn ahead(&self) -> Ahead {
+        Ahead { done: self.done(), attempts: self.open_attempts() }
+    }
+
+    fn open_attempts(&self) -> Vec<(u64, i32)> {
+        self.attempts.range(self.committed()..).map(|(last, count)| (*last, *count)).collect()
+    }
+
+    /// Stores the failed attempts where they survive the process. The end of a message needs no
+    /// such call, because the count of a message that is done has no effect.
+    fn save_attempts(&mut self) {
+        let attempts = self.open_attempts();
+        if let Some(live) = &mut self.live {
+            live.store_attempts(&attempts);
+        }
+    }
+
+    /// How often a message has failed.
+    fn attempts_of(&self, offsets: &Range<u64>) -> i32 {
+        self.attempts.get(&last_of(offsets.end)).copied().unwrap_or(0)
+    }
+
     /// The messages after [`Position::committed`] that are done, too.
-    pub(super) fn done(&self) -> Vec<(u64, u64)> {
+    fn done(&self) -> Vec<(u64, u64)> {
         let in_hand = self.in_hand.iter().map(|(start, message)| (start, message.end));
         let waiting = self.waiting.iter().map(|(start, range)| (*start, range.end));
         let mut open: Vec<_> = in_hand.chain(waiting).collect();
@@ -159,6 +185,9 @@ impl Position {
 
     /// Stores that messages are done.
     fn save_done(&mut self, messages: Range<u64>) {
+        if !self.attempts.is_empty() {
+            self.attempts.remove(&last_of(messages.end));
+        }
         let next = self.committed();
         let Some(live) = &mut self.live else { return };
         if messages.start >= next {
@@ -232,13 +261,14 @@ impl Position {
             return vec![None; read.found.len()];
         }
         let is_plain = self.waiting.is_empty()
+            && self.attempts.is_empty()
             && read.range.start == self.next
             && interests.len() <= 1
             && read.found.iter().all(|(_, is_mine)| *is_mine);
         if is_plain {
             self.next = read.range.end;
             for (offsets, _) in &read.found {
-                self.hold(offsets, holder.clone(), 0);
+                self.hold(offsets, holder.clone());
             }
             return vec![Some(0); read.found.len()];
         }
@@ -253,8 +283,8 @@ impl Position {
             let start = begun.map_or(offsets.start, |(start, _)| *start);
             let mut waiting = self.take_waiting(&(start..offsets.end), interest)?;
             if *is_mine {
-                self.hold(offsets, holder.clone(), waiting.tries);
-                return Some(waiting.tries);
+                self.hold(offsets, holder.clone());
+                return Some(self.attempts_of(offsets));
             }
             waiting.is_kept = true;
             waiting.passed_by.push(interest);
@@ -263,35 +293,42 @@ impl Position {
         };
         let taken = read.found.iter().map(take).collect();
         self.pass(&read.range, interest, interests);
+        if !self.attempts.is_empty() {
+            // Messages that failed can be skipped later, or removed by retention.
+            self.attempts = self.attempts.split_off(&self.committed());
+        }
         taken
     }
 
-    /// Gives a message to a member that got it from an earlier writer of the store. Returns false
-    /// if the message is done, or if another member has it.
+    /// Gives a message to a member that got it from an earlier writer of the store. Returns how
+    /// often it failed before: `tries`, or the group's own count if that is larger. `None` if the
+    /// message is done, or if another member has it.
     pub(super) fn claim(
         &mut self,
         offsets: &Range<u64>,
         holder: Holder,
         interest: InterestId,
         tries: i32,
-    ) -> bool {
+    ) -> Option<i32> {
         if offsets.end > self.next {
             let new = Waiting { end: offsets.end, ..Waiting::default() };
             self.waiting.insert(self.next, new);
             self.next = offsets.end;
         }
-        let waits = self.take_waiting(offsets, interest).is_some();
-        if waits {
-            self.hold(offsets, holder, tries);
+        self.take_waiting(offsets, interest)?;
+        self.hold(offsets, holder);
+        if tries > self.attempts_of(offsets) {
+            self.attempts.insert(last_of(offsets.end), tries);
+            self.save_attempts();
         }
-        waits
+        Some(self.attempts_of(offsets))
     }
 
-    fn hold(&mut self, offsets: &Range<u64>, holder: Holder, tries: i32) {
+    fn hold(&mut self, offsets: &Range<u64>, holder: Holder) {
         if let Some(due) = holder.due {
             self.overdue_from = Some(self.overdue_from.map_or(due, |first| first.min(due)));
         }
-        let message = InHand { end: offsets.end, holder, tries, goes_back: false };
+        let message = InHand { end: offsets.end, holder, goes_back: false };
         self.in_hand.insert(offsets.start, message);
     }
 
@@ -346,9 +383,9 @@ impl Position {
     }
 
     /// Lets a message wait, so that it is handed out again in the order of the queue.
-    fn wait(&mut self, offset: u64, message: &InHand, tries: i32) {
+    fn wait(&mut self, offset: u64, message: &InHand) {
         if message.end > self.stored {
-            let waiting = Waiting { end: message.end, tries, ..Waiting::default() };
+            let waiting = Waiting { end: message.end, ..Waiting::default() };
             self.waiting.insert(offset, waiting);
             self.looked.values_mut().for_each(|looked| *looked = (*looked).min(offset));
         }
@@ -357,12 +394,11 @@ impl Position {
     /// Marks a message as done. Returns false if the member does not have it in hand.
     pub(super) fn finish(&mut self, member: MemberId, offset: u64, epoch: u32) -> bool {
         let before = if cfg!(debug_assertions) { self.committed() } else { 0 };
-        let is_held = self.holds(member, offset, epoch);
-        if is_held && let Some(message) = self.in_hand.remove(offset) {
-            debug_assert!(before <= self.committed(), "a group goes back by itself");
-            self.save_done(offset..message.end);
-        }
-        is_held
+        let is_held = |message: &InHand| epoch == self.epoch && message.is_of(member);
+        let Some(message) = self.in_hand.remove_if(offset, is_held) else { return false };
+        debug_assert!(before <= self.committed(), "a group goes back by itself");
+        self.save_done(offset..message.end);
+        true
     }
 
     /// Hands a message out again, if the member has it in hand.
@@ -370,7 +406,7 @@ impl Position {
         if self.holds(member, offset, epoch)
             && let Some(message) = self.in_hand.remove(offset)
         {
-            self.wait(offset, &message, message.tries);
+            self.wait(offset, &message);
         }
     }
 
@@ -433,24 +469,29 @@ impl Position {
         let is_behind = |offset, message: &InHand| {
             message.holder.member == member && offset >= from && !message.goes_back
         };
-        self.wait_where(is_behind, |offset| failed.contains(&offset));
+        let mut has_failed = false;
+        for offset in failed {
+            if let Some(message) = self.in_hand.get(*offset).filter(|one| is_behind(*offset, one)) {
+                let count = self.attempts.entry(last_of(message.end)).or_default();
+                (*count, has_failed) = (count.saturating_add(1), true);
+            }
+        }
+        self.wait_where(is_behind);
+        if has_failed {
+            self.save_attempts();
+        }
     }
 
     /// Hands all messages out again that a member has in hand.
     pub(super) fn leave(&mut self, member: MemberId) {
-        self.wait_where(|_, message| message.holder.member == member, |_| false);
+        self.wait_where(|_, message| message.holder.member == member);
     }
 
-    fn wait_where(
-        &mut self,
-        which: impl Fn(u64, &InHand) -> bool,
-        is_failed: impl Fn(u64) -> bool,
-    ) {
+    fn wait_where(&mut self, which: impl Fn(u64, &InHand) -> bool) {
         let chosen = self.in_hand.iter().filter(|(offset, message)| which(*offset, message));
         for offset in chosen.map(|(offset, _)| offset).collect::<Vec<_>>() {
             if let Some(message) = self.in_hand.remove(offset) {
-                let tries = message.tries.saturating_add(i32::from(is_failed(offset)));
-                self.wait(offset, &message, tries);
+                self.wait(offset, &message);
             }
         }
     }
@@ -461,7 +502,7 @@ impl Position {
         if self.overdue_from.is_none_or(|first| first > now) {
             return false;
         }
-        self.wait_where(|_, message| !message.holder.is_listener && message.is_due(now), |_| false);
+        self.wait_where(|_, message| !message.holder.is_listener && message.is_due(now));
         self.find_next_due();
         true
     }
@@ -511,11 +552,15 @@ impl Position {
     }
 
     /// Sets the queue offset that the program has stored. If it is before the offset of the group,
-    /// the group goes back to it. Otherwise messages in hand stay in hand.
+    /// the group goes back to it. Otherwise messages in hand stay in hand. Forgets all failed
+    /// attempts.
     pub(super) fn store(&mut self, offset: u64) {
         if offset < self.committed() {
             self.seek(offset);
             return;
+        }
+        if !std::mem::take(&mut self.attempts).is_empty() {
+            self.save_attempts();
         }
         self.stored = offset;
         self.next = self.next.max(offset);
@@ -524,4 +569,9 @@ impl Position {
         let cut = before.into_values().next_back().filter(|range| range.end > offset);
         self.waiting.extend(cut.map(|range| (offset, range)));
     }
+}
+
+/// The last queue offset of a message or an inner batch that ends before `end`.
+fn last_of(end: u64) -> u64 {
+    end.saturating_sub(1)
 }

@@ -19,6 +19,7 @@ use super::limits::Limits;
 use super::options::ConsumeOrder;
 use super::position::{Holder, InterestId, MemberId, Position, Read};
 use crate::delivery::filter::Filter;
+use crate::files::state::consumer_offsets::Ahead;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Error;
 use crate::types::names::RETRY_TOPIC_PREFIX;
@@ -161,8 +162,7 @@ pub(super) struct Moved {
     pub(super) key: Arc<QueueKey>,
     /// The offset of the first message that is not done.
     pub(super) next: u64,
-    /// The messages after it that are done, too.
-    pub(super) done: Vec<(u64, u64)>,
+    pub(super) ahead: Ahead,
 }
 
 /// A message that a listener has in hand for too long.
@@ -482,7 +482,8 @@ impl GroupState {
     }
 
     /// Gives a message to a member that got it from an earlier writer of the store. Returns the
-    /// place of the queue and its epoch, or `None` if the member cannot have the message.
+    /// place of the queue, its epoch, and how often the message failed before. `None` if the member
+    /// cannot have the message.
     pub(super) fn claim(
         &mut self,
         member: MemberId,
@@ -490,13 +491,16 @@ impl GroupState {
         offsets: &Range<u64>,
         tries: i32,
         now: Instant,
-    ) -> Option<(usize, u32)> {
+    ) -> Option<(usize, u32, i32)> {
         let (state, place) = (self.members.get(&member)?, self.place(key)?);
         let interest = *state.interests.get(&key.0)?;
         let holder = state.holder(member, now);
-        let position = &mut self.queues.get_mut(place)?.position;
-        let epoch = position.epoch();
-        position.claim(offsets, holder, interest, tries).then_some((place, epoch))
+        let queue = self.queues.get_mut(place)?;
+        let tries = queue.position.claim(offsets, holder, interest, tries)?;
+        let epoch = queue.position.epoch();
+        queue.has_moved = true;
+        self.note_move();
+        Some((place, epoch, tries))
     }
 
     /// Whether so many messages of a queue wait for other members that no member reads new ones.
@@ -656,8 +660,8 @@ impl GroupState {
         let moved = self.queues.iter_mut().filter(|queue| queue.has_moved);
         let position = |queue: &mut Queue| {
             queue.has_moved = false;
-            let (next, done) = (queue.position.committed(), queue.position.done());
-            Moved { key: Arc::clone(&queue.key), next, done }
+            let (next, ahead) = (queue.position.committed(), queue.position.ahead());
+            Moved { key: Arc::clone(&queue.key), next, ahead }
         };
         moved.map(position).collect()
     }

@@ -22,6 +22,8 @@ const GROUP_TOPIC_MAP: &str = "groupTopicMap";
 const BEGUN: &str = "begun";
 /// In cairnlog's own field: the messages after the offset of a group that are done, too.
 const DONE: &str = "done";
+/// In cairnlog's own field: how often messages of orderly queues have failed.
+const ATTEMPTS: &str = "attempts";
 /// In cairnlog's own field: the groups whose consumers had different filters for a topic.
 const MIXED: &str = "mixed";
 /// The file in which a broker with `enableLmq` keeps the offsets.
@@ -37,6 +39,8 @@ const MAX_WRITTEN_AT_ONCE: usize = 200;
 /// The most runs of done messages in the file, for all groups together. A run takes three of the
 /// values that the file can have. The messages of further runs are redelivered after a restart.
 const MAX_SAVED_RUNS: usize = 1_000_000;
+/// The most messages whose failed attempts are in the file, for all groups together.
+const MAX_SAVED_ATTEMPTS: usize = 100_000;
 const MAX_GROUP_BYTES: usize = 255;
 
 /// The queue offsets that groups have committed, from `config/consumerOffset.json`. Any thread can
@@ -72,24 +76,55 @@ pub(super) struct OffsetTable {
     mixed: BTreeSet<String>,
     /// The messages after an offset that are done, too, because they did not end in their order.
     done: Done,
+    /// See [`Ahead::attempts`].
+    attempts: ByQueue<(u64, i32)>,
     /// The processes that consumed each queue when this was read. They are not saved.
     processes: BTreeMap<(String, i32), Vec<u32>>,
 }
 
 impl OffsetTable {
-    /// Sets where a group goes on, and which messages after that are done. Returns whether this is
+    /// Sets where a group goes on, and what it knows about later messages. Returns whether this is
     /// a change.
-    fn set(&mut self, key: String, queue_id: i32, offset: i64, done: Vec<(u64, u64)>) -> bool {
-        let before = match done.is_empty() {
-            true => self.done.get_mut(&key).and_then(|queues| queues.remove(&queue_id)),
-            false => self.done.entry(key.clone()).or_default().insert(queue_id, done.clone()),
-        };
-        if self.done.get(&key).is_some_and(BTreeMap::is_empty) {
-            self.done.remove(&key);
-        }
-        let queues = self.offsets.entry(key).or_default();
-        queues.insert(queue_id, offset) != Some(offset) || before.unwrap_or_default() != done
+    fn set(&mut self, key: String, queue_id: i32, offset: i64, ahead: Ahead) -> bool {
+        let has_changed = set_list(&mut self.done, &key, queue_id, ahead.done)
+            | set_list(&mut self.attempts, &key, queue_id, ahead.attempts);
+        self.offsets.entry(key).or_default().insert(queue_id, offset) != Some(offset) || has_changed
     }
+
+    fn ahead(&self, key: &str, queue_id: i32) -> Ahead {
+        let done = list(&self.done, key, queue_id).to_vec();
+        Ahead { done, attempts: list(&self.attempts, key, queue_id).to_vec() }
+    }
+}
+
+/// What a group knows about the messages of a queue from its offset on.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Ahead {
+    /// The messages that are done, as pairs of the first one and the one after the last.
+    pub(crate) done: Vec<(u64, u64)>,
+    /// The messages that failed in an orderly queue, each with its number of failed attempts. An
+    /// inner batch is named by its last queue offset, because a group can begin inside it.
+    pub(crate) attempts: Vec<(u64, i32)>,
+}
+
+fn list<'l, T>(lists: &'l ByQueue<T>, key: &str, queue_id: i32) -> &'l [T] {
+    lists.get(key).and_then(|queues| queues.get(&queue_id)).map_or(&[], Vec::as_slice)
+}
+
+/// Replaces a list, or removes it if the new one is empty. Returns whether this is a change.
+fn set_list<T: PartialEq>(lists: &mut ByQueue<T>, key: &str, queue_id: i32, new: Vec<T>) -> bool {
+    if list(lists, key, queue_id) == new {
+        return false;
+    }
+    let queues = lists.entry(key.to_owned()).or_default();
+    match new.is_empty() {
+        true => queues.remove(&queue_id),
+        false => queues.insert(queue_id, new),
+    };
+    if queues.is_empty() {
+        lists.remove(key);
+    }
+    true
 }
 
 /// Sorts runs, joins those that touch, and cuts off what is not in the range.
@@ -168,7 +203,10 @@ impl Content for OffsetTable {
         let mixed = serde_json::from_value(mixed).unwrap_or_default();
         let done = notes.get(DONE).cloned().unwrap_or_default();
         let done = serde_json::from_value(done).unwrap_or_default();
-        Ok(Self { offsets, has_light_table, log_end, begun, mixed, done, ..Self::default() })
+        let attempts = notes.get(ATTEMPTS).cloned().unwrap_or_default();
+        let attempts = serde_json::from_value(attempts).unwrap_or_default();
+        let processes = BTreeMap::new();
+        Ok(Self { offsets, has_light_table, log_end, begun, mixed, done, attempts, processes })
     }
 
     /// Derives the topics of each group from the offsets, as RocketMQ does at every write.
@@ -205,21 +243,27 @@ impl Content for OffsetTable {
         if !self.done.is_empty() {
             notes.insert(DONE.to_owned(), first_of_each(&self.done, MAX_SAVED_RUNS));
         }
+        if !self.attempts.is_empty() {
+            notes.insert(ATTEMPTS.to_owned(), first_of_each(&self.attempts, MAX_SAVED_ATTEMPTS));
+        }
         if !notes.is_empty() {
             fields.insert(NOTES.to_owned(), notes.into());
         }
     }
 
     fn take_in(&mut self, left: Left) {
-        let mut done: Vec<_> = left.done.into_iter().map(|run| (run.start, run.end)).collect();
-        let known = self.done.get(&left.key).and_then(|queues| queues.get(&left.queue_id));
-        // The file also has skipped messages, and those that earlier processes were done with.
-        done.extend(known.filter(|_| !left.was_set).into_iter().flatten());
+        // The file also has skipped messages, and what earlier processes have left.
+        let known = (!left.was_set).then(|| self.ahead(&left.key, left.queue_id));
+        let Ahead { mut done, attempts } = known.unwrap_or_default();
+        done.extend(left.done.into_iter().map(|run| (run.start, run.end)));
+        let mut attempts = left.attempts.unwrap_or(attempts);
+        attempts.retain(|(message, _)| *message >= left.offset);
+        let ahead = Ahead { done: joined(done, left.offset..u64::MAX), attempts };
         let offset = QueueOffset::new(left.offset).to_i64();
         if !left.processes.is_empty() {
             self.processes.insert((left.key.clone(), left.queue_id), left.processes);
         }
-        self.set(left.key, left.queue_id, offset, joined(done, left.offset..u64::MAX));
+        self.set(left.key, left.queue_id, offset, ahead);
     }
 
     /// Takes in where groups began.
@@ -328,23 +372,18 @@ impl ConsumerOffsets {
     #[must_use]
     pub fn is_done(&self, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) -> bool {
         let has_it = |(start, end): &(u64, u64)| (*start..*end).contains(&offset.get());
-        let is_in_run = |table: &OffsetTable| {
-            let runs = table.done.get(&key_of(group, topic)).and_then(|all| all.get(&queue_id));
-            runs.is_some_and(|runs| runs.iter().any(has_it))
-        };
-        self.get(group, topic, queue_id).is_some_and(|next| offset < next) || self.0.read(is_in_run)
+        let key = key_of(group, topic);
+        self.get(group, topic, queue_id).is_some_and(|next| offset < next)
+            || self.0.read(|table| list(&table.done, &key, queue_id).iter().any(has_it))
     }
 
-    /// The messages after the offset of a group that are done, too.
-    pub(crate) fn done(&self, group: &str, topic: &str, queue_id: i32) -> Vec<(u64, u64)> {
-        self.0.read(|table| {
-            let queues = table.done.get(&key_of(group, topic));
-            queues.and_then(|queues| queues.get(&queue_id)).cloned().unwrap_or_default()
-        })
+    /// What a group knows about the messages from its offset on.
+    pub(crate) fn ahead(&self, group: &str, topic: &str, queue_id: i32) -> Ahead {
+        self.0.read(|table| table.ahead(&key_of(group, topic), queue_id))
     }
 
-    /// Lowers offsets that are after the end of their queue, which `end` returns. Messages that are
-    /// done after that end do not count. Returns how many offsets were lowered, and one of them.
+    /// Lowers offsets that are after the end of their queue, which `end` returns. Forgets what is known
+    /// about messages after that end. Returns how many offsets were lowered, and one of them.
     pub(crate) fn fit(&self, end: impl Fn(&str, i32) -> u64) -> (usize, Option<String>) {
         let (mut lowered, mut example) = (0, None);
         self.0.change(|table| {
@@ -360,6 +399,9 @@ impl ConsumerOffsets {
                         *runs = joined(std::mem::take(runs), 0..end);
                         has_changed = true;
                     }
+                    let mut attempts = list(&table.attempts, key, *queue_id).to_vec();
+                    attempts.retain(|(message, _)| *message < end);
+                    has_changed |= set_list(&mut table.attempts, key, *queue_id, attempts);
                     if u64::try_from(*offset).is_ok_and(|offset| offset > end) {
                         example.get_or_insert_with(|| format!("{key}, queue {queue_id}"));
                         *offset = QueueOffset::new(end).to_i64();
@@ -455,19 +497,19 @@ impl ConsumerOffsets {
     /// Sets the queue offset at which a group continues. The caller has checked the group with
     /// [`check_group`].
     pub(crate) fn reset(&self, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) {
-        self.keep(group, topic, queue_id, offset, Vec::new());
+        self.keep(group, topic, queue_id, offset, Ahead::default());
     }
 
-    /// Sets the queue offset at which a group continues, and the messages after it that are done.
+    /// Sets the queue offset at which a group continues, and what it knows about later messages.
     pub(crate) fn keep(
         &self,
         group: &str,
         topic: &str,
         queue_id: i32,
         offset: QueueOffset,
-        done: Vec<(u64, u64)>,
+        ahead: Ahead,
     ) {
-        self.0.change(|table| table.set(key_of(group, topic), queue_id, offset.to_i64(), done));
+        self.0.change(|table| table.set(key_of(group, topic), queue_id, offset.to_i64(), ahead));
     }
 
     /// Forgets a group. Returns whether it was known.
@@ -476,6 +518,7 @@ impl ConsumerOffsets {
             let before = table.offsets.len();
             table.offsets.retain(|key, _| split_key(key).is_none_or(|(_, owner)| owner != group));
             table.done.retain(|key, _| split_key(key).is_none_or(|(_, owner)| owner != group));
+            table.attempts.retain(|key, _| split_key(key).is_none_or(|(_, owner)| owner != group));
             let had_begun = table.begun.remove(group).is_some();
             table.mixed.remove(group);
             had_begun || table.offsets.len() < before

@@ -18,6 +18,16 @@ const LARGE_RING: u64 = 1;
 const LARGE_RING_WORDS: [u64; 4] =
     [RING_WORDS << 3, RING_WORDS << 6, RING_WORDS << 9, RING_WORDS << 12];
 
+/// The kind of a block with failed attempts. It has two lists of pairs: a message and its count. A
+/// change fills the list that is not in use and then switches to it, so that a kill cannot leave
+/// half of a change. If a position has several such blocks, the last one counts.
+const ATTEMPTS: u64 = 2;
+/// The number of pairs in use, times 2, plus the number of their list.
+const IN_USE_AT: usize = CONTENT_AT;
+const LISTS_AT: usize = IN_USE_AT + 1;
+/// A block has room for at least so many pairs in each list.
+const MIN_PAIRS: usize = 4;
+
 /// Extra blocks end before this word, so that they leave room for the positions of other groups.
 const MAX_END: usize = MAX_BYTES / 8 / 2;
 
@@ -25,14 +35,18 @@ const MAX_END: usize = MAX_BYTES / 8 / 2;
 #[derive(Debug, Default)]
 pub(super) struct Extras {
     rings: Vec<Block>,
+    attempts: Option<Block>,
 }
 
 impl Extras {
     pub(super) fn new(blocks: impl Iterator<Item = Block>) -> Self {
-        Self { rings: blocks.filter(|block| block.get(KIND_AT) == LARGE_RING).collect() }
+        let (rings, mut others): (Vec<_>, _) =
+            blocks.partition(|block| block.get(KIND_AT) == LARGE_RING);
+        Self { rings, attempts: others.pop() }
     }
 
     pub(super) fn clear(&self) {
+        self.attempts.iter().for_each(|block| block.set(IN_USE_AT, 0));
         for ring in &self.rings {
             // Most words are zero. Storing them would make the system write their pages.
             let used = (CONTENT_AT..ring.get(0) as usize).filter(|at| ring.get(*at) != 0);
@@ -58,6 +72,23 @@ impl LivePosition {
         }
     }
 
+    /// Replaces the failed attempts of all messages. If there is no room for more, keeps the first
+    /// ones.
+    pub(crate) fn store_attempts(&mut self, attempts: &[(u64, i32)]) {
+        let room = self.extras.attempts.as_ref().map(|block| pairs_in(block.get(0)));
+        if room.is_none_or(|room| room < attempts.len()) {
+            let pairs = attempts.len().next_power_of_two().max(MIN_PAIRS);
+            let fill = |block: &Block| switch_to(block, pairs, attempts);
+            if let Some(block) = self.add_extra(ATTEMPTS, LISTS_AT + 4 * pairs, fill) {
+                self.extras.attempts = Some(block);
+                return;
+            }
+        }
+        if let Some((block, pairs)) = self.extras.attempts.as_ref().zip(room) {
+            switch_to(block, pairs, attempts);
+        }
+    }
+
     /// Adds a block. A reader finds it only after `fill` has stored its content.
     fn add_extra(&self, kind: u64, length: usize, fill: impl FnOnce(&Block)) -> Option<Block> {
         let mut table = self.positions.table.lock();
@@ -72,6 +103,31 @@ impl LivePosition {
         table.extras.entry(self.position.place).or_default().push(block.place);
         Some(block)
     }
+}
+
+/// How many pairs fit into each list of a block of attempts with this length.
+fn pairs_in(length: u64) -> usize {
+    (length.min(MAX_END as u64) as usize).saturating_sub(LISTS_AT) / 4
+}
+
+/// Stores attempts in the list that is not in use, and then uses it.
+fn switch_to(block: &Block, pairs: usize, attempts: &[(u64, i32)]) {
+    let list = !block.get(IN_USE_AT) & 1;
+    let start = LISTS_AT + list as usize * 2 * pairs;
+    for (index, (message, count)) in attempts.iter().take(pairs).enumerate() {
+        block.set(start + 2 * index, *message);
+        block.set(start + 2 * index + 1, count.cast_unsigned().into());
+    }
+    block.set(IN_USE_AT, attempts.len().min(pairs) as u64 * 2 + list);
+}
+
+/// The failed attempts in an extra block. `None` for other kinds.
+pub(super) fn attempts_at(word: impl Fn(usize) -> u64, place: usize) -> Option<Vec<(u64, i32)>> {
+    let (pairs, in_use) = (pairs_in(word(place)), word(place + IN_USE_AT));
+    let start = place + LISTS_AT + (in_use & 1) as usize * 2 * pairs;
+    let places = (start..).step_by(2).take((in_use / 2).min(pairs as u64) as usize);
+    let pair = |at| Some((word(at), i32::try_from(word(at + 1)).ok().filter(|count| *count > 0)?));
+    (word(place + KIND_AT) == ATTEMPTS).then(|| places.filter_map(pair).collect())
 }
 
 /// Where the ring of an extra block begins, and its number of words. `None` for other kinds.
@@ -139,6 +195,22 @@ mod tests {
         assert!(table_words < 1000 + LARGE_RING_WORDS.iter().sum::<u64>(), "one of each size");
         live.position("t@g", 0).unwrap().set(3 << 26);
         assert_eq!(left(&path)[0].done, []);
+    }
+
+    #[test]
+    fn the_last_list_of_attempts_is_found_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("offsets.json");
+        let live = start(&path);
+        live.position("t@g", 0).unwrap().store(0);
+        assert_eq!(left(&path)[0].attempts, None);
+        for length in [1, 4, 3, 5, 0, 5000, 2] {
+            let attempts: Vec<_> = (1..=length).map(|at| (at as u64 * 3, at + length)).collect();
+            live.position("t@g", 0).unwrap().store_attempts(&attempts);
+            assert_eq!(left(&path)[0].attempts, Some(attempts));
+        }
+        live.position("t@g", 0).unwrap().set(0);
+        assert_eq!(left(&path)[0].attempts, Some(Vec::new()));
     }
 
     /// Version 0.0.3 steps from block to block by their lengths, and reads only positions and done

@@ -1,0 +1,118 @@
+//! Fixed schedules of a group, for cases that random ones seldom reach.
+
+use super::*;
+
+#[test]
+fn each_member_takes_the_highest_priority_first() {
+    let mut world = World::new(true);
+    let members = [0; 2].map(|_| world.join(2, ConsumeOrder::Concurrent, false));
+    world.queues = vec![vec![Message::default(); 4], vec![Message::default(); 2]];
+    let take = |world: &mut World, id| {
+        while world.begin_read(id) && world.end_read(id, 1) != Some(1) {}
+        world.members[&id].in_hand.last().unwrap().queue
+    };
+    let [one, other] = members;
+    assert_eq!([one, other, other, one].map(|id| take(&mut world, id)), [1, 1, 0, 0]);
+    world.queues[1].push(Message::default());
+    assert_eq!([other, one].map(|id| take(&mut world, id)), [1, 0]);
+}
+
+/// Two threads of a member look for messages at the same time.
+#[test]
+fn each_thread_looks_at_all_queues() {
+    let mut world = World::new(false);
+    let id = world.join(2, ConsumeOrder::Concurrent, false);
+    let mut seen = [Vec::new(), Vec::new()];
+    for number in world.group.round(id, world.now) {
+        for places in &mut seen {
+            let Next::Turn(turn) = world.group.next_turn(id, number, world.now) else { panic!() };
+            places.push(turn.place);
+            let read = Read { epoch: turn.epoch, range: 0..0, found: Vec::new() };
+            world.group.end_turn(id, &turn, &read, world.now);
+        }
+    }
+    assert_eq!(seen, [[0, 1], [0, 1]]);
+}
+
+/// The timer of a listener sleeps until the next message is overdue, not longer.
+#[test]
+fn a_message_that_is_sent_back_hides_no_later_one() {
+    let mut world = World::new(false);
+    let id = world.join(2, ConsumeOrder::Concurrent, true);
+    world.queues[0] = vec![Message::default(); 2];
+    for _ in 0..2 {
+        while world.end_read(id, 1) != Some(1) {
+            world.begin_read(id);
+        }
+        world.now += TIMEOUT / 2;
+    }
+    world.begin_returns();
+    world.end_returns(true);
+    assert_eq!(world.group.next_change(id, world.now), Some(world.now + TIMEOUT / 2));
+}
+
+#[test]
+fn a_group_can_begin_inside_an_inner_batch() {
+    let mut position = Position::new(7);
+    let thread = std::thread::current().id();
+    let holder = Holder { member: 0, thread, due: None, is_listener: false, in_flight: None };
+    let read = Read { epoch: 0, range: 7..10, found: vec![(5..10, true)] };
+    assert_eq!(position.take(&read, holder, 0, &[0, 1]), [Some(0)]);
+    assert!(position.finish(0, 5, 0));
+    assert_eq!(position.committed(), 10);
+}
+
+#[test]
+fn a_member_that_acknowledges_nothing_is_noticed_once() {
+    let mut world = World::new(false);
+    let id = world.join(2, ConsumeOrder::Concurrent, false);
+    world.queues = vec![vec![Message::default(); MAX_IN_HAND + 1]; 2];
+    let seconds = Duration::from_secs;
+    let mut look = |after: u64, finish: bool| {
+        for _ in 0..2 {
+            world.begin_read(id);
+            world.end_read(id, MAX_IN_HAND);
+        }
+        world.begin_read(id);
+        if finish {
+            world.finish(id, 0);
+        }
+        world.group.is_forgetful(id, world.now + seconds(after))
+    };
+    assert!(!look(4, true), "it acknowledges in time");
+    assert!(!look(4, false));
+    assert!(look(5, false));
+    assert!(!look(50, false), "once is enough");
+}
+
+/// A message that a full member has forgotten can be of a queue that another member reads now.
+#[test]
+fn a_full_member_goes_on_when_a_message_of_any_queue_is_overdue() {
+    let mut world = World::new(false);
+    let full = world.join_limited(2, ConsumeOrder::Concurrent, false, true);
+    world.queues[1] = vec![Message::default(); MAX_IN_FLIGHT];
+    world.wait(full);
+    world.join(2, ConsumeOrder::Concurrent, false);
+    world.queues[0] = vec![Message::default()];
+    world.wait(full);
+    assert_eq!(world.members[&full].in_hand.len(), MAX_IN_FLIGHT);
+    let later = world.now + TIMEOUT * 2 / 3;
+    assert_eq!(world.group.next_change(full, later), Some(world.now + TIMEOUT));
+    world.now += TIMEOUT;
+    world.wait(full);
+    assert_eq!(world.members[&full].in_hand.len(), MAX_IN_FLIGHT + 1);
+}
+
+#[test]
+fn a_claim_takes_the_larger_count_of_attempts() {
+    for (claimed, expected) in [(0, 2), (3, 3)] {
+        let mut world = World::new(false);
+        world.ahead[0].attempts = vec![(1, 2)];
+        world.begin();
+        let id = world.join(2, ConsumeOrder::Orderly, false);
+        world.group.take_moved();
+        let found = world.group.claim(id, &(TOPIC.to_owned(), 0), &(1..2), claimed, world.now);
+        assert_eq!(found, Some((0, 0, expected)));
+        assert_eq!(world.group.take_moved()[0].ahead.attempts, [(1, expected)]);
+    }
+}
