@@ -2,6 +2,7 @@
 #![allow(dead_code, reason = "each program uses a part of them")]
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -28,15 +29,17 @@ pub(crate) fn wait_until(mut is_true: impl FnMut() -> bool) {
     }
 }
 
-/// Copies a directory. The copy of an open store is in the state after a kill.
+/// Copies a directory. The copy of an open store is in the state after a kill, except that it
+/// has no socket.
 pub(crate) fn copy_directory(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let target = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
+        let kind = entry.file_type().unwrap();
+        if kind.is_dir() {
             copy_directory(&entry.path(), &target);
-        } else {
+        } else if !kind.is_socket() {
             std::fs::copy(entry.path(), target).unwrap();
         }
     }
@@ -49,14 +52,15 @@ pub(crate) fn copy_of(directory: &Path) -> tempfile::TempDir {
     copy
 }
 
-/// Returns the files below a directory with their bytes.
+/// Returns the files below a directory with their bytes. Leaves out sockets.
 pub(crate) fn files(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     fn visit(root: &Path, at: &Path, found: &mut BTreeMap<PathBuf, Vec<u8>>) {
         for entry in std::fs::read_dir(at).unwrap() {
-            let path = entry.unwrap().path();
+            let entry = entry.unwrap();
+            let path = entry.path();
             if path.is_dir() {
                 visit(root, &path, found);
-            } else {
+            } else if !entry.file_type().unwrap().is_socket() {
                 let name = path.strip_prefix(root).unwrap().to_path_buf();
                 found.insert(name, std::fs::read(path).unwrap());
             }

@@ -12,6 +12,16 @@ use cairnlog::{AsyncTail, Filter, Message, QueueOffset, Store};
 use futures_core::Stream;
 
 use crate::common::{LONG, patient_options};
+use crate::roles::TestStore;
+
+in_each_role!(
+    a_task_is_woken_by_messages_and_by_the_end,
+    a_thousand_streams_in_one_thread,
+    a_dropped_stream_lets_go_of_its_waker,
+    a_wait_that_is_given_up_loses_nothing,
+    a_long_search_gives_other_tasks_their_turn,
+    a_waker_that_polls_at_once_blocks_nothing,
+);
 
 /// The numbers of the tasks that were woken.
 #[derive(Default)]
@@ -70,10 +80,10 @@ fn block_on(future: impl Future<Output = ()>) {
     run(vec![Box::pin(future)]);
 }
 
-fn open(directory: &tempfile::TempDir) -> Store {
+fn open(directory: &tempfile::TempDir) -> TestStore {
     let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
-    Store::open(directory.path(), &options).unwrap()
+    TestStore::open(directory.path(), &options).unwrap()
 }
 
 fn follow(store: &Store, queue_id: i32) -> AsyncTail {
@@ -91,7 +101,6 @@ async fn next(tail: &mut AsyncTail) -> Option<String> {
 
 /// The first message of a new queue wakes the task, and so does each later one. Closing the store
 /// ends the stream.
-#[test]
 fn a_task_is_woken_by_messages_and_by_the_end() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory);
@@ -125,7 +134,6 @@ fn a_task_is_woken_by_messages_and_by_the_end() {
 }
 
 /// A thousand streams need no thread, and each gets every message of its queue.
-#[test]
 fn a_thousand_streams_in_one_thread() {
     const QUEUES: i32 = 20;
     let directory = tempfile::tempdir().unwrap();
@@ -179,7 +187,6 @@ impl Wake for Counter {
 
 /// A stream releases its waker when it is dropped during a wait. Polling it many times keeps only
 /// one waker.
-#[test]
 fn a_dropped_stream_lets_go_of_its_waker() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory);
@@ -200,7 +207,6 @@ fn a_dropped_stream_lets_go_of_its_waker() {
 }
 
 /// A cancelled wait loses no message.
-#[test]
 fn a_wait_that_is_given_up_loses_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory);
@@ -214,7 +220,6 @@ fn a_wait_that_is_given_up_loses_nothing() {
 }
 
 /// A filter without matches does not keep other tasks from running.
-#[test]
 fn a_long_search_gives_other_tasks_their_turn() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory);
@@ -260,7 +265,6 @@ impl Wake for Inline {
     }
 }
 
-#[test]
 fn a_waker_that_polls_at_once_blocks_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory);

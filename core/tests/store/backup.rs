@@ -12,6 +12,22 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, files, patient_options};
+use crate::roles::TestStore;
+
+in_each_role!(
+    a_copy_of_a_store_in_use_is_a_closed_store_with_everything,
+    a_second_backup_copies_only_what_is_new,
+    a_copy_that_retention_overtook_is_replaced,
+    what_is_no_copy_of_the_store_is_refused_and_left_alone,
+    a_copy_in_use_is_refused,
+    backups_under_load_open_with_everything,
+    a_copy_delivers_delayed_messages_once,
+    a_damaged_record_is_copied_as_it_is,
+    a_store_without_queues_is_copied_without,
+    a_copy_is_as_open_to_others_as_its_store,
+    a_copy_uses_the_same_file_with_group_offsets,
+    messages_that_wait_for_their_time_wait_in_the_copy,
+);
 
 /// A directory with room for a store and its copy.
 struct Scene {
@@ -33,8 +49,8 @@ impl Scene {
         self.directory.path().join(name)
     }
 
-    fn open(&self, name: &str) -> Store {
-        Store::open(self.path(name), &self.options).unwrap()
+    fn open(&self, name: &str) -> TestStore {
+        TestStore::open(self.path(name), &self.options).unwrap()
     }
 
     fn back_up(&self) -> BackupReport {
@@ -65,7 +81,6 @@ fn numbers(store: &Store) -> Vec<u32> {
     messages.map(|message| body(&message.unwrap()).parse().unwrap()).collect()
 }
 
-#[test]
 fn a_copy_of_a_store_in_use_is_a_closed_store_with_everything() {
     let scene = Scene::new();
     let store = scene.open("store");
@@ -85,7 +100,6 @@ fn a_copy_of_a_store_in_use_is_a_closed_store_with_everything() {
     assert_eq!(copy.consumer_offset("g", "t", 0).unwrap(), Some(QueueOffset::new(250)));
 }
 
-#[test]
 fn a_second_backup_copies_only_what_is_new() {
     let scene = Scene::new();
     let store = scene.open("store");
@@ -114,7 +128,6 @@ fn a_second_backup_copies_only_what_is_new() {
 }
 
 /// Retention may remove every message that the older copy has.
-#[test]
 fn a_copy_that_retention_overtook_is_replaced() {
     let scene = Scene::new();
     let store = scene.open("store");
@@ -134,7 +147,6 @@ fn a_copy_that_retention_overtook_is_replaced() {
     assert_eq!(scene.back_up().bytes_copied, 0);
 }
 
-#[test]
 fn what_is_no_copy_of_the_store_is_refused_and_left_alone() {
     let scene = Scene::new();
     let store = scene.open("store");
@@ -169,7 +181,6 @@ fn what_is_no_copy_of_the_store_is_refused_and_left_alone() {
     assert!(!scene.path("new").exists() && !scene.path("none").exists());
 }
 
-#[test]
 fn a_copy_in_use_is_refused() {
     let scene = Scene::new();
     let store = scene.open("store");
@@ -182,7 +193,6 @@ fn a_copy_in_use_is_refused() {
 
 /// Each copy has all messages that were appended before its backup began. Its state files are not
 /// ahead of its log.
-#[test]
 fn backups_under_load_open_with_everything() {
     let scene = Scene::new();
     let store = scene.open("store");
@@ -229,7 +239,6 @@ fn backups_under_load_open_with_everything() {
 }
 
 /// In a store in use, the state file of delayed messages is older than the log.
-#[test]
 fn a_copy_delivers_delayed_messages_once() {
     let mut scene = Scene::new();
     scene.options.message_delay_level = "0s 1s".to_owned();
@@ -248,7 +257,6 @@ fn a_copy_delivers_delayed_messages_once() {
 }
 
 /// A store with an old damaged record can be opened, so its copy must open, too.
-#[test]
 fn a_damaged_record_is_copied_as_it_is() {
     let scene = Scene::new();
     let store = scene.open("store");
@@ -291,7 +299,6 @@ fn a_damaged_record_is_copied_as_it_is() {
     assert_eq!(error.path(), Some(&*first), "{error}");
 }
 
-#[test]
 fn a_store_without_queues_is_copied_without() {
     let mut scene = Scene::new();
     scene.options.consume_queue_enable = false;
@@ -307,7 +314,6 @@ fn a_store_without_queues_is_copied_without() {
     assert_eq!(copy.next_queue_offset("t", 0).get(), 2);
 }
 
-#[test]
 fn a_copy_is_as_open_to_others_as_its_store() {
     let scene = Scene::new();
     let store = scene.open("store");
@@ -323,7 +329,6 @@ fn a_copy_is_as_open_to_others_as_its_store() {
 
 /// A broker with `enableLmq` writes its own file of group offsets. A broker without it leaves that
 /// file behind. The newer file counts.
-#[test]
 fn a_copy_uses_the_same_file_with_group_offsets() {
     let scene = Scene::new();
     let store = scene.open("store");
@@ -343,7 +348,6 @@ fn a_copy_uses_the_same_file_with_group_offsets() {
 }
 
 /// The copy has what waits in RocketMQ's files, so that a broker can go on with it, too.
-#[test]
 fn messages_that_wait_for_their_time_wait_in_the_copy() {
     let scene = Scene::new();
     let store = scene.open("store");

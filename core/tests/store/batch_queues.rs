@@ -13,6 +13,19 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, copy_of, files, patient_options};
+use crate::roles::TestStore;
+
+in_each_role!(
+    units_have_rocketmq_s_fields,
+    outcomes_and_next_offsets_are_those_of_messages,
+    a_batch_is_found_by_the_time_it_was_stored,
+    a_reader_waits_for_a_queue_whose_kind_is_not_known_yet,
+    queues_come_back_after_closing_killing_and_deleting,
+    units_behind_the_end_of_the_log_are_cut,
+    a_topic_keeps_to_the_kind_of_its_first_message,
+    the_first_append_decides_also_between_threads,
+    a_log_that_mixes_kinds_is_read_whole,
+);
 
 const UNIT: usize = 46;
 const UNITS_PER_FILE: usize = 4;
@@ -70,10 +83,9 @@ fn queue_files(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     found
 }
 
-#[test]
 fn units_have_rocketmq_s_fields() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &small()).unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
     let placed: Vec<_> = [3, 1, 2, 5, 4].map(|count| append(&store, "t", "TagA", count)).into();
     settle(&store);
     store.close().unwrap();
@@ -101,10 +113,9 @@ fn units_have_rocketmq_s_fields() {
     assert_eq!(found, expected);
 }
 
-#[test]
 fn outcomes_and_next_offsets_are_those_of_messages() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &small()).unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
     for number in 0..10 {
         append(&store, "t", if number == 6 { "wanted" } else { "other" }, 3);
     }
@@ -149,10 +160,9 @@ fn outcomes_and_next_offsets_are_those_of_messages() {
     assert_eq!(store.queue_range("t", 0).unwrap(), Some(range));
 }
 
-#[test]
 fn a_batch_is_found_by_the_time_it_was_stored() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &small()).unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
     let mut placed = Vec::new();
     for number in 0..30 {
         placed.push(append(&store, "t", "a", 1 + number % 4));
@@ -173,10 +183,9 @@ fn a_batch_is_found_by_the_time_it_was_stored() {
     }
 }
 
-#[test]
 fn a_reader_waits_for_a_queue_whose_kind_is_not_known_yet() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &small()).unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
     let wait = |offset, limit| store.wait_message("t", 0, QueueOffset::new(offset), limit).unwrap();
     assert!(!wait(0, Duration::from_millis(1)));
     std::thread::scope(|scope| {
@@ -193,12 +202,11 @@ fn a_reader_waits_for_a_queue_whose_kind_is_not_known_yet() {
     assert!(begin.elapsed() < LONG, "the wait outlived the store");
 }
 
-#[test]
 fn queues_come_back_after_closing_killing_and_deleting() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     let options = small();
-    let store = Store::open(path, &options).unwrap();
+    let store = TestStore::open(path, &options).unwrap();
     for number in 0..21 {
         append(&store, "t", "a", 1 + number % 5);
         append(&store, "other", "a", 2);
@@ -211,7 +219,7 @@ fn queues_come_back_after_closing_killing_and_deleting() {
     store.close().unwrap();
     drop(store);
     let check = |path: &Path, walked: Option<u64>| {
-        let store = Store::open(path, &options).unwrap();
+        let store = TestStore::open(path, &options).unwrap();
         if let Some(walked) = walked {
             assert_eq!(store.recovery_report().records, walked);
         }
@@ -268,14 +276,13 @@ fn queues_come_back_after_closing_killing_and_deleting() {
 
 /// After a power cut a queue can have units beyond the end of the log. Recovery cuts them off, and
 /// the queue continues after the remaining ones.
-#[test]
 fn units_behind_the_end_of_the_log_are_cut() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = small();
     // Nothing is synced here, because opening refuses a log that has lost synced records.
     options.flush_interval_ms = 3_600_000;
     options.flush_thorough_interval_ms = 3_600_000;
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     let placed: Vec<_> = (0..7).map(|_| append(&store, "t", "a", 3)).collect();
     settle(&store);
     for (kept, cut) in placed.iter().enumerate().skip(1) {
@@ -284,7 +291,7 @@ fn units_behind_the_end_of_the_log_are_cut() {
         let end = cut.physical_offset.get();
         let file = std::fs::OpenOptions::new().write(true).open(log).unwrap();
         file.write_all_at(&vec![0; 64 * 1024 - end as usize], end).unwrap();
-        let store = Store::open(killed.path(), &options).unwrap();
+        let store = TestStore::open(killed.path(), &options).unwrap();
         assert_eq!(read_all(&store, "t", 0).1, 3 * kept as i64);
         let mut bytes: Vec<u8> = queue_files(killed.path()).into_values().flatten().collect();
         assert!(bytes.split_off(kept * UNIT).iter().all(|&byte| byte == 0), "{kept}");
@@ -297,10 +304,9 @@ fn units_behind_the_end_of_the_log_are_cut() {
     store.close().unwrap();
 }
 
-#[test]
 fn a_topic_keeps_to_the_kind_of_its_first_message() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &small()).unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
     store.append(&Message::new("single", b"x")).unwrap();
     append(&store, "inner", "a", 2);
     let items = items(2);
@@ -329,7 +335,7 @@ fn a_topic_keeps_to_the_kind_of_its_first_message() {
     let mut options = small();
     options.segment_size_bytes = 4 << 20;
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     let most = self::items(32_767);
     let shared = Message::new("t", b"");
     store.append_inner_batch(&EncodedBatch { shared, items: &most }).unwrap();
@@ -341,12 +347,11 @@ fn a_topic_keeps_to_the_kind_of_its_first_message() {
 }
 
 /// If two threads make the first appends of a topic with different kinds, one of them is refused.
-#[test]
 fn the_first_append_decides_also_between_threads() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = small();
     options.segment_size_bytes = 1 << 20;
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     let items = items(2);
     for number in 0..200 {
         let topic = format!("t{number}");
@@ -387,7 +392,6 @@ fn rewrite(root: &Path, placed: &AppendResult, body_bytes: usize, topic: &str, q
 
 /// Earlier versions accepted both kinds of messages in one topic. Such a log stays readable: its
 /// first record decides the kind of the queue.
-#[test]
 fn a_log_that_mixes_kinds_is_read_whole() {
     for batch_first in [false, true] {
         let directory = tempfile::tempdir().unwrap();
@@ -397,7 +401,8 @@ fn a_log_that_mixes_kinds_is_read_whole() {
         options.append_record_crc = false;
         let mut without = options.clone();
         without.consume_queue_enable = false;
-        let store = Store::open(path, &without).unwrap();
+        options.set("consume_queue_enable", "true").unwrap();
+        let store = TestStore::open(path, &without).unwrap();
         let (mut records, mut next) = (Vec::new(), 0u64);
         for number in 0..12 {
             let inner = (number % 3 == 0) == batch_first;
@@ -427,7 +432,7 @@ fn a_log_that_mixes_kinds_is_read_whole() {
             if rebuilt {
                 std::fs::remove_file(path.join("checkpoint")).unwrap();
             }
-            let store = Store::open(path, &options).unwrap();
+            let store = TestStore::open(path, &options).unwrap();
             assert_eq!(store.recovery_report().records, if rebuilt { 12 } else { 0 });
             assert_eq!(read_all(&store, "t", 0), (offsets.clone(), end));
             let single = Message::new("t", b"x");

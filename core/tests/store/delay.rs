@@ -8,6 +8,15 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, patient_options};
+use crate::roles::TestStore;
+
+in_each_role!(
+    delayed_messages_come_to_their_queue_by_themselves,
+    a_topic_is_known_as_soon_as_a_message_is_to_come_to_it,
+    only_what_asks_for_a_delay_is_delayed,
+    many_messages_of_many_levels_all_come_once_and_in_order,
+    a_reader_lists_the_messages_that_wait,
+);
 
 fn options(mode: FlushMode) -> StoreOptions {
     let mut options = patient_options();
@@ -33,11 +42,10 @@ fn wait_delivered(store: &Store, expected: u64) {
     assert_eq!(store.stats().delayed_delivered, expected);
 }
 
-#[test]
 fn delayed_messages_come_to_their_queue_by_themselves() {
     for mode in [FlushMode::Async, FlushMode::Sync] {
         let directory = tempfile::tempdir().unwrap();
-        let store = Store::open(directory.path(), &options(mode)).unwrap();
+        let store = TestStore::open(directory.path(), &options(mode)).unwrap();
         let queue = store.queue("orders", 4).unwrap();
         let pair = [("DELAY", "1"), ("shop", "north")];
         store.append(&Message::new("orders", b"field").queue_id(4).delay_level(1)).unwrap();
@@ -55,7 +63,7 @@ fn delayed_messages_come_to_their_queue_by_themselves() {
         assert_eq!(late.messages()[0].property("DELAY").unwrap(), "2");
         wait_delivered(&store, 3);
         store.close().unwrap();
-        let store = Store::open(directory.path(), &options(mode)).unwrap();
+        let store = TestStore::open(directory.path(), &options(mode)).unwrap();
         store.append(&Message::new("orders", b"after").queue_id(4).delay_level(1)).unwrap();
         assert!(store.wait_message("orders", 4, QueueOffset::new(3), LONG).unwrap());
         assert_eq!(bodies(&store, "orders", 4), [&b"field"[..], b"pair", b"handle", b"after"]);
@@ -65,10 +73,9 @@ fn delayed_messages_come_to_their_queue_by_themselves() {
 /// A broker serves only the topics in its topic file. So the store adds a topic as soon as it has a
 /// delayed or half message for it. Otherwise a broker that continues with this store would deliver
 /// the message to a topic that consumers cannot read.
-#[test]
 fn a_topic_is_known_as_soon_as_a_message_is_to_come_to_it() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &options(FlushMode::Async)).unwrap();
+    let store = TestStore::open(directory.path(), &options(FlushMode::Async)).unwrap();
     store.append(&Message::new("orders", b"late").queue_id(11).delay_level(2)).unwrap();
     let queue = store.queue("returns", 1).unwrap();
     queue.append(&Message::new("", b"late").delay_level(2)).unwrap();
@@ -79,14 +86,13 @@ fn a_topic_is_known_as_soon_as_a_message_is_to_come_to_it() {
     let queues = |topic| topics.get(topic).map(|config| config.read_queue_nums);
     assert_eq!((queues("orders"), queues("returns")), (Some(12), Some(8)));
     assert_eq!((queues("sales"), queues("refused")), (Some(10), None));
-    let store = Store::open(directory.path(), &options(FlushMode::Async)).unwrap();
+    let store = TestStore::open(directory.path(), &options(FlushMode::Async)).unwrap();
     assert_eq!(store.queue_range("orders", 11).unwrap(), None);
 }
 
-#[test]
 fn only_what_asks_for_a_delay_is_delayed() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &options(FlushMode::Async)).unwrap();
+    let store = TestStore::open(directory.path(), &options(FlushMode::Async)).unwrap();
     let is_delayed = |message: &Message<'_>| {
         let placed = store.append(message).unwrap();
         store.read_at(placed.physical_offset).unwrap().topic() == "SCHEDULE_TOPIC_XXXX"
@@ -125,12 +131,11 @@ fn only_what_asks_for_a_delay_is_delayed() {
     assert_eq!(store.append_batch(&batch).unwrap_err().status(), Status::BatchIllegal);
 }
 
-#[test]
 fn many_messages_of_many_levels_all_come_once_and_in_order() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = options(FlushMode::Async);
     options.message_delay_level = ["0s"; 20].join(" ");
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     const EACH: u32 = 1000;
     std::thread::scope(|scope| {
         for level in 1..=20u32 {
@@ -161,10 +166,9 @@ fn many_messages_of_many_levels_all_come_once_and_in_order() {
     store.close().unwrap();
 }
 
-#[test]
 fn a_reader_lists_the_messages_that_wait() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &options(FlushMode::Async)).unwrap();
+    let store = TestStore::open(directory.path(), &options(FlushMode::Async)).unwrap();
     let reader = Store::open_reader(directory.path(), &options(FlushMode::Async)).unwrap();
     let query = DelayQuery { topic: Some("orders"), key: None, limit: 1 };
     assert_eq!(reader.delays(&query).unwrap().count, 0);

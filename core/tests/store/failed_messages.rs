@@ -8,21 +8,31 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, patient_options};
+use crate::roles::TestStore;
+
+in_each_role!(
+    the_flags_of_the_body_stay,
+    an_inner_batch_comes_back_message_by_message,
+    a_forwarded_retry_names_the_topic_to_which_it_was_forwarded,
+    a_message_at_the_limits_can_fail,
+    a_copy_has_the_error_of_the_last_try_only,
+    an_error_takes_no_room_from_the_properties_of_a_message,
+);
 
 /// The bits of the system flag that the store sets for IPv6 addresses.
 const ADDRESSES: i32 = 0x30;
 
-fn open(path: &Path) -> Store {
+fn open(path: &Path) -> TestStore {
     open_with_limit(path, 1 << 20)
 }
 
-fn open_with_limit(path: &Path, max_message_size_bytes: u32) -> Store {
+fn open_with_limit(path: &Path, max_message_size_bytes: u32) -> TestStore {
     let mut options = patient_options();
     options.max_message_size_bytes = max_message_size_bytes;
     options.segment_size_bytes = 1 << 20;
     // Messages to retry are delivered again at once.
     options.message_delay_level = "0s 0s 0s 0s".to_owned();
-    Store::open(path, &options).unwrap()
+    TestStore::open(path, &options).unwrap()
 }
 
 fn join(store: &Store, group: &str, topic: &str, retries: i32) -> Consumer {
@@ -47,7 +57,6 @@ fn fail_twice(store: &Store, group: &str, topic: &str) -> [MessageView; 2] {
     [retry, dead].map(|delivery| delivery.message().clone())
 }
 
-#[test]
 fn the_flags_of_the_body_stay() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -62,7 +71,6 @@ fn the_flags_of_the_body_stay() {
     }
 }
 
-#[test]
 fn an_inner_batch_comes_back_message_by_message() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -86,7 +94,6 @@ fn an_inner_batch_comes_back_message_by_message() {
     }
 }
 
-#[test]
 fn a_forwarded_retry_names_the_topic_to_which_it_was_forwarded() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -106,7 +113,6 @@ fn a_forwarded_retry_names_the_topic_to_which_it_was_forwarded() {
 }
 
 /// The copies of a failed message have more properties than the message.
-#[test]
 fn a_message_at_the_limits_can_fail() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -128,7 +134,6 @@ fn a_message_at_the_limits_can_fail() {
     }
 }
 
-#[test]
 fn a_copy_has_the_error_of_the_last_try_only() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -151,7 +156,6 @@ fn a_copy_has_the_error_of_the_last_try_only() {
     assert_eq!(dead.message().property(PROPERTY_ERROR).unwrap(), "last");
 }
 
-#[test]
 fn an_error_takes_no_room_from_the_properties_of_a_message() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());

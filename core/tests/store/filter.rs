@@ -3,6 +3,9 @@
 use cairnlog::{Filter, LogEntry, LogReader, Message, PhysicalOffset, Status, Store};
 
 use crate::common::patient_options;
+use crate::roles::TestStore;
+
+in_each_role!(a_filter_picks_messages_by_tag_and_by_property,);
 
 fn wanted(store: &Store, filter: &Filter) -> String {
     let messages = store.scan(PhysicalOffset::new(0)).unwrap().map(Result::unwrap);
@@ -13,12 +16,11 @@ fn wanted(store: &Store, filter: &Filter) -> String {
     bodies.collect::<Vec<_>>().join(" ")
 }
 
-#[test]
 fn a_filter_picks_messages_by_tag_and_by_property() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     let north = [("price", "12"), ("region", "north")];
     let south = [("price", "twelve"), ("region", "south")];
     // The tags Aa and BB have the same hash.

@@ -13,6 +13,13 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::common::{copy_directory, copy_of, patient_options};
+use crate::roles::TestStore;
+
+in_each_role!(
+    recovery_ends_where_rocketmq_does,
+    appending_goes_on_where_rocketmq_left_off,
+    r11_state_files_of_rocketmq_are_kept,
+);
 
 struct Fixture {
     path: PathBuf,
@@ -180,14 +187,13 @@ fn every_field_of_every_record_is_as_rocketmq_reads_it() {
     assert!(records > 1000, "{records} records");
 }
 
-#[test]
 fn recovery_ends_where_rocketmq_does() {
     for fixture in &fixtures() {
         let name = fixture.name();
         let directory = fixture.copy();
         let mut options = fixture.options();
         if let Some(offset) = fixture.damaged_record() {
-            let error = Store::open(directory.path(), &options).unwrap_err();
+            let error = TestStore::open(directory.path(), &options).unwrap_err();
             assert_eq!(error.status(), Status::Corruption, "{name}");
             assert_eq!(error.offset(), Some(offset), "{name}");
             options.damage_policy = DamagePolicy::Truncate;
@@ -198,7 +204,7 @@ fn recovery_ends_where_rocketmq_does() {
             assert_eq!(plan.end_offset.get(), end, "{name}");
         }
         let had_abort = directory.path().join("abort").exists();
-        let store = Store::open(directory.path(), &options).unwrap();
+        let store = TestStore::open(directory.path(), &options).unwrap();
         let report = store.recovery_report();
         assert_eq!(store.max_offset().get(), end, "{name}");
         assert_eq!(store.segment_size_bytes(), options.segment_size_bytes);
@@ -225,7 +231,6 @@ fn appended_body(number: usize) -> Vec<u8> {
     format!("{number}-{}", "y".repeat(number % 9 * 900)).into_bytes()
 }
 
-#[test]
 fn appending_goes_on_where_rocketmq_left_off() {
     for fixture in &fixtures() {
         let name = fixture.name();
@@ -235,7 +240,7 @@ fn appending_goes_on_where_rocketmq_left_off() {
         options.schedule_enable = false;
         options.damage_policy = DamagePolicy::Truncate;
         let checkpoint = StoreCheckpoint::read(directory.path()).unwrap().unwrap();
-        let store = Store::open(directory.path(), &options).unwrap();
+        let store = TestStore::open(directory.path(), &options).unwrap();
         let end = store.max_offset();
         let mut queues = fixture.queues();
         queues.push(("a-new-topic".to_owned(), 3, 0));
@@ -296,7 +301,7 @@ fn appending_goes_on_where_rocketmq_left_off() {
         };
         assert_eq!(untouched, checkpoint, "{name}");
         assert!(!directory.path().join("abort").exists(), "{name}");
-        let again = Store::open(directory.path(), &options).unwrap();
+        let again = TestStore::open(directory.path(), &options).unwrap();
         for (topic, queue_id, next) in &queues {
             let more = if refused.contains(topic) { 0 } else { 3 };
             let found = again.next_queue_offset(topic, *queue_id).get();
@@ -307,7 +312,6 @@ fn appending_goes_on_where_rocketmq_left_off() {
 
 /// RocketMQ rewrites its JSON state files in place and keeps a `.bak` of each, so a crash can
 /// destroy both (R11). cairnlog keeps every byte of the files that it does not change.
-#[test]
 fn r11_state_files_of_rocketmq_are_kept() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fixtures/state");
     for release in ["v498", "v533"] {
@@ -325,14 +329,14 @@ fn r11_state_files_of_rocketmq_are_kept() {
         // The queues here have no messages. If they were enabled, the store would set back offsets
         // beyond their ends.
         options.consume_queue_enable = false;
-        let store = Store::open(directory.path(), &options).unwrap();
+        let store = TestStore::open(directory.path(), &options).unwrap();
         store.append(&Message::new("t", b"new")).unwrap();
         store.close().unwrap();
         drop(store);
         assert_eq!(read("consumerOffset.json"), offsets, "{release}");
         assert_eq!(read("delayOffset.json"), delays, "{release}");
-        options.consume_queue_enable = true;
-        Store::open(directory.path(), &options).unwrap().close().unwrap();
+        options.set("consume_queue_enable", "true").unwrap();
+        TestStore::open(directory.path(), &options).unwrap().close().unwrap();
         let mut kept = Topics::read(directory.path()).unwrap().names();
         kept.retain(|name| name != "t");
         assert!(topics.iter().all(|topic| kept.contains(topic)), "{release}");

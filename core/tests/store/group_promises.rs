@@ -11,15 +11,34 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, copy_directory, copy_of, patient_options, wait_until};
+use crate::roles::TestStore;
+
+in_each_role!(
+    a_late_message_comes_again_alone,
+    no_timeout_means_no_limit,
+    no_thread_sleeps_beside_messages,
+    members_with_other_filters_and_topics_get_what_they_want,
+    a_retry_goes_to_a_member_that_has_its_first_topic,
+    the_start_of_each_of_many_groups_survives_a_kill,
+    a_group_begins_once_with_a_topic,
+    a_damaged_message_stops_its_queue_alone,
+    offsets_are_within_the_queue_and_members_follow_them,
+    stored_offsets_never_run_ahead_of_the_log,
+    an_orderly_group_counts_its_tries,
+    no_failed_message_stays_with_its_listener,
+    members_that_replace_each_other_are_one_group,
+    no_acknowledgement_sets_an_offset_back,
+    closing_the_store_lets_listeners_finish,
+);
 
 const SHORT: Duration = Duration::from_millis(20);
 
-fn open(path: &Path) -> Store {
+fn open(path: &Path) -> TestStore {
     let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
     // Messages to retry are delivered again at once.
     options.message_delay_level = "0s 0s 0s 0s 0s 0s".to_owned();
-    Store::open(path, &options).unwrap()
+    TestStore::open(path, &options).unwrap()
 }
 
 fn append(store: &Store, queue_id: i32, bodies: &[&str]) {
@@ -54,7 +73,6 @@ fn drain(consumer: &Consumer) -> Vec<String> {
     }
 }
 
-#[test]
 fn a_late_message_comes_again_alone() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -76,7 +94,6 @@ fn a_late_message_comes_again_alone() {
     assert_eq!(drain(&other), ["b"]);
 }
 
-#[test]
 fn no_timeout_means_no_limit() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -97,7 +114,6 @@ fn no_timeout_means_no_limit() {
     assert!(listener.acknowledge(&deliveries[0]));
 }
 
-#[test]
 fn no_thread_sleeps_beside_messages() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -112,7 +128,6 @@ fn no_thread_sleeps_beside_messages() {
     assert!(begun.elapsed() < LONG, "a poll waited until its time was over");
 }
 
-#[test]
 fn members_with_other_filters_and_topics_get_what_they_want() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -156,7 +171,6 @@ fn members_with_other_filters_and_topics_get_what_they_want() {
     assert_eq!(drain(&store.consumer("g", with("paid")).unwrap()), ["paid"]);
 }
 
-#[test]
 fn a_retry_goes_to_a_member_that_has_its_first_topic() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -175,7 +189,6 @@ fn a_retry_goes_to_a_member_that_has_its_first_topic() {
 }
 
 /// The store writes the offsets of a few groups at once, but not those of many.
-#[test]
 fn the_start_of_each_of_many_groups_survives_a_kill() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -192,7 +205,6 @@ fn the_start_of_each_of_many_groups_survives_a_kill() {
     }
 }
 
-#[test]
 fn a_group_begins_once_with_a_topic() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("store");
@@ -212,7 +224,6 @@ fn a_group_begins_once_with_a_topic() {
     assert_eq!(drain(&consumer), ["while nobody was there"]);
 }
 
-#[test]
 fn a_damaged_message_stops_its_queue_alone() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -241,7 +252,6 @@ fn a_damaged_message_stops_its_queue_alone() {
     assert_eq!(consumer.poll(1, SHORT).unwrap_err().status(), Status::Corruption);
 }
 
-#[test]
 fn offsets_are_within_the_queue_and_members_follow_them() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -261,7 +271,6 @@ fn offsets_are_within_the_queue_and_members_follow_them() {
 }
 
 /// A message is durable before a stored offset includes it.
-#[test]
 fn stored_offsets_never_run_ahead_of_the_log() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -274,7 +283,6 @@ fn stored_offsets_never_run_ahead_of_the_log() {
     assert!(store.durable_offset() >= output.end_offset());
 }
 
-#[test]
 fn an_orderly_group_counts_its_tries() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -294,7 +302,6 @@ fn an_orderly_group_counts_its_tries() {
 }
 
 /// An orderly listener has no consume timeout that would release the message.
-#[test]
 fn no_failed_message_stays_with_its_listener() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -320,7 +327,6 @@ fn no_failed_message_stays_with_its_listener() {
     assert_eq!(poll().0, "bc");
 }
 
-#[test]
 fn members_that_replace_each_other_are_one_group() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -338,7 +344,6 @@ fn members_that_replace_each_other_are_one_group() {
     }
 }
 
-#[test]
 fn no_acknowledgement_sets_an_offset_back() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -383,7 +388,6 @@ fn drain_one(consumer: &Consumer) -> String {
     body(&delivery)
 }
 
-#[test]
 fn closing_the_store_lets_listeners_finish() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());

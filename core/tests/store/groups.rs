@@ -12,15 +12,32 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, patient_options, wait_until};
+use crate::roles::TestStore;
+
+in_each_role!(
+    two_members_divide_the_queues_and_one_takes_over_from_the_other,
+    offsets_survive_closing_and_what_was_not_acknowledged_comes_again,
+    a_group_begins_where_it_is_told,
+    everybody_gets_everything_when_broadcasting,
+    what_fails_is_tried_again_and_ends_in_the_dead_letter_topic,
+    a_deleted_group_is_new_when_it_comes_back,
+    an_orderly_queue_waits_for_the_message_that_failed,
+    a_message_that_is_given_up_takes_none_of_those_in_front_of_it_along,
+    a_message_that_is_given_back_comes_again_at_once,
+    a_listener_gets_every_message_and_its_panics_are_failures,
+    a_listener_that_is_stopped_has_not_failed,
+    a_push_consumer_is_closed_by_many_and_from_within,
+    filters_and_wrong_use,
+);
 
 const SHORT: Duration = Duration::from_millis(1);
 
-fn open(path: &std::path::Path) -> Store {
+fn open(path: &std::path::Path) -> TestStore {
     let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
     // Messages to retry are delivered again at once.
     options.message_delay_level = "0s 0s 0s 0s 0s 0s".to_owned();
-    Store::open(path, &options).unwrap()
+    TestStore::open(path, &options).unwrap()
 }
 
 /// Appends messages to queues in turn and waits until they can be read.
@@ -62,7 +79,6 @@ fn take(consumer: &Consumer, count: usize) -> Vec<usize> {
     numbers
 }
 
-#[test]
 fn two_members_divide_the_queues_and_one_takes_over_from_the_other() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -90,7 +106,6 @@ fn two_members_divide_the_queues_and_one_takes_over_from_the_other() {
     assert_eq!(more, (40..49).collect());
 }
 
-#[test]
 fn offsets_survive_closing_and_what_was_not_acknowledged_comes_again() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -122,7 +137,6 @@ fn offsets_survive_closing_and_what_was_not_acknowledged_comes_again() {
     assert_eq!(lag, 0);
 }
 
-#[test]
 fn a_group_begins_where_it_is_told() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -158,7 +172,6 @@ fn a_group_begins_where_it_is_told() {
     assert_eq!(take(&store.consumer("fresh", with(StartFrom::Last)).unwrap(), 1), [9]);
 }
 
-#[test]
 fn everybody_gets_everything_when_broadcasting() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -177,7 +190,6 @@ fn everybody_gets_everything_when_broadcasting() {
     assert!(members[0].poll(1, SHORT).unwrap().is_empty());
 }
 
-#[test]
 fn what_fails_is_tried_again_and_ends_in_the_dead_letter_topic() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -223,7 +235,6 @@ fn what_fails_is_tried_again_and_ends_in_the_dead_letter_topic() {
     assert_eq!(store.retry_dead_letters("g").unwrap(), 0);
 }
 
-#[test]
 fn a_deleted_group_is_new_when_it_comes_back() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -241,7 +252,6 @@ fn a_deleted_group_is_new_when_it_comes_back() {
     assert_eq!(take(&store.consumer("g", first("t")).unwrap(), 5).len(), 5);
 }
 
-#[test]
 fn an_orderly_queue_waits_for_the_message_that_failed() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -270,7 +280,6 @@ fn an_orderly_queue_waits_for_the_message_that_failed() {
     assert_eq!(take(&dead, 1), [4]);
 }
 
-#[test]
 fn a_message_that_is_given_up_takes_none_of_those_in_front_of_it_along() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -292,7 +301,6 @@ fn a_message_that_is_given_up_takes_none_of_those_in_front_of_it_along() {
 
 /// A program that is stopped while it works gives its message back. That is no failed try, so even
 /// a group without retries gets the message again.
-#[test]
 fn a_message_that_is_given_back_comes_again_at_once() {
     for (order, left) in
         [(ConsumeOrder::Concurrent, vec![1, 3]), (ConsumeOrder::Orderly, vec![1, 2, 3])]
@@ -316,7 +324,6 @@ fn a_message_that_is_given_back_comes_again_at_once() {
     }
 }
 
-#[test]
 fn a_listener_gets_every_message_and_its_panics_are_failures() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -360,7 +367,6 @@ fn a_listener_gets_every_message_and_its_panics_are_failures() {
     wait_for_no_lag(&store);
 }
 
-#[test]
 fn a_listener_that_is_stopped_has_not_failed() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -389,7 +395,6 @@ fn a_listener_that_is_stopped_has_not_failed() {
 
 /// Each thread that closes a push consumer waits for its listeners. A listener that closes it does
 /// not wait: otherwise two listeners would wait for each other.
-#[test]
 fn a_push_consumer_is_closed_by_many_and_from_within() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -422,7 +427,6 @@ fn a_push_consumer_is_closed_by_many_and_from_within() {
     assert!(started.consumer().is_closed());
 }
 
-#[test]
 fn filters_and_wrong_use() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());

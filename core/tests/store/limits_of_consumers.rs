@@ -1,33 +1,20 @@
-//! The limits that a program sets for a consumer. Each test also runs in a client of a shared
-//! store. Limits of time are tested with a test clock, in `src/tests/group_timeouts.rs`.
+//! The limits that a program sets for a consumer. Limits of time are tested with a test clock, in
+//! `src/tests/group_timeouts.rs`.
 
 use std::time::Duration;
 
 use cairnlog::{Consumer, ConsumerOptions, Delivery, Message, StartFrom, Status, Store};
 
-use crate::common::{LONG, patient_options};
+use crate::common::LONG;
+use crate::roles::open_small;
+
+in_each_role!(
+    a_consumer_has_only_so_many_messages_of_all_queues_in_hand,
+    a_delay_of_more_than_a_century_is_refused,
+);
 
 fn ms(time: u64) -> Duration {
     Duration::from_millis(time)
-}
-
-/// Calls a test with a store that writes, and with a store that asks the writer.
-pub(crate) fn in_both(test: impl Fn(&Store)) {
-    for is_shared in [false, true] {
-        let directory = tempfile::tempdir().unwrap();
-        let mut options = patient_options();
-        options.segment_size_bytes = 1 << 20;
-        options.shared = is_shared;
-        let writer = Store::open(directory.path(), &options).unwrap();
-        if is_shared {
-            let member = Store::open(directory.path(), &options).unwrap();
-            test(&member);
-            member.close().unwrap();
-        } else {
-            test(&writer);
-        }
-        writer.close().unwrap();
-    }
 }
 
 fn fill(store: &Store, count: usize) {
@@ -49,43 +36,41 @@ fn next(consumer: &Consumer) -> Delivery {
     found.pop().expect("a message comes")
 }
 
-#[test]
 fn a_consumer_has_only_so_many_messages_of_all_queues_in_hand() {
-    in_both(|store| {
-        fill(store, 20);
-        let mut options = first();
-        options.max_in_flight = 3;
-        let consumer = store.consumer("g", options).unwrap();
-        let mut in_hand = Vec::new();
-        while in_hand.len() < 3 {
-            in_hand.extend(consumer.poll(2, LONG).unwrap());
-        }
-        assert!(consumer.poll(10, ms(50)).unwrap().is_empty(), "three are enough");
-        for done in 0..17 {
-            std::thread::scope(|scope| {
-                let waiting = scope.spawn(|| next(&consumer));
-                std::thread::sleep(ms(done % 3));
-                let delivery = in_hand.remove(0);
-                let is_free = match done % 4 {
-                    // It comes again, as the last one.
-                    3 => consumer.give_back(&delivery),
-                    _ => consumer.acknowledge(&delivery),
-                };
-                assert!(is_free);
-                in_hand.push(waiting.join().unwrap());
-            });
-            assert!(consumer.poll(10, Duration::ZERO).unwrap().is_empty());
-        }
-    });
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    fill(&store, 20);
+    let mut options = first();
+    options.max_in_flight = 3;
+    let consumer = store.consumer("g", options).unwrap();
+    let mut in_hand = Vec::new();
+    while in_hand.len() < 3 {
+        in_hand.extend(consumer.poll(2, LONG).unwrap());
+    }
+    assert!(consumer.poll(10, ms(50)).unwrap().is_empty(), "three are enough");
+    for done in 0..17 {
+        std::thread::scope(|scope| {
+            let waiting = scope.spawn(|| next(&consumer));
+            std::thread::sleep(ms(done % 3));
+            let delivery = in_hand.remove(0);
+            let is_free = match done % 4 {
+                // It comes again, as the last one.
+                3 => consumer.give_back(&delivery),
+                _ => consumer.acknowledge(&delivery),
+            };
+            assert!(is_free);
+            in_hand.push(waiting.join().unwrap());
+        });
+        assert!(consumer.poll(10, Duration::ZERO).unwrap().is_empty());
+    }
 }
 
-#[test]
 fn a_delay_of_more_than_a_century_is_refused() {
-    in_both(|store| {
-        let mut options = first();
-        options.retry_delays = vec![ms(1), Duration::from_secs(101 * 365 * 24 * 3600)];
-        let error = store.consumer("g", options).unwrap_err();
-        assert_eq!(error.status(), Status::InvalidArgument);
-        assert!(error.to_string().contains("retry_delays"), "{error}");
-    });
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    let mut options = first();
+    options.retry_delays = vec![ms(1), Duration::from_secs(101 * 365 * 24 * 3600)];
+    let error = store.consumer("g", options).unwrap_err();
+    assert_eq!(error.status(), Status::InvalidArgument);
+    assert!(error.to_string().contains("retry_delays"), "{error}");
 }

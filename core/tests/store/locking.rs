@@ -1,4 +1,5 @@
-//! Opening a store that is in use: it is refused, or waits.
+//! Opening a store that is in use: it is refused, or waits. The store in use has the role of the
+//! test, and the second opening is exclusive.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -7,6 +8,13 @@ use std::sync::{Arc, Mutex};
 use cairnlog::{Message, Status, Store, StoreOptions};
 
 use crate::common::patient_options;
+use crate::roles::TestStore;
+
+in_each_role!(
+    opening_waits_until_the_store_is_closed,
+    the_wait_ends_with_its_time_or_when_the_program_gives_up,
+    opening_waits_for_a_log_that_another_store_uses,
+);
 
 fn options(lock_timeout_ms: u64) -> StoreOptions {
     let mut options = patient_options();
@@ -21,10 +29,9 @@ fn refused(path: &Path, options: &StoreOptions) {
 }
 
 /// The other program writes until the last moment, and the second one must see all of that.
-#[test]
 fn opening_waits_until_the_store_is_closed() {
     let directory = tempfile::tempdir().unwrap();
-    let first = Store::open(directory.path(), &options(0)).unwrap();
+    let first = TestStore::open(directory.path(), &options(0)).unwrap();
     let first = Mutex::new(Some(first));
     let mut patient = options(600_000);
     patient.wait_for_lock_while(move || {
@@ -42,10 +49,9 @@ fn opening_waits_until_the_store_is_closed() {
     second.close().unwrap();
 }
 
-#[test]
 fn the_wait_ends_with_its_time_or_when_the_program_gives_up() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &options(0)).unwrap();
+    let store = TestStore::open(directory.path(), &options(0)).unwrap();
     let files = || {
         let mut names: Vec<_> = std::fs::read_dir(directory.path())
             .unwrap()
@@ -71,10 +77,9 @@ fn the_wait_ends_with_its_time_or_when_the_program_gives_up() {
 }
 
 /// A log directory can belong to another store. Then the lock of the store itself is free.
-#[test]
 fn opening_waits_for_a_log_that_another_store_uses() {
     let (directory, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let first = Store::open(directory.path(), &options(0)).unwrap();
+    let first = TestStore::open(directory.path(), &options(0)).unwrap();
     first.append(&Message::new("t", b"1")).unwrap();
     let first = Mutex::new(Some(first));
     let mut patient = options(600_000);

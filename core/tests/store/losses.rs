@@ -8,6 +8,16 @@ use std::path::Path;
 use cairnlog::{Message, PhysicalOffset, QueueOffset, ReadRequest, Store, StoreOptions};
 
 use crate::common::{LONG, copy_of, patient_options};
+use crate::roles::TestStore;
+
+in_each_role!(
+    a_lost_index_is_built_again_also_for_the_first_record_alone,
+    an_offset_that_was_set_back_stays_there_over_the_next_kill,
+    a_delayed_message_is_delivered_when_its_index_was_given_out_before,
+    a_transaction_is_not_ended_by_what_ended_another_with_its_index,
+    queues_whose_files_were_exchanged_are_built_again,
+    a_record_whose_end_did_not_reach_the_disk_is_set_aside,
+);
 
 const SEGMENT: u64 = 64 * 1024;
 const HOUR_MS: u64 = 3_600_000;
@@ -25,8 +35,8 @@ fn options() -> StoreOptions {
     options
 }
 
-fn open(path: &Path) -> Store {
-    Store::open(path, &options()).unwrap()
+fn open(path: &Path) -> TestStore {
+    TestStore::open(path, &options()).unwrap()
 }
 
 fn append(store: &Store, body: &[u8]) {
@@ -40,7 +50,6 @@ fn lose(directory: &Path, names: &[&str]) {
     }
 }
 
-#[test]
 fn a_lost_index_is_built_again_also_for_the_first_record_alone() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -51,7 +60,6 @@ fn a_lost_index_is_built_again_also_for_the_first_record_alone() {
     assert_eq!(store.query_key("t", "k", 0, i64::MAX, 9).unwrap().len(), 1);
 }
 
-#[test]
 fn an_offset_that_was_set_back_stays_there_over_the_next_kill() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -68,7 +76,6 @@ fn an_offset_that_was_set_back_stays_there_over_the_next_kill() {
     assert_eq!(store.consumer_offset("g", "t", 0).unwrap(), Some(QueueOffset::new(0)));
 }
 
-#[test]
 fn a_delayed_message_is_delivered_when_its_index_was_given_out_before() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -88,7 +95,6 @@ fn a_delayed_message_is_delivered_when_its_index_was_given_out_before() {
     assert!(store.wait_message("t", 0, QueueOffset::new(0), LONG).unwrap());
 }
 
-#[test]
 fn a_transaction_is_not_ended_by_what_ended_another_with_its_index() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -113,7 +119,6 @@ fn a_transaction_is_not_ended_by_what_ended_another_with_its_index() {
 /// Only the path of a file tells which queue it belongs to. Recovery must notice if the files of
 /// two queues were exchanged, also if both queues are equally long. Otherwise readers would skip
 /// messages or find none.
-#[test]
 fn queues_whose_files_were_exchanged_are_built_again() {
     for [ours, theirs] in [[3, 8], [5, 5]] {
         let directory = tempfile::tempdir().unwrap();
@@ -143,7 +148,6 @@ fn queues_whose_files_were_exchanged_are_built_again() {
     }
 }
 
-#[test]
 fn a_record_whose_end_did_not_reach_the_disk_is_set_aside() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());

@@ -1,10 +1,17 @@
 //! What a store promises, through the library's public interface. These tests are one program,
-//! because each program takes seconds to link.
+//! because each program takes seconds to link. `roles.rs` runs them with exclusive and shared
+//! stores.
 #![allow(missing_docs, clippy::expect_used, clippy::panic, clippy::unwrap_used, reason = "tests")]
+// A test that `in_each_role!` does not name would never run.
+#![deny(dead_code)]
+
+#[macro_use]
+mod roles;
 
 mod async_tail;
 mod backup;
 mod batch_queues;
+mod calls;
 #[path = "../common/mod.rs"]
 mod common;
 mod delay;

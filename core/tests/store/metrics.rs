@@ -6,6 +6,14 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, patient_options};
+use crate::roles::TestStore;
+
+in_each_role!(
+    everything_is_measured_once,
+    prometheus_reads_the_metrics,
+    a_read_finds_every_message_whose_append_has_returned,
+    a_reader_gets_each_message_that_it_waits_for,
+);
 
 fn options(mode: FlushMode) -> StoreOptions {
     let mut options = patient_options();
@@ -14,11 +22,10 @@ fn options(mode: FlushMode) -> StoreOptions {
     options
 }
 
-#[test]
 fn everything_is_measured_once() {
     let directory = tempfile::tempdir().unwrap();
     let options = options(FlushMode::Sync);
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     let reader = Store::open_reader(directory.path(), &options).unwrap();
     assert_eq!(store.metrics(), Metrics::default());
     let mut joining = ConsumerOptions::default();
@@ -50,10 +57,9 @@ fn everything_is_measured_once() {
     assert_eq!(reader.metrics().unwrap(), None);
 }
 
-#[test]
 fn prometheus_reads_the_metrics() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &options(FlushMode::Sync)).unwrap();
+    let store = TestStore::open(directory.path(), &options(FlushMode::Sync)).unwrap();
     store.append_many(&[Message::new("t", b"m"); 3], &mut Vec::new()).unwrap();
     let text = store.metrics().to_prometheus("a \"b\"");
     let value = |series: &str| {
@@ -74,11 +80,10 @@ fn prometheus_reads_the_metrics() {
     }
 }
 
-#[test]
 fn a_read_finds_every_message_whose_append_has_returned() {
     for mode in [FlushMode::Async, FlushMode::Sync] {
         let directory = tempfile::tempdir().unwrap();
-        let store = Store::open(directory.path(), &options(mode)).unwrap();
+        let store = TestStore::open(directory.path(), &options(mode)).unwrap();
         for number in 0..200 {
             let (topic, key) = (format!("t{}", number % 10), format!("k{number}"));
             let placed = store.append(&Message::new(&topic, b"m").keys(&[&key])).unwrap();
@@ -108,11 +113,10 @@ fn a_read_finds_every_message_whose_append_has_returned() {
 }
 
 /// Readers wait in the pauses of their own look-outs, or until the writer calls them.
-#[test]
 fn a_reader_gets_each_message_that_it_waits_for() {
     let directory = tempfile::tempdir().unwrap();
     let options = options(FlushMode::Async);
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     store.append(&Message::new("t", b"first")).unwrap();
     for has_file in [true, false] {
         if !has_file {

@@ -13,6 +13,22 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, copy_of, files, fixtures, patient_options};
+use crate::roles::TestStore;
+
+in_each_role!(
+    outcomes_and_next_offsets_are_rocketmq_s,
+    a_unit_that_points_to_another_message_is_named,
+    a_filter_that_matches_little_is_told_how_far_it_came,
+    a_read_ends_with_the_file_of_the_queue,
+    queues_come_back_after_closing_killing_and_deleting,
+    a_message_is_found_by_the_time_it_was_stored,
+    a_waiting_reader_is_woken_by_the_message_and_by_the_end,
+    queues_of_rocketmq_are_read_and_built_to_the_same_bytes,
+    keys_and_message_ids_lead_to_their_messages_only,
+    a_log_without_keys_is_not_put_into_the_index_again,
+    the_key_of_the_first_record_is_found_after_the_index_was_lost,
+    a_tail_follows_and_goes_on_where_it_was,
+);
 
 fn small() -> StoreOptions {
     let mut options = patient_options();
@@ -53,10 +69,9 @@ fn read_all(store: &Store, topic: &str, queue_id: i32) -> Vec<String> {
     }
 }
 
-#[test]
 fn outcomes_and_next_offsets_are_rocketmq_s() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &small()).unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
     fill(&store, "t", 2, 25);
     let read = |topic, queue_id, offset| {
         let batch = store.read(&ReadRequest::new(topic, queue_id, offset)).unwrap();
@@ -94,10 +109,9 @@ fn outcomes_and_next_offsets_are_rocketmq_s() {
     assert_eq!(store.read(&ReadRequest::new("t", 2, 0)).unwrap_err().status(), Status::StoreClosed);
 }
 
-#[test]
 fn a_unit_that_points_to_another_message_is_named() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &small()).unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
     fill(&store, "t", 0, 5);
     fill(&store, "t", 1, 1);
     let other = store.read(&ReadRequest::new("t", 1, 0)).unwrap().into_messages().remove(0);
@@ -109,12 +123,11 @@ fn a_unit_that_points_to_another_message_is_named() {
     assert_eq!(error.path(), Some(&*file));
 }
 
-#[test]
 fn a_filter_that_matches_little_is_told_how_far_it_came() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = small();
     options.consume_queue_file_size_bytes = 6_000_000;
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     for number in 0..2000 {
         let tag = if number == 1500 { "wanted" } else { "other" };
         store.append(&Message::new("t", b"x").tag(tag)).unwrap();
@@ -139,14 +152,13 @@ fn a_filter_that_matches_little_is_told_how_far_it_came() {
     assert_eq!(batch.messages()[0].body(), b"2");
 }
 
-#[test]
 fn a_read_ends_with_the_file_of_the_queue() {
     let wanted = 32;
     for units in [10, wanted, wanted + 1, 2 * wanted] {
         let directory = tempfile::tempdir().unwrap();
         let mut options = small();
         options.consume_queue_file_size_bytes = units * 20;
-        let store = Store::open(directory.path(), &options).unwrap();
+        let store = TestStore::open(directory.path(), &options).unwrap();
         fill(&store, "t", 0, 200);
         let none = Filter::tags("none").unwrap();
         let request = |offset| ReadRequest::new("t", 0, offset).max_messages(wanted as usize);
@@ -159,19 +171,18 @@ fn a_read_ends_with_the_file_of_the_queue() {
     }
 }
 
-#[test]
 fn queues_come_back_after_closing_killing_and_deleting() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     let options = small();
-    let store = Store::open(path, &options).unwrap();
+    let store = TestStore::open(path, &options).unwrap();
     for (topic, queue_id, count) in [("a", 0, 33), ("a", 1, 10), ("b", 7, 900)] {
         fill(&store, topic, queue_id, count);
     }
     let killed = copy_of(path);
     let expected = files(&path.join("consumequeue"));
     let check = |path: &Path, walked: Option<u64>| {
-        let store = Store::open(path, &options).unwrap();
+        let store = TestStore::open(path, &options).unwrap();
         if let Some(walked) = walked {
             assert_eq!(store.recovery_report().records, walked);
         }
@@ -214,10 +225,9 @@ fn queues_come_back_after_closing_killing_and_deleting() {
     check(path, Some(943));
 }
 
-#[test]
 fn a_message_is_found_by_the_time_it_was_stored() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &small()).unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
     let mut times = Vec::new();
     for number in 0..30 {
         times.push(store.append(&Message::new("t", b"x")).unwrap().store_timestamp_ms);
@@ -237,12 +247,11 @@ fn a_message_is_found_by_the_time_it_was_stored() {
     assert_eq!(store.offset_at_time("none", 0, 0, TimeBoundary::Lower).unwrap(), None);
 }
 
-#[test]
 fn a_waiting_reader_is_woken_by_the_message_and_by_the_end() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = small();
     options.flush_mode = FlushMode::Sync;
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     let wait = |offset, limit| store.wait_message("t", 3, QueueOffset::new(offset), limit);
     assert!(!wait(0, Duration::from_millis(1)).unwrap());
     assert_eq!(store.topics().unwrap(), Vec::<String>::new());
@@ -266,7 +275,6 @@ fn a_waiting_reader_is_woken_by_the_message_and_by_the_end() {
 
 /// Queues that RocketMQ wrote can be read. Queues that cairnlog builds from the log have the same
 /// bytes.
-#[test]
 fn queues_of_rocketmq_are_read_and_built_to_the_same_bytes() {
     for (path, manifest) in fixtures() {
         let name = manifest["fixture"].as_str().unwrap().to_owned();
@@ -295,7 +303,7 @@ fn queues_of_rocketmq_are_read_and_built_to_the_same_bytes() {
             options.consume_queue_file_size_bytes = size;
             // Otherwise delayed messages that are due would be delivered.
             options.schedule_enable = false;
-            let store = Store::open(directory.path(), &options).unwrap();
+            let store = TestStore::open(directory.path(), &options).unwrap();
             let queues = match name.contains("torn") {
                 true => &manifest["reopened"]["abort_present"]["queues"],
                 false => &manifest["queues"],
@@ -335,7 +343,6 @@ fn read_all_offsets(store: &Store, topic: &str, queue_id: i32) -> u64 {
     }
 }
 
-#[test]
 fn keys_and_message_ids_lead_to_their_messages_only() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = small();
@@ -343,7 +350,7 @@ fn keys_and_message_ids_lead_to_their_messages_only() {
     options.max_index_num = 50;
     let mut placed = Vec::new();
     for round in 0..3 {
-        let store = Store::open(directory.path(), &options).unwrap();
+        let store = TestStore::open(directory.path(), &options).unwrap();
         for number in 0..40 {
             let own = format!("{round}-{number}");
             let keys = ["Aa", &*own];
@@ -384,7 +391,7 @@ fn keys_and_message_ids_lead_to_their_messages_only() {
     }
     // An index that is built again finds the same messages.
     std::fs::remove_dir_all(directory.path().join("index")).unwrap();
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     assert_eq!(store.query_key("t", "Aa", 0, i64::MAX, 1000).unwrap().len(), 120);
     // Recovery checks the records that the index lacks before it changes anything.
     assert_eq!(store.recovery_report().records, 240);
@@ -392,7 +399,6 @@ fn keys_and_message_ids_lead_to_their_messages_only() {
 
 /// A store whose messages have no keys has no index files. The next open must not mistake this for
 /// a lost index. Otherwise it would read the whole log again, which takes seconds for a large one.
-#[test]
 fn a_log_without_keys_is_not_put_into_the_index_again() {
     let directory = tempfile::tempdir().unwrap();
     let put_again = || {
@@ -403,7 +409,7 @@ fn a_log_without_keys_is_not_put_into_the_index_again() {
                 told.store(progress.bytes_total, Ordering::Relaxed);
             }
         });
-        let store = Store::open(directory.path(), &options).unwrap();
+        let store = TestStore::open(directory.path(), &options).unwrap();
         (store, bytes.load(Ordering::Relaxed))
     };
     let (store, _) = put_again();
@@ -420,22 +426,20 @@ fn a_log_without_keys_is_not_put_into_the_index_again() {
 }
 
 /// If only the first record has keys, the checkpoint looks the same as without any keys.
-#[test]
 fn the_key_of_the_first_record_is_found_after_the_index_was_lost() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &small()).unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
     store.append(&Message::new("t", b"b").keys(&["k"])).unwrap();
     fill(&store, "t", 0, 10);
     store.close().unwrap();
     std::fs::remove_dir_all(directory.path().join("index")).unwrap();
-    let store = Store::open(directory.path(), &small()).unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
     assert_eq!(store.query_key("t", "k", 0, i64::MAX, 10).unwrap().len(), 1);
 }
 
-#[test]
 fn a_tail_follows_and_goes_on_where_it_was() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &small()).unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
     let start = QueueOffset::new(0);
     let mut tail = store.tail("t", 0, start, Filter::all()).unwrap();
     assert!(tail.next().is_none());
@@ -457,7 +461,7 @@ fn a_tail_follows_and_goes_on_where_it_was() {
         store.close().unwrap();
         assert_eq!(follower.join().unwrap(), (0..300).collect::<Vec<_>>());
     });
-    let store = Store::open(directory.path(), &small()).unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
     let tail = store.tail("t", 0, QueueOffset::new(290), Filter::all()).unwrap();
     let offsets: Vec<_> = tail.map(|message| message.unwrap().queue_offset().get()).collect();
     assert_eq!(offsets, (290..300).collect::<Vec<_>>());

@@ -18,6 +18,20 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, fixtures, patient_options};
+use crate::roles::{TestRole, TestStore};
+
+in_each_role!(
+    a_reader_follows_a_writer_that_is_killed,
+    a_reader_writes_nothing_and_needs_no_right_to,
+    damage_in_the_newest_file_ends_no_queue,
+    queues_are_seen_when_they_come,
+    what_is_removed_under_the_reader_is_gone_but_for_views,
+    queues_that_are_built_again_are_followed,
+    nothing_is_passed_over_that_is_about_to_come_back,
+    what_the_log_has_and_a_queue_lacks_is_waited_for,
+    what_a_batch_queue_lacks_is_waited_for,
+    a_waiting_reader_sees_what_comes,
+);
 
 const DIRECTORY: &str = "CAIRNLOG_READER_TEST_DIRECTORY";
 const MODE: &str = "CAIRNLOG_READER_TEST_MODE";
@@ -46,7 +60,7 @@ fn body(queue_id: i32, index: u64) -> Vec<u8> {
 
 /// Appends to all queues in turn, and continues after the messages of an earlier child.
 fn write_until_killed(directory: &Path, mode: usize) -> ! {
-    let store = Store::open(directory, &options(mode)).unwrap();
+    let store = TestStore::open(directory, &options(mode)).unwrap();
     // Without a limit, the child would fill the disk while the test gets no processor.
     for _ in 0..5000 {
         for queue_id in 0..QUEUES {
@@ -67,8 +81,10 @@ struct Writer(Child);
 
 impl Writer {
     fn start(directory: &Path, mode: usize) -> Self {
+        let role = TestRole::current().name();
+        let test = format!("reader::a_reader_follows_a_writer_that_is_killed::{role}");
         let child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "reader::a_reader_follows_a_writer_that_is_killed", "--nocapture"])
+            .args(["--exact", &test, "--nocapture"])
             .env(DIRECTORY, directory)
             .env(MODE, mode.to_string())
             .stdout(Stdio::null())
@@ -154,7 +170,6 @@ fn follow_log(reader: &StoreReader, done: &AtomicBool, all: &Written) -> BTreeMa
     }
 }
 
-#[test]
 fn a_reader_follows_a_writer_that_is_killed() {
     if let Ok(directory) = std::env::var(DIRECTORY) {
         let mode = std::env::var(MODE).unwrap().parse().unwrap();
@@ -196,7 +211,7 @@ fn a_reader_follows_a_writer_that_is_killed() {
             write_more(before);
             writer.kill();
             // Opening the store dispatches the records that the killed writer had not dispatched.
-            let store = Store::open(path, &options(mode)).unwrap();
+            let store = TestStore::open(path, &options(mode)).unwrap();
             let expected: BTreeMap<_, _> =
                 (0..QUEUES).map(|id| (id, store.next_queue_offset("t", id).get())).collect();
             store.close().unwrap();
@@ -286,11 +301,10 @@ fn use_everything(reader: &StoreReader) -> usize {
     count
 }
 
-#[test]
 fn a_reader_writes_nothing_and_needs_no_right_to() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
-    let store = Store::open(path, &options(0)).unwrap();
+    let store = TestStore::open(path, &options(0)).unwrap();
     for number in 0..300 {
         let body = body(number % 3, number as u64);
         let key = number.to_string();
@@ -361,10 +375,9 @@ fn where_there_is_no_store_there_is_no_reader() {
 }
 
 /// A reader begins near the end of the log, so damage before that hides no later message.
-#[test]
 fn damage_in_the_newest_file_ends_no_queue() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &StoreOptions::default()).unwrap();
+    let store = TestStore::open(directory.path(), &StoreOptions::default()).unwrap();
     let body = [b'x'; 1000];
     let placed: Vec<_> =
         (0..200).map(|_| store.append(&Message::new("t", &body)).unwrap()).collect();
@@ -379,13 +392,12 @@ fn damage_in_the_newest_file_ends_no_queue() {
 }
 
 /// The queues of a log are missing at first. Then their files appear one by one.
-#[test]
 fn queues_are_seen_when_they_come() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     let mut without = options(0);
     without.consume_queue_enable = false;
-    let store = Store::open(path, &without).unwrap();
+    let store = TestStore::open(path, &without).unwrap();
     store.append(&Message::new("t", &body(0, 0))).unwrap();
     let reader = Store::open_reader(path, &options(0)).unwrap();
     let read = |offset| {
@@ -402,7 +414,9 @@ fn queues_are_seen_when_they_come() {
             let wait = |index| reader.wait_message("t", 0, QueueOffset::new(index), LONG).unwrap();
             wait(0) && wait(450)
         });
-        let store = Store::open(path, &options(0)).unwrap();
+        let mut with = options(0);
+        with.set("consume_queue_enable", "true").unwrap();
+        let store = TestStore::open(path, &with).unwrap();
         for index in 1..=450 {
             store.append(&Message::new("t", &body(0, index))).unwrap();
         }
@@ -430,11 +444,10 @@ fn queues_are_seen_when_they_come() {
 
 /// Retention removes the oldest log files, and then the queue files and index files that refer to
 /// them. Views stay valid.
-#[test]
 fn what_is_removed_under_the_reader_is_gone_but_for_views() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
-    let store = Store::open(path, &options(0)).unwrap();
+    let store = TestStore::open(path, &options(0)).unwrap();
     for index in 0..800 {
         store.append(&Message::new("t", &body(0, index))).unwrap();
     }
@@ -489,12 +502,11 @@ fn what_is_removed_under_the_reader_is_gone_but_for_views() {
 
 /// If queues are lost, the next writer builds them again. A reader that follows them misses no
 /// message.
-#[test]
 fn queues_that_are_built_again_are_followed() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     let (done, written) = (AtomicBool::new(false), Written::new());
-    let store = Store::open(path, &options(0)).unwrap();
+    let store = TestStore::open(path, &options(0)).unwrap();
     store.append(&Message::new("t", &body(0, 0))).unwrap();
     let reader = Store::open_reader(path, &options(0)).unwrap();
     std::thread::scope(|scope| {
@@ -511,7 +523,7 @@ fn queues_that_are_built_again_are_followed() {
             if round % 2 == 0 {
                 std::fs::remove_dir_all(path.join("index")).ok();
             }
-            store = Store::open(path, &options(0)).unwrap();
+            store = TestStore::open(path, &options(0)).unwrap();
         }
         assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
         written.set([(0, index)].into()).unwrap();
@@ -523,11 +535,10 @@ fn queues_that_are_built_again_are_followed() {
 
 /// The same case step by step. A tail waits where units or files of a queue are missing, and
 /// continues when they are there again.
-#[test]
 fn nothing_is_passed_over_that_is_about_to_come_back() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
-    let store = Store::open(path, &options(0)).unwrap();
+    let store = TestStore::open(path, &options(0)).unwrap();
     for index in 0..950 {
         store.append(&Message::new("t", &body(0, index))).unwrap();
     }
@@ -580,11 +591,10 @@ fn nothing_is_passed_over_that_is_about_to_come_back() {
 /// A program may take long to remove the files of a queue, one by one and in any order. Meanwhile
 /// the log still has their messages. The reader must wait for the files, and must not continue with
 /// the next file that is there.
-#[test]
 fn what_the_log_has_and_a_queue_lacks_is_waited_for() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
-    let store = Store::open(path, &options(0)).unwrap();
+    let store = TestStore::open(path, &options(0)).unwrap();
     for index in 0..950 {
         store.append(&Message::new("t", &body(0, index))).unwrap();
         store.append(&Message::new("t", &body(1, index)).queue_id(1)).unwrap();
@@ -645,13 +655,12 @@ fn what_the_log_has_and_a_queue_lacks_is_waited_for() {
 
 /// The numbers of units in a batch queue are not queue offsets. So the reader must not take the
 /// unit after a missing file for the next message.
-#[test]
 fn what_a_batch_queue_lacks_is_waited_for() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     let mut options = options(0);
     options.batch_consume_queue_file_size_bytes = 46 * 4;
-    let store = Store::open(path, &options).unwrap();
+    let store = TestStore::open(path, &options).unwrap();
     let mut items = Vec::new();
     for number in 0..3 {
         encode_batch_item(&mut items, 0, &body(0, number), b"").unwrap();
@@ -689,10 +698,9 @@ fn what_a_batch_queue_lacks_is_waited_for() {
 }
 
 /// The reader sees a message soon after its append, even after a long pause.
-#[test]
 fn a_waiting_reader_sees_what_comes() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &options(0)).unwrap();
+    let store = TestStore::open(directory.path(), &options(0)).unwrap();
     store.append(&Message::new("t", b"0")).unwrap();
     let reader = Store::open_reader(directory.path(), &options(0)).unwrap();
     let mut tail = reader.tail("t", 0, QueueOffset::new(0), Filter::all()).unwrap();

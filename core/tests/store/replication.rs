@@ -10,6 +10,9 @@ use cairnlog::{
 use tempfile::TempDir;
 
 use crate::common::{LONG, files, patient_options};
+use crate::roles::TestStore;
+
+in_each_role!(the_configuration_of_a_broker_opens_no_port,);
 
 fn wait(what: &str, is_so: impl Fn() -> bool) {
     let deadline = Instant::now() + LONG;
@@ -20,7 +23,7 @@ fn wait(what: &str, is_so: impl Fn() -> bool) {
 }
 
 /// Opens a master on two free ports. Returns the address on which it sends its log.
-fn open_master(directory: &TempDir, mut options: StoreOptions) -> (Store, String) {
+pub(crate) fn open_master(directory: &TempDir, mut options: StoreOptions) -> (Store, String) {
     options.role = Role::AsyncMaster;
     loop {
         // Another program can take the port, or have the one before.
@@ -41,7 +44,7 @@ fn small() -> StoreOptions {
     options
 }
 
-fn slave_of(address: &str) -> StoreOptions {
+pub(crate) fn slave_of(address: &str) -> StoreOptions {
     let mut options = patient_options();
     options.role = Role::Slave;
     options.ha_master_address = address.to_owned();
@@ -97,7 +100,6 @@ fn a_slave_can_begin_with_a_copy() {
     assert!(logs[0] == logs[1]);
 }
 
-#[test]
 fn the_configuration_of_a_broker_opens_no_port() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
@@ -107,7 +109,7 @@ fn the_configuration_of_a_broker_opens_no_port() {
     );
     let (mut options, _) = StoreOptions::from_properties(&conf).unwrap();
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     append(&store, 1);
     assert_eq!(store.replication_status().role, Role::None);
     store.close().unwrap();

@@ -9,6 +9,13 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, patient_options, wait_until};
+use crate::roles::TestStore;
+
+in_each_role!(
+    expired_files_go_when_asked_and_stay_gone,
+    files_go_while_others_append_read_and_scan,
+    files_go_while_the_log_grows_without_a_pause,
+);
 
 const SEGMENT: u64 = 64 * 1024;
 
@@ -66,11 +73,10 @@ fn options_have_rocketmq_s_names_and_limits() {
     assert_eq!(options.validate().unwrap_err().status(), Status::InvalidArgument);
 }
 
-#[test]
 fn expired_files_go_when_asked_and_stay_gone() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = small();
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     append(&store, 200);
     store.flush().unwrap();
     assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
@@ -78,14 +84,14 @@ fn expired_files_go_when_asked_and_stay_gone() {
     store.close().unwrap();
     assert_eq!(store.remove_expired().unwrap_err().status(), Status::StoreClosed);
     options.file_reserved_time_hours = 0;
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     let removed = store.remove_expired().unwrap();
     assert_eq!(removed, RemovedFiles { files: 3, bytes: 3 * SEGMENT });
     let (min, range) = (store.min_offset(), store.queue_range("t", 0).unwrap().unwrap());
     assert_eq!((min.get(), range.end.get()), (3 * SEGMENT, 200));
     assert!(range.start.get() > 150, "{range:?}");
     store.close().unwrap();
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     assert_eq!(store.min_offset(), min);
     assert_eq!(store.queue_range("t", 0).unwrap().unwrap(), range);
     assert_eq!(store.next_queue_offset("t", 0).get(), 200);
@@ -144,7 +150,6 @@ fn scan_log(store: &Store, done: &AtomicBool) -> u64 {
     overtaken
 }
 
-#[test]
 fn files_go_while_others_append_read_and_scan() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = small();
@@ -152,7 +157,7 @@ fn files_go_while_others_append_read_and_scan() {
     options.flush_interval_ms = 5;
     options.flush_consume_queue_interval_ms = 5;
     options.max_total_bytes = 4 * SEGMENT;
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     let done = AtomicBool::new(false);
     let count = 20_000;
     let read = std::thread::scope(|scope| {
@@ -205,7 +210,7 @@ fn files_go_while_others_append_read_and_scan() {
         .map(|entry| entry.unwrap().metadata().unwrap().len())
         .sum();
     assert!(bytes <= 5 * SEGMENT, "{bytes}");
-    let store = Store::open(directory.path(), &small()).unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
     assert_eq!(store.recovery_report().damage, None);
     assert_eq!(store.queue_range("rare", 0).unwrap().unwrap(), rare);
     assert_eq!(store.next_queue_offset("t", 0).get(), count);
@@ -217,12 +222,11 @@ fn files_go_while_others_append_read_and_scan() {
 
 /// In a busy log, the newest records and their units are not durable yet. Retention must remove old
 /// files nevertheless.
-#[test]
 fn files_go_while_the_log_grows_without_a_pause() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = patient_options();
     options.segment_size_bytes = 64 * 1024;
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     while store.min_offset().get() == 0 {
         assert!(store.max_offset().get() < 100 * SEGMENT, "no file was removed");
         for _ in 0..4 {

@@ -10,6 +10,18 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, patient_options};
+use crate::roles::TestStore;
+
+in_each_role!(
+    a_group_gets_the_retries_of_pop_consumption,
+    light_queues_are_built_and_read,
+    an_inner_batch_hides_no_message_behind_it_in_a_light_queue,
+    a_dead_letter_does_not_take_the_place_of_its_message_in_light_queues,
+    a_store_with_queues_in_rocksdb_is_only_read,
+    group_offsets_in_rocksdb_keep_a_store_closed_until_they_are_exported,
+    a_store_with_a_dledger_log_keeps_its_queues,
+    messages_in_the_timer_are_delivered_when_they_are_due,
+);
 
 fn options() -> StoreOptions {
     let mut options = patient_options();
@@ -35,10 +47,9 @@ fn received(store: &Store, group: &str, topic: &str) -> Vec<(Vec<u8>, String)> {
 
 /// The broker stores an offset of the group when it creates a retry topic. Without this offset, the
 /// topic can also belong to a group with a longer name.
-#[test]
 fn a_group_gets_the_retries_of_pop_consumption() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &options()).unwrap();
+    let store = TestStore::open(directory.path(), &options()).unwrap();
     let retry_topic = "%RETRY%billing_orders";
     for (topic, body) in [("orders", b"new".as_slice()), (retry_topic, b"failed before")] {
         let end = store.append(&Message::new(topic, body)).unwrap().end_offset();
@@ -58,7 +69,7 @@ fn a_group_gets_the_retries_of_pop_consumption() {
 
 /// Appends messages to `orders`, one per call, and closes the store.
 fn write_orders(directory: &Path, messages: &[Message<'_>]) {
-    let store = Store::open(directory, &options()).unwrap();
+    let store = TestStore::open(directory, &options()).unwrap();
     for message in messages {
         store.append(message).unwrap();
     }
@@ -72,7 +83,6 @@ fn queue_file(directory: &Path, topic: &str) -> std::path::PathBuf {
 
 /// RocketMQ can add a message to several light queues. The message has its queue offset in each of
 /// them.
-#[test]
 fn light_queues_are_built_and_read() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
@@ -93,14 +103,14 @@ fn light_queues_are_built_and_read() {
     fs::remove_file(path.join("checkpoint")).unwrap();
     // First the queues are built from the log alone. The second open uses their files.
     for _ in 0..2 {
-        Store::open(path, &options()).unwrap().close().unwrap();
+        TestStore::open(path, &options()).unwrap().close().unwrap();
         let own = fs::read(queue_file(path, "devices")).unwrap();
         let [both, second] = [&own[20..40], &own[40..60]];
         assert_eq!(fs::read(queue_file(path, "%LMQ%a")).unwrap()[..40], [both, &[0; 20]].concat());
         assert_eq!(fs::read(queue_file(path, "%LMQ%b")).unwrap()[..40], [both, second].concat());
     }
     // A group counts the queue offsets of the light queue, not those of the message's own queue.
-    let store = Store::open(path, &options()).unwrap();
+    let store = TestStore::open(path, &options()).unwrap();
     let placed = store.append(&Message::new("%LMQ%b", b"third")).unwrap();
     assert_eq!(placed.queue_offset, QueueOffset::new(2));
     assert!(store.wait_dispatched(placed.end_offset(), LONG).unwrap());
@@ -111,7 +121,6 @@ fn light_queues_are_built_and_read() {
     assert_eq!(offset, Some(QueueOffset::new(3)));
 }
 
-#[test]
 fn an_inner_batch_hides_no_message_behind_it_in_a_light_queue() {
     let directory = tempfile::tempdir().unwrap();
     let place = |offset| [("INNER_MULTI_DISPATCH", "%LMQ%a"), ("INNER_MULTI_QUEUE_OFFSET", offset)];
@@ -119,7 +128,7 @@ fn an_inner_batch_hides_no_message_behind_it_in_a_light_queue() {
     for body in [b"a", b"b", b"c"] {
         encode_batch_item(&mut items, 0, body, b"").unwrap();
     }
-    let store = Store::open(directory.path(), &options()).unwrap();
+    let store = TestStore::open(directory.path(), &options()).unwrap();
     let properties = place("0");
     let shared = Message::new("batches", b"").properties(&properties);
     store.append_inner_batch(&EncodedBatch { shared, items: &items }).unwrap();
@@ -129,7 +138,7 @@ fn an_inner_batch_hides_no_message_behind_it_in_a_light_queue() {
     store.close().unwrap();
     fs::remove_dir_all(directory.path().join("consumequeue")).unwrap();
     fs::remove_file(directory.path().join("checkpoint")).unwrap();
-    let store = Store::open(directory.path(), &options()).unwrap();
+    let store = TestStore::open(directory.path(), &options()).unwrap();
     let (mut bodies, mut offset) = (Vec::new(), 0);
     for _ in 0..3 {
         let one = ReadRequest::new("%LMQ%a", 0, offset).max_messages(1);
@@ -142,13 +151,12 @@ fn an_inner_batch_hides_no_message_behind_it_in_a_light_queue() {
 
 /// Retention has removed the message, but not its dead letter. The dead letter must not appear in
 /// the light queues of the message.
-#[test]
 fn a_dead_letter_does_not_take_the_place_of_its_message_in_light_queues() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     let place = [("INNER_MULTI_DISPATCH", "%LMQ%a"), ("INNER_MULTI_QUEUE_OFFSET", "0")];
     write_orders(path, &[Message::new("devices", b"light").properties(&place)]);
-    let store = Store::open(path, &options()).unwrap();
+    let store = TestStore::open(path, &options()).unwrap();
     let mut consuming = ConsumerOptions::of_topic("devices");
     consuming.max_reconsume_times = 0;
     consuming.start_from = cairnlog::StartFrom::First;
@@ -166,7 +174,7 @@ fn a_dead_letter_does_not_take_the_place_of_its_message_in_light_queues() {
     store.close().unwrap();
     fs::remove_dir_all(path.join("consumequeue")).unwrap();
     fs::remove_file(path.join("checkpoint")).unwrap();
-    Store::open(path, &options()).unwrap().close().unwrap();
+    TestStore::open(path, &options()).unwrap().close().unwrap();
     assert!(queue_file(path, "%DLQ%g").exists());
     assert!(!queue_file(path, "%LMQ%a").exists());
 }
@@ -178,14 +186,13 @@ fn make_database(directory: &Path) {
     fs::write(directory.join("000004.log"), "x").unwrap();
 }
 
-#[test]
 fn a_store_with_queues_in_rocksdb_is_only_read() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     write_orders(path, &[Message::new("orders", b"20 pears")]);
     fs::remove_dir_all(path.join("consumequeue")).unwrap();
     make_database(&path.join("consumequeue"));
-    let error = Store::open(path, &options()).unwrap_err();
+    let error = TestStore::open(path, &options()).unwrap_err();
     assert_eq!(error.status(), Status::ForeignFile);
     assert!(error.to_string().contains("RocksDB"), "{error}");
     assert_eq!(fs::read_dir(path.join("consumequeue")).unwrap().count(), 2);
@@ -198,29 +205,27 @@ fn a_store_with_queues_in_rocksdb_is_only_read() {
 
 /// The newer one of database and file counts. RocketMQ writes the file when an administrator
 /// exports the database.
-#[test]
 fn group_offsets_in_rocksdb_keep_a_store_closed_until_they_are_exported() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     write_orders(path, &[Message::new("orders", b"20 pears")]);
     let config = path.join("config");
     make_database(&config.join("consumerOffsets"));
-    let error = Store::open(path, &options()).unwrap_err();
+    let error = TestStore::open(path, &options()).unwrap_err();
     assert!(error.to_string().contains("offsets of the consumer groups"), "{error}");
     let hour = Duration::from_secs(3600);
     let exported = fs::File::create(config.join("consumerOffset.json")).unwrap();
     std::io::Write::write_all(&mut &exported, br#"{"offsetTable":{"orders@billing":{0:1}}}"#)
         .unwrap();
     exported.set_modified(std::time::SystemTime::now() - hour).unwrap();
-    assert!(Store::open(path, &options()).is_err());
+    assert!(TestStore::open(path, &options()).is_err());
     exported.set_modified(std::time::SystemTime::now() + hour).unwrap();
-    let store = Store::open(path, &options()).unwrap();
+    let store = TestStore::open(path, &options()).unwrap();
     let offset = store.consumer_offset("billing", "orders", 0).unwrap();
     assert_eq!(offset, Some(QueueOffset::new(1)));
 }
 
 /// The queues and group offsets of such a store belong to a log that cairnlog does not read.
-#[test]
 fn a_store_with_a_dledger_log_keeps_its_queues() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
@@ -229,7 +234,7 @@ fn a_store_with_a_dledger_log_keeps_its_queues() {
     let member = path.join("dledger-n0").join("data");
     fs::create_dir_all(&member).unwrap();
     fs::rename(log, member.join(format!("{:020}", 0))).unwrap();
-    assert!(Store::open(path, &options()).is_err());
+    assert!(TestStore::open(path, &options()).is_err());
     assert!(queue_file(path, "orders").exists());
 }
 
@@ -254,7 +259,6 @@ fn reminders(store: &Store, count: u64) -> Vec<Vec<u8>> {
 /// The producer has cancelled one of the messages. The broker has appended another one again
 /// because its delay was long. The store delivers each message that is due once, even if it is
 /// opened several times.
-#[test]
 fn messages_in_the_timer_are_delivered_when_they_are_due() {
     const PAST: &str = "1700000000000";
     const FUTURE: &str = "32503680000000";
@@ -273,15 +277,17 @@ fn messages_in_the_timer_are_delivered_when_they_are_due() {
         (b"long delay", properties(PAST, "K3", &[("TIMER_ROLL_TIMES", "1")])),
     ];
     let messages: Vec<_> = all.iter().map(|(body, own)| timer_message(body, own)).collect();
+    let mut with_delivery = options();
+    with_delivery.set("schedule_enable", "true").unwrap();
     let mut without_delivery = options();
     without_delivery.schedule_enable = false;
-    let store = Store::open(path, &without_delivery).unwrap();
+    let store = TestStore::open(path, &without_delivery).unwrap();
     for message in &messages {
         store.append(message).unwrap();
     }
     store.close().unwrap();
     for _ in 0..2 {
-        let store = Store::open(path, &options()).unwrap();
+        let store = TestStore::open(path, &with_delivery).unwrap();
         assert_eq!(reminders(&store, 2), [b"call Ada".to_vec(), b"long delay".to_vec()]);
         store.close().unwrap();
     }
@@ -292,7 +298,7 @@ fn messages_in_the_timer_are_delivered_when_they_are_due() {
     check[..8].copy_from_slice(&1_704_067_200_000i64.to_be_bytes());
     check[16..24].copy_from_slice(&5i64.to_be_bytes());
     fs::write(path.join("config/timercheck"), check).unwrap();
-    let store = Store::open(path, &options()).unwrap();
+    let store = TestStore::open(path, &with_delivery).unwrap();
     assert_eq!(reminders(&store, 2), [b"call Ada".to_vec(), b"long delay".to_vec()]);
     store.close().unwrap();
 }

@@ -6,6 +6,9 @@ use std::path::PathBuf;
 use cairnlog::{Message, Store, StoreOptions, StoreReader};
 
 use crate::common::patient_options;
+use crate::roles::TestStore;
+
+in_each_role!(each_missing_or_damaged_file_is_replaced_by_the_log,);
 
 const MESSAGES: u8 = 12;
 
@@ -15,7 +18,7 @@ fn store() -> (tempfile::TempDir, StoreOptions, Vec<PathBuf>) {
     let mut options = patient_options();
     options.segment_size_bytes = 1 << 16;
     (options.max_hash_slot_num, options.max_index_num) = (5, 4);
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     for number in 0..MESSAGES {
         let (key, body) = (format!("key-{number}"), [b'a' + number]);
         store.append(&Message::new("orders", &body).keys(&[&key, "all"])).unwrap();
@@ -45,7 +48,6 @@ fn assert_all_are_found(directory: &tempfile::TempDir, options: &StoreOptions) {
     assert!(reader.find_message("none").unwrap().is_none());
 }
 
-#[test]
 fn each_missing_or_damaged_file_is_replaced_by_the_log() {
     let (directory, options, files) = store();
     assert_all_are_found(&directory, &options);

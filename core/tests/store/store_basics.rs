@@ -9,6 +9,18 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, patient_options};
+use crate::roles::TestStore;
+
+in_each_role!(
+    messages_come_back_after_many_rollovers_and_reopenings,
+    every_lock_kind_keeps_queue_offsets_dense_under_threads,
+    illegal_messages_have_a_status_each_and_store_nothing,
+    a_follower_sees_what_is_appended_and_ends_with_the_store,
+    reading_elsewhere_than_at_a_record_is_an_error,
+    a_second_opener_is_refused_and_nothing_is_made_without_leave,
+    a_follower_that_lags_ends_with_the_store,
+    a_read_during_the_close_finds_everything_or_says_so,
+);
 
 fn small(mode: FlushMode, pool: bool) -> StoreOptions {
     let mut options = patient_options();
@@ -30,14 +42,13 @@ const MODES: [(FlushMode, bool); 4] = [
     (FlushMode::Sync, true),
 ];
 
-#[test]
 fn messages_come_back_after_many_rollovers_and_reopenings() {
     for (mode, pool) in MODES {
         let directory = tempfile::tempdir().unwrap();
         let options = small(mode, pool);
         let mut expected = Vec::new();
         for round in 0..3 {
-            let store = Store::open(directory.path(), &options).unwrap();
+            let store = TestStore::open(directory.path(), &options).unwrap();
             assert_eq!(store.recovery_report().created, round == 0);
             assert!(store.recovery_report().clean_stop, "{mode:?} pool {pool} round {round}");
             // After a clean shutdown, recovery checks no records.
@@ -62,19 +73,18 @@ fn messages_come_back_after_many_rollovers_and_reopenings() {
             store.close().unwrap();
             assert!(!directory.path().join("abort").exists());
         }
-        let store = Store::open(directory.path(), &options).unwrap();
+        let store = TestStore::open(directory.path(), &options).unwrap();
         let next: u64 = (0..3).map(|id| store.next_queue_offset("orders", id).get()).sum();
         assert_eq!(next, expected.len() as u64);
     }
 }
 
-#[test]
 fn every_lock_kind_keeps_queue_offsets_dense_under_threads() {
     for kind in [AppendLockKind::Spin, AppendLockKind::Mutex, AppendLockKind::Adaptive] {
         let directory = tempfile::tempdir().unwrap();
         let mut options = small(FlushMode::Async, false);
         options.append_lock = kind;
-        let store = Store::open(directory.path(), &options).unwrap();
+        let store = TestStore::open(directory.path(), &options).unwrap();
         std::thread::scope(|scope| {
             for thread in 0..4 {
                 let store = &store;
@@ -99,12 +109,11 @@ fn every_lock_kind_keeps_queue_offsets_dense_under_threads() {
     }
 }
 
-#[test]
 fn illegal_messages_have_a_status_each_and_store_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = small(FlushMode::Async, false);
     options.max_message_size_bytes = 100_000;
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     let long_topic = "t".repeat(256);
     let large = vec![1; 100_001];
     let wide = vec![1; 70_000];
@@ -134,10 +143,9 @@ fn illegal_messages_have_a_status_each_and_store_nothing() {
     assert_eq!(store.read_at(PhysicalOffset::new(0)).unwrap_err().status(), Status::StoreClosed);
 }
 
-#[test]
 fn a_follower_sees_what_is_appended_and_ends_with_the_store() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &small(FlushMode::Async, true)).unwrap();
+    let store = TestStore::open(directory.path(), &small(FlushMode::Async, true)).unwrap();
     let mut scan = store.scan(PhysicalOffset::new(0)).unwrap();
     assert!(scan.next_timeout(Duration::from_millis(1)).unwrap().is_none());
     let count = AtomicUsize::new(0);
@@ -166,10 +174,9 @@ fn a_follower_sees_what_is_appended_and_ends_with_the_store() {
     assert_eq!(seen.len(), 1000);
 }
 
-#[test]
 fn reading_elsewhere_than_at_a_record_is_an_error() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &small(FlushMode::Async, false)).unwrap();
+    let store = TestStore::open(directory.path(), &small(FlushMode::Async, false)).unwrap();
     let placed = store.append(&Message::new("t", b"body")).unwrap();
     let read = |offset| store.read_at(PhysicalOffset::new(offset)).map(|view| view.body().to_vec());
     assert_eq!(read(0).unwrap(), b"body");
@@ -185,29 +192,28 @@ fn reading_elsewhere_than_at_a_record_is_an_error() {
     assert!(batch.messages().is_empty());
 }
 
-#[test]
 fn a_second_opener_is_refused_and_nothing_is_made_without_leave() {
     let directory = tempfile::tempdir().unwrap();
     let path: &Path = directory.path();
     let mut options = small(FlushMode::Async, false);
     options.create_if_missing = false;
-    assert_eq!(Store::open(path, &options).unwrap_err().status(), Status::StoreNotFound);
+    assert_eq!(TestStore::open(path, &options).unwrap_err().status(), Status::StoreNotFound);
     assert_eq!(std::fs::read_dir(path).unwrap().count(), 0);
     options.create_if_missing = true;
-    let store = Store::open(path, &options).unwrap();
+    let store = TestStore::open(path, &options).unwrap();
+    // The second opening is exclusive in every role.
     let error = Store::open(path, &options).unwrap_err();
     assert_eq!(error.status(), Status::StoreLocked);
     assert!(error.to_string().contains(&std::process::id().to_string()), "{error}");
     drop(store);
-    Store::open(path, &options).unwrap().close().unwrap();
+    TestStore::open(path, &options).unwrap().close().unwrap();
 }
 
 /// A follower may still have messages to read when the store is closed. It must end, because their
 /// files are gone.
-#[test]
 fn a_follower_that_lags_ends_with_the_store() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &small(FlushMode::Async, false)).unwrap();
+    let store = TestStore::open(directory.path(), &small(FlushMode::Async, false)).unwrap();
     let mut scan = store.scan(PhysicalOffset::new(0)).unwrap();
     let body = vec![1; 20_000];
     for _ in 0..10 {
@@ -224,11 +230,10 @@ fn a_follower_that_lags_ends_with_the_store() {
 
 /// While a store closes, some of its files are gone already. A reader must learn of the close, and
 /// not that there is nothing.
-#[test]
 fn a_read_during_the_close_finds_everything_or_says_so() {
     let directory = tempfile::tempdir().unwrap();
     for round in 0..300 {
-        let store = Store::open(directory.path(), &small(FlushMode::Async, false)).unwrap();
+        let store = TestStore::open(directory.path(), &small(FlushMode::Async, false)).unwrap();
         store.append(&Message::new("t", b"b")).unwrap();
         let read = || {
             let error = loop {

@@ -9,11 +9,20 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, patient_options};
+use crate::roles::TestStore;
 
-fn open(path: &std::path::Path) -> Store {
+in_each_role!(
+    messages_without_a_queue_are_spread,
+    messages_with_the_same_key_stay_together,
+    wrong_numbers_of_queues_are_refused,
+    a_scan_selects_a_topic_over_all_queues,
+    files_go_when_all_groups_have_had_them,
+);
+
+fn open(path: &std::path::Path) -> TestStore {
     let mut options = patient_options();
     options.segment_size_bytes = 1 << 16;
-    Store::open(path, &options).unwrap()
+    TestStore::open(path, &options).unwrap()
 }
 
 fn any(topic: &str) -> Message<'_> {
@@ -25,7 +34,6 @@ fn queues(store: &Store, topic: &str, count: usize) -> Vec<i32> {
     (0..count).map(|_| store.append(&any(topic)).unwrap().queue_id).collect()
 }
 
-#[test]
 fn messages_without_a_queue_are_spread() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -50,7 +58,6 @@ fn messages_without_a_queue_are_spread() {
     assert_eq!(committed.map(|placed| placed.unwrap().queue_id), [0, 1]);
 }
 
-#[test]
 fn messages_with_the_same_key_stay_together() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -65,7 +72,6 @@ fn messages_with_the_same_key_stay_together() {
     assert_eq!(found.values().flatten().collect::<BTreeSet<_>>().len(), 8);
 }
 
-#[test]
 fn wrong_numbers_of_queues_are_refused() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -78,7 +84,6 @@ fn wrong_numbers_of_queues_are_refused() {
     assert_eq!(refused.status(), Status::QueueIdIllegal);
 }
 
-#[test]
 fn a_scan_selects_a_topic_over_all_queues() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -109,7 +114,6 @@ fn a_scan_selects_a_topic_over_all_queues() {
 }
 
 /// The log has files of 64 KiB. They go when all groups have had their messages.
-#[test]
 fn files_go_when_all_groups_have_had_them() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());

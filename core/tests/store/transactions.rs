@@ -8,6 +8,14 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, copy_of, patient_options};
+use crate::roles::{TestRole, TestStore};
+
+in_each_role!(
+    only_what_is_committed_is_seen_and_each_ends_once,
+    a_kill_leaves_open_what_was_not_ended,
+    a_delay_begins_with_the_commit,
+    the_records_of_a_transaction_are_those_of_rocketmq,
+);
 
 const HALF: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
 const OP: &str = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
@@ -34,11 +42,10 @@ fn no_such<T>(result: Result<T, Error>) -> bool {
     result.err().map(|error| error.status()) == Some(Status::NoSuchTransaction)
 }
 
-#[test]
 fn only_what_is_committed_is_seen_and_each_ends_once() {
     for mode in [FlushMode::Async, FlushMode::Sync] {
         let directory = tempfile::tempdir().unwrap();
-        let store = Store::open(directory.path(), &options(mode)).unwrap();
+        let store = TestStore::open(directory.path(), &options(mode)).unwrap();
         let message = Message::new("orders", b"paid").queue_id(3).tag("a");
         let paid = store.begin_transaction(&message).unwrap();
         let refused = store.begin_transaction(&Message::new("orders", b"refused")).unwrap();
@@ -62,7 +69,7 @@ fn only_what_is_committed_is_seen_and_each_ends_once() {
         store.close().unwrap();
         assert_eq!(left.commit().unwrap_err().status(), Status::StoreClosed);
 
-        let store = Store::open(directory.path(), &options(mode)).unwrap();
+        let store = TestStore::open(directory.path(), &options(mode)).unwrap();
         assert_eq!(store.open_transactions().unwrap(), [left.half_offset()]);
         assert!(no_such(store.commit_transaction(paid.half_offset())));
         store.commit_transaction(left.half_offset()).unwrap();
@@ -72,7 +79,7 @@ fn only_what_is_committed_is_seen_and_each_ends_once() {
         let offsets = ConsumerOffsets::read(directory.path()).unwrap();
         let noted = |topic| offsets.get(GROUP, topic, 0).unwrap().get();
         assert_eq!((noted(HALF), noted(OP)), (3, 3));
-        let store = Store::open(directory.path(), &options(mode)).unwrap();
+        let store = TestStore::open(directory.path(), &options(mode)).unwrap();
         assert!(store.open_transactions().unwrap().is_empty());
         let next = store.begin_transaction(&message).unwrap();
         assert_eq!(next.half().queue_offset.get(), 3);
@@ -82,17 +89,16 @@ fn only_what_is_committed_is_seen_and_each_ends_once() {
 }
 
 /// After a kill, a transaction is open exactly if it was not ended before.
-#[test]
 fn a_kill_leaves_open_what_was_not_ended() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &options(FlushMode::Sync)).unwrap();
+    let store = TestStore::open(directory.path(), &options(FlushMode::Sync)).unwrap();
     let half = store.begin_transaction(&Message::new("orders", b"one")).unwrap().half_offset();
     let kill = || copy_of(directory.path());
     let begun = kill();
     store.commit_transaction(half).unwrap();
     let committed = kill();
     for (copied, open) in [(begun, true), (committed, false)] {
-        let store = Store::open(copied.path(), &options(FlushMode::Sync)).unwrap();
+        let store = TestStore::open(copied.path(), &options(FlushMode::Sync)).unwrap();
         assert_eq!(store.open_transactions().unwrap().len(), usize::from(open));
         if open {
             store.commit_transaction(half).unwrap();
@@ -102,10 +108,9 @@ fn a_kill_leaves_open_what_was_not_ended() {
     }
 }
 
-#[test]
 fn a_delay_begins_with_the_commit() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &options(FlushMode::Async)).unwrap();
+    let store = TestStore::open(directory.path(), &options(FlushMode::Async)).unwrap();
     let message = Message::new("orders", b"later").queue_id(1).delay_level(5);
     let transaction = store.begin_transaction(&message).unwrap();
     assert_eq!(bodies(&store, HALF, 0), [b"later"]);
@@ -117,20 +122,27 @@ fn a_delay_begins_with_the_commit() {
     assert_eq!(bodies(&store, "orders", 1), [b"later"]);
 }
 
+/// The size of the property by which a client finds its half message after a failover. 0 for all
+/// other records, because they must not have it.
+fn sender_mark_bytes(message: &MessageView) -> u32 {
+    let is_of_client = TestRole::current() == TestRole::Client && message.topic() == HALF;
+    let mark = message.property("__S").filter(|_| is_of_client);
+    mark.map_or(0, |value| format!("__S\x01{value}\x02").len() as u32)
+}
+
 /// The same transactions give the same records as in RocketMQ. The order of the properties may
 /// differ, because Java writes them in the order of a hash map.
-#[test]
 fn the_records_of_a_transaction_are_those_of_rocketmq() {
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fixtures/v533-features");
     let copied = copy_of(&fixture.join("store"));
     let mut as_it_is = StoreOptions::default();
     as_it_is.consume_queue_enable = false;
-    let reader = Store::open(copied.path(), &as_it_is).unwrap();
+    let reader = TestStore::open(copied.path(), &as_it_is).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let mut options = options(FlushMode::Async);
     options.store_host = "10.0.0.1:10911".parse().unwrap();
     options.append_record_crc = false;
-    let store = Store::open(directory.path(), &options).unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
     let manifest = std::fs::read_to_string(fixture.join("manifest.json")).unwrap();
     let manifest: serde_json::Value = serde_json::from_str(&manifest).unwrap();
     let records = manifest["records"].as_array().unwrap();
@@ -151,7 +163,7 @@ fn the_records_of_a_transaction_are_those_of_rocketmq() {
     };
     let same = |ours: &MessageView, theirs: &MessageView| {
         assert_eq!(pairs(ours), pairs(theirs));
-        assert_eq!(ours.size_bytes(), theirs.size_bytes());
+        assert_eq!(ours.size_bytes() - sender_mark_bytes(ours), theirs.size_bytes());
         assert_eq!((ours.topic(), ours.body()), (theirs.topic(), theirs.body()));
         assert_eq!(
             (ours.queue_id(), ours.queue_offset()),

@@ -13,6 +13,15 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, patient_options};
+use crate::roles::TestStore;
+
+in_each_role!(
+    a_message_ends_the_waits_for_it,
+    a_sync_ends_the_waits_for_it,
+    closing_ends_all_waits,
+    a_reader_looks_for_many_tasks,
+    consumers_wait_as_tasks,
+);
 
 struct Unpark(Thread);
 
@@ -23,7 +32,7 @@ impl Wake for Unpark {
 }
 
 /// Runs a future to its end. Polls it again only after its task was woken.
-fn output<F: Future>(future: F) -> F::Output {
+pub(crate) fn output<F: Future>(future: F) -> F::Output {
     let mut future = pin!(future);
     let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
     let end = Instant::now() + LONG;
@@ -40,10 +49,10 @@ fn is_ready(future: &mut (impl Future + Unpin)) -> bool {
     pin!(future).poll(&mut Context::from_waker(Waker::noop())).is_ready()
 }
 
-fn open(directory: &tempfile::TempDir) -> Store {
+fn open(directory: &tempfile::TempDir) -> TestStore {
     let mut options = patient_options();
     options.segment_size_bytes = 1 << 20;
-    Store::open(directory.path(), &options).unwrap()
+    TestStore::open(directory.path(), &options).unwrap()
 }
 
 fn open_reader(directory: &tempfile::TempDir) -> StoreReader {
@@ -64,7 +73,6 @@ fn next(store: &Store, reader: &StoreReader) -> Vec<WaitFuture> {
     waits.into_iter().map(Result::unwrap).collect()
 }
 
-#[test]
 fn a_message_ends_the_waits_for_it() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory);
@@ -83,14 +91,13 @@ fn a_message_ends_the_waits_for_it() {
     }
 }
 
-#[test]
 fn a_sync_ends_the_waits_for_it() {
     for mode in [FlushMode::Async, FlushMode::Sync] {
         let directory = tempfile::tempdir().unwrap();
         let mut options = patient_options();
         options.segment_size_bytes = 1 << 20;
         options.flush_mode = mode;
-        let store = Store::open(directory.path(), &options).unwrap();
+        let store = TestStore::open(directory.path(), &options).unwrap();
         for _ in 0..20 {
             let (placed, pending) = store.begin_append(&Message::new("t", b"x")).unwrap();
             let waits = [0; 10].map(|_| store.wait_durable_async(placed.end_offset()).unwrap());
@@ -107,7 +114,6 @@ fn a_sync_ends_the_waits_for_it() {
     }
 }
 
-#[test]
 fn closing_ends_all_waits() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory);
@@ -127,7 +133,6 @@ fn closing_ends_all_waits() {
 }
 
 /// A message wakes only the tasks that wait for its queue.
-#[test]
 fn a_reader_looks_for_many_tasks() {
     const QUEUES: i32 = 300;
     let directory = tempfile::tempdir().unwrap();
@@ -174,7 +179,6 @@ fn delivery(consumer: &Consumer) -> Delivery {
 
 /// A consumer's task is woken by a new queue of its topic, by a message, by an acknowledgement that
 /// makes room, and by a member that leaves. Other tasks are not woken.
-#[test]
 fn consumers_wait_as_tasks() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory);
