@@ -36,22 +36,23 @@
 //! [`QueueOffset`] is the index of a message in its queue.
 #![deny(unsafe_code)]
 
+mod backend;
 mod backup;
 mod delivery;
+mod engine;
 mod files;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
 mod indexes;
 mod log;
-mod opened;
 mod opening;
 mod options;
 mod readable;
 mod replication;
 mod retention;
 mod runtime;
-mod sharing;
+mod shared;
 mod store;
 mod sys;
 #[cfg(test)]
@@ -87,8 +88,6 @@ pub use log::commit_log::{Batch, Entries, LogEntry, LogFile, LogReader, MessageV
 pub use log::flush::{Completion, CompletionSink};
 pub use log::writer::{ANY_QUEUE, AppendFuture, Pending};
 #[doc(hidden)]
-pub use opened::{Following, Opened};
-#[doc(hidden)]
 pub use opening::Condition;
 pub use options::{AppendLockKind, DamagePolicy, FlushMode, Role, StoreOptions};
 #[doc(hidden)]
@@ -101,6 +100,8 @@ pub use retention::RemovedFiles;
 pub use runtime::error::{Error, Result};
 pub use runtime::metrics::{Histogram, Metrics};
 pub use runtime::progress::RecoveryProgress;
+#[doc(hidden)]
+pub use store::{Following, StoreHandle, StoreHandle as Opened};
 pub use store::{QueueAppender, Store};
 pub use types::message::{Due, EncodedBatch, Message};
 pub use types::offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};

@@ -116,7 +116,7 @@ impl Destination {
                 }
             }
         }
-        let lock = StoreLock::take(&OsDisk, &path, &[])?;
+        let lock = StoreLock::take(&OsDisk, &path, &[], false)?;
         let source = store.as_os_str().as_bytes().to_vec();
         let is_known = fs::read(path.join(SOURCE_FILE)).is_ok_and(|known| known == source);
         Ok(Self { path, source, is_known, lock: Some(lock) })

@@ -197,6 +197,7 @@ fn name_damage(error: Error, store: &Path, copy: &Path) -> Error {
 fn options_of_copy(options: &StoreOptions, has_queues: bool) -> StoreOptions {
     StoreOptions {
         create_if_missing: false,
+        shared: false,
         commit_log_paths: Vec::new(),
         read_only_commit_log_paths: Vec::new(),
         flush_mode: FlushMode::Async,

@@ -1,5 +1,14 @@
 //! Ensures that a store has only one writer, with its `lock` file and locks on its log directories.
 //! The `abort` file says whether the last writer closed the store.
+//!
+//! The locked bytes of the `lock` file say who uses the store. A lock ends with its process.
+//!
+//! | Byte | Locked by |
+//! |---|---|
+//! | 0 | the process that writes the files, also if it is RocketMQ |
+//! | 1 | the same one, in the same call, if it is the leader of a shared store |
+//! | 2 | every process that shares the store |
+//! | any later one | a consumer of a shared store |
 
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -12,14 +21,19 @@ use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::service::catch_panic;
 use crate::sys::disk::{Disk, Held, IfExists};
 use crate::sys::{
-    FileLock, LockRefused, Own, check_file_limit, has_open, is_first_byte_locked,
-    is_other_byte_locked, open_directory,
+    FileLock, LockRefused, Own, check_file_limit, has_open, is_other_byte_locked, lock_length,
+    open_directory,
 };
 use crate::types::status::Status;
 
 /// The file whose first byte is locked. RocketMQ uses the same name and range.
 pub(crate) const LOCK_FILE: &str = "lock";
 const LOCK_CONTENT: &[u8] = b"lock";
+/// The length of a leader's lock.
+const LEADER_BYTES: u64 = 2;
+const SHARING_BYTE: u64 = 2;
+/// The lowest number of a consumer.
+pub(crate) const FIRST_CONSUMER: u64 = 3;
 /// The file that exists while a store is open, and after a crash.
 pub(crate) const ABORT_FILE: &str = "abort";
 const ABORT_TEMPORARY: &str = "abort.tmp";
@@ -34,35 +48,28 @@ pub(crate) struct StoreLock {
     _locks: Vec<FileLock>,
     /// The open directories in which the files of the store are found.
     held: Arc<Held>,
-    last_act: LastAct,
-}
-
-/// What the holder of the lock does just before it releases it.
-#[derive(Default)]
-struct LastAct(Option<Box<dyn FnOnce() + Send>>);
-
-impl std::fmt::Debug for LastAct {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "LastAct({})", self.0.is_some())
-    }
-}
-
-impl Drop for StoreLock {
-    fn drop(&mut self) {
-        if let Some(act) = self.last_act.0.take() {
-            act();
-        }
-    }
 }
 
 impl StoreLock {
     /// Takes the lock, and creates the `lock` file if necessary. From then on, `disk` finds files
     /// in the locked directories even if their paths change.
-    pub(crate) fn take(disk: &dyn Disk, store_path: &Path, log_paths: &[PathBuf]) -> Result<Self> {
+    pub(crate) fn take(
+        disk: &dyn Disk,
+        store_path: &Path,
+        log_paths: &[PathBuf],
+        is_shared: bool,
+    ) -> Result<Self> {
         let path = store_path.join(LOCK_FILE);
+        let has_sharers = || lock_length(&path, SHARING_BYTE).is_ok_and(|found| found.is_some());
+        if !is_shared && has_sharers() && !is_locked(store_path) {
+            // One of them is about to take over.
+            let error = Error::new(Status::StoreLocked, "the store is in use by other processes");
+            return Err(error.at_path(path).advise("open it with the option shared, as they do"));
+        }
         let failed = |source| Error::io("cannot lock", source).at_path(&path);
         let store = open_directory(store_path).map_err(failed)?;
-        let lock = match FileLock::first_byte(&store, LOCK_FILE) {
+        let length = if is_shared { LEADER_BYTES } else { 1 };
+        let lock = match FileLock::first_bytes(&store, LOCK_FILE, length) {
             Ok(lock) => lock,
             Err(LockRefused::Held(holder)) => return Err(in_use(disk, store_path, holder)),
             Err(LockRefused::Failed(source)) => return Err(failed(source)),
@@ -105,12 +112,7 @@ impl StoreLock {
         let locked = locks.iter().map(|lock| Arc::clone(lock.file())).collect();
         let held = Arc::new(Held { directories, locked, alarm: Arc::default() });
         disk.hold(&held);
-        Ok(Self { _locks: locks, held, last_act: LastAct::default() })
-    }
-
-    /// Calls `act` just before the lock is released.
-    pub(crate) fn before_release(&mut self, act: impl FnOnce() + Send + 'static) {
-        self.last_act = LastAct(Some(Box::new(act)));
+        Ok(Self { _locks: locks, held })
     }
 
     /// Calls `tell` if the store finds that another part of the program has closed one of its
@@ -120,9 +122,33 @@ impl StoreLock {
     }
 }
 
+/// Who has the lock of a store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Holder {
+    Nobody,
+    /// A program with an exclusive store, RocketMQ, or a leader of version 0.0.3.
+    Other,
+    Leader,
+}
+
+/// Finds out who has the lock. Takes none.
+pub(crate) fn holder(store_path: &Path) -> io::Result<Holder> {
+    Ok(match lock_length(&store_path.join(LOCK_FILE), 0)? {
+        None => Holder::Nobody,
+        Some(LEADER_BYTES) => Holder::Leader,
+        Some(_) => Holder::Other,
+    })
+}
+
 /// Whether a process has the store open. Takes no lock.
 pub(crate) fn is_locked(store_path: &Path) -> bool {
-    is_first_byte_locked(&store_path.join(LOCK_FILE))
+    holder(store_path).is_ok_and(|holder| holder != Holder::Nobody)
+}
+
+/// Keeps exclusive openings out, also between two leaders, until dropped.
+pub(crate) fn mark_sharing(store_path: &Path) -> Result<FileLock> {
+    let path = store_path.join(LOCK_FILE);
+    FileLock::shared_byte(&path, SHARING_BYTE).or_fail("cannot lock", &path)
 }
 
 /// Tells other processes that a consumer lives, until dropped: locks the byte of the `lock` file
@@ -133,11 +159,11 @@ pub(crate) fn mark_consumer(store_path: &Path, id: u64) -> Option<FileLock> {
 
 /// Whether a consumer lives that is not one of these, whose numbers are in ascending order.
 pub(crate) fn has_other_consumer(store_path: &Path, known: &[u64]) -> bool {
-    is_other_byte_locked(&store_path.join(LOCK_FILE), known)
+    is_other_byte_locked(&store_path.join(LOCK_FILE), FIRST_CONSUMER, known)
 }
 
 /// The error that says who has the store open.
-fn in_use(disk: &dyn Disk, store_path: &Path, holder: Option<i32>) -> Error {
+pub(crate) fn in_use(disk: &dyn Disk, store_path: &Path, holder: Option<i32>) -> Error {
     let locked = |what| Error::new(Status::StoreLocked, what).at_path(store_path.join(LOCK_FILE));
     match holder.or_else(|| writer(disk, store_path)) {
         Some(id) if id.cast_unsigned() == std::process::id() => {
@@ -157,7 +183,7 @@ fn in_use(disk: &dyn Disk, store_path: &Path, holder: Option<i32>) -> Error {
 /// The process that has the store open, according to the `abort` file. A crash may have left this
 /// file, or the process may have this id only in its own container. So this looks whether the
 /// process exists and uses the store.
-fn writer(disk: &dyn Disk, store_path: &Path) -> Option<i32> {
+pub(crate) fn writer(disk: &dyn Disk, store_path: &Path) -> Option<i32> {
     let content = disk.read_whole(&store_path.join(ABORT_FILE), MAX_ID_BYTES).ok()?;
     let id = std::str::from_utf8(&content).ok()?.trim().parse().ok()?;
     let alive = test_kill_process(Pid::from_raw(id)?);
@@ -258,7 +284,7 @@ mod tests {
     use crate::sys::disk::OsDisk;
 
     fn refused(store: &Path, log: &Path) -> String {
-        let error = StoreLock::take(&OsDisk, store, &[log.to_owned()]).unwrap_err();
+        let error = StoreLock::take(&OsDisk, store, &[log.to_owned()], false).unwrap_err();
         assert_eq!(error.status(), Status::StoreLocked);
         error.to_string()
     }
@@ -267,7 +293,7 @@ mod tests {
     fn a_second_opener_in_this_program_is_told_so() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
-        let lock = StoreLock::take(&OsDisk, path, &[]).unwrap();
+        let lock = StoreLock::take(&OsDisk, path, &[], false).unwrap();
         // Before the `abort` file is written, and after a crash left the one of another process.
         for left in [None, Some("1")] {
             if let Some(id) = left {
@@ -276,7 +302,7 @@ mod tests {
             assert!(refused(path, path).contains("this program has the store open already"));
         }
         drop(lock);
-        drop(StoreLock::take(&OsDisk, path, &[]).unwrap());
+        drop(StoreLock::take(&OsDisk, path, &[], false).unwrap());
     }
 
     /// In a container, process ids mean other processes than in the container that has the store
@@ -309,7 +335,7 @@ mod tests {
     fn reading_the_lock_file_keeps_the_lock() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
-        let _lock = StoreLock::take(&OsDisk, path, &[]).unwrap();
+        let _lock = StoreLock::take(&OsDisk, path, &[], false).unwrap();
         assert_eq!(std::fs::read(path.join(LOCK_FILE)).unwrap(), LOCK_CONTENT);
         refused(path, path);
     }
@@ -320,11 +346,11 @@ mod tests {
         let log = store.path().join("log");
         std::fs::create_dir(&log).unwrap();
         let twice = [log.clone(), store.path().join("./log")];
-        let lock = StoreLock::take(&OsDisk, store.path(), &twice).unwrap();
+        let lock = StoreLock::take(&OsDisk, store.path(), &twice, false).unwrap();
         assert!(refused(other.path(), &log).contains("another store"));
         std::fs::remove_file(store.path().join(LOCK_FILE)).unwrap();
         refused(store.path(), &log);
         drop(lock);
-        drop(StoreLock::take(&OsDisk, other.path(), &[log]).unwrap());
+        drop(StoreLock::take(&OsDisk, other.path(), &[log], false).unwrap());
     }
 }

@@ -3,12 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use crate::files::mapped::start_of;
-use crate::sys::SOCKET_FILE;
 use crate::sys::disk::Disk;
 
 /// Files that `open` creates in the directory of a new store.
-const FILES: [&str; 7] =
-    ["abort", "abort.tmp", "checkpoint", "metrics", "topicqueuetable", SOCKET_FILE, "lock"];
+const FILES: [&str; 6] = ["abort", "abort.tmp", "checkpoint", "metrics", "topicqueuetable", "lock"];
 
 #[derive(Debug, Default)]
 pub(super) struct CreatedPaths {

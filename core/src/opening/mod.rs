@@ -136,7 +136,7 @@ pub(crate) fn open<S, U: FnOnce()>(
     let mut take = || {
         // Another opening that failed may have removed the directories.
         make_directories(&path, &found, options, &**disk, &mut made)?;
-        StoreLock::take(&**disk, &path, found.paths.writable())
+        StoreLock::take(&**disk, &path, found.paths.writable(), options.shared)
     };
     let lock = loop {
         match take() {

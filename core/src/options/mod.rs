@@ -9,6 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::broker_conf::Origin;
+pub(crate) use self::properties_file::decode as decode_text;
+use self::settings::Named;
+pub(crate) use self::settings::Settings;
 pub(crate) use self::values::delete_hours;
 pub use self::values::parse_duration;
 use self::values::{self as value, Parsed};
@@ -24,6 +27,7 @@ use crate::types::status::Status;
 mod broker_conf;
 pub(crate) mod delay_levels;
 mod properties_file;
+mod settings;
 pub(crate) mod values;
 
 /// File sizes are multiples of this.
@@ -150,6 +154,10 @@ macro_rules! options {
         /// Build them from [`StoreOptions::default`] and set fields, because later versions can add
         /// more.
         ///
+        /// A shared store keeps the settings that concern all its processes, such as retention. A
+        /// field that has its default inherits the stored value, unless [`StoreOptions::set`] has
+        /// named it.
+        ///
         /// ```
         /// use cairnlog::{FlushMode, StoreOptions};
         ///
@@ -170,6 +178,10 @@ macro_rules! options {
             )+
             pub(crate) recovery_listener: RecoveryListener,
             pub(crate) lock_wait: Callback<LockWait>,
+            pub(crate) leader_wait: Callback<LockWait>,
+            pub(crate) named: Named,
+            /// See [`StoreOptions::for_maintenance`].
+            pub(crate) is_maintenance: bool,
             /// Whether the size of log files was set by name. Then 1 GiB is chosen, and not the
             /// default.
             pub(crate) segment_size_is_set: bool,
@@ -185,6 +197,9 @@ macro_rules! options {
                     $($field: $default,)+
                     recovery_listener: RecoveryListener::default(),
                     lock_wait: Callback::default(),
+                    leader_wait: Callback::default(),
+                    named: Named::default(),
+                    is_maintenance: false,
                     segment_size_is_set: false,
                     any_segment_size: false,
                     origin: None,
@@ -213,7 +228,7 @@ macro_rules! options {
                     name: stringify!($field),
                     rocketmq: $rocketmq,
                     kind: stringify!($type),
-                    text: [$($doc.trim()),+].join(" "),
+                    text: settings::with_note(stringify!($field), &[$($doc.trim()),+].join(" ")),
                     default: value::show(stringify!($field), &defaults.$field),
                     limits: Self::limits(stringify!($field), stringify!($type)),
                 },)+]
@@ -223,7 +238,10 @@ macro_rules! options {
                 $(
                     if name == stringify!($field) || (!$rocketmq.is_empty() && name == $rocketmq) {
                         let parse: fn(&str) -> Parsed<$type> = $parse;
-                        return Some(parse(value).map(|parsed| self.$field = parsed));
+                        return Some(parse(value).map(|parsed| {
+                            self.$field = parsed;
+                            self.named.add(stringify!($field));
+                        }));
                     }
                 )+
                 None

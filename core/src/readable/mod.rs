@@ -435,7 +435,8 @@ impl ReadableStore {
         match &self.written_by {
             WrittenBy::ThisProcess(store) => store.check_readable(),
             WrittenBy::OtherProcess(follower) if follower.is_closed() => {
-                Err(Error::new(Status::StoreClosed, "the reader was closed"))
+                let what = if follower.has_leader() { "store" } else { "reader" };
+                Err(Error::new(Status::StoreClosed, format!("the {what} was closed")))
             }
             WrittenBy::OtherProcess(_) => Ok(()),
         }

@@ -78,11 +78,26 @@ impl Deref for StoreReader {
 
 impl StoreReader {
     pub(crate) fn open(path: &Path, options: &StoreOptions) -> Result<Self> {
+        Self::open_on(Arc::new(OsDisk), path, options)
+    }
+
+    /// The files as a process of a shared store reads them. Unlike a reader, it has no queues if
+    /// the store keeps none.
+    pub(crate) fn of_shared(
+        disk: Arc<dyn Disk>,
+        path: &Path,
+        options: &StoreOptions,
+    ) -> Result<Self> {
+        let mut reader = Self::open_on(disk, path, options)?;
+        reader.readable.reading.take_if(|_| !options.consume_queue_enable);
+        Ok(reader)
+    }
+
+    fn open_on(disk: Arc<dyn Disk>, path: &Path, options: &StoreOptions) -> Result<Self> {
         options.validate()?;
         guard::install_if(options.sigbus_guard_enable);
         let path = paths::absolute(path)?;
-        let disk: Arc<dyn Disk> = Arc::new(OsDisk);
-        let (known, found, log) = open_log(&path, options)?;
+        let (known, found, log) = open_log(&disk, &path, options)?;
         let durable = known.notes.map_or(0, |notes| notes.durable_offset);
         if found.is_empty() && !has_store(&*disk, &path) {
             return Err(not_found(&path));

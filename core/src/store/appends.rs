@@ -2,21 +2,17 @@
 
 use std::sync::Arc;
 
-use super::queue_appender::{PreparedQueue, QueueAppender};
-use super::shared::calls::Calls;
-use super::{Access, Store};
-use crate::delivery::group::Groups;
+use super::Store;
+use super::queue_appender::QueueAppender;
+use crate::backend::Appends;
 use crate::log::commit_log::{check_queue_id, check_topic};
 use crate::log::flush::CompletionSink;
 use crate::log::writer::{AppendFuture, Caller, Pending};
-use crate::runtime::error::{Error, Result};
-use crate::sharing::{AnswerWhen, Appends};
+use crate::runtime::error::Result;
 use crate::types::message::{EncodedBatch, Message};
 use crate::types::offset::AppendResult;
-use crate::types::status::Status;
-
-/// The most queues that [`Store::create_topic`] takes. Each has files of its own.
-const MAX_QUEUES: u32 = 1024;
+#[cfg(doc)]
+use crate::{Error, Status};
 
 impl Store {
     /// Appends a message. Returns its position when the message is as safe as `flush_mode` and its
@@ -48,11 +44,13 @@ impl Store {
     /// - [`Status::FlushTimeout`]: its sync did not finish within `sync_flush_timeout_ms`.
     /// - [`Status::Io`], [`Status::DiskFull`], [`Status::Fenced`]: its sync failed. The store is
     ///   now fenced.
+    ///
+    /// In a client of a shared store, the message may be stored or not:
+    ///
+    /// - [`Status::WaitTimeout`]: the leader is stopped, and `sync_flush_timeout_ms` is over. The
+    ///   error names its process. An append to an async store waits without a limit.
     pub fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
-        match self.here() {
-            Ok(here) => here.writer.append(message),
-            Err(shared) => shared.append_now(Appends::one(message)),
-        }
+        self.kind.append(message)
     }
 
     /// Appends a message without waiting for its sync. To wait, use the returned [`Pending`].
@@ -61,25 +59,14 @@ impl Store {
     ///
     /// Those of [`Store::append`]. A failure of the sync shows only in the [`Pending`].
     pub fn begin_append(&self, message: &Message<'_>) -> Result<(AppendResult, Pending)> {
-        let here = match self.here() {
-            Ok(here) => here,
-            Err(shared) => return shared.append_later(Appends::one(message)),
-        };
-        let writer = &here.writer;
-        let append =
-            || writer.acknowledge_later(writer.write_message(&writer.builder, message)?, message);
-        let done = |placed| (placed, Pending::done());
-        writer.quickly_or(message, None, done, append)
+        self.kind.begin_append(message, Caller::WaitsLater)
     }
 
-    /// Like [`Store::begin_append`], for a caller that waits at once. If another process writes to
-    /// the store, the message is safe when this returns, which saves a second request.
+    /// Like [`Store::begin_append`], for a caller that waits at once. In a client of a shared
+    /// store, the message is then usually safe on return, which saves a second request.
     #[doc(hidden)]
     pub fn begin_append_and_wait(&self, message: &Message<'_>) -> Result<(AppendResult, Pending)> {
-        match self.here() {
-            Ok(_) => self.begin_append(message),
-            Err(shared) => Ok((shared.append_now(Appends::one(message))?, Pending::done())),
-        }
+        self.kind.begin_append(message, Caller::WaitsHere)
     }
 
     /// Appends messages in order, and waits once for all of them.
@@ -98,13 +85,8 @@ impl Store {
         messages: &[Message<'_>],
         results: &mut Vec<AppendResult>,
     ) -> Result<()> {
-        let here = match self.here() {
-            Ok(here) => here,
-            Err(shared) => {
-                return shared.append(Appends::Each(messages), shared.acknowledged(), results);
-            }
-        };
-        let (pending, appended) = here.writer.append_many(messages, results, Caller::WaitsHere);
+        let (pending, appended) =
+            self.backend().append(Appends::Each(messages), Caller::WaitsHere, results);
         let waited = pending.wait();
         appended.and(waited)
     }
@@ -119,17 +101,7 @@ impl Store {
         messages: &[Message<'_>],
         results: &mut Vec<AppendResult>,
     ) -> (Pending, Result<()>) {
-        match self.here() {
-            Ok(here) => here.writer.append_many(messages, results, Caller::WaitsLater),
-            Err(shared) => {
-                let appends = Appends::Each(messages);
-                let appended = shared.append(appends, AnswerWhen::Stored, results);
-                match shared.pending(&appends, results.last()) {
-                    Ok(pending) => (pending, appended),
-                    Err(error) => (Pending::done(), appended.and(Err(error))),
-                }
-            }
-        }
+        self.backend().append(Appends::Each(messages), Caller::WaitsLater, results)
     }
 
     /// Appends the messages of an encoded batch as consecutive records in one log file: all of them
@@ -141,12 +113,7 @@ impl Store {
     ///   item has no body, or the batch is transactional or delayed.
     /// - Those of [`Store::append`].
     pub fn append_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
-        let here = match self.here() {
-            Ok(here) => here,
-            Err(shared) => return shared.append_now(Appends::Batch(*batch)),
-        };
-        let writer = &here.writer;
-        writer.timed(|| writer.acknowledge_now(writer.write_batch(batch)?, &batch.shared))
+        self.kind.append_one(Appends::Batch(*batch))
     }
 
     /// Appends an encoded batch as [`Store::append_batch`] does, but does not wait for its sync. To
@@ -156,12 +123,7 @@ impl Store {
     ///
     /// Those of [`Store::append_batch`]. A failure of the sync shows only in the [`Pending`].
     pub fn begin_append_batch(&self, batch: &EncodedBatch<'_>) -> Result<(AppendResult, Pending)> {
-        let here = match self.here() {
-            Ok(here) => here,
-            Err(shared) => return shared.append_later(Appends::Batch(*batch)),
-        };
-        let writer = &here.writer;
-        writer.timed(|| writer.acknowledge_later(writer.write_batch(batch)?, &batch.shared))
+        self.kind.begin_one(Appends::Batch(*batch), Caller::WaitsLater)
     }
 
     /// Appends an encoded batch as one record that holds all its messages.
@@ -175,14 +137,7 @@ impl Store {
     ///   batches.
     /// - Those of [`Store::append`].
     pub fn append_inner_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
-        let here = match self.here() {
-            Ok(here) => here,
-            Err(shared) => return shared.append_now(Appends::InnerBatch(*batch)),
-        };
-        let writer = &here.writer;
-        writer.timed(|| {
-            writer.acknowledge_now(writer.write_inner_batch(&writer.builder, batch)?, &batch.shared)
-        })
+        self.kind.append_one(Appends::InnerBatch(*batch))
     }
 
     /// Appends a batch as [`Store::append_inner_batch`] does, but does not wait for its sync. To
@@ -195,15 +150,7 @@ impl Store {
         &self,
         batch: &EncodedBatch<'_>,
     ) -> Result<(AppendResult, Pending)> {
-        let here = match self.here() {
-            Ok(here) => here,
-            Err(shared) => return shared.append_later(Appends::InnerBatch(*batch)),
-        };
-        let writer = &here.writer;
-        writer.timed(|| {
-            writer
-                .acknowledge_later(writer.write_inner_batch(&writer.builder, batch)?, &batch.shared)
-        })
+        self.kind.begin_one(Appends::InnerBatch(*batch), Caller::WaitsLater)
     }
 
     /// Appends a message and returns a future that resolves when the message is acknowledged.
@@ -213,15 +160,7 @@ impl Store {
     /// Those of [`Store::append`] for which nothing was stored. Later failures are the result of
     /// the future.
     pub fn append_async(&self, message: &Message<'_>) -> Result<AppendFuture> {
-        let here = match self.here() {
-            Ok(here) => here,
-            Err(shared) => {
-                return AppendFuture::new(|sink| shared.append_to_sink(message, sink, 0));
-            }
-        };
-        let writer = &here.writer;
-        let placed = writer.write_counted(message)?;
-        writer.future(placed, message)
+        AppendFuture::new(|sink| self.append_to_sink(message, sink, 0))
     }
 
     /// Appends a message and reports its acknowledgement to a [`CompletionSink`]. For bindings to
@@ -240,13 +179,7 @@ impl Store {
         sink: &Arc<dyn CompletionSink>,
         token: u64,
     ) -> Result<AppendResult> {
-        let here = match self.here() {
-            Ok(here) => here,
-            Err(shared) => return shared.append_to_sink(message, sink, token),
-        };
-        let writer = &here.writer;
-        let placed = writer.write_counted(message)?;
-        writer.submit(placed, message, sink, token)
+        self.kind.submit(message, sink, token)
     }
 
     /// Prepares a queue for many appends, which then do not look it up again.
@@ -256,22 +189,10 @@ impl Store {
     /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`],
     ///   [`Status::QueueIdIllegal`]: there can be no such queue.
     pub fn queue(&self, topic: &str, queue_id: i32) -> Result<QueueAppender> {
-        match &self.access {
-            Access::Own { inner, .. } => inner.writer.check_readable()?,
-            Access::Shared(_) => self.check()?,
-        }
+        self.check()?;
         check_topic(topic)?;
         check_queue_id(queue_id)?;
-        Ok(QueueAppender(match &self.access {
-            Access::Own { inner, .. } => {
-                let (writer, queue) = (&inner.writer, inner.writer.topics.queue(topic, queue_id));
-                PreparedQueue::Own { writer: Arc::clone(writer), queue }
-            }
-            Access::Shared(shared) => {
-                let (shared, topic) = (Arc::clone(shared), topic.to_owned());
-                PreparedQueue::Shared { shared, topic, queue_id }
-            }
-        }))
+        Ok(QueueAppender::new(&self.kind, topic, queue_id))
     }
 
     /// Gives a topic a fixed number of queues, so that all members of a consumer group get
@@ -288,15 +209,7 @@ impl Store {
     /// - [`Status::InvalidArgument`]: the number is not from 1 to 1024.
     /// - [`Status::Io`], [`Status::DiskFull`]: the file `config/topics.json` cannot be written.
     pub fn create_topic(&self, topic: &str, queue_count: u32) -> Result<()> {
-        if let Some(office) = self.office() {
-            return office.create_topic(topic, queue_count);
-        }
-        let groups = self.check_new_topic(topic, queue_count, "queues")?;
-        groups.create_topic(topic, queue_count)?;
-        if !groups.has_priorities(topic) {
-            self.own()?.writer.partitioner.set(topic.to_owned(), queue_count);
-        }
-        Ok(())
+        self.backend().create_topic(topic, queue_count)
     }
 
     /// Gives a topic priorities from 0 to `priorities` - 1, each with its own queue. All members of
@@ -310,26 +223,6 @@ impl Store {
     ///
     /// Those of [`Store::create_topic`].
     pub fn create_priority_topic(&self, topic: &str, priorities: u32) -> Result<()> {
-        if let Some(office) = self.office() {
-            return office.create_priority_topic(topic, priorities);
-        }
-        let groups = self.check_new_topic(topic, priorities, "priorities")?;
-        groups.create_priority_topic(topic, priorities)?;
-        self.own()?.writer.partitioner.end(topic);
-        self.own()?.dispatching()?.dispatcher.interrupt();
-        Ok(())
-    }
-
-    fn check_new_topic(&self, topic: &str, count: u32, of: &str) -> Result<&Groups> {
-        let inner = self.own()?;
-        inner.writer.log.check_open()?;
-        let groups = inner.groups()?;
-        check_topic(topic)?;
-        if !(1..=MAX_QUEUES).contains(&count) {
-            let what = format!("the number of {of} is illegal");
-            return Err(Error::new(Status::InvalidArgument, what)
-                .expected(format!("1 to {MAX_QUEUES}"), count));
-        }
-        Ok(groups)
+        self.backend().create_priority_topic(topic, priorities)
     }
 }

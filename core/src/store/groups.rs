@@ -1,20 +1,14 @@
 //! Consumer groups of a store.
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use super::shared::calls::Calls;
-use super::shared::far_consumer::ClientConsumer;
-use super::{Inner, Store};
-use crate::delivery::filter::Filter;
+use super::Store;
 use crate::delivery::group::{
-    Consumer, ConsumerOptions, GroupProgress, Groups, LocalConsumer, MessageListener, PushConsumer,
-    PushOptions, Retry,
+    Consumer, ConsumerOptions, GroupProgress, MessageListener, PushConsumer, PushOptions,
 };
-use crate::files::state::consumer_offsets::check_group;
-use crate::runtime::error::{Error, Result};
-use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;
+use crate::runtime::error::Result;
 use crate::types::offset::QueueOffset;
+#[cfg(doc)]
 use crate::types::status::Status;
 
 impl Store {
@@ -48,7 +42,7 @@ impl Store {
     ///   no such topic.
     /// - [`Status::Io`], [`Status::TooManyOpenFiles`]: a queue file cannot be read.
     pub fn consumer(&self, group: &str, options: ConsumerOptions) -> Result<Consumer> {
-        self.join_group(group, options, false)
+        self.backend().join(group, options, false)
     }
 
     /// Adds a consumer to a group, for a program that calls a listener with the messages on its own
@@ -56,31 +50,7 @@ impl Store {
     /// topic. [`Store::close`] waits up to 10 seconds for listeners.
     #[doc(hidden)]
     pub fn consumer_for_listener(&self, group: &str, options: ConsumerOptions) -> Result<Consumer> {
-        self.join_group(group, options, true)
-    }
-
-    fn join_group(&self, group: &str, options: ConsumerOptions, listens: bool) -> Result<Consumer> {
-        if let Some(shared) = self.shared() {
-            let member = ClientConsumer::join(shared, group, options, listens)?;
-            return Ok(Consumer::new(member));
-        }
-        Ok(Consumer::new(Arc::new(self.join_here(group, options, std::process::id(), listens)?)))
-    }
-
-    /// Adds a member to a group of this process, for a consumer in `process`.
-    pub(super) fn join_here(
-        &self,
-        group: &str,
-        options: ConsumerOptions,
-        process: u32,
-        listens: bool,
-    ) -> Result<LocalConsumer> {
-        self.own()?.writer.log.check_open()?;
-        let reading = self.reading_now()?.clone();
-        let dispatcher = Arc::clone(&self.own()?.dispatching()?.dispatcher);
-        let writer = Arc::clone(&self.own()?.writer);
-        let groups = self.own()?.groups()?;
-        LocalConsumer::join(writer, reading, dispatcher, groups, group, options, (process, listens))
+        self.backend().join(group, options, true)
     }
 
     /// Adds a consumer to a group and calls `listener` with its messages, on threads of the
@@ -107,10 +77,7 @@ impl Store {
     ///
     /// Only those of every method of [`Store`].
     pub fn groups(&self) -> Result<Vec<String>> {
-        if let Some(office) = self.office() {
-            return office.groups();
-        }
-        Ok(self.own()?.groups()?.names())
+        self.backend().groups()
     }
 
     /// How far a group has consumed each queue.
@@ -119,10 +86,7 @@ impl Store {
     ///
     /// Only those of every method of [`Store`].
     pub fn group_progress(&self, group: &str) -> Result<Vec<GroupProgress>> {
-        if let Some(office) = self.office() {
-            return office.group_progress(group);
-        }
-        self.own()?.group_progress(group)
+        self.backend().group_progress(group)
     }
 
     /// The queue offset at which a group goes on. `None` if it has committed none for this queue.
@@ -136,10 +100,7 @@ impl Store {
         topic: &str,
         queue_id: i32,
     ) -> Result<Option<QueueOffset>> {
-        if let Some(office) = self.office() {
-            return office.consumer_offset(group, topic, queue_id);
-        }
-        Ok(self.own()?.groups()?.offset(group, topic, queue_id))
+        self.backend().consumer_offset(group, topic, queue_id)
     }
 
     /// Sets the queue offset at which a group goes on. For programs that read queues themselves.
@@ -160,22 +121,7 @@ impl Store {
         queue_id: i32,
         offset: QueueOffset,
     ) -> Result<()> {
-        if let Some(office) = self.office() {
-            return office.commit_offset(group, topic, queue_id, offset);
-        }
-        let groups = self.own()?.groups()?;
-        self.own()?.writer.log.check_open()?;
-        check_group(group)?;
-        crate::log::commit_log::check_topic(topic)?;
-        crate::log::commit_log::check_queue_id(queue_id)?;
-        let end = QueueOffset::new(self.reading_now()?.end(topic, queue_id)?);
-        if offset > end {
-            let what = format!("the queue ends at {end}: there is nothing");
-            return Err(Error::new(Status::OffsetOutOfRange, what).at_offset(offset.get()));
-        }
-        groups.set_offset(group, topic, queue_id, offset);
-        self.own()?.dispatching()?.dispatcher.interrupt();
-        Ok(())
+        self.backend().commit_offset(group, topic, queue_id, offset)
     }
 
     /// Lets a group try its dead letters again, each with all its retries. Other groups do not get
@@ -189,24 +135,7 @@ impl Store {
     /// - [`Status::GroupIllegal`]: there can be no such group.
     /// - Those of [`Store::read`], [`Store::append`] and [`Store::persist_offsets`].
     pub fn retry_dead_letters(&self, group: &str) -> Result<u64> {
-        if let Some(office) = self.office() {
-            return office.retry_dead_letters(group);
-        }
-        check_group(group)?;
-        let groups = self.own()?.groups()?;
-        let topic = format!("{DEAD_LETTER_TOPIC_PREFIX}{group}");
-        let mut count = 0;
-        for queue_id in self.queues_of(&topic)? {
-            let next = groups.offset(group, &topic, queue_id).unwrap_or_default();
-            let mut letters = self.tail(&topic, queue_id, next, Filter::all())?;
-            while let Some(letter) = letters.next() {
-                Retry { group }.revive(&self.own()?.writer, &letter?)?;
-                groups.set_offset(group, &topic, queue_id, letters.offset());
-                count += 1;
-            }
-        }
-        groups.persist()?;
-        Ok(count)
+        self.backend().retry_dead_letters(group)
     }
 
     /// Forgets a group and its positions. If a group with this name joins later, it is new. Returns
@@ -217,11 +146,7 @@ impl Store {
     /// - [`Status::InvalidArgument`]: the group has consumers. Close them first.
     /// - Those of [`Store::persist_offsets`].
     pub fn delete_group(&self, group: &str) -> Result<bool> {
-        if let Some(office) = self.office() {
-            return office.delete_group(group);
-        }
-        self.own()?.writer.log.check_open()?;
-        self.own()?.groups()?.delete(group)
+        self.backend().delete_group(group)
     }
 
     /// Writes the committed queue offsets of all groups, and the list of topics, and syncs them.
@@ -230,42 +155,6 @@ impl Store {
     ///
     /// - [`Status::Io`], [`Status::DiskFull`]: a file cannot be written.
     pub fn persist_offsets(&self) -> Result<()> {
-        if let Some(office) = self.office() {
-            return office.persist_offsets();
-        }
-        self.own()?.groups()?.persist()
-    }
-}
-
-impl Inner {
-    pub(super) fn groups(&self) -> Result<&Arc<Groups>> {
-        Ok(self.queues()?.config.groups())
-    }
-
-    /// How far a group has consumed each queue. Messages that are not in their queue yet count.
-    pub(super) fn group_progress(&self, group: &str) -> Result<Vec<GroupProgress>> {
-        let groups = self.groups()?;
-        // Count waiting messages first. One that becomes due meanwhile is then counted twice.
-        // Otherwise it could be missed.
-        let waiting = self.waiting_retries(group)?;
-        groups.collect();
-        groups.offsets.progress(group, waiting, |topic| self.ranges_of(topic))
-    }
-
-    /// The queues of a topic. Their ranges include messages that are not dispatched yet.
-    pub(super) fn ranges_of(&self, topic: &str) -> Result<Vec<(i32, Range<QueueOffset>)>> {
-        Ok(self.groups()?.ranges_of(&self.writer, topic))
-    }
-
-    /// The number of messages that a group sent back and that wait for their next try.
-    fn waiting_retries(&self, group: &str) -> Result<u64> {
-        let log = self.writer.log.queue();
-        if log.committed().get() < log.published() {
-            // Messages that are only in the transient pool cannot be read. If the commit fails, it
-            // fences the store.
-            let _ = self.writer.log.commit();
-        }
-        let dispatched = self.dispatching()?.dispatcher.dispatched().get();
-        self.delays.as_ref().map_or(Ok(0), |delays| delays.count_retries(group, dispatched))
+        self.backend().persist_offsets()
     }
 }

@@ -33,10 +33,22 @@ macro_rules! own_methods {
     };
 }
 
+impl StoreReader {
+    /// See [`ReadableStore::path`].
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        ReadableStore::path(self)
+    }
+
+    /// See [`ReadableStore::is_closed`].
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        ReadableStore::is_closed(self)
+    }
+}
+
 own_methods! {
-    #[must_use] fn path() -> &Path;
     #[must_use] fn segment_size_bytes() -> u64;
-    #[must_use] fn is_closed() -> bool;
     #[must_use] fn min_offset() -> PhysicalOffset;
     #[must_use] fn max_offset() -> PhysicalOffset;
     fn read_at(offset: PhysicalOffset) -> Result<MessageView>;

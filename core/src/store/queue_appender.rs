@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use super::shared::Shared;
+use super::kind::Kind;
 use crate::log::commit_log::QueueState;
 use crate::log::flush::CompletionSink;
-use crate::log::writer::{AppendFuture, Pending, Writer};
+use crate::log::writer::{AppendFuture, Caller, Pending, Writer};
 use crate::runtime::error::Result;
-use crate::sharing::Appends;
 use crate::types::message::Message;
 use crate::types::offset::AppendResult;
 
@@ -16,13 +15,20 @@ use crate::types::offset::AppendResult;
 /// They ignore the topic and the queue id of the message. This value can outlive the store, but its
 /// appends then fail with [`Status::StoreClosed`](crate::Status::StoreClosed).
 #[derive(Clone)]
-pub struct QueueAppender(pub(super) PreparedQueue);
+pub struct QueueAppender(PreparedQueue);
 
-/// The queue, and who writes to it.
 #[derive(Clone)]
-pub(super) enum PreparedQueue {
-    Own { writer: Arc<Writer>, queue: Arc<QueueState> },
-    Shared { shared: Arc<Shared>, topic: String, queue_id: i32 },
+enum PreparedQueue {
+    /// A queue of an exclusive store.
+    Direct {
+        writer: Arc<Writer>,
+        queue: Arc<QueueState>,
+    },
+    Named {
+        store: Kind,
+        topic: String,
+        queue_id: i32,
+    },
 }
 
 impl std::fmt::Debug for QueueAppender {
@@ -32,12 +38,24 @@ impl std::fmt::Debug for QueueAppender {
 }
 
 impl QueueAppender {
+    pub(super) fn new(store: &Kind, topic: &str, queue_id: i32) -> Self {
+        Self(match store {
+            Kind::Exclusive(engine) => PreparedQueue::Direct {
+                writer: Arc::clone(&engine.writer),
+                queue: engine.writer.topics.queue(topic, queue_id),
+            },
+            Kind::Shared(_) => {
+                PreparedQueue::Named { store: store.clone(), topic: topic.to_owned(), queue_id }
+            }
+        })
+    }
+
     /// The topic.
     #[must_use]
     pub fn topic(&self) -> &str {
         match &self.0 {
-            PreparedQueue::Own { queue, .. } => queue.topic_name(),
-            PreparedQueue::Shared { topic, .. } => topic,
+            PreparedQueue::Direct { queue, .. } => queue.topic_name(),
+            PreparedQueue::Named { topic, .. } => topic,
         }
     }
 
@@ -45,31 +63,22 @@ impl QueueAppender {
     #[must_use]
     pub fn queue_id(&self) -> i32 {
         match &self.0 {
-            PreparedQueue::Own { queue, .. } => queue.queue_id,
-            PreparedQueue::Shared { queue_id, .. } => *queue_id,
+            PreparedQueue::Direct { queue, .. } => queue.queue_id,
+            PreparedQueue::Named { queue_id, .. } => *queue_id,
         }
     }
 
-    /// Appends here, or through the process that writes to the store.
     #[inline(always)]
     fn append_with<T>(
         &self,
         message: &Message<'_>,
-        here: impl FnOnce(&Writer, &QueueState, &Message<'_>) -> Result<T>,
-        there: impl FnOnce(&Shared, &Message<'_>) -> Result<T>,
+        direct: impl FnOnce(&Writer, &QueueState, &Message<'_>) -> Result<T>,
+        named: impl FnOnce(&Kind, &Message<'_>) -> Result<T>,
     ) -> Result<T> {
         match &self.0 {
-            PreparedQueue::Own { writer, queue } => here(writer, queue, message),
-            PreparedQueue::Shared { shared, topic, queue_id } => {
-                let shared = shared.of_this_process();
-                let message = &Message { topic, queue_id: *queue_id, ..*message };
-                match shared.office.here() {
-                    Some(store) => {
-                        let writer = &store.own()?.writer;
-                        here(writer, &writer.topics.queue(topic, *queue_id), message)
-                    }
-                    None => there(shared, message),
-                }
+            PreparedQueue::Direct { writer, queue } => direct(writer, queue, message),
+            PreparedQueue::Named { store, topic, queue_id } => {
+                named(store, &Message { topic, queue_id: *queue_id, ..*message })
             }
         }
     }
@@ -80,11 +89,11 @@ impl QueueAppender {
     ///
     /// Those of [`Store::append`](crate::Store::append).
     pub fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
-        let here = |writer: &Writer, queue: &QueueState, message: &Message<'_>| {
+        let direct = |writer: &Writer, queue: &QueueState, message: &Message<'_>| {
             let append = || writer.acknowledge_now(writer.write_to_queue(message, queue)?, message);
             writer.quickly_or(message, Some(queue), |placed| placed, append)
         };
-        self.append_with(message, here, |shared, message| shared.append_now(Appends::one(message)))
+        self.append_with(message, direct, Kind::append)
     }
 
     /// Appends a message to this queue without waiting for its sync. To wait, use the returned
@@ -95,8 +104,8 @@ impl QueueAppender {
     /// Those of [`Store::append`](crate::Store::append). A failure of the sync shows only in the
     /// [`Pending`].
     pub fn begin_append(&self, message: &Message<'_>) -> Result<(AppendResult, Pending)> {
-        self.append_with(message, begin, |shared, message| {
-            shared.append_later(Appends::one(message))
+        self.append_with(message, begin, |store, message| {
+            store.begin_append(message, Caller::WaitsLater)
         })
     }
 
@@ -104,8 +113,8 @@ impl QueueAppender {
     /// [`Store::begin_append_and_wait`](crate::Store::begin_append_and_wait).
     #[doc(hidden)]
     pub fn begin_append_and_wait(&self, message: &Message<'_>) -> Result<(AppendResult, Pending)> {
-        self.append_with(message, begin, |shared, message| {
-            Ok((shared.append_now(Appends::one(message))?, Pending::done()))
+        self.append_with(message, begin, |store, message| {
+            store.begin_append(message, Caller::WaitsHere)
         })
     }
 
@@ -131,14 +140,12 @@ impl QueueAppender {
         sink: &Arc<dyn CompletionSink>,
         token: u64,
     ) -> Result<AppendResult> {
-        let here = |writer: &Writer, queue: &QueueState, message: &Message<'_>| {
+        let direct = |writer: &Writer, queue: &QueueState, message: &Message<'_>| {
             let write = || writer.write_to_queue(message, queue);
             let placed = writer.quickly_or(message, Some(queue), |placed| placed, write)?;
             writer.submit(placed, message, sink, token)
         };
-        self.append_with(message, here, |shared, message| {
-            shared.append_to_sink(message, sink, token)
-        })
+        self.append_with(message, direct, |store, message| store.submit(message, sink, token))
     }
 }
 

@@ -1,17 +1,10 @@
 //! Removing old files on request.
 
-use std::collections::BTreeSet;
-
 use super::Store;
-use super::shared::calls::Calls;
-use crate::delivery::read::ReadRequest;
-use crate::log::commit_log::MessageView;
 use crate::retention::RemovedFiles;
-use crate::runtime::error::{Error, Result};
-use crate::types::names::{
-    HALF_TOPIC, OP_TOPIC, SCHEDULE_TOPIC, SYSTEM_GROUP_PREFIX, SYSTEM_TOPIC_PREFIX,
-};
-use crate::types::offset::{PhysicalOffset, QueueOffset};
+use crate::runtime::error::Result;
+use crate::types::offset::PhysicalOffset;
+#[cfg(doc)]
 use crate::types::status::Status;
 
 impl Store {
@@ -33,24 +26,7 @@ impl Store {
     ///   removed. It stays, and so do all after it. Call again.
     /// - Those of [`Store::flush`].
     pub fn remove_expired(&self) -> Result<RemovedFiles> {
-        if let Some(office) = self.office() {
-            return office.remove_expired();
-        }
-        self.prepare_removal()?;
-        self.own()?.cleaner.remove_expired()
-    }
-
-    /// Syncs the log and completes the queues, because other files cannot be removed.
-    fn prepare_removal(&self) -> Result<()> {
-        self.flush()?;
-        if let Some(queues) = &self.own()?.queues {
-            let end = self.own()?.writer.log.queue().durable().get();
-            // On a full disk, the queues may have no room. The files before that can go.
-            if let Err(error) = queues.dispatching.dispatcher.dispatch_to(end) {
-                tracing::warn!(%error, "log files stay whose messages are not in their queues");
-            }
-        }
-        Ok(())
+        self.backend().remove_expired()
     }
 
     /// Removes the commit log files whose messages all groups have had. A file stays if it has a
@@ -63,47 +39,7 @@ impl Store {
     ///
     /// Those of [`Store::remove_expired`] and [`Store::read`].
     pub fn remove_consumed(&self) -> Result<RemovedFiles> {
-        if let Some(office) = self.office() {
-            return office.remove_consumed();
-        }
-        self.prepare_removal()?;
-        let end = self.max_offset();
-        let mut first_needed = end.get();
-        for (topic, queue_id, next) in self.first_needed()? {
-            let request = ReadRequest::new(&topic, queue_id, next.to_i64()).max_messages(1);
-            let batch = self.read(&request)?;
-            let next = batch.messages().first().map(MessageView::physical_offset);
-            first_needed = next.map_or(first_needed, |next| first_needed.min(next.get()));
-        }
-        self.own()?.cleaner.remove_before(first_needed)
-    }
-
-    /// The queues in which a group has not had all messages, or which no group consumes. Each with
-    /// its first such message.
-    fn first_needed(&self) -> Result<Vec<(String, i32, QueueOffset)>> {
-        let (mut needed, mut consumed) = (Vec::new(), BTreeSet::new());
-        let groups = self.groups()?;
-        for group in groups.iter().filter(|group| !group.starts_with(SYSTEM_GROUP_PREFIX)) {
-            for progress in self.group_progress(group)? {
-                if progress.lag() > 0 {
-                    let next = progress.committed.max(progress.min_offset);
-                    needed.push((progress.topic.clone(), progress.queue_id, next));
-                }
-                consumed.insert(progress.topic);
-            }
-        }
-        let is_own = |topic: &str| {
-            [SCHEDULE_TOPIC, HALF_TOPIC, OP_TOPIC].contains(&topic)
-                || topic.starts_with(SYSTEM_TOPIC_PREFIX)
-        };
-        for topic in self.topics()? {
-            if !consumed.contains(&topic) && !is_own(&topic) {
-                let ranges = self.own()?.ranges_of(&topic)?.into_iter();
-                needed
-                    .extend(ranges.map(|(queue_id, range)| (topic.clone(), queue_id, range.start)));
-            }
-        }
-        Ok(needed)
+        self.backend().remove_consumed()
     }
 
     /// Removes the commit log files that end at or before a physical offset. The same files stay as
@@ -114,16 +50,6 @@ impl Store {
     /// - [`Status::OffsetOutOfRange`]: the offset is after the end of the log.
     /// - Those of [`Store::remove_expired`].
     pub fn remove_before(&self, offset: PhysicalOffset) -> Result<RemovedFiles> {
-        if let Some(office) = self.office() {
-            return office.remove_before(offset);
-        }
-        self.own()?.writer.check()?;
-        let end = self.own()?.writer.log.queue().published();
-        if offset.get() > end {
-            let what = format!("the log ends at {end}: there is nothing");
-            return Err(Error::new(Status::OffsetOutOfRange, what).at_offset(offset.get()));
-        }
-        self.prepare_removal()?;
-        self.own()?.cleaner.remove_before(offset.get())
+        self.backend().remove_before(offset)
     }
 }

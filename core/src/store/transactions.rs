@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use super::Store;
-use super::shared::calls::Calls;
-use crate::delivery::transaction::{EndTransactions, EndedBy, Transaction, TransactionChecker};
+use crate::delivery::transaction::{Transaction, TransactionChecker};
 use crate::runtime::error::Result;
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, PhysicalOffset};
@@ -19,11 +18,7 @@ impl Store {
     ///
     /// - Those of [`Store::append`].
     pub fn begin_transaction(&self, message: &Message<'_>) -> Result<Transaction> {
-        if let Some(shared) = self.shared() {
-            return shared.begin_transaction(message);
-        }
-        self.own()?.dispatching()?;
-        self.own()?.transactions.begin(message)
+        self.backend().begin_transaction(message)
     }
 
     /// Commits an open transaction: appends its message to its queue. `half` is the physical offset
@@ -44,11 +39,7 @@ impl Store {
     /// [`Status::NoSuchTransaction`]: crate::Status::NoSuchTransaction
     /// [`Status::DiskUsageHigh`]: crate::Status::DiskUsageHigh
     pub fn commit_transaction(&self, half: PhysicalOffset) -> Result<AppendResult> {
-        if let Some(shared) = self.shared() {
-            return EndTransactions::commit(&**shared, half);
-        }
-        self.own()?.dispatching()?;
-        self.own()?.transactions.commit(half)
+        self.backend().commit_transaction(half)
     }
 
     /// Rolls an open transaction back: its message never gets to a queue. `half` is the physical
@@ -64,11 +55,7 @@ impl Store {
     /// [`Status::NoSuchTransaction`]: crate::Status::NoSuchTransaction
     /// [`Status::DiskUsageHigh`]: crate::Status::DiskUsageHigh
     pub fn rollback_transaction(&self, half: PhysicalOffset) -> Result<()> {
-        if let Some(shared) = self.shared() {
-            return shared.rollback(half);
-        }
-        self.own()?.dispatching()?;
-        self.own()?.transactions.rollback(half, EndedBy::Program)
+        self.backend().rollback_transaction(half)
     }
 
     /// The physical offsets of the half messages of all open transactions, in log order. If a check
@@ -78,12 +65,7 @@ impl Store {
     ///
     /// Only those of every method of [`Store`].
     pub fn open_transactions(&self) -> Result<Vec<PhysicalOffset>> {
-        if let Some(office) = self.office() {
-            return office.open_transactions();
-        }
-        self.own()?.writer.check_readable()?;
-        let open = self.own()?.transactions.open.lock();
-        Ok(open.by_offset.keys().map(|offset| PhysicalOffset::new(*offset)).collect())
+        self.backend().open_transactions()
     }
 
     /// Sets the checker that the store asks about transactions that stay open. Replaces an earlier
@@ -103,10 +85,6 @@ impl Store {
     ///
     /// Only those of every method of [`Store`].
     pub fn set_transaction_checker(&self, checker: Arc<dyn TransactionChecker>) -> Result<()> {
-        if let Some(shared) = self.shared() {
-            return shared.checks.set_checker(checker);
-        }
-        self.own()?.dispatching()?;
-        self.own()?.transactions.set_checker(checker)
+        self.backend().set_transaction_checker(checker)
     }
 }

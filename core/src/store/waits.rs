@@ -1,16 +1,14 @@
 //! Waiting until messages are in their queues or durable, and futures for async tasks.
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::Store;
 use crate::delivery::filter::Filter;
 use crate::delivery::read::{AsyncTail, WaitFuture};
-use crate::log::flush::Acknowledged;
-use crate::log::writer::{Caller, Pending};
+use crate::log::writer::Pending;
 use crate::runtime::error::{Error, Result};
-use crate::sharing::Positions;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
+#[cfg(doc)]
 use crate::types::status::Status;
 
 impl Store {
@@ -34,7 +32,7 @@ impl Store {
     /// store without queues, the beginning of the log.
     #[must_use]
     pub fn dispatched_offset(&self) -> PhysicalOffset {
-        self.positions().dispatched
+        self.backend().positions().dispatched
     }
 
     /// The reason why new messages do not get to the queues at present. `None` if they do.
@@ -43,7 +41,7 @@ impl Store {
     /// [`Status::DispatchBlocked`]. The store tries again every second.
     #[must_use]
     pub fn dispatch_error(&self) -> Option<Error> {
-        self.here().ok()?.queues.as_ref()?.dispatching.dispatcher.blocked()
+        self.backend().dispatch_error()
     }
 
     /// Waits until all messages before `end`, a physical offset, are in the queues. Returns false
@@ -53,16 +51,7 @@ impl Store {
     ///
     /// Only those of every method of [`Store`].
     pub fn wait_dispatched(&self, end: PhysicalOffset, timeout: Duration) -> Result<bool> {
-        let here = match self.here() {
-            Ok(here) => here,
-            Err(shared) => return shared.wait_dispatched(end, timeout),
-        };
-        let dispatcher = &here.dispatching()?.dispatcher;
-        let Some(before) = end.get().checked_sub(1) else {
-            return Ok(true);
-        };
-        let deadline = Instant::now().checked_add(timeout);
-        Ok(dispatcher.wait_past(dispatcher.dispatched(), before, deadline, || false))
+        self.backend().wait_dispatched(end, timeout)
     }
 
     /// Returns a future that waits as [`Store::wait_dispatched`] does, without a thread.
@@ -71,9 +60,7 @@ impl Store {
     ///
     /// Those of [`Store::wait_dispatched`].
     pub fn wait_dispatched_async(&self, end: PhysicalOffset) -> Result<WaitFuture> {
-        let dispatcher = &self.own()?.dispatching()?.dispatcher;
-        let mark = Arc::clone(dispatcher.dispatched());
-        Ok(WaitFuture::new(mark, end.get()).watching(dispatcher))
+        self.backend().wait_dispatched_async(end)
     }
 
     /// Returns a future that waits as [`Store::wait_durable`] does, without a thread. Starts a sync
@@ -83,30 +70,6 @@ impl Store {
     ///
     /// Those of [`Store::wait_durable`], except that the future has the errors of the sync.
     pub fn wait_durable_async(&self, end: PhysicalOffset) -> Result<Pending> {
-        let check_end = |log_end: u64| {
-            let what = || format!("the log ends at {log_end}: there is nothing");
-            let error = || Error::new(Status::OffsetOutOfRange, what()).at_offset(end.get());
-            if end.get() > log_end { Err(error()) } else { Ok(()) }
-        };
-        let here = match self.here() {
-            Ok(here) => here,
-            Err(shared) => {
-                let Positions { end: log_end, durable, .. } = shared.office.positions()?;
-                if end <= durable {
-                    return Ok(Pending::done());
-                }
-                check_end(log_end.get())?;
-                return shared.syncs.pending(end.get(), None);
-            }
-        };
-        let writer = &here.writer;
-        writer.check_readable()?;
-        let acknowledged = Acknowledged { waits_for_sync: true, ..writer.acknowledged.clone() };
-        if end.get() <= acknowledged.get() {
-            return Ok(Pending::done());
-        }
-        writer.fence.check()?;
-        check_end(writer.log.queue().published())?;
-        Ok(Pending::of_flush(writer, end.get(), acknowledged.copies, Caller::WaitsLater))
+        self.backend().wait_durable_async(end)
     }
 }

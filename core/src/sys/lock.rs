@@ -4,20 +4,20 @@
 //! copying it. They also keep out a second copy of this library in the same process. A child made
 //! by `fork` inherits the open file, so it closes its copy at once. Otherwise the store would stay
 //! locked for as long as the child lives.
-#![allow(unsafe_code, reason = "locks of open files and the fork handler are C calls")]
+#![allow(unsafe_code, reason = "locks of open files are C calls")]
 
 use std::fs::{File, Metadata};
 use std::io;
 use std::ops::Range;
-use std::os::fd::{AsFd, AsRawFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::atomic::{AtomicI32, AtomicPtr, Ordering};
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 use rustix::fs::{FlockOperation, OFlags, flock};
 
 use super::at::At;
+use super::inherited::NotInherited;
 use super::own::Own;
 
 /// The calls to try: for an open file, then for a process, where the system has only that.
@@ -42,7 +42,7 @@ pub(crate) enum LockRefused {
 /// The locked part of a file.
 #[derive(Debug)]
 enum Part {
-    Byte(u64),
+    Bytes(Range<u64>),
     /// The whole directory.
     Directory,
 }
@@ -51,17 +51,19 @@ enum Part {
 #[derive(Debug)]
 pub(crate) struct FileLock {
     file: Arc<Own<File>>,
-    inherited: &'static Descriptor,
     part: Part,
 }
 
 impl FileLock {
-    /// Locks the first byte of a file in an open directory, which RocketMQ locks, too. Creates the
-    /// file if necessary.
-    pub(crate) fn first_byte(directory: &File, name: &str) -> Result<Self, LockRefused> {
+    /// Locks the first bytes of a file in an open directory. Creates the file if necessary.
+    pub(crate) fn first_bytes(
+        directory: &File,
+        name: &str,
+        count: u64,
+    ) -> Result<Self, LockRefused> {
         let at = At { directory: directory.as_fd(), path: Path::new(name) };
         let file = at.open_file(OFlags::RDWR | OFlags::CREATE).map_err(LockRefused::Failed)?;
-        if let Err(error) = lock_call(&file, SET_LOCK, WRITE, 0..1) {
+        if let Err(error) = lock_call(&file, SET_LOCK, WRITE, 0..count) {
             return Err(match error.raw_os_error() {
                 Some(libc::EACCES | libc::EAGAIN) => LockRefused::Held(holder(&file)),
                 _ => LockRefused::Failed(error),
@@ -75,14 +77,22 @@ impl FileLock {
         if found.len() == 0 {
             at.share_as_directory(&file).map_err(LockRefused::Failed)?;
         }
-        Self::new(file, Part::Byte(0))
+        Self::new(file, Part::Bytes(0..count))
     }
 
     /// Locks another byte of a file, which may be after its end.
     pub(crate) fn byte(path: &Path, byte: u64) -> Result<Self, LockRefused> {
         let file = At::named(path).open_file(OFlags::RDWR).map_err(LockRefused::Failed)?;
         lock_call(&file, SET_LOCK, WRITE, byte..byte + 1).map_err(LockRefused::Failed)?;
-        Self::new(file, Part::Byte(byte))
+        Self::new(file, Part::Bytes(byte..byte + 1))
+    }
+
+    /// Like [`FileLock::byte`], but any number of such locks can have the same byte.
+    pub(crate) fn shared_byte(path: &Path, byte: u64) -> io::Result<Self> {
+        let file = At::named(path).open_file(OFlags::RDONLY)?;
+        lock_call(&file, SET_LOCK, READ, byte..byte + 1)?;
+        let file = Arc::new(Own::not_inherited(file)?);
+        Ok(Self { file, part: Part::Bytes(byte..byte + 1) })
     }
 
     /// Locks an open directory, without a new file in it.
@@ -98,10 +108,8 @@ impl FileLock {
     }
 
     fn new(file: File, part: Part) -> Result<Self, LockRefused> {
-        let file = Own::new(file).map_err(LockRefused::Failed)?;
-        let descriptor = file.get().map_err(LockRefused::Failed)?.as_raw_fd();
-        let inherited = Descriptor::watch(descriptor);
-        Ok(Self { file: Arc::new(file), inherited, part })
+        let file = Own::not_inherited(file).map_err(LockRefused::Failed)?;
+        Ok(Self { file: Arc::new(file), part })
     }
 
     /// The locked file.
@@ -113,12 +121,11 @@ impl FileLock {
 impl Drop for FileLock {
     /// Unlocks the file itself: a child between `fork` and `exec` may still have it open.
     fn drop(&mut self) {
-        self.inherited.0.store(NONE, Ordering::Release);
         // In a forked child the descriptor is no longer that of the lock.
         let Ok(file) = self.file.get() else { return };
-        let _ = match self.part {
+        let _ = match &self.part {
             Part::Directory => flock(file, FlockOperation::Unlock).map_err(io::Error::from),
-            Part::Byte(byte) => lock_call(file, SET_LOCK, NOTHING, byte..byte + 1).map(|_| ()),
+            Part::Bytes(bytes) => lock_call(file, SET_LOCK, NOTHING, bytes.clone()).map(|_| ()),
         };
     }
 }
@@ -134,9 +141,8 @@ fn holder(file: &File) -> Option<i32> {
 fn own_id_if_ours(file: &File) -> Option<i32> {
     let wanted = file.metadata().ok()?;
     let open = if cfg!(target_os = "linux") { "/proc/self/fd" } else { "/dev/fd" };
-    let is_ours = all().map(|one| one.0.load(Ordering::Acquire)).any(|descriptor| {
-        descriptor != NONE && is_file(&Path::new(open).join(descriptor.to_string()), &wanted)
-    });
+    let is_ours = NotInherited::all()
+        .any(|descriptor| is_file(&Path::new(open).join(descriptor.to_string()), &wanted));
     is_ours.then(|| std::process::id().cast_signed())
 }
 
@@ -152,17 +158,17 @@ fn is_file(path: &Path, wanted: &Metadata) -> bool {
         .is_ok_and(|found| (found.dev(), found.ino()) == (wanted.dev(), wanted.ino()))
 }
 
-/// Whether another open file, or another process, has locked the first byte of this file.
-pub(crate) fn is_first_byte_locked(path: &Path) -> bool {
-    let opened = At::named(path).open_file(OFlags::RDONLY);
-    opened.is_ok_and(|file| found_lock(&file, 0..1).is_some())
+/// The length of the lock that another open file, or another process, has on a byte of this file.
+/// `None` if the byte is free.
+pub(crate) fn lock_length(path: &Path, byte: u64) -> io::Result<Option<u64>> {
+    let file = At::named(path).open_file(OFlags::RDONLY)?;
+    Ok(found_lock(&file, byte..byte + 1).map(|found| found.l_len.cast_unsigned()))
 }
 
-/// Whether a byte of this file is locked that is neither the first one nor one of these, which are
-/// in ascending order.
-pub(crate) fn is_other_byte_locked(path: &Path, known: &[u64]) -> bool {
+/// Whether a byte of this file is locked, from the byte `from` on, that is not one of these. They
+/// are in ascending order.
+pub(crate) fn is_other_byte_locked(path: &Path, mut from: u64, known: &[u64]) -> bool {
     let Ok(file) = At::named(path).open_file(OFlags::RDONLY) else { return false };
-    let mut from = 1;
     known.iter().copied().chain([LAST_BYTE]).any(|byte| {
         let between = from..byte;
         from = byte + 1;
@@ -204,62 +210,5 @@ fn lock_call(
 
 /// The kinds of locks, whose constants differ in type between the systems.
 const WRITE: libc::c_short = libc::F_WRLCK as libc::c_short;
+const READ: libc::c_short = libc::F_RDLCK as libc::c_short;
 const NOTHING: libc::c_short = libc::F_UNLCK as libc::c_short;
-
-const NONE: RawFd = -1;
-
-/// A descriptor that a forked child must not keep, in a list that only grows: the child may find
-/// the locks of this process taken, so it can use nothing but atomics.
-#[derive(Debug)]
-struct Descriptor(AtomicI32, AtomicPtr<Descriptor>);
-
-static DESCRIPTORS: AtomicPtr<Descriptor> = AtomicPtr::new(std::ptr::null_mut());
-
-impl Descriptor {
-    fn watch(descriptor: RawFd) -> &'static Self {
-        static HANDLER: Once = Once::new();
-        HANDLER.call_once(|| {
-            // SAFETY: the handler uses atomics and system calls that a forked child may make.
-            let failed = unsafe { libc::pthread_atfork(None, None, Some(leave_locks)) };
-            if failed != 0 {
-                tracing::warn!("no fork handler: a store stays locked while a forked child lives");
-            }
-        });
-        let (set, unset) = (Ordering::AcqRel, Ordering::Relaxed);
-        let unused = |one: &&Self| one.0.compare_exchange(NONE, descriptor, set, unset).is_ok();
-        all().find(unused).unwrap_or_else(|| {
-            let next = AtomicPtr::new(DESCRIPTORS.load(Ordering::Acquire));
-            let new: &'static Self = Box::leak(Box::new(Self(AtomicI32::new(descriptor), next)));
-            let mut first = new.1.load(Ordering::Relaxed);
-            while let Err(now) = DESCRIPTORS.compare_exchange_weak(
-                first,
-                std::ptr::from_ref(new).cast_mut(),
-                Ordering::AcqRel,
-                Ordering::Acquire,
-            ) {
-                new.1.store(now, Ordering::Relaxed);
-                first = now;
-            }
-            new
-        })
-    }
-}
-
-fn all() -> impl Iterator<Item = &'static Descriptor> {
-    // SAFETY: null, or from `Box::leak`; nothing is ever removed or changed but by atomics.
-    let get = |pointer: &AtomicPtr<Descriptor>| unsafe {
-        pointer.load(Ordering::Acquire).cast_const().as_ref()
-    };
-    std::iter::successors(get(&DESCRIPTORS), move |one| get(&one.1))
-}
-
-/// Runs in a forked child. The child's copies of the locks find that their descriptors are closed.
-extern "C" fn leave_locks() {
-    for one in all() {
-        let descriptor = one.0.swap(NONE, Ordering::AcqRel);
-        if descriptor != NONE {
-            // SAFETY: it is open in this process, which has a single thread.
-            unsafe { libc::close(descriptor) };
-        }
-    }
-}

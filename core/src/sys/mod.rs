@@ -7,12 +7,14 @@
 mod at;
 mod clone;
 pub(crate) mod crc;
+mod directory;
 pub(crate) mod disk;
 #[cfg(target_os = "linux")]
 mod futex;
 mod gate;
 pub(crate) mod guard;
 mod handed;
+mod inherited;
 mod limits;
 pub(crate) mod local_time;
 mod lock;
@@ -32,20 +34,22 @@ pub(crate) mod words;
 
 pub(crate) use at::{is_unfinished_copy, not_a_directory, open_directory};
 pub(crate) use clone::{clone_file, exchange, give_back};
+pub(crate) use directory::HeldDirectory;
 pub(crate) use gate::Gate;
 pub(crate) use handed::{SharedMemory, new_memory, receive_files, send_files};
 pub(crate) use limits::{descriptor_limit, reached_mapping_limit};
 pub(crate) use lock::{
-    FileLock, LAST_BYTE, LockRefused, has_open, is_first_byte_locked, is_other_byte_locked,
+    FileLock, LAST_BYTE, LockRefused, has_open, is_other_byte_locked, lock_length,
 };
 pub(crate) use own::{Own, apart_from_streams};
 pub(crate) use process::{
-    ForkWatch, Origin, boot_id, coarse_monotonic_ms, forked_while_open, steady_ms, wall_time,
+    ForkWatch, Origin, boot_id, coarse_monotonic_ms, forked_while_open, is_stopped, steady_ms,
+    wall_time,
 };
 pub(crate) use signals::{ProgramSignals, without_signals};
 pub(crate) use socket::{
-    SOCKET_FILE, StoreSocket, connect, has_socket, network_file_system, readable, remove_socket,
-    socket_pair,
+    StoreSocket, connect, has_socket, network_file_system, peer_process, readable, remove_socket,
+    send_at_once, socket_pair,
 };
 pub(crate) use ticks::{Moment, ticks};
 

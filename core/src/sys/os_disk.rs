@@ -88,6 +88,10 @@ impl Locate for HeldDisk {
     fn place<'a>(&self, path: &'a Path) -> Place<'a> {
         let unheld = Place { held: None, path };
         let Some(held) = self.0.get().and_then(Weak::upgrade) else { return unheld };
+        // Without a lock, nothing is written. Such a reader goes on by names if it must.
+        if held.locked.is_empty() && !held.directories.iter().all(|(_, one)| one.is_own()) {
+            return unheld;
+        }
         let below = held.directories.iter().enumerate().filter_map(|(index, (directory, _))| {
             let path = path.strip_prefix(directory).ok()?;
             Some((if path.as_os_str().is_empty() { Path::new(".") } else { path }, index))

@@ -7,16 +7,20 @@
 #![allow(unsafe_code, reason = "a descriptor that belongs to others must not be closed")]
 
 use std::fmt::Debug;
-use std::io;
 use std::mem::ManuallyDrop;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fs, io};
 
 use rustix::fs::{CWD, Mode, OFlags, fstat, openat};
 #[cfg(target_os = "linux")]
 use rustix::io::Errno;
 use rustix::io::fcntl_dupfd_cloexec;
+
+use super::inherited::NotInherited;
 
 /// The numbers below this one belong to the standard streams. Any library may write to them.
 const FIRST_NUMBER: RawFd = 3;
@@ -64,6 +68,7 @@ pub(crate) struct Own<T: AsFd> {
     opened: ManuallyDrop<T>,
     /// The device and the inode number.
     identity: (u64, u64),
+    not_inherited: Option<NotInherited>,
 }
 
 impl<T: AsFd + From<OwnedFd> + Into<OwnedFd>> Own<T> {
@@ -74,7 +79,14 @@ impl<T: AsFd + From<OwnedFd> + Into<OwnedFd>> Own<T> {
             opened = fcntl_dupfd_cloexec(&opened, FIRST_NUMBER)?.into();
         }
         let identity = identity(opened.as_fd())?;
-        Ok(Self { opened: ManuallyDrop::new(opened), identity })
+        Ok(Self { opened: ManuallyDrop::new(opened), identity, not_inherited: None })
+    }
+
+    /// Like [`Own::new`], for a descriptor that a child made by `fork` must not keep.
+    pub(crate) fn not_inherited(opened: T) -> io::Result<Self> {
+        let mut own = Self::new(opened)?;
+        own.not_inherited = Some(NotInherited::new(own.opened.as_fd().as_raw_fd()));
+        Ok(own)
     }
 }
 
@@ -120,7 +132,12 @@ impl<T: AsFd> Own<T> {
         self.identity == other.identity
     }
 
-    fn is_own(&self) -> bool {
+    /// Whether a path leads to this file or directory, also if the descriptor was closed.
+    pub(super) fn is_at(&self, path: &Path) -> bool {
+        fs::metadata(path).is_ok_and(|found| (found.dev(), found.ino()) == self.identity)
+    }
+
+    pub(super) fn is_own(&self) -> bool {
         identity(self.opened.as_fd()).is_ok_and(|found| found == self.identity)
     }
 }
@@ -128,6 +145,7 @@ impl<T: AsFd> Own<T> {
 impl<T: AsFd> Drop for Own<T> {
     /// Leaves a descriptor open that belongs to others.
     fn drop(&mut self) {
+        self.not_inherited = None;
         if self.is_own() {
             // SAFETY: nothing uses the value after this.
             unsafe { ManuallyDrop::drop(&mut self.opened) };

@@ -39,7 +39,7 @@ impl Origin {
     }
 }
 
-/// Whether this process was forked while a store was open in its parent.
+/// Whether this process was forked while an exclusive store was open in its parent.
 pub(crate) fn forked_while_open() -> bool {
     FORKED_WHILE_WATCHED.load(Ordering::Relaxed)
 }
@@ -53,10 +53,11 @@ pub(crate) struct ForkWatch {
 }
 
 impl ForkWatch {
-    pub(crate) fn new() -> Self {
+    /// Only an exclusive store counts for [`forked_while_open`].
+    pub(crate) fn new(is_exclusive: bool) -> Self {
         let origin = Origin::here();
-        WATCHES.fetch_add(1, Ordering::Relaxed);
-        Self { origin, ended: AtomicBool::new(false) }
+        WATCHES.fetch_add(is_exclusive.into(), Ordering::Relaxed);
+        Self { origin, ended: AtomicBool::new(!is_exclusive) }
     }
 
     /// Ends the watch. Call this when the store is closed and its threads have ended. Children
@@ -77,6 +78,14 @@ impl Drop for ForkWatch {
     fn drop(&mut self) {
         self.end();
     }
+}
+
+/// Whether a signal or a debugger has stopped a process. False if the system does not tell.
+pub(crate) fn is_stopped(process: u32) -> bool {
+    let status = std::fs::read(format!("/proc/{process}/stat")).unwrap_or_default();
+    // The state follows the name of the program, which is in brackets.
+    let after_name = status.rsplit(|byte| *byte == b')').next().unwrap_or_default();
+    matches!(after_name, [b' ', b'T' | b't', ..])
 }
 
 /// A number that stays the same until the machine boots again. `None` if the system has no such

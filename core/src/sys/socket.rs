@@ -1,23 +1,25 @@
 //! The socket in a store's directory, through which other processes use the store.
+#![allow(unsafe_code, reason = "the process at the other end is found with a C call")]
 
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, lchown};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::FileType;
 use rustix::io::Errno;
-use rustix::net::{Shutdown, shutdown};
+use rustix::net::{AddressFamily, Shutdown, SocketAddrUnix, SocketType, shutdown};
 
 use super::at::open_directory;
 use super::disk::ForeignEntry;
 use super::own::{Own, apart_from_streams};
 
-/// The socket of the process that writes a shared store.
-pub(crate) const SOCKET_FILE: &str = "socket";
+/// The socket of the leader of a shared store.
+const SOCKET_FILE: &str = "socket";
 const NEW_SOCKET_FILE: &str = "socket.new";
 /// An address of a socket has at most this many bytes.
 const MAX_ADDRESS_BYTES: usize = 107;
@@ -41,11 +43,13 @@ impl Address {
     }
 }
 
-/// The listening socket of the process that writes a shared store.
+/// The listening socket of the leader of a shared store.
 #[derive(Debug)]
 pub(crate) struct StoreSocket {
     listener: Own<UnixListener>,
     directory: PathBuf,
+    /// The inode number of its file.
+    inode: u64,
 }
 
 impl StoreSocket {
@@ -59,16 +63,25 @@ impl StoreSocket {
         let _ = fs::remove_file(&temporary);
         let address = Address::of(directory, NEW_SOCKET_FILE)?;
         let listener = apart_from_streams(|| UnixListener::bind(&address.path))?;
-        let mode = fs::metadata(directory)?.permissions().mode();
-        fs::set_permissions(&temporary, Permissions::from_mode(mode & 0o666))?;
+        let listener = Own::not_inherited(listener)?;
+        share_as_directory(&temporary, &fs::metadata(directory)?)?;
+        let inode = fs::symlink_metadata(&temporary)?.ino();
         fs::rename(&temporary, directory.join(SOCKET_FILE))?;
-        Ok(Self { listener: Own::new(listener)?, directory: directory.to_owned() })
+        Ok(Self { listener, directory: directory.to_owned(), inode })
+    }
+
+    /// Whether the directory has no socket any more through which others could find this one.
+    pub(crate) fn is_removed_from(&self, directory: &Path) -> bool {
+        match fs::symlink_metadata(directory.join(SOCKET_FILE)) {
+            Ok(found) => found.ino() != self.inode,
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        }
     }
 
     /// Takes the next connection. Fails after [`StoreSocket::close`].
     pub(crate) fn accept(&self) -> io::Result<Own<UnixStream>> {
         let (stream, _) = apart_from_streams(|| self.listener.get()?.accept())?;
-        Own::new(stream)
+        Own::not_inherited(stream)
     }
 
     /// Ends `accept` in all threads.
@@ -77,7 +90,7 @@ impl StoreSocket {
         // On Linux this is enough. Other systems need a last connection.
         let _ = shutdown(listener, Shutdown::Both);
         if !cfg!(target_os = "linux") {
-            let _ = connect(&self.directory);
+            let _ = connect(&self.directory, Duration::from_secs(1));
         }
     }
 
@@ -87,6 +100,17 @@ impl StoreSocket {
         // Elsewhere, the last connection was the one that ended `accept`.
         while cfg!(target_os = "linux") && self.accept().is_ok() {}
     }
+}
+
+/// Gives a socket the owner and the group of its directory, as far as this process may, and its
+/// permissions.
+fn share_as_directory(socket: &Path, directory: &fs::Metadata) -> io::Result<()> {
+    let group = Some(directory.gid());
+    let given =
+        lchown(socket, Some(directory.uid()), group).or_else(|_| lchown(socket, None, group));
+    // Another group must not get the permissions of that of the directory.
+    let most = if given.is_ok() { 0o666 } else { 0o606 };
+    fs::set_permissions(socket, Permissions::from_mode(directory.mode() & most))
 }
 
 /// The name of the network file system on which a directory is, or will be. The socket leads only
@@ -137,10 +161,56 @@ fn refuse_other(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Connects to the process that writes a shared store.
-pub(crate) fn connect(directory: &Path) -> io::Result<Own<UnixStream>> {
+/// Connects to the leader of a shared store. This call, and each later one on the connection, waits
+/// for at most `timeout`.
+pub(crate) fn connect(directory: &Path, timeout: Duration) -> io::Result<Own<UnixStream>> {
     let address = Address::of(directory, SOCKET_FILE)?;
-    Own::new(apart_from_streams(|| UnixStream::connect(&address.path))?)
+    let socket = Own::not_inherited(UnixStream::from(apart_from_streams(new_socket)?))?;
+    let stream = socket.get()?;
+    stream.set_read_timeout(Some(timeout))?;
+    stream.set_write_timeout(Some(timeout))?;
+    rustix::net::connect(stream, &SocketAddrUnix::new(&address.path)?)?;
+    Ok(socket)
+}
+
+fn new_socket() -> io::Result<std::os::fd::OwnedFd> {
+    let (family, kind) = (AddressFamily::UNIX, SocketType::STREAM);
+    #[cfg(target_os = "linux")]
+    return Ok(rustix::net::socket_with(family, kind, rustix::net::SocketFlags::CLOEXEC, None)?);
+    #[cfg(not(target_os = "linux"))]
+    {
+        let socket = rustix::net::socket(family, kind, None)?;
+        rustix::io::fcntl_setfd(&socket, rustix::io::FdFlags::CLOEXEC)?;
+        #[cfg(target_os = "macos")]
+        rustix::net::sockopt::set_socket_nosigpipe(&socket, true)?;
+        Ok(socket)
+    }
+}
+
+/// Sends as many bytes as fit without waiting, and returns their number.
+pub(crate) fn send_at_once(stream: &UnixStream, bytes: &[u8]) -> io::Result<usize> {
+    let flags = rustix::net::SendFlags::DONTWAIT;
+    #[cfg(target_os = "linux")]
+    let flags = flags | rustix::net::SendFlags::NOSIGNAL;
+    Ok(rustix::net::send(stream, bytes, flags)?)
+}
+
+/// The process at the other end of a connection. `None` if it cannot be seen from here.
+#[cfg(target_os = "linux")]
+pub(crate) fn peer_process(stream: &UnixStream) -> Option<u32> {
+    let mut peer = libc::ucred { pid: 0, uid: 0, gid: 0 };
+    let mut length = size_of::<libc::ucred>() as libc::socklen_t;
+    let (socket, value) = (stream.as_raw_fd(), (&raw mut peer).cast());
+    // SAFETY: `value` has room for `length` bytes, and the descriptor is open while `stream` lives.
+    let failed = unsafe {
+        libc::getsockopt(socket, libc::SOL_SOCKET, libc::SO_PEERCRED, value, &raw mut length)
+    };
+    u32::try_from(peer.pid).ok().filter(|id| failed == 0 && *id > 0)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn peer_process(_: &UnixStream) -> Option<u32> {
+    None
 }
 
 /// Two connected sockets, so that a thread that waits for other sockets can be woken, too.
@@ -166,8 +236,7 @@ pub(crate) fn readable<'s>(
     Ok(polled.iter().map(|one| !one.revents().is_empty()).collect())
 }
 
-/// Whether other processes may still use the store. The socket stays if the last writer had members
-/// when it closed the store, or if it was killed.
+/// Whether a directory has a socket. It stays if the leader is killed.
 pub(crate) fn has_socket(directory: &Path) -> bool {
     let found = fs::symlink_metadata(directory.join(SOCKET_FILE));
     found.is_ok_and(|found| found.file_type().is_socket())
@@ -183,15 +252,14 @@ mod tests {
     fn a_connection_that_nobody_takes_ends_with_the_socket() {
         let directory = tempfile::tempdir().unwrap();
         let socket = StoreSocket::listen(directory.path()).unwrap();
-        let waiting = [(); 3].map(|()| connect(directory.path()).unwrap());
+        let waiting = [(); 3].map(|()| connect(directory.path(), crate::tests::PATIENCE).unwrap());
         socket.close();
         socket.end_waiting();
         for stream in waiting {
             let mut stream = stream.get().unwrap();
-            stream.set_read_timeout(Some(crate::tests::PATIENCE)).unwrap();
             assert_eq!(stream.read(&mut [0]).unwrap(), 0);
         }
-        assert!(connect(directory.path()).is_err());
+        assert!(connect(directory.path(), crate::tests::PATIENCE).is_err());
     }
 
     #[test]

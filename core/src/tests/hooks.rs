@@ -1,9 +1,9 @@
-//! What tests ask a store beyond its API. This is a module of `store`, because it uses private
+//! What tests ask a store beyond its API. This is a module of `engine`, because it uses private
 //! fields.
 
 use std::time::Duration;
 
-use super::Store;
+use crate::Store;
 use crate::delivery::delay::ScheduleMessageService;
 use crate::delivery::transaction::Transactions;
 use crate::files::codec::record::BLANK_BYTES;
@@ -14,22 +14,22 @@ use crate::runtime::error::Result;
 impl Store {
     /// Whether another thread asked for the append lock while it was held.
     pub(crate) fn lock_is_asked_for(&self) -> bool {
-        self.own().unwrap().writer.log.is_asked_for()
+        self.engine().writer.log.is_asked_for()
     }
 
     /// Whether a waiting reader dispatches in place of the dispatcher thread.
     pub(crate) fn reader_dispatches(&self) -> bool {
-        let queues = self.own().unwrap().queues.as_ref();
+        let queues = self.engine().queues.as_ref();
         queues.is_some_and(|queues| queues.dispatching.dispatcher.reader_dispatches())
     }
 
     fn schedule(&self) -> Option<&ScheduleMessageService> {
-        self.here().unwrap().delays.as_ref()?.made().map(|delays| &**delays)
+        self.engine().delays.as_ref()?.made().map(|delays| &**delays)
     }
 
     /// Delivers the delayed messages that are due, as the service thread does.
     pub(crate) fn deliver_due(&self) -> Option<Duration> {
-        self.schedule()?.round(&self.here().unwrap().writer)
+        self.schedule()?.round(&self.engine().writer)
     }
 
     /// Whether the thread that delivers delayed messages was started.
@@ -39,47 +39,47 @@ impl Store {
 
     /// Appends waiting delayed messages again, as retention does before it removes their log files.
     pub(crate) fn keep_delayed_before(&self, offset: u64, most_bytes: u64) -> Result<bool> {
-        self.own().unwrap().delays.as_ref().unwrap().keep_before(offset, most_bytes)
+        self.engine().delays.as_ref().unwrap().keep_before(offset, most_bytes)
     }
 
     /// The open transactions.
     pub(crate) fn transactions(&self) -> &Transactions {
-        &self.own().unwrap().transactions
+        &self.engine().transactions
     }
 
     /// Asks the checker about the open transactions that are due, as the service thread does.
     pub(crate) fn check_transactions(&self) -> Option<Duration> {
-        self.own().unwrap().transactions.check_due()
+        self.engine().transactions.check_due()
     }
 
     /// Whether the thread that asks about open transactions was started.
     pub(crate) fn checks_transactions(&self) -> bool {
-        self.own().unwrap().transactions.checking.program.thread.is_started()
+        self.engine().transactions.checking.program.thread.is_started()
     }
 
     /// Syncs the queues and updates the checkpoint, as the service thread does.
     pub(crate) fn flush_queues(&self) -> Result<()> {
-        self.own().unwrap().dispatching()?.flusher().flush()
+        self.engine().dispatching()?.flusher().flush()
     }
 
     /// What a master sends to its slaves.
     pub(crate) fn master_parts(&self) -> MasterParts {
-        self.own().unwrap().replication.parts.of_master()
+        self.engine().replication.parts.of_master()
     }
 
     /// The store as a slave copies to it.
     pub(crate) fn own_log(&self) -> OwnLog {
-        self.own().unwrap().replication.parts.own_log().unwrap()
+        self.engine().replication.parts.own_log().unwrap()
     }
 
     /// The head of the blank at a physical offset.
     pub(crate) fn blank_at(&self, offset: u64) -> Vec<u8> {
-        let pin = self.own().unwrap().writer.log.queue().pin(offset);
+        let pin = self.engine().writer.log.queue().pin(offset);
         pin.map(|pin| pin.bytes()[..BLANK_BYTES as usize].to_vec()).unwrap_or_default()
     }
 
     /// Removes log files, one round at a time.
     pub(crate) fn cleaner(&self) -> &Cleaner {
-        &self.own().unwrap().cleaner
+        &self.engine().cleaner
     }
 }

@@ -5,7 +5,7 @@ use crate::files::codec::RecordView;
 use crate::files::codec::batch::encode_batch_item;
 use crate::files::codec::properties::{
     PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_EXPIRES, PROPERTY_REAL_QUEUE_ID,
-    PROPERTY_REAL_TOPIC, PROPERTY_ROLLED, with_numbers,
+    PROPERTY_REAL_TOPIC, PROPERTY_ROLLED, PROPERTY_SENDER, with_numbers, without_sender,
 };
 use crate::files::codec::record::{NewRecord, RecordFields};
 use crate::log::commit_log::{MessageView, check_queue_id, check_topic};
@@ -39,11 +39,12 @@ pub(super) fn redeliver(writer: &Writer, message: &MessageView) -> Result<()> {
         return Err(Error::new(Status::TopicIllegal, "a delayed message cannot go to its topic"));
     }
     let record = message.record();
-    let new_record = writer.builder.due(&record, &topic, queue_id)?;
+    let properties = without_sender(without_own_delay(&record));
+    let new_record = writer.builder.due(&record, &properties, &topic, queue_id)?;
     match writer.write_records(&[new_record], &topic, queue_id, 1) {
         // The topic got inner batches while the message waited.
         Err(error) if error.status() == Status::BatchIllegal => {
-            write_as_batch(writer, &record, &topic, queue_id)?
+            write_as_batch(writer, &record, &properties, &topic, queue_id)?
         }
         placed => placed?,
     };
@@ -60,7 +61,8 @@ pub(super) fn append_again(
     writer.check()?;
     let record = message.record();
     let (topic, queue_id) = (record.topic(), record.queue_id());
-    let new_record = writer.builder.renewed(&record, properties, &topic, queue_id)?;
+    let properties = without_sender(properties);
+    let new_record = writer.builder.copy(&record, &properties, &topic, queue_id)?;
     // After a crash, this tells the next open that only the new record waits.
     let prepared_transaction_offset = !message.physical_offset().to_i64();
     let fields = RecordFields { prepared_transaction_offset, ..*new_record.fields() };
@@ -85,11 +87,12 @@ pub(super) fn append_next(
         (PROPERTY_DUE, Some(timer_interval(due_ms - 1))),
         (PROPERTY_EXPIRES, lasts_ms.map(|lasts_ms| due_ms.saturating_add(lasts_ms))),
         (PROPERTY_ROLLED, None),
+        (PROPERTY_SENDER, None),
     ];
     let times = times.map(|(name, ms)| (name, ms.map(i64::unsigned_abs)));
     let properties = with_numbers(record.own_properties_raw(), &times);
     let (topic, queue_id) = (record.topic(), record.queue_id());
-    let new_record = writer.builder.renewed(&record, &properties, &topic, queue_id)?;
+    let new_record = writer.builder.copy(&record, &properties, &topic, queue_id)?;
     let fields = RecordFields { born_timestamp_ms: None, ..*new_record.fields() };
     let placed = writer.write_records(&[NewRecord::new(fields)?], &topic, queue_id, 1)?;
     writer.after_async_append()?;
@@ -101,11 +104,12 @@ pub(super) fn append_next(
 fn write_as_batch(
     writer: &Writer,
     record: &RecordView<'_>,
+    properties: &[u8],
     topic: &str,
     queue_id: i32,
 ) -> Result<AppendResult> {
     let mut items = Vec::new();
-    encode_batch_item(&mut items, record.flag(), record.body(), without_own_delay(record))?;
+    encode_batch_item(&mut items, record.flag(), record.body(), properties)?;
     let shared = Message {
         queue_id,
         born_timestamp_ms: Some(record.born_timestamp_ms()),

@@ -16,7 +16,6 @@ use crate::log::writer::Writer;
 use crate::options::delay_levels::DelayLevels;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::{RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC};
-use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
 /// How long [`Delays::wait_for_timer`] waits.
@@ -135,13 +134,13 @@ impl Delays {
         self.service()?.map_or_else(|| Ok(DelayedList::default()), |service| service.list(query))
     }
 
-    /// Cancels those of these messages that wait for their time. Returns the last record that was
-    /// appended for that, and the number of cancelled messages.
-    pub(crate) fn cancel(&self, messages: &[MessageView]) -> Result<(Option<AppendResult>, u64)> {
+    /// Cancels those of these messages that wait for their time, and returns their number. The
+    /// records that say so get the mark of `sender`.
+    pub(crate) fn cancel(&self, messages: &[MessageView], sender: Option<&str>) -> Result<u64> {
         let cancel = |service: &Arc<ScheduleMessageService>| {
-            service.timer.cancel(&service.parts, &self.writer, messages)
+            service.timer.cancel(&service.parts, &self.writer, messages, sender)
         };
-        self.service()?.map_or(Ok((None, 0)), cancel)
+        self.service()?.map_or(Ok(0), cancel)
     }
 
     /// The physical offsets of the messages that wait for their time and have this topic and key.

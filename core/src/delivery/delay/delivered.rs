@@ -17,6 +17,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use super::progress::Progress;
 use super::timer::{Deliveries, name_in_timer};
 use crate::files::codec::RecordView;
+use crate::files::codec::properties::PROPERTY_SENDER;
 use crate::files::codec::properties::{
     PROPERTY_DELAY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PropertyIter,
 };
@@ -153,8 +154,9 @@ impl Alike {
 /// A hash of the content that a message keeps when it is delivered.
 fn identity(record: &RecordView<'_>) -> u64 {
     let mut properties: Vec<_> = PropertyIter::new(without_own_delay(record)).collect();
-    // RocketMQ writes properties in the order of a hash map, and may add `WAIT`.
-    properties.retain(|(name, _)| *name != b"WAIT");
+    // RocketMQ writes properties in the order of a hash map, and may add `WAIT`. cairnlog leaves
+    // out the sender.
+    properties.retain(|(name, _)| *name != b"WAIT" && *name != PROPERTY_SENDER.as_bytes());
     properties.sort_unstable();
     let mut hasher = DefaultHasher::new();
     let numbers = (record.born_timestamp_ms(), record.body_crc(), record.reconsume_times());

@@ -25,7 +25,7 @@ macro_rules! methods {
             }
         )*}
 
-        /// A member of a group, in the process that writes to the store or in another one.
+        /// A member of a group, in the engine or through the leader of a shared store.
         pub(crate) trait Member: std::fmt::Debug + Send + Sync {
             $(fn $name(&self, $($argument: $type),*) -> $result;)*
             /// Ends all polls, also later ones. Messages in hand can still be acknowledged.
@@ -77,7 +77,8 @@ methods! {
     poll(max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>>;
 
     /// Returns messages as [`Consumer::poll`] does. If there are none, returns a future to wait for
-    /// them without a thread. The call itself waits for nothing but reads of other threads.
+    /// them without a thread. The call itself waits only for reads of other threads, and in a
+    /// shared store for the answer of the leader.
     ///
     /// # Errors
     ///

@@ -39,5 +39,5 @@ pub(crate) use local_consumer::{LocalConsumer, NextOffset};
 pub use options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
 pub(crate) use popped::{Popped, PoppedSource};
 pub use push::{ConsumeStatus, MessageListener, PushConsumer, PushOptions};
-pub(crate) use retry::{Retry, SentBack};
+pub(crate) use retry::{Retry, SentBack, is_retry_of};
 pub use wake::{ConsumerWait, Polled};

@@ -11,9 +11,9 @@ use crate::types::status::Status;
 
 /// How long one poll waits.
 const POLL: Duration = Duration::from_secs(3600);
-/// The pause of a thread whose listener gave messages back. It would otherwise get them again at
-/// once, until the consumer is closed.
-const PAUSE_AFTER_STOP: Duration = Duration::from_millis(100);
+/// The pause of a thread whose poll failed, or whose listener gave messages back. It would
+/// otherwise get the same again at once.
+const PAUSE: Duration = Duration::from_millis(100);
 
 /// The result of a call of a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,7 +137,7 @@ fn serve(consumer: &Consumer, listener: &dyn MessageListener, max_batch: usize, 
             Ok(deliveries) if deliveries.is_empty() => {}
             Ok(deliveries) => {
                 if answer(consumer, listener, &deliveries) == ConsumeStatus::GiveBack {
-                    signal.rest(PAUSE_AFTER_STOP);
+                    signal.rest(PAUSE);
                 }
             }
             Err(error) if error.status() == Status::StoreClosed => return,
@@ -147,6 +147,7 @@ fn serve(consumer: &Consumer, listener: &dyn MessageListener, max_batch: usize, 
                     tracing::error!(error, group = consumer.group(), "messages cannot be read");
                     told = error;
                 }
+                signal.rest(PAUSE);
             }
         }
     }

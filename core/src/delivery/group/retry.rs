@@ -10,7 +10,6 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::options::{DEFAULT_TRIES, Tries};
-use crate::files::codec::QueueKind;
 use crate::files::codec::batch::{BatchItem, BatchItems};
 use crate::files::codec::pop::pop_origin;
 use crate::files::codec::properties::{
@@ -20,6 +19,7 @@ use crate::files::codec::properties::{
     PropertyIter,
 };
 use crate::files::codec::record::sys_flag;
+use crate::files::codec::{QueueKind, RecordView};
 use crate::log::commit_log::MessageView;
 use crate::log::writer::Writer;
 use crate::runtime::error::{Error, Result};
@@ -71,6 +71,17 @@ pub(super) fn first_id(topic: &str, message: &MessageView) -> String {
     let noted = message.property(PROPERTY_ORIGIN_MESSAGE_ID);
     let noted = noted.filter(|_| is_of_failed_messages(topic));
     noted.map_or_else(|| message.offset_message_id(), Cow::into_owned)
+}
+
+/// Whether a record is the retry or the dead letter that a group made of a message that failed.
+/// `id` is the [`first_id`] of that message, which had `attempts` in its record.
+pub(crate) fn is_retry_of(record: &RecordView<'_>, group: &str, id: &str, attempts: i32) -> bool {
+    let topic = record.property(PROPERTY_REAL_TOPIC).unwrap_or_else(|| record.topic());
+    [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX]
+        .iter()
+        .any(|prefix| topic.strip_prefix(prefix) == Some(group))
+        && record.reconsume_times() > attempts
+        && record.property(PROPERTY_ORIGIN_MESSAGE_ID).is_some_and(|origin| origin == id)
 }
 
 /// Whether a topic has messages that a group could not process.

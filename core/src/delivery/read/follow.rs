@@ -96,7 +96,7 @@ impl Follower {
 
     /// Ends all waits, and closes the files of queues and index.
     pub(crate) fn close(&self) {
-        self.closed.store(true, Ordering::Release);
+        self.refuse_calls();
         self.log.committed().close();
         self.queues.close();
         if let Some(index) = &self.index {
@@ -104,13 +104,22 @@ impl Follower {
         }
     }
 
+    /// The part of [`Follower::close`] that takes no lock, for a copy in a forked child.
+    pub(crate) fn refuse_calls(&self) {
+        self.closed.store(true, Ordering::Release);
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         self.closed.load(Ordering::Acquire)
     }
 
     /// From now on, a read finds every message whose append has returned.
-    pub(crate) fn set_leader(&self, writer: Weak<dyn LeaderLog>) {
-        let _ = self.leader.set(writer);
+    pub(crate) fn set_leader(&self, leader: Weak<dyn LeaderLog>) {
+        let _ = self.leader.set(leader);
+    }
+
+    pub(crate) fn has_leader(&self) -> bool {
+        self.leader.get().is_some()
     }
 
     pub(super) fn leader(&self) -> Option<Arc<dyn LeaderLog>> {
@@ -123,17 +132,15 @@ impl Follower {
         self.list(&mut listed, LIST_SOON);
     }
 
-    /// Unmaps all files until the next call that needs them. Otherwise a deleted file would keep
-    /// its disk space.
+    /// Unmaps all files of a follower that is closed.
     pub(crate) fn forget_files(&self) {
-        let mut listed = self.listed.lock();
+        let _listed = self.listed.lock();
         self.log.clear();
-        // The next look must list the files.
-        *listed = listed.checked_sub(LIST_LATER).unwrap_or(*listed);
+        self.writer.lock().take();
     }
 
     /// Lists the files now.
-    pub(super) fn list_now(&self) {
+    pub(crate) fn list_now(&self) {
         let mut listed = self.listed.lock();
         self.list(&mut listed, Duration::ZERO);
     }
@@ -247,7 +254,7 @@ impl Follower {
     /// Updates the known files, if the last listing is older than `interval`. If the files cannot
     /// be listed or mapped at the moment, or are no log, the known ones stay.
     fn list(&self, listed: &mut Instant, interval: Duration) {
-        if listed.elapsed() < interval {
+        if listed.elapsed() < interval || self.is_closed() {
             return;
         }
         *listed = Instant::now();
@@ -332,10 +339,10 @@ impl Follower {
 
 impl FollowLog for Follower {
     fn look(&self) {
+        let known_end = self.leader().map_or(0, |leader| leader.known_end());
         let mut listed = self.listed.lock();
         self.list(&mut listed, LIST_LATER);
         self.walk(&mut listed);
-        let known_end = self.leader().map_or(0, |writer| writer.known_end());
         if self.log.committed().get() < known_end {
             // The rest is in a file that this process has not seen yet.
             self.list(&mut listed, Duration::ZERO);

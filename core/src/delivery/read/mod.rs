@@ -206,12 +206,14 @@ pub(crate) struct Follower {
     closed: AtomicBool,
 }
 
-/// The writer of a shared store, which a reader can ask.
+/// The leader of a shared store, which a reader can ask.
 pub(crate) trait LeaderLog: std::fmt::Debug + Send + Sync {
     /// The log goes on at least to this physical offset.
     fn known_end(&self) -> u64;
-    /// Brings all messages into their queues. Returns false if they were there at the last call.
-    fn dispatch(&self) -> bool;
+    /// The queues have at least the messages before this physical offset.
+    fn dispatched(&self) -> u64;
+    /// Brings all messages into their queues.
+    fn dispatch(&self);
 }
 
 /// The progress of a read that fills a batch.
@@ -251,20 +253,24 @@ impl Reading {
         Ok(batch)
     }
 
-    /// The physical offset up to which this process has dispatched the log.
+    /// The physical offset up to which the log is known to be dispatched.
     fn dispatched(&self) -> u64 {
         match &self.source {
             Source::Dispatcher(dispatcher) => dispatcher.dispatched().get(),
-            Source::Follower(_) => 0,
+            Source::Follower(follower) => follower.leader().map_or(0, |leader| leader.dispatched()),
         }
     }
 
-    /// Dispatches what was appended before this call, or asks the writer of a shared store for it.
+    /// Dispatches what was appended before this call, or asks the leader of a shared store for it.
     /// Returns false if that was dispatched already.
     pub(crate) fn refresh(&self) -> bool {
         match &self.source {
             Source::Dispatcher(dispatcher) => dispatcher.refresh(),
-            Source::Follower(follower) => follower.leader().is_some_and(|writer| writer.dispatch()),
+            Source::Follower(follower) => {
+                let before = self.dispatched();
+                follower.leader().inspect(|leader| leader.dispatch());
+                self.dispatched() != before
+            }
         }
     }
 

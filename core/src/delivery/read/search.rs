@@ -17,7 +17,6 @@ use crate::log::checkpoint::{self, Notes};
 use crate::log::commit_log::walk_files::WalkStart;
 use crate::log::commit_log::{LogItem, MessageView, Walk};
 use crate::runtime::error::Result;
-use crate::sys::disk::OsDisk;
 
 /// A search for the newest messages with a key.
 #[derive(Debug, Clone, Copy)]
@@ -36,7 +35,8 @@ impl Search<'_> {
     pub(crate) fn run(&self, reading: &Reading) -> Result<Vec<MessageView>> {
         // Read the checkpoint before the index. The index then has everything that the checkpoint
         // says.
-        let notes = checkpoint::read(&OsDisk, self.store_path)?.and_then(|known| known.notes);
+        let notes =
+            checkpoint::read(reading.log.disk(), self.store_path)?.and_then(|known| known.notes);
         let now_ms = reading.clock.wall_ms();
         let mut found = BTreeMap::new();
         // The index finds a key only together with its topic. So search all topics that have

@@ -79,7 +79,7 @@ impl fmt::Debug for Awaited {
 
 impl Follower {
     /// Waits until `is_there` returns true or the reader is closed.
-    pub(super) fn wait_async(
+    pub(crate) fn wait_async(
         self: &Arc<Self>,
         is_there: impl Fn() -> bool + Send + 'static,
     ) -> Result<WaitFuture> {

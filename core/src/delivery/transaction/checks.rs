@@ -19,7 +19,7 @@ use super::{EndedBy, Transactions};
 use crate::delivery::delay::real_queue;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
-    PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_UNIQUE_KEY, with_number,
+    PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_UNIQUE_KEY, with_number, without_sender,
 };
 use crate::files::codec::record::{NewRecord, RecordFields};
 use crate::log::commit_log::MessageView;
@@ -422,7 +422,8 @@ impl Transactions {
         half: &RecordView<'_>,
         properties: &[u8],
     ) -> Result<AppendResult> {
-        let new_record = self.writer.builder.renewed(half, properties, HALF_TOPIC, QUEUE_ID)?;
+        let properties = without_sender(properties);
+        let new_record = self.writer.builder.copy(half, &properties, HALF_TOPIC, QUEUE_ID)?;
         let prepared_transaction_offset = name_beginning(half);
         let fields = RecordFields { prepared_transaction_offset, ..*new_record.fields() };
         self.writer.write_records(&[NewRecord::new(fields)?], HALF_TOPIC, QUEUE_ID, 1)
@@ -432,8 +433,10 @@ impl Transactions {
     /// [`CHECK_MAX_TIME_TOPIC`].
     fn set_aside(&self, half: PhysicalOffset, message: &MessageView) {
         let set_aside = self.end(half, EndedBy::Store, |_, indexes| {
+            let record = message.record();
+            let properties = without_sender(record.own_properties_raw());
             let new_record =
-                self.writer.builder.copy(&message.record(), CHECK_MAX_TIME_TOPIC, QUEUE_ID)?;
+                self.writer.builder.copy(&record, &properties, CHECK_MAX_TIME_TOPIC, QUEUE_ID)?;
             let placed =
                 self.writer.write_records(&[new_record], CHECK_MAX_TIME_TOPIC, QUEUE_ID, 1)?;
             let op = self.write_op(indexes).map_err(|error| error.with_appended(placed))?;

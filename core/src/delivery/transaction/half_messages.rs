@@ -84,7 +84,7 @@ pub(super) fn name_beginning(half: &RecordView<'_>) -> i64 {
 }
 
 /// The physical offset at which the transaction of a half message began.
-pub(super) fn beginning(half: &RecordView<'_>) -> u64 {
+pub(crate) fn beginning(half: &RecordView<'_>) -> u64 {
     let named = u64::try_from(!half.prepared_transaction_offset()).ok();
     let own = half.physical_offset().get();
     named.filter(|named| *named < own).unwrap_or(own)

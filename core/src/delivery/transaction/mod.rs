@@ -15,14 +15,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use checks::Checking;
 pub(crate) use checks::{CheckerThread, CountedCheck};
 pub use checks::{TransactionAnswer, TransactionCheck, TransactionChecker};
-use half_messages::{ENDED_TAG, OpenHalf, OpenHalves, QUEUE_ID, beginning};
+use half_messages::{ENDED_TAG, OpenHalf, OpenHalves, QUEUE_ID};
 use parking_lot::Mutex;
 
+pub(crate) use self::half_messages::beginning;
 use crate::delivery::delay::real_queue;
 use crate::files::codec::QueueKind;
+use crate::files::codec::properties::without_sender;
 use crate::files::codec::properties::{PROPERTY_CHECK_IMMUNITY_TIME, PROPERTY_UNIQUE_KEY};
 use crate::log::commit_log::{self, MessageView, check_topic};
 use crate::log::writer::Writer;
+use crate::options::delay_levels::without_own_delay;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
 use crate::types::names::{HALF_TOPIC, OP_TOPIC, SCHEDULE_TOPIC};
@@ -41,10 +44,13 @@ pub(crate) struct Transactions {
     interval_ms: u64,
 }
 
-/// Ends transactions, in the process that writes to the store or in another one.
+/// Ends transactions, in the engine or through the leader of a shared store.
 pub(crate) trait EndTransactions: Send + Sync {
     fn commit(&self, half: PhysicalOffset) -> Result<AppendResult>;
     fn rollback(&self, half: PhysicalOffset) -> Result<()>;
+    /// Whether a transaction that is not open was ended without its message, and not by this
+    /// process. The engine tells the [`Transaction`] itself.
+    fn was_discarded_elsewhere(&self, half: PhysicalOffset) -> Result<bool>;
 }
 
 impl EndTransactions for Transactions {
@@ -54,6 +60,10 @@ impl EndTransactions for Transactions {
 
     fn rollback(&self, half: PhysicalOffset) -> Result<()> {
         self.rollback(half, EndedBy::Program)
+    }
+
+    fn was_discarded_elsewhere(&self, _: PhysicalOffset) -> Result<bool> {
+        Ok(false)
     }
 }
 
@@ -136,7 +146,9 @@ impl Transaction {
     pub fn commit_if_open(&self) -> Result<()> {
         match self.commit() {
             Err(error) if error.status() == Status::NoSuchTransaction => {
-                if !self.discarded.load(Ordering::Acquire) {
+                if !self.discarded.load(Ordering::Acquire)
+                    && !self.transactions.was_discarded_elsewhere(self.half_offset())?
+                {
                     return Ok(());
                 }
                 let what = "the store ended the transaction without its message";
@@ -187,7 +199,7 @@ impl Transactions {
     }
 
     /// Appends a half message and adds its transaction to the open ones.
-    fn write_half(
+    pub(crate) fn write_half(
         self: &Arc<Self>,
         message: &Message<'_>,
         discarded: &Arc<AtomicBool>,
@@ -320,7 +332,11 @@ impl Transactions {
             Some(waiting) => (SCHEDULE_TOPIC, waiting.cast_signed()),
             None => (&*topic, queue_id),
         };
-        let new_record = self.writer.builder.committed(&record, topic, queue_id)?;
+        let properties = without_sender(match level {
+            0 => without_own_delay(&record),
+            _ => record.own_properties_raw(),
+        });
+        let new_record = self.writer.builder.committed(&record, &properties, topic, queue_id)?;
         self.writer.write_records(&[new_record], topic, queue_id, 1)
     }
 

@@ -1,6 +1,8 @@
 //! Encodes and reads the properties of a record: `name 0x01 value 0x02` for each. The last 0x02 may
 //! be missing.
 
+use std::borrow::Cow;
+
 use super::Sink;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
@@ -526,6 +528,15 @@ impl<'a> Iterator for PropertyIter<'a> {
             }
         }
         None
+    }
+}
+
+/// The properties of a record for a copy of it. Only the record that a process has sent has its
+/// mark.
+pub(crate) fn without_sender(properties: &[u8]) -> Cow<'_, [u8]> {
+    match memchr::memmem::find(properties, b"__S\x01") {
+        Some(_) => Cow::Owned(with_numbers(properties, &[(PROPERTY_SENDER, None)])),
+        None => Cow::Borrowed(properties),
     }
 }
 

@@ -13,7 +13,7 @@ use crate::files::codec::record::{
 use crate::files::codec::{RecordView, is_name};
 use crate::indexes::consume_queue::MAX_BATCH_MESSAGES;
 use crate::options::StoreOptions;
-use crate::options::delay_levels::{DelayLevels, has_own_delay, without_own_delay};
+use crate::options::delay_levels::{DelayLevels, has_own_delay};
 use crate::runtime::error::{Error, Result};
 use crate::sys::crc;
 use crate::types::message::{EncodedBatch, Message};
@@ -188,17 +188,16 @@ impl RecordBuilder {
         Ok(record)
     }
 
-    /// Builds the record of a waiting message that is appended again with other properties.
-    pub(crate) fn renewed<'m>(
+    /// Builds a copy of a stored record with these properties. The caller has checked `topic` and
+    /// `queue_id`.
+    pub(crate) fn copy<'m>(
         &self,
-        half: &RecordView<'m>,
+        record: &RecordView<'m>,
         properties: &'m [u8],
         topic: &'m str,
         queue_id: i32,
     ) -> Result<NewRecord<'m>> {
-        let mut fields = self.fields_of(half, topic, queue_id);
-        fields.properties = PropertySource::raw(properties);
-        self.for_taken().checked(fields)
+        self.for_taken().checked(self.fields_of(record, properties, topic, queue_id))
     }
 
     /// The delay level of a stored message that is appended again. 0 for none.
@@ -213,16 +212,14 @@ impl RecordBuilder {
     pub(crate) fn committed<'m>(
         &self,
         half: &RecordView<'m>,
+        properties: &'m [u8],
         topic: &'m str,
         queue_id: i32,
     ) -> Result<NewRecord<'m>> {
-        let mut fields = self.fields_of(half, topic, queue_id);
+        let mut fields = self.fields_of(half, properties, topic, queue_id);
         fields.sys_flag &= !sys_flag::TRANSACTION_TYPE;
         fields.sys_flag |= sys_flag::TRANSACTION_COMMIT;
         fields.prepared_transaction_offset = half.physical_offset().to_i64();
-        if topic != SCHEDULE_TOPIC {
-            fields.properties = PropertySource::raw(without_own_delay(half));
-        }
         self.for_taken().checked(fields)
     }
 
@@ -232,28 +229,19 @@ impl RecordBuilder {
     pub(crate) fn due<'m>(
         &self,
         waited: &RecordView<'m>,
+        properties: &'m [u8],
         topic: &'m str,
         queue_id: i32,
     ) -> Result<NewRecord<'m>> {
-        let mut fields = self.fields_of(waited, topic, queue_id);
+        let mut fields = self.fields_of(waited, properties, topic, queue_id);
         fields.prepared_transaction_offset = waited.physical_offset().to_i64();
-        fields.properties = PropertySource::raw(without_own_delay(waited));
         self.for_taken().checked(fields)
-    }
-
-    /// Builds a copy of a stored record for another topic and queue, which the caller has checked.
-    pub(crate) fn copy<'m>(
-        &self,
-        record: &RecordView<'m>,
-        topic: &'m str,
-        queue_id: i32,
-    ) -> Result<NewRecord<'m>> {
-        self.for_taken().checked(self.fields_of(record, topic, queue_id))
     }
 
     fn fields_of<'m>(
         &self,
         record: &RecordView<'m>,
+        properties: &'m [u8],
         topic: &'m str,
         queue_id: i32,
     ) -> RecordFields<'m> {
@@ -268,14 +256,13 @@ impl RecordBuilder {
             store_host: EncodedHost::new(record.store_host()),
             reconsume_times: record.reconsume_times(),
             prepared_transaction_offset: 0,
-            properties: PropertySource::raw(record.own_properties_raw()),
+            properties: PropertySource::raw(properties),
             record_crc: self.record_crc,
         }
     }
 
     /// Checks a [plain](crate::files::codec::plain) message for this topic. `None` if the message
-    /// has more
-    /// than a body, or may be illegal. It then takes the way of all others.
+    /// has more than a body, or may be illegal. It then takes the way of all others.
     #[inline(always)]
     pub(crate) fn plain<'m>(&self, message: &Message<'m>, topic: &str) -> Option<PlainBody<'m>> {
         let fits = (1..=self.most_plain_bytes).contains(&message.body.len());

@@ -24,7 +24,7 @@ pub(crate) use build_record::{
 };
 pub use message_view::MessageView;
 pub(crate) use message_view::view;
-pub(crate) use presence::paths_of;
+pub(crate) use presence::{absolute_paths, paths_of};
 pub use reader::{Entries, LogEntry, LogFile, LogReader};
 pub(crate) use reader::{check_places, open_listed, open_log, open_read_only};
 pub use scan::{Batch, Scan};

@@ -200,7 +200,7 @@ pub(crate) fn paths_of(store_path: &Path, options: &StoreOptions) -> QueuePaths 
     QueuePaths::new(writable, absolute_paths(&options.read_only_commit_log_paths))
 }
 
-pub(super) fn absolute_paths(paths: &[PathBuf]) -> Vec<PathBuf> {
+pub(crate) fn absolute_paths(paths: &[PathBuf]) -> Vec<PathBuf> {
     let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
     paths.iter().map(absolute).collect()
 }

@@ -94,41 +94,44 @@ pub(crate) fn check_places(store_path: &Path, options: &StoreOptions) -> Result<
 
 /// Lists the files of a log and maps them read-only.
 pub(crate) fn open_listed(paths: &QueuePaths) -> Result<(Vec<FoundFile>, MappedFileQueue)> {
-    open_found(|| list_files(&OsDisk, paths))
+    open_found(&(Arc::new(OsDisk) as _), || list_files(&OsDisk, paths))
 }
 
 /// Opens the log of a store read-only, and reads the checkpoint. Fails if the store had a log that
 /// is not there.
 pub(crate) fn open_log(
+    disk: &Arc<dyn Disk>,
     store_path: &Path,
     options: &StoreOptions,
 ) -> Result<(Checkpoint, Vec<FoundFile>, MappedFileQueue)> {
     options.check_store(store_path)?;
-    check_is_no_part(&OsDisk, store_path)?;
+    check_is_no_part(&**disk, store_path)?;
     check_places(store_path, options)?;
     // Read the checkpoint before the log. A log that grows then has everything that the checkpoint
     // says. Without a readable checkpoint, only the log says where it ends.
-    let known = checkpoint::read(&OsDisk, store_path).ok().flatten();
-    check_owner(&OsDisk, store_path, known.as_ref())?;
+    let known = checkpoint::read(&**disk, store_path).ok().flatten();
+    check_owner(&**disk, store_path, known.as_ref())?;
     let known = known.unwrap_or_default();
-    let (found, log) = open_found(|| find_files(&OsDisk, store_path, options, &known))?;
+    let (found, log) = open_found(disk, || find_files(&**disk, store_path, options, &known))?;
     if !found.is_empty() {
         return Ok((known, found, log));
     }
     // The log has no file yet. Its first one will have this size.
     let size = known.notes.map(|notes| notes.segment_size_bytes);
     let size = size.unwrap_or(options.segment_size_bytes);
-    Ok((known, found, MappedFileQueue::new(Arc::new(OsDisk), size, Vec::new())))
+    Ok((known, found, MappedFileQueue::new(Arc::clone(disk), size, Vec::new())))
 }
 
 /// Maps the log files read-only. A writer can remove some of them meanwhile: old ones, or the next
 /// one if it was created but not used. Then lists the files again.
 fn open_found(
+    disk: &Arc<dyn Disk>,
     list: impl Fn() -> Result<Vec<FoundFile>>,
 ) -> Result<(Vec<FoundFile>, MappedFileQueue)> {
     let mut attempts = 0;
     loop {
-        let opened = list().and_then(|found| open_read_only(&found).map(|queue| (found, queue)));
+        let opened =
+            list().and_then(|found| map_read_only(disk, &found).map(|queue| (found, queue)));
         attempts += 1;
         match opened {
             Err(error) if is_of_removal(&error) && attempts < MAX_LISTINGS => {}
@@ -144,12 +147,15 @@ fn is_of_removal(error: &Error) -> bool {
 
 /// Maps files read-only. Everything in them counts as readable.
 pub(crate) fn open_read_only(found: &[FoundFile]) -> Result<MappedFileQueue> {
+    map_read_only(&(Arc::new(OsDisk) as _), found)
+}
+
+fn map_read_only(disk: &Arc<dyn Disk>, found: &[FoundFile]) -> Result<MappedFileQueue> {
     let size = found.first().map_or(MAX_SEGMENT_SIZE_BYTES, |file| file.size_bytes);
     let read_only = |file: &FoundFile| FoundFile { access: Access::Read, ..file.clone() };
     let found: Vec<_> = found.iter().map(read_only).collect();
-    let disk: Arc<dyn Disk> = Arc::new(OsDisk);
-    let files = open_files(&disk, &found)?;
-    Ok(MappedFileQueue::new(disk, size, files))
+    let files = open_files(disk, &found)?;
+    Ok(MappedFileQueue::new(Arc::clone(disk), size, files))
 }
 
 impl LogReader {
@@ -173,7 +179,7 @@ impl LogReader {
     /// Those of [`LogReader::open`].
     pub fn open_with(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Self> {
         guard::install_if(options.sigbus_guard_enable);
-        let (known, found, queue) = open_log(path.as_ref(), options)?;
+        let (known, found, queue) = open_log(&(Arc::new(OsDisk) as _), path.as_ref(), options)?;
         let paths = paths_of(path.as_ref(), options);
         if !paths.writable().iter().any(|directory| directory.is_dir()) {
             return Err(not_found(path.as_ref()));

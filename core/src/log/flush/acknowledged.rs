@@ -27,10 +27,18 @@ impl Acknowledged {
 
     /// The error of an append that ends at `end` and was not acknowledged in time.
     pub(crate) fn too_late(&self, end: u64) -> Error {
-        let (status, what) = match self.waits_for_sync && self.log.durable().get() < end {
-            true => (Status::FlushTimeout, "its sync did not finish in time"),
-            false => (Status::ReplicaTimeout, "the slaves did not have it in time"),
-        };
-        Error::new(status, format!("the record is in the log, but {what}"))
+        if self.waits_for_sync && self.log.durable().get() < end {
+            return sync_too_late();
+        }
+        let what = "the record is in the log, but the slaves did not have it in time";
+        Error::new(Status::ReplicaTimeout, what)
     }
+}
+
+/// The error of an append whose sync took too long.
+pub(crate) fn sync_too_late() -> Error {
+    Error::new(
+        Status::FlushTimeout,
+        "the record is in the log, but its sync did not finish in time",
+    )
 }

@@ -19,7 +19,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub(crate) use acknowledged::Acknowledged;
+pub(crate) use acknowledged::{Acknowledged, sync_too_late};
 pub(crate) use checkpoint::start_checkpoint_service;
 use commit_real_time::start_commit_real_time;
 use completion::CompletionService;

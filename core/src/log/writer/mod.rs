@@ -135,6 +135,13 @@ impl Writer {
         self.quickly_or(message, None, |placed| placed, append)
     }
 
+    /// Appends a message, and leaves it to the caller to wait.
+    pub(crate) fn begin_append(&self, message: &Message<'_>) -> Result<(AppendResult, Pending)> {
+        let append =
+            || self.acknowledge_later(self.write_message(&self.builder, message)?, message);
+        self.quickly_or(message, None, |placed| (placed, Pending::done()), append)
+    }
+
     /// Appends a message that was in the store before, for example one that a consumer sends back.
     /// Unlike [`Writer::append`], it does not apply the limits for new messages.
     pub(crate) fn append_taken(&self, message: &Message<'_>) -> Result<AppendResult> {
@@ -142,10 +149,16 @@ impl Writer {
         self.timed(|| self.acknowledge_now(self.write_message(&builder, message)?, message))
     }
 
-    /// Writes a message to the log as a call of the program, without waiting for its sync.
-    pub(crate) fn write_counted(&self, message: &Message<'_>) -> Result<AppendResult> {
+    /// Appends a message, and reports its acknowledgement to a sink.
+    pub(crate) fn append_to_sink(
+        &self,
+        message: &Message<'_>,
+        sink: &Arc<dyn CompletionSink>,
+        token: u64,
+    ) -> Result<AppendResult> {
         let write = || self.write_message(&self.builder, message);
-        self.quickly_or(message, None, |placed| placed, write)
+        let placed = self.quickly_or(message, None, |placed| placed, write)?;
+        self.submit(placed, message, sink, token)
     }
 
     /// Runs an append, and counts its duration and whether it was refused.
@@ -457,14 +470,6 @@ impl Writer {
         if copies.are_needed() && !waits_for_sync && self.log.commit().is_ok() {
             copies.hurry();
         }
-    }
-
-    pub(crate) fn future(
-        &self,
-        placed: AppendResult,
-        message: &Message<'_>,
-    ) -> Result<AppendFuture> {
-        AppendFuture::new(|sink| self.submit(placed, message, sink, 0))
     }
 
     /// Lets the completion service report the acknowledgement of an append to `sink`.

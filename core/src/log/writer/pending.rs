@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::Writer;
-use crate::log::flush::{Acknowledged, Completion, CompletionSink, FlushGroup, store_closed};
+use crate::log::flush::{
+    Acknowledged, Completion, CompletionSink, FlushGroup, store_closed, sync_too_late,
+};
 use crate::runtime::error::Result;
 use crate::runtime::replica_acks::ReplicaAcks;
 use crate::runtime::watermark::Registration;
@@ -40,8 +42,8 @@ pub(crate) enum Caller {
 struct Awaited {
     /// `None` if the append waits only for slaves.
     group: Option<Arc<FlushGroup>>,
-    /// What is waited for.
-    acknowledged: Acknowledged,
+    /// What is waited for. `None` if another process has the log: then only `group` counts.
+    acknowledged: Option<Acknowledged>,
     end: u64,
     /// Keeps the waker of a task that waits for slaves.
     registration: Option<Registration>,
@@ -83,12 +85,11 @@ impl Pending {
     /// For a sync that another process does. Its outcome comes to `group`.
     pub(crate) fn of_group(
         group: Arc<FlushGroup>,
-        acknowledged: Acknowledged,
-        end: u64,
         deadline: Option<Instant>,
         appended: Option<AppendResult>,
     ) -> Self {
-        let awaited = Awaited { group: Some(group), acknowledged, end, registration: None };
+        let group = Some(group);
+        let awaited = Awaited { group, acknowledged: None, end: 0, registration: None };
         Self { awaited: Some(awaited), deadline, appended }
     }
 
@@ -145,7 +146,8 @@ impl Pending {
     }
 
     fn too_late(&self) -> Result<()> {
-        self.awaited.as_ref().map_or(Ok(()), |it| Err(it.acknowledged.too_late(it.end)))
+        let Some(Awaited { acknowledged, end, .. }) = &self.awaited else { return Ok(()) };
+        Err(acknowledged.as_ref().map_or_else(sync_too_late, |it| it.too_late(*end)))
     }
 }
 
@@ -160,15 +162,19 @@ impl Awaited {
             Caller::WaitsLater => writer.flush.sync.request_flush(),
         });
         writer.hurry_copies();
-        Some(Self { group, acknowledged, end, registration: None })
+        Some(Self { group, acknowledged: Some(acknowledged), end, registration: None })
+    }
+
+    /// The slaves, if they are waited for.
+    fn copies(&self) -> Option<&Arc<ReplicaAcks>> {
+        self.acknowledged.as_ref().map(|it| &it.copies).filter(|copies| copies.are_needed())
     }
 
     fn wait(&self, until: Option<Instant>) -> Option<Result<()>> {
         // The slaves come first. They need longer than the sync here, so the thread sleeps once.
-        let copies = &self.acknowledged.copies;
-        let copied = !copies.are_needed() || copies.copied().wait_past(self.end - 1, until);
+        let lagging = self.copies().filter(|it| !it.copied().wait_past(self.end - 1, until));
         let synced = self.group.as_ref().map_or(Some(Ok(())), |group| group.wait(until))?;
-        if synced.is_ok() && !copied {
+        if let (Ok(()), Some(copies)) = (&synced, lagging) {
             return copies.end().map(Err);
         }
         Some(self.settle(synced))
@@ -177,7 +183,8 @@ impl Awaited {
     /// If everything below `end` is acknowledged, the wait succeeds, although the store was closed
     /// or a later sync failed.
     fn settle(&self, outcome: Result<()>) -> Result<()> {
-        if self.acknowledged.get() >= self.end { Ok(()) } else { outcome }
+        let is_acknowledged = self.acknowledged.as_ref().is_some_and(|it| it.get() >= self.end);
+        if is_acknowledged { Ok(()) } else { outcome }
     }
 
     fn poll(&mut self, waker: &Waker) -> Poll<Result<()>> {
@@ -187,8 +194,7 @@ impl Awaited {
                 other => return other.map(|outcome| self.settle(outcome)),
             }
         }
-        let copies = &self.acknowledged.copies;
-        if copies.are_needed() {
+        if let Some(copies) = self.copies().cloned() {
             self.registration = copies.copied().register(self.end - 1, waker.clone());
             if self.registration.is_some() {
                 return Poll::Pending;

@@ -29,7 +29,6 @@ use crate::log::commit_log::MessageView;
 use crate::log::writer::Writer;
 use crate::runtime::error::Result;
 use crate::types::names::TIMER_TOPIC;
-use crate::types::offset::AppendResult;
 use check::{Check, CheckFile, Notes};
 pub(crate) use check::{take_timer_state, timer_state};
 pub(super) use deliveries::Deliveries;
@@ -149,15 +148,15 @@ impl TimerMessages {
         self.complete(parts, |wheel| Ok((wheel.count(parts, topic)?, wheel.next)))
     }
 
-    /// Cancels those of these messages that wait. Returns the last record that was appended for
-    /// that, and the number of cancelled messages.
+    /// Cancels those of these messages that wait, and returns their number.
     pub(super) fn cancel(
         &self,
         parts: &ScheduleParts,
         writer: &Writer,
         messages: &[MessageView],
-    ) -> Result<(Option<AppendResult>, u64)> {
-        self.complete(parts, |wheel| wheel.cancel(&parts.log, writer, messages))
+        sender: Option<&str>,
+    ) -> Result<u64> {
+        self.complete(parts, |wheel| wheel.cancel(&parts.log, writer, messages, sender))
     }
 
     /// The total size of the waiting messages whose records begin before a physical offset.

@@ -26,7 +26,7 @@ use crate::files::codec::RecordView;
 use crate::files::codec::java_hash;
 use crate::files::codec::properties::{
     PROPERTY_CANCELS, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_REAL_QUEUE_ID,
-    PROPERTY_REAL_TOPIC, PROPERTY_ROLLED, PROPERTY_UNIQUE_KEY, with_numbers,
+    PROPERTY_REAL_TOPIC, PROPERTY_ROLLED, PROPERTY_SENDER, PROPERTY_UNIQUE_KEY, with_numbers,
 };
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::{ConsumeQueue, Unit};
@@ -36,7 +36,7 @@ use crate::options::delay_levels::{TIMER_PRECISION_MS, has_own_delay, timer_inte
 use crate::runtime::error::Result;
 use crate::types::message::Message;
 use crate::types::names::TIMER_TOPIC;
-use crate::types::offset::{AppendResult, PhysicalOffset};
+use crate::types::offset::{PhysicalOffset};
 
 /// A message that is due later waits in an earlier slot.
 const ROLL_MS: i64 = 172_800_000;
@@ -611,15 +611,15 @@ impl Wheel {
         Ok(count)
     }
 
-    /// Cancels the messages of a topic that wait and have this key. Returns the last record that
-    /// was appended for that, and how many messages it are.
+    /// Cancels those of these messages that wait, and returns their number. Each gets two records.
     pub(super) fn cancel(
         &mut self,
         log: &MappedFileQueue,
         writer: &Writer,
         messages: &[MessageView],
-    ) -> Result<(Option<AppendResult>, u64)> {
-        let (mut last, mut count) = (None, 0);
+        sender: Option<&str>,
+    ) -> Result<u64> {
+        let mut count = 0;
         for message in messages {
             let record = message.record();
             let Some(times) = Times::of(&record).filter(|times| self.waits_at(log, &record, times))
@@ -631,24 +631,24 @@ impl Wheel {
             for (flag, cancelled) in (0..).zip([&*key, &*times.identity()]) {
                 let due = times.out_ms.to_string();
                 let queue_id = record.property(PROPERTY_REAL_QUEUE_ID).unwrap_or_default();
-                let properties = [
+                let mut properties = vec![
                     (PROPERTY_DUE, &*due),
                     (PROPERTY_CANCELS, cancelled),
                     (PROPERTY_UNIQUE_KEY, &*key),
                     (PROPERTY_REAL_TOPIC, &*times.topic),
                     (PROPERTY_REAL_QUEUE_ID, &*queue_id),
                 ];
+                properties.extend(sender.map(|sender| (PROPERTY_SENDER, sender)));
                 let marker = Message::new(TIMER_TOPIC, b"0").properties(&properties);
                 let marker = Message { flag, ..marker };
                 let placed = writer.write_message(&writer.builder, &marker)?;
                 writer.deduplicator.forget(&times.topic, &key, placed.physical_offset.get());
-                last = Some(placed);
                 self.cancelled.insert(times.identity(), (times.out_ms, Age::of_new(&placed)));
             }
             self.counts_by_topic.clear();
             count += 1;
         }
-        Ok((last, count))
+        Ok(count)
     }
 
     /// Whether the message of a record waits. It is taken in.

@@ -314,7 +314,7 @@ public final class StoreOptions {
 
     /**
      * The size of the largest body. Header, topic and properties may add 64 KiB. The message must
-     * also fit into a log file. At least 1 B; default 4 MiB.
+     * also fit into a log file. A shared store keeps it. At least 1 B; default 4 MiB.
      */
     public Builder maxMessageSizeBytes(long value) {
       return set("max_message_size_bytes", value);
@@ -366,7 +366,8 @@ public final class StoreOptions {
 
     /**
      * Adds a CRC of the whole record, in the property {@code __CRC32#}. Without it, only the body
-     * has a CRC. RocketMQ shows this property to its consumers. Default true.
+     * has a CRC. RocketMQ shows this property to its consumers. A shared store keeps it. Default
+     * true.
      */
     public Builder appendRecordCrc(boolean value) {
       return set("append_record_crc", value);
@@ -398,15 +399,16 @@ public final class StoreOptions {
 
     /**
      * Keeps queues; without them there are no reads by queue, groups, delays, transactions or
-     * search by key, and opening after a crash reads the whole log. Default true.
+     * search by key, and opening after a crash reads the whole log. A shared store keeps it.
+     * Default true.
      */
     public Builder consumeQueueEnable(boolean value) {
       return set("consume_queue_enable", value);
     }
 
     /**
-     * The size of a queue file, rounded up to a multiple of 20. Existing queues keep theirs. 20 B
-     * to 1 GiB; default 6000000 B.
+     * The size of a queue file, rounded up to a multiple of 20. Existing queues keep theirs. A
+     * shared store keeps it. 20 B to 1 GiB; default 6000000 B.
      */
     public Builder consumeQueueFileSizeBytes(long value) {
       return set("consume_queue_file_size_bytes", value);
@@ -414,7 +416,7 @@ public final class StoreOptions {
 
     /**
      * The size of a file of a queue with inner batches, rounded up to a multiple of 46. Existing
-     * queues keep theirs. 46 B to 1 GiB; default 13800000 B.
+     * queues keep theirs. A shared store keeps it. 46 B to 1 GiB; default 13800000 B.
      */
     public Builder batchConsumeQueueFileSizeBytes(long value) {
       return set("batch_consume_queue_file_size_bytes", value);
@@ -437,15 +439,15 @@ public final class StoreOptions {
     }
 
     /**
-     * Keeps the index, which finds messages by key. Default true.
+     * Keeps the index, which finds messages by key. A shared store keeps it. Default true.
      */
     public Builder messageIndexEnable(boolean value) {
       return set("message_index_enable", value);
     }
 
     /**
-     * Hash slots of a new index file, from 1 to 2147483647. Existing files keep theirs. Default
-     * 5000000.
+     * Hash slots of a new index file, from 1 to 2147483647. Existing files keep theirs. A shared
+     * store keeps it. Default 5000000.
      */
     public Builder maxHashSlotNum(int value) {
       return set("max_hash_slot_num", value);
@@ -453,7 +455,7 @@ public final class StoreOptions {
 
     /**
      * Entries of a new index file, from 2 to 2147483647. One of them stays unused. Existing files
-     * keep theirs. Default 20000000.
+     * keep theirs. A shared store keeps it. Default 20000000.
      */
     public Builder maxIndexNum(int value) {
       return set("max_index_num", value);
@@ -477,16 +479,16 @@ public final class StoreOptions {
 
     /**
      * The delay of each level, as numbers with {@code s}, {@code m}, {@code h} or {@code d}. The
-     * first is level 1. A change does not affect messages that already wait. Default 1s 5s 10s 30s
-     * 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h.
+     * first is level 1. A change does not affect messages that already wait. A shared store keeps
+     * it. Default 1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h.
      */
     public Builder messageDelayLevel(String value) {
       return set("message_delay_level", value);
     }
 
     /**
-     * For how long a unique key keeps a topic from getting the same message again. Default 3600000
-     * ms.
+     * For how long a unique key keeps a topic from getting the same message again. A shared store
+     * keeps it. Default 3600000 ms.
      */
     public Builder dedupWindowMs(long value) {
       return set("dedup_window_ms", value);
@@ -509,8 +511,8 @@ public final class StoreOptions {
     }
 
     /**
-     * The age at which the store first asks the transaction checker about an open transaction. At
-     * least 1 ms; default 6000 ms.
+     * The age at which the store first asks the transaction checker about an open transaction. A
+     * shared store keeps it. At least 1 ms; default 6000 ms.
      */
     public Builder transactionTimeoutMs(long value) {
       return set("transaction_timeout_ms", value);
@@ -518,14 +520,15 @@ public final class StoreOptions {
 
     /**
      * How many checks one transaction gets. Then the store moves its message to the topic {@code
-     * TRANS_CHECK_MAX_TIME_TOPIC}. At least 1; default 15.
+     * TRANS_CHECK_MAX_TIME_TOPIC}. A shared store keeps it. At least 1; default 15.
      */
     public Builder transactionCheckMax(int value) {
       return set("transaction_check_max", value);
     }
 
     /**
-     * The time between two checks of one transaction. At least 1 ms; default 30000 ms.
+     * The time between two checks of one transaction. A shared store keeps it. At least 1 ms;
+     * default 30000 ms.
      */
     public Builder transactionCheckIntervalMs(long value) {
       return set("transaction_check_interval_ms", value);
@@ -533,7 +536,7 @@ public final class StoreOptions {
 
     /**
      * Deletes old log files while the store is open, and refuses appends when the disk is too full.
-     * Default false.
+     * A shared store keeps it. Default false.
      */
     public Builder retentionEnable(boolean value) {
       return set("retention_enable", value);
@@ -541,7 +544,8 @@ public final class StoreOptions {
 
     /**
      * The age at which a log file may go. The age is that of its newest message, so a copy of the
-     * store does not become younger. At most 8760000 hours; default 72 hours.
+     * store does not become younger. A shared store keeps it. At most 8760000 hours; default 72
+     * hours.
      */
     public Builder fileReservedTimeHours(int value) {
       return set("file_reserved_time_hours", value);
@@ -549,7 +553,7 @@ public final class StoreOptions {
 
     /**
      * The hours of the day, in local time, in which the store deletes files that are old enough: 0
-     * to 23, separated by {@code ;}. Empty means never. Default 04.
+     * to 23, separated by {@code ;}. Empty means never. A shared store keeps it. Default 04.
      */
     public Builder deleteWhen(String value) {
       return set("delete_when", value);
@@ -557,28 +561,30 @@ public final class StoreOptions {
 
     /**
      * The largest size of the log, or 0 for no limit. Above it the oldest files go at any hour, but
-     * never the newest. Default 0 B.
+     * never the newest. A shared store keeps it. Default 0 B.
      */
     public Builder maxTotalBytes(long value) {
       return set("max_total_bytes", value);
     }
 
     /**
-     * How many files the store deletes at most each time. At least 1; default 10.
+     * How many files the store deletes at most each time. A shared store keeps it. At least 1;
+     * default 10.
      */
     public Builder deleteFileBatchMax(int value) {
       return set("delete_file_batch_max", value);
     }
 
     /**
-     * The pause between two deleted files. Default 100 ms.
+     * The pause between two deleted files. A shared store keeps it. Default 100 ms.
      */
     public Builder deleteCommitLogFilesIntervalMs(long value) {
       return set("delete_commit_log_files_interval_ms", value);
     }
 
     /**
-     * How often the store measures the disk and deletes files. At least 1 ms; default 10000 ms.
+     * How often the store measures the disk and deletes files. A shared store keeps it. At least 1
+     * ms; default 10000 ms.
      */
     public Builder cleanResourceIntervalMs(long value) {
       return set("clean_resource_interval_ms", value);
@@ -586,15 +592,15 @@ public final class StoreOptions {
 
     /**
      * With {@code false}, the store ignores {@code disk_space_clean_forcibly_ratio}: a full disk
-     * does not make it delete young files. Default true.
+     * does not make it delete young files. A shared store keeps it. Default true.
      */
     public Builder cleanFileForciblyEnable(boolean value) {
       return set("clean_file_forcibly_enable", value);
     }
 
     /**
-     * If the disk is fuller than this, files that are old enough go at any hour. 10% to 95%;
-     * default 75%.
+     * If the disk is fuller than this, files that are old enough go at any hour. A shared store
+     * keeps it. 10% to 95%; default 75%.
      */
     public Builder diskMaxUsedSpaceRatio(int value) {
       return set("disk_max_used_space_ratio", value);
@@ -602,7 +608,7 @@ public final class StoreOptions {
 
     /**
      * If the disk is fuller than this, the oldest files go, however young they are, if this can
-     * bring it below the limit. 30% to 85%; default 85%.
+     * bring it below the limit. A shared store keeps it. 30% to 85%; default 85%.
      */
     public Builder diskSpaceCleanForciblyRatio(int value) {
       return set("disk_space_clean_forcibly_ratio", value);
@@ -610,15 +616,16 @@ public final class StoreOptions {
 
     /**
      * If the disk is fuller than this, appends and new transactions fail with {@code
-     * DISK_USAGE_HIGH}. Open transactions can still end. 35% to 90%; default 90%.
+     * DISK_USAGE_HIGH}. Open transactions can still end. A shared store keeps it. 35% to 90%;
+     * default 90%.
      */
     public Builder diskSpaceWarningRatio(int value) {
       return set("disk_space_warning_ratio", value);
     }
 
     /**
-     * The address in the field "store host" of each record, and so in its message id. Default
-     * 127.0.0.1:10911.
+     * The address in the field "store host" of each record, and so in its message id. A shared
+     * store keeps it. Default 127.0.0.1:10911.
      */
     public Builder storeHost(InetSocketAddress value) {
       return set("store_host", value);

@@ -1,0 +1,156 @@
+//! What a kind of store must do. [`Store`](crate::Store) documents the operations, and passes each
+//! one to its [`Backend`].
+//!
+//! There are no default methods: a backend implements an operation, or refuses it by name. The
+//! interface has a trait for each area, and each backend has a file of that name.
+
+mod appends;
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) use appends::Appends;
+
+use crate::delivery::delay::{DelayQuery, DelayedMessages, Recurrence};
+use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress};
+use crate::delivery::read::WaitFuture;
+use crate::delivery::transaction::{Transaction, TransactionChecker};
+use crate::log::commit_log::recover::RecoveryReport;
+use crate::log::flush::CompletionSink;
+use crate::log::writer::{Caller, Pending};
+use crate::options::Role;
+use crate::readable::ReadableStore;
+use crate::replication::{BrokerSettings, ReplicationStatus};
+use crate::retention::RemovedFiles;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::metrics::Metrics;
+use crate::types::message::Message;
+use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
+use crate::types::stats::StoreStats;
+use crate::types::status::Status;
+
+/// An open store of any kind.
+pub(crate) trait Backend:
+    Appending + Waiting + Consuming + Scheduling + Transacting + Maintaining + Debug + Send + Sync
+{
+    fn readable(&self) -> &ReadableStore;
+    fn recovery_report(&self) -> &RecoveryReport;
+    /// Whether this process writes the files at present.
+    fn is_written_here(&self) -> bool;
+    fn stats(&self) -> StoreStats;
+    fn metrics(&self) -> Metrics;
+    /// Ends the polls of this store's consumers, and waits at most `grace` for its listeners.
+    fn finish_listeners(&self, grace: Duration);
+    fn close(&self, grace: Duration) -> Result<()>;
+}
+
+pub(crate) trait Appending {
+    /// Stores messages up to the first that fails, and adds their positions to `results`. Returns
+    /// the wait that is left until they are acknowledged, and the first error.
+    fn append(
+        &self,
+        appends: Appends<'_>,
+        caller: Caller,
+        results: &mut Vec<AppendResult>,
+    ) -> (Pending, Result<()>);
+    /// Stores a message, and reports its acknowledgement to `sink`.
+    fn submit(
+        &self,
+        message: &Message<'_>,
+        sink: &Arc<dyn CompletionSink>,
+        token: u64,
+    ) -> Result<AppendResult>;
+    fn next_queue_offset(&self, topic: &str, queue_id: i32) -> QueueOffset;
+    fn create_topic(&self, topic: &str, queue_count: u32) -> Result<()>;
+    fn create_priority_topic(&self, topic: &str, priorities: u32) -> Result<()>;
+}
+
+/// Waits until messages are durable, or in their queues.
+pub(crate) trait Waiting {
+    fn positions(&self) -> Positions;
+    fn begin_flush(&self, caller: Caller) -> Result<Pending>;
+    fn wait_durable(&self, end: PhysicalOffset, timeout: Duration) -> Result<()>;
+    fn wait_durable_async(&self, end: PhysicalOffset) -> Result<Pending>;
+    fn dispatch_error(&self) -> Option<Error>;
+    fn wait_dispatched(&self, end: PhysicalOffset, timeout: Duration) -> Result<bool>;
+    fn wait_dispatched_async(&self, end: PhysicalOffset) -> Result<WaitFuture>;
+}
+
+pub(crate) trait Consuming {
+    fn join(&self, group: &str, options: ConsumerOptions, is_listener: bool) -> Result<Consumer>;
+    fn groups(&self) -> Result<Vec<String>>;
+    fn group_progress(&self, group: &str) -> Result<Vec<GroupProgress>>;
+    fn consumer_offset(
+        &self,
+        group: &str,
+        topic: &str,
+        queue_id: i32,
+    ) -> Result<Option<QueueOffset>>;
+    fn commit_offset(
+        &self,
+        group: &str,
+        topic: &str,
+        queue_id: i32,
+        offset: QueueOffset,
+    ) -> Result<()>;
+    fn retry_dead_letters(&self, group: &str) -> Result<u64>;
+    fn delete_group(&self, group: &str) -> Result<bool>;
+    fn persist_offsets(&self) -> Result<()>;
+}
+
+/// Messages that wait for their time.
+pub(crate) trait Scheduling {
+    fn delays(&self, query: &DelayQuery<'_>) -> Result<DelayedMessages>;
+    fn cancel(&self, topic: &str, key: &str) -> Result<u64>;
+    fn every(
+        &self,
+        recurrence: &Recurrence,
+        key: &str,
+        message: &Message<'_>,
+    ) -> Result<AppendResult>;
+}
+
+pub(crate) trait Transacting {
+    fn begin_transaction(&self, message: &Message<'_>) -> Result<Transaction>;
+    fn commit_transaction(&self, half: PhysicalOffset) -> Result<AppendResult>;
+    fn rollback_transaction(&self, half: PhysicalOffset) -> Result<()>;
+    fn open_transactions(&self) -> Result<Vec<PhysicalOffset>>;
+    fn set_transaction_checker(&self, checker: Arc<dyn TransactionChecker>) -> Result<()>;
+}
+
+/// Retention and replication.
+pub(crate) trait Maintaining {
+    fn remove_expired(&self) -> Result<RemovedFiles>;
+    fn remove_consumed(&self) -> Result<RemovedFiles>;
+    fn remove_before(&self, offset: PhysicalOffset) -> Result<RemovedFiles>;
+    fn replication_status(&self) -> ReplicationStatus;
+    fn promote_to(&self, role: Role) -> Result<()>;
+    fn settings_for_broker(&self) -> Result<BrokerSettings>;
+}
+
+/// How far the log is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Positions {
+    /// Everything before this survives a crash of the process.
+    pub(crate) end: PhysicalOffset,
+    pub(crate) durable: PhysicalOffset,
+    /// Everything before this is in the queues and in the key index. In a store without queues,
+    /// the beginning of the log.
+    pub(crate) dispatched: PhysicalOffset,
+}
+
+/// Fails if a physical offset is after the end of the log.
+pub(crate) fn check_within(offset: PhysicalOffset, log_end: u64) -> Result<()> {
+    if offset.get() <= log_end {
+        return Ok(());
+    }
+    let what = format!("the log ends at {log_end}: there is nothing");
+    Err(Error::new(Status::OffsetOutOfRange, what).at_offset(offset.get()))
+}
+
+/// The error of [`Waiting::wait_durable`] when its time is over.
+pub(crate) fn not_durable_in_time(end: PhysicalOffset) -> Error {
+    let what = "the time ran out before the log was durable";
+    Error::new(Status::WaitTimeout, what).at_offset(end.get())
+}

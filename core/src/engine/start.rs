@@ -1,0 +1,173 @@
+//! Starts the services of a store after recovery.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::Engine;
+use super::closing::Ending;
+use crate::delivery::delay::{Delays, ScheduleMessageService};
+use crate::delivery::group::{Groups, Popped, PoppedSource};
+use crate::delivery::transaction::Transactions;
+use crate::log::commit_log::{CommitLog, CommitLogParts, RecordBuilder};
+use crate::log::flush::{Acknowledged, FlushServices, start_checkpoint_service};
+use crate::log::writer::{Deduplicator, DiskLimit, Partitioner, Series, Writer, has_quick_way};
+use crate::opening::{Opening, QueueServices, Recovered};
+use crate::options::{FlushMode, Role};
+use crate::readable::ReadableStore;
+use crate::replication::{Replication, ReplicationParts};
+use crate::retention::{Cleaner, CleanerParts, RetentionRules, start_clean_commit_log};
+use crate::runtime::error::Result;
+use crate::runtime::replica_acks::ReplicaAcks;
+use crate::sys::ForkWatch;
+use crate::types::stats::Counters;
+
+pub(super) fn start(opening: Opening) -> Result<Engine> {
+    let Opening { recovered, queues: found, state, buffers, abort, keep_abort, mut reporter } =
+        opening;
+    recovered.say_opened();
+    let Recovered { path, options, log, topics, checkpoint, jumps, fence, metrics, plan, .. } =
+        &recovered;
+    let clock = &recovered.environment.clock;
+    let allocate = recovered.start_allocation(buffers)?;
+    let acknowledged = Acknowledged {
+        log: Arc::clone(log),
+        waits_for_sync: options.flush_mode == FlushMode::Sync,
+        copies: Arc::new(ReplicaAcks::new(options.needed_slaves(options.role))),
+    };
+    let flush = FlushServices::start(&acknowledged, fence, metrics, options)?;
+    let (mut queues, mut checkpoint_thread) = (None, None);
+    if let Some(groups) = state.groups {
+        let parts = QueueServices::start(&recovered, found, groups, &flush.sync, &mut reporter)?;
+        queues = Some(parts);
+    } else {
+        let interval = Duration::from_millis(options.flush_consume_queue_interval_ms);
+        let (log, checkpoint) = (Arc::clone(log), Arc::clone(checkpoint));
+        let moved = Arc::clone(&flush.moved);
+        checkpoint_thread = Some(start_checkpoint_service(log, checkpoint, interval, moved)?);
+    }
+    let rules = RetentionRules::new(options)?;
+    let disk_limit = DiskLimit {
+        store_path: path.to_path_buf(),
+        most_per_cent: rules.warning_per_cent,
+        refusing_per_cent: AtomicU32::new(0),
+    };
+    let builder = RecordBuilder::new(options, log.file_size_bytes())?;
+    let parts = CommitLogParts {
+        queue: Arc::clone(log),
+        allocate,
+        fence: Arc::clone(fence),
+        clock: Arc::clone(clock),
+        metrics: Arc::clone(metrics),
+        last_timestamp_ms: plan.last_timestamp_ms,
+    };
+    let partitioner = Partitioner::default();
+    if let Some(queues) = &queues {
+        partitioner.load(queues.config.groups().topics());
+    }
+    let writer = Arc::new(Writer {
+        options: options.clone(),
+        has_quick_way: has_quick_way(options),
+        fork: ForkWatch::new(!options.shared),
+        closed: AtomicBool::new(false),
+        fence: Arc::clone(fence),
+        disk_limit,
+        clock: Arc::clone(clock),
+        jumps: Arc::clone(jumps),
+        log: CommitLog::new(parts, options),
+        builder,
+        topics: Arc::clone(topics),
+        partitioner,
+        series: Series::default(),
+        deduplicator: Deduplicator {
+            index: queues.as_ref().and_then(|queues| queues.dispatching.index().cloned()),
+            window_ms: i64::try_from(options.dedup_window_ms).unwrap_or(i64::MAX),
+            recent: Mutex::default(),
+        },
+        registry: queues.as_ref().map(|queues| queues.config.groups().registry()),
+        counters: Counters::default(),
+        metrics: Arc::clone(metrics),
+        flush,
+        acknowledged,
+    });
+    let transactions = Arc::new(Transactions::new(&writer));
+    let mut delays = None;
+    if let Some(QueueServices { dispatching, config, .. }) = &queues {
+        transactions.load(log, dispatching.queues(), config.groups())?;
+        delays = Some(Arc::new(Delays::new(&writer, dispatching.queues())));
+    }
+    let delivers = options.role != Role::Slave;
+    if let (Some(delays), Some(offsets)) = (&delays, state.delays.filter(|_| delivers)) {
+        delays.load(offsets)?;
+    }
+    let cleaner = Arc::new(Cleaner::new(CleanerParts {
+        writer: Arc::clone(&writer),
+        paths: recovered.paths.clone(),
+        queues: queues.as_ref().map(|queues| Arc::clone(queues.dispatching.flusher())),
+        groups: queues.as_ref().map(|queues| Arc::clone(queues.config.groups())),
+        transactions: Arc::clone(&transactions),
+        delays: delays.clone(),
+        rules,
+    }));
+    let retention_thread = match options.retention_enable {
+        true => Some(start_clean_commit_log(Arc::clone(&cleaner), options)?),
+        false => None,
+    };
+    let replication = Arc::new(Replication::new(ReplicationParts {
+        path: path.to_path_buf(),
+        writer: Arc::clone(&writer),
+        queues: queues.as_ref().map(|QueueServices { dispatching, config }| {
+            (Arc::clone(&dispatching.dispatcher), Arc::clone(config.groups()))
+        }),
+    }));
+    let dispatching = queues.as_ref().map(|queues| &queues.dispatching);
+    let engine = Engine {
+        readable: ReadableStore::of_writer(path.to_path_buf(), &writer, dispatching),
+        report: plan.report.clone(),
+        writer,
+        replication,
+        queues,
+        delays,
+        checkpoint_thread,
+        cleaner,
+        retention_thread,
+        transactions,
+        checkpoint: Arc::clone(checkpoint),
+        ending: Mutex::new(Ending { lock: None, abort, keep_abort, outcome: None }),
+    };
+    engine.deliver_delayed();
+    engine.replication.start().inspect_err(|_| {
+        // Report why replication did not start, and not an error of closing.
+        let _ = engine.shut_down(Duration::ZERO);
+    })?;
+    Ok(engine)
+}
+
+impl Engine {
+    /// Starts to deliver delayed messages, if it is loaded which ones were delivered before.
+    pub(super) fn deliver_delayed(&self) {
+        let delays = self.delays.as_ref().and_then(|delays| delays.made());
+        if let (Some(queues), Some(delays)) = (&self.queues, delays) {
+            let taken = self.take_back_popped(queues.config.groups(), delays);
+            if let Err(error) = taken {
+                tracing::error!(%error, "messages of POP consumers wait for the next opening");
+            }
+            queues.dispatching.dispatcher.set_schedule(delays);
+            delays.start();
+        }
+    }
+
+    /// Lets groups consume again what their POP consumers had in hand when a broker stopped.
+    fn take_back_popped(&self, groups: &Groups, delays: &ScheduleMessageService) -> Result<()> {
+        let source = PoppedSource {
+            log: self.writer.log.queue(),
+            queues: &delays.parts.queues,
+            topics: groups.topics(),
+            offsets: &groups.offsets,
+        };
+        let popped = Popped::find(source, |topic| delays.timed_for(topic))?;
+        popped.give_back(source, &self.writer, groups)
+    }
+}

@@ -1,0 +1,65 @@
+//! Retention. A shared store has no role in replication, and refuses those calls.
+
+use super::Shared;
+use crate::backend::Maintaining;
+use crate::options::Role;
+use crate::replication::{BrokerSettings, ReplicationStatus};
+use crate::retention::RemovedFiles;
+use crate::runtime::error::{Error, Result};
+use crate::shared::calls::{Calls, Outcome};
+use crate::shared::election::Asking;
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
+
+impl Shared {
+    /// After a failover, the beginning of the log tells how many files were removed.
+    fn remove(
+        &self,
+        remove: impl Fn(Asking<'_>) -> Result<Outcome<RemovedFiles>>,
+    ) -> Result<RemovedFiles> {
+        let (ask, reader) = (self.ask_about_groups()?, &self.view.reader);
+        let before = ask.min_offset()?.get();
+        let removed = remove(ask).and_then(|outcome| {
+            if let Outcome::Answered(removed) = outcome {
+                return Ok(removed);
+            }
+            while let Outcome::Lost = remove(ask)? {}
+            let bytes = ask.min_offset()?.get().saturating_sub(before);
+            Ok(RemovedFiles { files: bytes / reader.segment_size_bytes(), bytes })
+        });
+        reader.follower.list_now();
+        removed
+    }
+
+    fn refuse<T>(&self, call: &str) -> Result<T> {
+        self.check_open()?;
+        let what = format!("a store that was opened with `shared` does not have {call}");
+        Err(Error::new(Status::InvalidArgument, what))
+    }
+}
+
+impl Maintaining for Shared {
+    fn remove_expired(&self) -> Result<RemovedFiles> {
+        self.remove(|ask| ask.remove_expired())
+    }
+
+    fn remove_consumed(&self) -> Result<RemovedFiles> {
+        self.remove(|ask| ask.remove_consumed())
+    }
+
+    fn remove_before(&self, offset: PhysicalOffset) -> Result<RemovedFiles> {
+        self.remove(|ask| ask.remove_before(offset))
+    }
+
+    fn replication_status(&self) -> ReplicationStatus {
+        ReplicationStatus::alone(Role::None, self.view.reader.max_offset())
+    }
+
+    fn promote_to(&self, _: Role) -> Result<()> {
+        self.refuse("promote")
+    }
+
+    fn settings_for_broker(&self) -> Result<BrokerSettings> {
+        self.refuse("settings for a broker")
+    }
+}

@@ -1,0 +1,329 @@
+//! The [`Backend`] of a shared store. Each file has one area of it.
+
+mod appending;
+mod consuming;
+mod maintaining;
+mod scheduling;
+mod transacting;
+mod waiting;
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use parking_lot::{Mutex, RecursiveRwLock};
+
+use super::calls::Calls;
+use super::client::attachment::Attachment;
+use super::client::checker::ClientChecker;
+use super::client::consumer::Surroundings;
+use super::client::consumers::ClientConsumers;
+use super::client::keepalive::Keepalive;
+use super::client::log_view::LogView;
+use super::client::sync_forwarder::SyncForwarder;
+use super::election::{Asking, Election};
+use super::settings::{self, OwnOptions};
+use super::transport::{CHECK_EVERY, Limit};
+use crate::backend::Backend;
+use crate::files::clock::Clock;
+use crate::files::lock::{Holder, holder, mark_sharing};
+use crate::log::commit_log::recover::RecoveryReport;
+use crate::log::flush::store_closed;
+use crate::options::Role;
+use crate::readable::{ReadableStore, StoreReader};
+use crate::runtime::error::{Error, OrFail, Result};
+use crate::runtime::metrics::{self, Metrics};
+use crate::runtime::service::ServiceThread;
+use crate::sys::{FileLock, HeldDirectory, has_socket, network_file_system};
+use crate::types::stats::StoreStats;
+use crate::types::status::Status;
+
+/// How long `close` waits for the appends of other threads.
+const APPENDS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// An open store, or the reason why no store can be shared there.
+pub(crate) type Sharing<T> = Result<T>;
+
+/// Whether processes have a store open with the option `shared`.
+pub(crate) fn is_shared(path: &Path) -> bool {
+    match holder(path) {
+        Ok(Holder::Leader) => true,
+        Ok(Holder::Other) => has_socket(path),
+        Ok(Holder::Nobody) | Err(_) => false,
+    }
+}
+
+/// A shared store, as one of its processes has it open. Its owner must close it.
+pub(crate) struct Shared {
+    own: Weak<Self>,
+    view: Arc<LogView>,
+    attachment: Arc<Attachment>,
+    consumers: Arc<ClientConsumers>,
+    syncs: SyncForwarder,
+    checker: Arc<ClientChecker>,
+    keepalive: ServiceThread,
+    /// What opening found, if this process has recovered the store.
+    report: RecoveryReport,
+    /// Whether the program's calls are refused.
+    closed: AtomicBool,
+    closed_as_leader: AtomicBool,
+    /// Shared by the appends that are on their way to the leader.
+    appending: RecursiveRwLock<()>,
+    /// The last transactions that this process has ended, by their half messages.
+    ended: Mutex<transacting::Ended>,
+    /// The counters when they were last asked for.
+    stats: Mutex<StoreStats>,
+    /// `close` locks this until it is done. So a second call waits for the outcome of the first.
+    ending: Mutex<Ending>,
+}
+
+struct Ending {
+    /// Keeps exclusive openings out.
+    mark: Option<FileLock>,
+    outcome: Option<Result<()>>,
+}
+
+impl std::fmt::Debug for Shared {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.election().fmt(f)
+    }
+}
+
+impl Shared {
+    pub(super) fn open(
+        directory: HeldDirectory,
+        own: OwnOptions,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Sharing<Arc<Self>>> {
+        if own.given.role != Role::None {
+            let what = "a store that processes share has no role in replication";
+            return Ok(Err(Error::new(Status::InvalidArgument, what)
+                .advise("open it without the option shared, or copy it with `cairnlog backup`")));
+        }
+        if let Some(name) = network_file_system(directory.name()) {
+            let what = format!("processes cannot share a store on a network file system ({name})");
+            return Ok(Err(Error::new(Status::InvalidArgument, what)
+                .at_path(directory.name())
+                .advise("use a local disk, or open it without the option shared")));
+        }
+        let (election, attachment) =
+            (Arc::new(Election::new(directory, own, clock)), Arc::default());
+        match Self::enter(&election, &attachment) {
+            Ok(shared) => Ok(Ok(shared)),
+            Err(error) => {
+                election.session.close();
+                // The first error is the one to report.
+                let _ = election.resign();
+                match error.status() {
+                    Status::WaitTimeout => Err(error.with_status(Status::StoreLocked)),
+                    _ if election.lacks_socket.load(Ordering::Relaxed) => Ok(Err(error)),
+                    _ => Err(error),
+                }
+            }
+        }
+    }
+
+    /// Joins the processes of the store, or becomes the first one.
+    fn enter(election: &Arc<Election>, attachment: &Arc<Attachment>) -> Result<Arc<Self>> {
+        let (directory, named) = (election.directory(), election.own.to_store());
+        let path = || directory.path().or_fail("cannot find", directory.name());
+        // Without a time limit, a leader that recovers a large log is waited for.
+        let limit = match election.options().lock_timeout_ms {
+            0 => Limit::NONE,
+            timeout_ms => Limit::after(Duration::from_millis(timeout_ms)),
+        };
+        let before = settings::read(&path()?)?;
+        election.connect_or_lead(limit)?;
+        let report = election.last_leader().map(|it| it.service.engine.recovery_report().clone());
+        if !directory.is_held() {
+            directory.hold().or_fail("cannot open", directory.name())?;
+        }
+        let mark = Some(mark_sharing(&path()?)?);
+        while !attachment.attach(election, limit)? {
+            let patience = election.session.patience(limit);
+            while attachment.link().is_some_and(|link| !link.has_ended_after(CHECK_EVERY)) {
+                patience.check()?;
+            }
+            attachment.end();
+            election.session.forget_leader();
+        }
+        if report.is_none() {
+            settings::log_changes(directory.name(), &before, &named, std::process::id());
+        }
+        let stored = settings::read(&path()?)?;
+        settings::log_inherited(directory.name(), &stored, &named);
+        let options = election.own.in_effect(&stored)?;
+        let view = LogView::new(
+            election,
+            StoreReader::of_shared(directory.disk(), directory.name(), &options)?,
+        );
+        let reader = &view.reader;
+        let report = report
+            .unwrap_or_else(|| RecoveryReport::of_open(reader.min_offset(), reader.max_offset()));
+        let consumers = Arc::new(ClientConsumers::new(Surroundings::new(&view, attachment)));
+        let keepalive = Keepalive {
+            view: Arc::clone(&view),
+            attachment: Arc::clone(attachment),
+            consumers: Arc::clone(&consumers),
+        };
+        let keepalive = keepalive.start()?;
+        Ok(Arc::new_cyclic(|own| Self {
+            own: Weak::clone(own),
+            attachment: Arc::clone(attachment),
+            consumers,
+            syncs: SyncForwarder::new(&view),
+            checker: ClientChecker::new(&view),
+            view,
+            keepalive,
+            report,
+            closed: AtomicBool::new(false),
+            closed_as_leader: AtomicBool::new(false),
+            appending: RecursiveRwLock::default(),
+            ended: Mutex::default(),
+            stats: Mutex::default(),
+            ending: Mutex::new(Ending { mark, outcome: None }),
+        }))
+    }
+
+    pub(super) fn election(&self) -> &Election {
+        &self.view.election
+    }
+
+    /// Whether this belongs to the parent of a forked child.
+    #[inline]
+    pub(super) fn is_of_parent(&self) -> bool {
+        self.election().session.is_of_parent()
+    }
+
+    /// Waits until this process has taken over, and returns its engine.
+    #[cfg(test)]
+    pub(crate) fn wait_until_leading(&self) -> &crate::engine::Engine {
+        crate::tests::eventually("this process leads", || self.election().service().is_some());
+        self.election().service().unwrap().engine()
+    }
+
+    fn check_open(&self) -> Result<()> {
+        if self.closed.load(Ordering::Acquire) {
+            return Err(store_closed());
+        }
+        self.election().session.check_open()
+    }
+
+    /// The calls of the leader, for a call of the program without a time limit.
+    fn ask(&self) -> Result<Asking<'_>> {
+        self.check_open().map(|()| self.election().ask())
+    }
+
+    /// What a client must do so that `close` means the same as in the leader.
+    fn save(&self) -> Result<()> {
+        let ask = self.election().ask_within(Limit::now());
+        if self.view.unsynced().is_some() {
+            self.view.flush_with(&[], Limit::now())?;
+        }
+        if self.consumers.has_had_any() {
+            ask.persist_offsets()?;
+        }
+        // The program can still ask for these.
+        if self.attachment.link().is_some()
+            && let Ok(stats) = ask.stats()
+        {
+            *self.stats.lock() = stats;
+            let _ = self.view.positions(Limit::now());
+        }
+        Ok(())
+    }
+
+    /// The engine of this process, if it leads, or if it led when the store was closed.
+    fn own_engine(&self) -> Option<&crate::engine::Engine> {
+        let last = || {
+            self.election().last_leader().filter(|_| self.closed_as_leader.load(Ordering::Acquire))
+        };
+        self.election().service().or_else(|| last().map(|it| &*it.service)).map(|it| it.engine())
+    }
+}
+
+impl Backend for Shared {
+    fn readable(&self) -> &ReadableStore {
+        &self.view.reader
+    }
+
+    fn recovery_report(&self) -> &RecoveryReport {
+        &self.report
+    }
+
+    fn is_written_here(&self) -> bool {
+        self.election().service().is_some()
+    }
+
+    fn stats(&self) -> StoreStats {
+        if let Some(engine) = self.own_engine() {
+            return engine.stats();
+        }
+        match self.ask().and_then(|ask| ask.stats()) {
+            Ok(stats) => {
+                self.stats.lock().clone_from(&stats);
+                stats
+            }
+            Err(_) => self.stats.try_lock().map(|last| last.clone()).unwrap_or_default(),
+        }
+    }
+
+    fn metrics(&self) -> Metrics {
+        let from_file = || {
+            let reader = &self.view.reader;
+            metrics::read_file(reader.log.disk(), reader.path())
+                .ok()
+                .flatten()
+                .unwrap_or_default()
+        };
+        self.own_engine().map_or_else(from_file, Backend::metrics)
+    }
+
+    fn finish_listeners(&self, grace: Duration) {
+        if self.check_open().is_ok() {
+            self.consumers.finish(grace);
+        }
+    }
+
+    /// Ends everything in this order:
+    ///
+    /// 1. Calls no longer wait for a stalled leader. Listeners finish their messages.
+    /// 2. The program's calls are refused, and its appends get their results.
+    /// 3. A client has the leader sync its appends and save the offsets of its groups.
+    /// 4. The process leaves the store. If it leads, it closes the engine, and another takes over.
+    fn close(&self, grace: Duration) -> Result<()> {
+        let (election, follower) = (self.election(), &self.view.reader.follower);
+        if self.is_of_parent() {
+            // The child has not used the store, and shall not open it any more.
+            self.closed.store(true, Ordering::Release);
+            follower.refuse_calls();
+            return Ok(());
+        }
+        election.session.stalls.is_closing.store(true, Ordering::Release);
+        self.finish_listeners(grace);
+        let mut ending = self.ending.lock();
+        if let Some(outcome) = &ending.outcome {
+            return outcome.clone();
+        }
+        self.checker.program.shutdown();
+        self.closed.store(true, Ordering::Release);
+        drop(self.appending.try_write_for(APPENDS_TIMEOUT));
+        self.syncs.stop();
+        self.consumers.close();
+        let saved = if election.leader().is_some() { Ok(()) } else { self.save() };
+        // The program can still ask where the log ended.
+        let _ = self.view.reader.max_offset();
+        election.session.close();
+        self.keepalive.stop();
+        self.attachment.end();
+        ending.mark = None;
+        self.closed_as_leader.store(election.leader().is_some(), Ordering::Release);
+        let outcome = saved.and(election.resign());
+        self.keepalive.stop_and_join();
+        self.view.reader.close();
+        follower.forget_files();
+        election.directory().release();
+        ending.outcome.insert(outcome).clone()
+    }
+}

@@ -1,0 +1,56 @@
+//! Messages that wait for their time.
+
+use super::Shared;
+use crate::backend::Scheduling;
+use crate::delivery::delay::{DelayQuery, DelayedMessages, Recurrence};
+use crate::readable::listed;
+use crate::runtime::error::Result;
+use crate::shared::calls::{Calls, Outcome};
+use crate::shared::transport::{Limit, MessageBytes};
+use crate::types::message::Message;
+use crate::types::offset::{AppendResult, PhysicalOffset};
+
+impl Scheduling for Shared {
+    fn delays(&self, query: &DelayQuery<'_>) -> Result<DelayedMessages> {
+        let (count, first) = self.ask()?.delays(query.topic, query.key, query.limit as u64)?;
+        listed(count, &first, |offset| self.view.read_named(PhysicalOffset::new(offset)))
+    }
+
+    /// After a failover, the records with the mark of this call tell what it has cancelled.
+    fn cancel(&self, topic: &str, key: &str) -> Result<u64> {
+        let (ask, sender) = (self.ask()?, self.election().session.marks(1));
+        let (mut since, mut found) = (self.view.end_before(Limit::NONE)?, 0);
+        let count = loop {
+            if let Outcome::Answered(count) = ask.cancel(sender, topic, key)? {
+                break count;
+            }
+            // Each message gets two records, and the first one has the flag 0.
+            since = self.view.look_up(since, Limit::NONE, |record| {
+                found += u64::from(record.flag() == 0 && sender.index_of(record, 1).is_some());
+            })?;
+        };
+        if found > 0 {
+            self.view.flush_with(&[], Limit::NONE)?;
+        }
+        Ok(found + count)
+    }
+
+    /// After a failover, a series that began during the call is no repetition.
+    fn every(
+        &self,
+        recurrence: &Recurrence,
+        key: &str,
+        message: &Message<'_>,
+    ) -> Result<AppendResult> {
+        let (ask, bytes) = (self.ask()?, MessageBytes::new(message));
+        let (before, mut is_lost) = (self.view.positions(Limit::NONE)?.end, false);
+        let mut placed = loop {
+            match ask.every(&recurrence.text, key, bytes.clone())? {
+                Outcome::Answered(placed) => break placed,
+                Outcome::Lost => is_lost = true,
+            }
+        };
+        placed.is_repeated &= !is_lost || placed.physical_offset < before;
+        self.finish_append(placed)
+    }
+}

@@ -1,0 +1,148 @@
+//! The calls that the leader answers for all processes.
+//!
+//! If the leader goes before it has answered, nobody knows whether it has done the work. So each
+//! call says what happens then:
+//!
+//! - `repeated`: the next leader is asked. Doing the work twice must change nothing.
+//! - `looked_up`: the caller gets [`Outcome::Lost`], and must find out what was done.
+
+use super::leader::members::{Joined, Joining, MemberEpoch};
+use super::leader::service::{DelayedOffsets, Service};
+use super::transport::{Fields, Frame, MessageBytes, Sender, Wire, malformed};
+use crate::backend::{Appending, Consuming, Maintaining, Positions, Transacting};
+use crate::delivery::group::{GroupProgress, Receipt};
+use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
+use crate::retention::RemovedFiles;
+use crate::runtime::error::{Error, Result};
+use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
+use crate::types::stats::StoreStats;
+
+/// The numbers of the requests that are no calls. 0 and 4 belong to the transport.
+pub(super) const APPEND: u8 = 1;
+/// Makes a connection the keepalive connection of its client.
+pub(super) const ATTACH: u8 = 2;
+/// A call follows, which gets no answer.
+pub(super) const NOTICE: u8 = 3;
+
+/// What became of a call that is not simply repeated.
+pub(super) enum Outcome<T> {
+    Answered(T),
+    /// Its leader has gone, and there is another one. The work may be done, or a part of it.
+    Lost,
+}
+
+macro_rules! answer_of {
+    (repeated $result:ty) => { $result };
+    (looked_up $result:ty) => { Outcome<$result> };
+}
+
+/// Each line has what a failover means, the number in the frames, and the method that does the work.
+macro_rules! calls {
+    ($($failover:ident $number:literal $part:ident.$name:ident($($argument:ident: $type:ty),*)
+        -> $result:ty;)*) => {
+        pub(super) trait Calls {
+            /// Calls `local` if this process leads, and else sends the request.
+            fn looked_up<T: for<'a> Wire<'a>>(
+                &self,
+                local: &impl Fn(&Service) -> Result<T>,
+                request: &impl Fn(&mut Frame),
+            ) -> Result<Outcome<T>>;
+
+            fn repeated<T: for<'a> Wire<'a>>(
+                &self,
+                local: &impl Fn(&Service) -> Result<T>,
+                request: &impl Fn(&mut Frame),
+            ) -> Result<T> {
+                loop {
+                    if let Outcome::Answered(answer) = self.looked_up(local, request)? {
+                        return Ok(answer);
+                    }
+                }
+            }
+            $(
+            fn $name(&self, $($argument: $type),*) -> Result<answer_of!($failover $result)> {
+                let local = |to: &Service| to.$part().$name($(Clone::clone(&$argument)),*);
+                self.$failover(&local, &|request: &mut Frame| {
+                    request.put(&(Call::$name as u8));
+                    $(request.put(&$argument);)*
+                })
+            }
+            )*
+        }
+
+        /// The numbers of the calls.
+        #[expect(non_camel_case_types, reason = "they have the names of their methods")]
+        pub(super) enum Call {
+            $($name = $number,)*
+        }
+
+        /// Answers a call of a client. Fails if it is malformed.
+        pub(super) fn answer(service: &Service, mut fields: Fields<'_>) -> Result<Frame> {
+            let mut frame = Frame::new();
+            match fields.take::<u8>()? {
+                $($number => {
+                    $(let $argument: $type = fields.take()?;)*
+                    fields.end()?;
+                    frame.put(&service.$part().$name($($argument),*));
+                })*
+                _ => return Err(malformed()),
+            }
+            Ok(frame)
+        }
+    };
+}
+
+calls! {
+    repeated 10 service.positions() -> Positions;
+    repeated 11 service.flush() -> Positions;
+    repeated 12 service.dispatch(appended: u64) -> Positions;
+    repeated 13 service.wait_dispatched(end: PhysicalOffset, wait_ms: u64) -> bool;
+    repeated 14 service.dispatch_error() -> Option<Error>;
+    repeated 15 service.stats() -> StoreStats;
+    repeated 16 service.next_queue_offset(topic: &str, queue_id: i32) -> QueueOffset;
+    repeated 17 engine.create_topic(topic: &str, queue_count: u32) -> ();
+    repeated 18 engine.create_priority_topic(topic: &str, priorities: u32) -> ();
+
+    repeated 20 engine.groups() -> Vec<String>;
+    repeated 21 engine.group_progress(group: &str) -> Vec<GroupProgress>;
+    repeated 22 engine.consumer_offset(group: &str, topic: &str, queue_id: i32)
+        -> Option<QueueOffset>;
+    repeated 23 engine.commit_offset(group: &str, topic: &str, queue_id: i32, offset: QueueOffset)
+        -> ();
+    repeated 24 engine.persist_offsets() -> ();
+    repeated 25 engine.dead_letters_passed(group: &str) -> u64;
+    looked_up 26 engine.retry_dead_letters(group: &str) -> u64;
+    repeated 27 service.has_group(group: &str) -> bool;
+    looked_up 28 engine.delete_group(group: &str) -> bool;
+
+    repeated 30 members.join(member: MemberEpoch, joining: Joining) -> Option<Joined>;
+    repeated 31 members.poll(member: MemberEpoch, done: Vec<Receipt>, appended: u64,
+        limits: (u64, u64)) -> Option<Vec<Receipt>>;
+    repeated 32 members.acknowledge(member: MemberEpoch, receipts: Vec<Receipt>) -> Option<bool>;
+    repeated 33 members.release(member: MemberEpoch, receipts: Vec<Receipt>) -> Option<bool>;
+    looked_up 34 members.retry(member: MemberEpoch, failed: Vec<(Receipt, Option<String>)>,
+        is_listener: bool) -> Option<bool>;
+    repeated 35 members.extend(member: MemberEpoch, receipt: Receipt, time_ms: u64) -> Option<bool>;
+    repeated 36 members.assigned(member: MemberEpoch) -> Option<Vec<(String, i32)>>;
+    repeated 37 members.seek(member: MemberEpoch, topic: &str, queue_id: i32, offset: QueueOffset)
+        -> Option<bool>;
+    repeated 38 members.stop_polls(member: MemberEpoch) -> ();
+    repeated 39 members.leave(member: MemberEpoch) -> ();
+
+    repeated 40 service.delays(topic: Option<&str>, key: Option<&str>, limit: u64)
+        -> DelayedOffsets;
+    looked_up 41 service.cancel(sender: Sender, topic: &str, key: &str) -> u64;
+    looked_up 42 service.every(schedule: &str, key: &str, message: MessageBytes) -> AppendResult;
+
+    repeated 50 engine.open_transactions() -> Vec<PhysicalOffset>;
+    looked_up 51 engine.commit_transaction(half: PhysicalOffset) -> AppendResult;
+    looked_up 52 engine.rollback_transaction(half: PhysicalOffset) -> ();
+    repeated 53 engine.next_check() -> Option<CountedCheck>;
+    repeated 54 engine.take_answer(half: PhysicalOffset, times: u32,
+        answer: Option<TransactionAnswer>) -> ();
+
+    repeated 60 service.min_offset() -> PhysicalOffset;
+    looked_up 61 engine.remove_expired() -> RemovedFiles;
+    looked_up 62 engine.remove_consumed() -> RemovedFiles;
+    looked_up 63 engine.remove_before(offset: PhysicalOffset) -> RemovedFiles;
+}

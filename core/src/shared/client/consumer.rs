@@ -1,0 +1,619 @@
+//! A consumer of a shared store. Its group is in the [leader](crate::shared::leader::members).
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::thread::ThreadId;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, RecursiveRwLock};
+
+use super::attachment::Attachment;
+use super::log_view::LogView;
+use crate::delivery::group::{
+    ConsumeMode, ConsumerOptions, ConsumerWait, Delivery, Extendable, Member, Polled, Receipt,
+    Receiver, StartFrom, is_retry_of,
+};
+use crate::files::lock::{FIRST_CONSUMER, mark_consumer};
+use crate::log::flush::store_closed;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::watermark::Watermark;
+use crate::shared::calls::{Call, Calls, Outcome};
+use crate::shared::election::{Asking, Election};
+use crate::shared::leader::members::{Joining, MemberEpoch};
+use crate::shared::transport::{CHECK_EVERY, Limit, new_id};
+use crate::sys::{FileLock, LAST_BYTE};
+use crate::types::offset::QueueOffset;
+use crate::types::status::Status;
+
+/// How long one request waits for messages. A leader that resigns ends it earlier.
+const LONGEST_WAIT: Duration = Duration::from_secs(1);
+/// When a task that waits for messages asks again, because the members of the group may have
+/// changed.
+const ASK_AGAIN: Duration = Duration::from_millis(500);
+
+/// A queue and an offset in it.
+type MessageKey = (String, i32, u64);
+
+fn key_of(receipt: &Receipt) -> MessageKey {
+    (receipt.topic.clone(), receipt.queue_id, receipt.offset)
+}
+
+/// What all consumers of a process share.
+#[derive(Debug)]
+pub(crate) struct Surroundings {
+    view: Arc<LogView>,
+    attachment: Arc<Attachment>,
+    /// Whether consumers get no more messages, because the store is being closed.
+    pub(super) is_ending: AtomicBool,
+    /// Moves when a message is finished while the store is being closed.
+    pub(super) finished: Watermark,
+    finishes: AtomicU64,
+}
+
+impl Surroundings {
+    pub(crate) fn new(view: &Arc<LogView>, attachment: &Arc<Attachment>) -> Self {
+        let (view, attachment) = (Arc::clone(view), Arc::clone(attachment));
+        let (is_ending, finished, finishes) = Default::default();
+        Self { view, attachment, is_ending, finished, finishes }
+    }
+
+    fn note_finished(&self) {
+        if self.is_ending.load(Ordering::SeqCst) {
+            self.finished.advance(self.finishes.fetch_add(1, Ordering::Relaxed) + 1);
+        }
+    }
+}
+
+/// An unacknowledged message.
+#[derive(Debug)]
+struct Held {
+    /// Of the present leader.
+    receipt: Receipt,
+    /// The thread that has it.
+    thread: ThreadId,
+    /// When the poll began that returned it.
+    since: Instant,
+    /// When it times out, if the program has extended its time.
+    until: Option<Instant>,
+}
+
+/// What a consumer brings along to the next leader. Never locked during a call.
+#[derive(Debug, Default)]
+struct Messages {
+    held: BTreeMap<MessageKey, Held>,
+    /// What the program has acknowledged, until an answer shows that the leader knows it.
+    done: BTreeMap<MessageKey, Receipt>,
+    /// Where a consumer with [`ConsumeMode::Broadcasting`] is in each queue. `None` for others, and
+    /// before it has joined.
+    next: Option<BTreeMap<(String, i32), QueueOffset>>,
+}
+
+impl Messages {
+    /// Call this when the leader knows that these messages are done.
+    fn confirm(&mut self, done: &[Receipt]) {
+        for receipt in done {
+            if let Entry::Occupied(found) = self.done.entry(key_of(receipt))
+                && found.get() == receipt
+            {
+                found.remove();
+            }
+        }
+    }
+}
+
+/// A consumer in the groups of a shared store.
+#[derive(Debug)]
+pub(crate) struct ClientConsumer {
+    around: Arc<Surroundings>,
+    id: u64,
+    receiver: Arc<Receiver>,
+    options: ConsumerOptions,
+    is_listener: bool,
+    messages: Mutex<Messages>,
+    /// The number of the last attempt to join. Calls share it until their answer is in `messages`.
+    /// Joining needs it alone, because the last answer of a leader may still be on its way when the
+    /// next one asks for the claims.
+    epoch: RecursiveRwLock<u64>,
+    /// The lock by which the next leader knows that this consumer will join.
+    mark: Mutex<Option<FileLock>>,
+    /// Whether it gets no more messages. It can still acknowledge those that it has.
+    closed: AtomicBool,
+    left: AtomicBool,
+}
+
+impl ClientConsumer {
+    pub(super) fn new(
+        around: &Arc<Surroundings>,
+        group: &str,
+        options: ConsumerOptions,
+        is_listener: bool,
+    ) -> Arc<Self> {
+        let id = (new_id() % LAST_BYTE).max(FIRST_CONSUMER);
+        let path = around.view.election.directory().path().ok();
+        Arc::new_cyclic(|consumer: &Weak<Self>| Self {
+            around: Arc::clone(around),
+            id,
+            receiver: Receiver::new(group.into(), consumer.clone()),
+            options,
+            is_listener,
+            messages: Mutex::default(),
+            epoch: RecursiveRwLock::default(),
+            mark: Mutex::new(path.and_then(|path| mark_consumer(&path, id))),
+            closed: AtomicBool::new(false),
+            left: AtomicBool::new(false),
+        })
+    }
+
+    fn election(&self) -> &Election {
+        &self.around.view.election
+    }
+
+    /// Waits for a lock that a thread may hold which waits for a stalled leader.
+    fn lock<G>(&self, limit: Limit, try_for: impl Fn(Duration) -> Option<G>) -> Result<G> {
+        self.election().session.check_open()?;
+        try_for(Duration::ZERO).map_or_else(
+            || {
+                let patience = self.election().session.patience(limit);
+                loop {
+                    match try_for(CHECK_EVERY) {
+                        Some(guard) => return Ok(guard),
+                        None => patience.check()?,
+                    }
+                }
+            },
+            Ok,
+        )
+    }
+
+    /// Makes a call once. Returns the epoch if the leader does not know the consumer in it.
+    fn try_call<T>(
+        &self,
+        limit: Limit,
+        call: impl FnOnce(Asking<'_>, MemberEpoch) -> Result<Option<T>>,
+    ) -> Result<std::result::Result<T, u64>> {
+        let epoch = self.lock(limit, |time| self.epoch.try_read_for(time))?;
+        Ok(call(self.election().ask_within(limit), (self.id, *epoch))?.ok_or(*epoch))
+    }
+
+    /// Makes a call, and joins first if the leader does not know the consumer.
+    fn call<T>(
+        &self,
+        limit: Limit,
+        mut call: impl FnMut(Asking<'_>, MemberEpoch) -> Result<Option<T>>,
+    ) -> Result<T> {
+        let mut patience = None;
+        loop {
+            let epoch = match self.try_call(limit, &mut call)? {
+                Ok(answer) => return Ok(answer),
+                Err(_) if self.has_left() => return Err(store_closed()),
+                Err(epoch) => epoch,
+            };
+            let attached = self.around.attachment.count();
+            if !self.join_after(epoch, limit)? {
+                let patience =
+                    patience.get_or_insert_with(|| self.election().session.patience(limit));
+                self.around.attachment.wait_for_next(attached);
+                patience.check()?;
+            }
+        }
+    }
+
+    /// Joins the group for the first time.
+    pub(super) fn join(&self) -> Result<()> {
+        // No leader knows the consumer before its first attempt.
+        let assigned = |ask: Asking<'_>, member: MemberEpoch| match member.1 {
+            0 => Ok(None),
+            _ => ask.assigned(member),
+        };
+        self.call(Limit::NONE, assigned).map(drop)
+    }
+
+    /// Joins the present leader, unless that is done. Returns false if it must be tried again.
+    pub(super) fn try_to_join_again(&self) -> Result<bool> {
+        match self.try_call(Limit::NONE, |ask, member| ask.assigned(member))? {
+            Ok(_) => Ok(true),
+            Err(epoch) => self.join_after(epoch, Limit::NONE),
+        }
+    }
+
+    fn has_left(&self) -> bool {
+        self.left.load(Ordering::Acquire)
+    }
+
+    /// Joins the group with the present leader, and claims the unacknowledged messages. Does nothing
+    /// if another thread has tried that since `failed`, because others could get these messages in
+    /// between. Returns false if the leader does not know this process yet.
+    fn join_after(&self, failed: u64, limit: Limit) -> Result<bool> {
+        // Other threads may poll for a while, if one of them has joined.
+        let is_due = || {
+            !self.has_left() && self.epoch.try_read().is_none_or(|epoch| *epoch == failed)
+        };
+        let alone =
+            |time| if is_due() { self.epoch.try_write_for(time).map(Some) } else { Some(None) };
+        let Some(mut epoch) = self.lock(limit, alone)?.filter(|epoch| **epoch == failed) else {
+            return Ok(true);
+        };
+        *epoch += 1;
+        let (ask, member) = (self.election().ask_within(limit), (self.id, *epoch));
+        let Some((claimed, next)) = ask.join(member, self.joining())? else { return Ok(false) };
+        let mut messages = self.messages.lock();
+        if self.options.mode == ConsumeMode::Broadcasting {
+            messages.next = Some(next.into_iter().collect());
+        }
+        let (mut held, done) =
+            (std::mem::take(&mut messages.held), std::mem::take(&mut messages.done));
+        let mut extended = Vec::new();
+        for receipt in claimed {
+            let key = key_of(&receipt);
+            if let Some(known) = held.remove(&key) {
+                extended.extend(known.until.map(|until| (receipt.clone(), until)));
+                messages.held.insert(key, Held { receipt, ..known });
+            } else if done.contains_key(&key) {
+                // The last leader has gone before it knew that.
+                messages.done.insert(key, receipt);
+            }
+        }
+        drop(messages);
+        self.around.note_finished();
+        self.confirm(ask, member)?;
+        for (receipt, until) in extended {
+            ask.extend(member, receipt, milliseconds(until - self.election().clock.now()))?;
+        }
+        if self.has_left() {
+            ask.leave(member)?;
+        } else if self.is_at_end() {
+            ask.stop_polls(member)?;
+        }
+        Ok(true)
+    }
+
+    fn joining(&self) -> Joining {
+        let (messages, mut options) = (self.messages.lock(), self.options.clone());
+        let held = messages.held.values().map(|held| &held.receipt);
+        if messages.next.is_some() {
+            // Queues that it does not know are new.
+            options.start_from = StartFrom::First;
+        }
+        Joining {
+            session: self.election().session.id(),
+            process: std::process::id(),
+            group: self.group().to_owned(),
+            options,
+            is_listener: self.is_listener,
+            claims: held.chain(messages.done.values()).cloned().collect(),
+            next: messages.next.clone().into_iter().flatten().collect(),
+        }
+    }
+
+    /// The acknowledgements that the leader may not know.
+    fn done(&self) -> Vec<Receipt> {
+        self.messages.lock().done.values().cloned().collect()
+    }
+
+    fn confirm(&self, ask: Asking<'_>, member: MemberEpoch) -> Result<Option<()>> {
+        let done = self.done();
+        if done.is_empty() {
+            return Ok(Some(()));
+        }
+        let known = ask.acknowledge(member, done.clone())?;
+        Ok(known.map(|_| self.messages.lock().confirm(&done)))
+    }
+
+    /// Returns when the leader knows all acknowledgements of this consumer.
+    pub(super) fn confirm_acknowledgements(&self, limit: Limit) -> Result<()> {
+        match self.has_left() {
+            true => Ok(()),
+            false => self.call(limit, |ask, member| self.confirm(ask, member)),
+        }
+    }
+
+    /// Asks the leader for messages, and reads them.
+    fn receive(
+        &self,
+        (ask, member): (Asking<'_>, MemberEpoch),
+        max_messages: usize,
+        wait: Duration,
+    ) -> Result<Option<Vec<Delivery>>> {
+        if self.is_at_end() {
+            return Ok(Some(Vec::new()));
+        }
+        let (view, since, done) = (&self.around.view, self.election().clock.now(), self.done());
+        let limits = (max_messages as u64, milliseconds(wait));
+        let Some(found) = ask.poll(member, done.clone(), view.appended(), limits)? else {
+            return Ok(None);
+        };
+        self.messages.lock().confirm(&done);
+        let read = |receipt: &Receipt| {
+            Ok(Delivery::new(view.read_named(receipt.physical_offset)?, &self.receiver, receipt))
+        };
+        let deliveries: Result<Vec<_>> = found.iter().map(read).collect();
+        let deliveries = deliveries.inspect_err(|_| drop(ask.release(member, found.clone())))?;
+        let (mut messages, thread) = (self.messages.lock(), std::thread::current().id());
+        for (receipt, delivery) in found.into_iter().zip(&deliveries) {
+            if let Some(next) = &mut messages.next {
+                let count = delivery.message().record().message_count_in(&receipt.topic);
+                let next = next.entry((receipt.topic.clone(), receipt.queue_id)).or_default();
+                *next = QueueOffset::new(receipt.offset + u64::from(count)).max(*next);
+            }
+            let key = key_of(&receipt);
+            // After a seek, it can be a message that was done before.
+            messages.done.remove(&key);
+            messages.held.insert(key, Held { receipt, thread, since, until: None });
+        }
+        Ok(Some(deliveries))
+    }
+
+    /// Acknowledges a message without waiting for the leader. Returns false if the leader must
+    /// decide, because the message may have timed out, or if it cannot be told at once.
+    fn acknowledge_early(&self, key: &MessageKey) -> bool {
+        let Some(epoch) = self.epoch.try_read() else { return false };
+        let mut messages = self.messages.lock();
+        let Some(Held { receipt, since, until: None, .. }) = messages.held.get(key) else {
+            return false;
+        };
+        let limit = Duration::from_millis(self.options.consume_timeout_ms);
+        let is_told = (limit.is_zero() || self.election().clock.now() - *since <= limit / 2)
+            && self
+                .around
+                .attachment
+                .notify(Call::acknowledge, &((self.id, *epoch), vec![receipt.clone()]));
+        if is_told && let Some((key, held)) = messages.held.remove_entry(key) {
+            messages.done.insert(key, held.receipt);
+        }
+        is_told
+    }
+
+    /// Ends the work on one message with a call. Returns whether the consumer still had it.
+    fn finish(
+        &self,
+        key: &MessageKey,
+        call: impl Fn(Asking<'_>, MemberEpoch, Vec<Receipt>) -> Result<Option<bool>>,
+        if_unclaimed: bool,
+    ) -> bool {
+        let mut was_held = false;
+        let finished = self.call(Limit::NONE, |ask, member| {
+            let Some(receipt) = self.receipt(key) else {
+                return Ok(Some(was_held && if_unclaimed));
+            };
+            was_held = true;
+            Ok(call(ask, member, vec![receipt])?
+                .inspect(|_| drop(self.messages.lock().held.remove(key))))
+        });
+        self.around.note_finished();
+        finished.unwrap_or(false)
+    }
+
+    /// The present receipt of an unacknowledged message.
+    fn receipt(&self, key: &MessageKey) -> Option<Receipt> {
+        self.messages.lock().held.get(key).map(|held| held.receipt.clone())
+    }
+
+    /// Sends messages back that failed. Returns whether the consumer still had the first.
+    fn retry(&self, deliveries: &[Delivery], is_listener: bool) -> Result<bool> {
+        let view = &self.around.view;
+        let keys: Vec<_> = deliveries.iter().map(|one| key_of(&one.receipt())).collect();
+        let (mut was_held, mut lost_since) = (false, None);
+        let retried = self.call(Limit::NONE, |ask, member| {
+            loop {
+                if let Some(since) = lost_since.take() {
+                    self.find_retries(since, deliveries, &keys)?;
+                }
+                let with_error =
+                    |(key, one): (_, &Delivery)| Some((self.receipt(key)?, one.error()));
+                let failed: Vec<_> = keys.iter().zip(deliveries).filter_map(with_error).collect();
+                if failed.is_empty() {
+                    return Ok(self.confirm(ask, member)?.map(|()| was_held));
+                }
+                was_held = true;
+                let since = view.end_before(Limit::NONE)?;
+                match ask.retry(member, failed, is_listener)? {
+                    Outcome::Answered(answer) => return Ok(answer),
+                    Outcome::Lost => lost_since = Some(since),
+                }
+            }
+        });
+        // After an error, the group gets the messages of a listener again.
+        if retried.is_ok() || is_listener {
+            deliveries.iter().for_each(Delivery::forget_error);
+            let mut messages = self.messages.lock();
+            keys.iter().for_each(|key| drop(messages.held.remove(key)));
+        }
+        self.around.note_finished();
+        retried.and_then(|was_held| view.sync_if_wanted().map(|()| was_held))
+    }
+
+    /// Takes those messages for done whose retry the last leader has appended.
+    fn find_retries(&self, since: u64, deliveries: &[Delivery], keys: &[MessageKey]) -> Result<()> {
+        let failed: Vec<_> =
+            deliveries.iter().map(|one| (one.id(), one.message().reconsume_times())).collect();
+        let found = self.around.view.look_up(since, Limit::NONE, |record| {
+            let is_it =
+                |(id, attempts): &(String, i32)| is_retry_of(record, self.group(), id, *attempts);
+            let key = failed.iter().position(is_it).and_then(|at| keys.get(at));
+            let mut messages = self.messages.lock();
+            if let Some((key, held)) = key.and_then(|key| messages.held.remove_entry(key)) {
+                messages.done.insert(key, held.receipt);
+            }
+        });
+        found.map(drop)
+    }
+
+    /// Ends a poll that waits in the leader.
+    pub(super) fn interrupt(&self) {
+        // Beside a stalled leader, the poll gives up by itself.
+        let _ = self.try_call(Limit::now(), |ask, member| ask.stop_polls(member).map(Some));
+    }
+
+    /// Whether a listener works on a message on another thread than this one.
+    pub(super) fn is_busy(&self) -> bool {
+        let here = std::thread::current().id();
+        self.is_listener && self.messages.lock().held.values().any(|held| held.thread != here)
+    }
+
+    /// Leaves the group. Other members get the unacknowledged messages.
+    pub(super) fn leave(&self) {
+        self.messages.lock().held.clear();
+        self.around.note_finished();
+        // A stalled leader finds the acknowledgements on the keepalive connection.
+        let _ = self.confirm_acknowledgements(Limit::now());
+        if self.left.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        self.mark.lock().take();
+        let member = (self.id, u64::MAX);
+        if self.election().ask_within(Limit::now()).leave(member).is_err() {
+            self.around.attachment.notify(Call::leave, &member);
+        }
+    }
+
+    fn is_usable(&self) -> bool {
+        self.check_store().is_ok()
+    }
+}
+
+/// Whole milliseconds. Less than one does not become 0.
+fn milliseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
+}
+
+impl Extendable for ClientConsumer {
+    fn extend(&self, receipt: &Receipt, time: Duration) -> bool {
+        let key = key_of(receipt);
+        let extended = self.call(Limit::NONE, |ask, member| {
+            let Some(receipt) = self.receipt(&key) else { return Ok(Some(false)) };
+            let extended = ask.extend(member, receipt, milliseconds(time))?;
+            if let (Some(true), Some(held)) = (extended, self.messages.lock().held.get_mut(&key)) {
+                held.until = self.election().clock.now().checked_add(time);
+            }
+            Ok(extended)
+        });
+        extended.unwrap_or(false)
+    }
+}
+
+impl Drop for ClientConsumer {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+impl Member for ClientConsumer {
+    fn group(&self) -> &str {
+        self.receiver.group()
+    }
+
+    fn assigned(&self) -> Vec<(String, i32)> {
+        self.call(Limit::NONE, |ask, member| ask.assigned(member)).unwrap_or_default()
+    }
+
+    fn poll(&self, max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>> {
+        let limit = Limit::after(timeout);
+        self.check_store()?;
+        while !self.is_at_end() {
+            let wait = limit.left().min(LONGEST_WAIT);
+            let receive = |ask: Asking<'_>, member| self.receive((ask, member), max_messages, wait);
+            match self.call(limit.asking_to_wait(wait), receive) {
+                Ok(found) if found.is_empty() && !limit.is_over() => {}
+                Err(error) if error.status() == Status::WaitTimeout && limit.is_over() => break,
+                Err(_) if self.is_at_end() => break,
+                other => return other,
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    fn poll_async(&self, max_messages: usize) -> Result<Polled> {
+        self.check_store()?;
+        let reader = &self.around.view.reader;
+        // Before the request, because a message may come after the answer.
+        let end = reader.max_offset();
+        let found = self.poll(max_messages, Duration::ZERO)?;
+        if !found.is_empty() {
+            return Ok(Polled::Messages(found));
+        }
+        if self.is_at_end() {
+            let what = if self.is_closed() { "consumer" } else { "store" };
+            return Err(Error::new(Status::StoreClosed, format!("the {what} was closed")));
+        }
+        let more = reader.wait_readable_async(end)?;
+        Ok(Polled::Nothing(ConsumerWait::new(vec![more], Some(Instant::now() + ASK_AGAIN))))
+    }
+
+    fn acknowledge(&self, delivery: &Delivery) -> bool {
+        let key = key_of(&delivery.receipt());
+        if !self.is_usable() {
+            return false;
+        }
+        if self.acknowledge_early(&key) {
+            self.around.note_finished();
+            return true;
+        }
+        // If the next leader does not grant the claim, the last one has stored the acknowledgement.
+        self.finish(&key, |ask, member, receipts| ask.acknowledge(member, receipts), true)
+    }
+
+    fn retry_later(&self, delivery: &Delivery) -> Result<bool> {
+        self.retry(std::slice::from_ref(delivery), false)
+    }
+
+    fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()> {
+        self.check_store()?;
+        self.retry(deliveries, true).map(drop)
+    }
+
+    fn give_back(&self, delivery: &Delivery) -> bool {
+        let key = key_of(&delivery.receipt());
+        self.finish(&key, |ask, member, receipts| ask.release(member, receipts), false)
+    }
+
+    fn commit(&self) -> Result<()> {
+        self.check_store()?;
+        self.confirm_acknowledgements(Limit::NONE)?;
+        self.election().ask().persist_offsets()
+    }
+
+    fn seek(&self, topic: &str, queue_id: i32, offset: QueueOffset) -> bool {
+        let moved = self.call(Limit::NONE, |ask, member| {
+            if self.confirm(ask, member)?.is_none() {
+                return Ok(None);
+            }
+            let moved = ask.seek(member, topic, queue_id, offset)?;
+            if moved == Some(true) {
+                let mut messages = self.messages.lock();
+                messages.held.retain(|key, _| (&*key.0, key.1) != (topic, queue_id));
+                if let Some(next) = &mut messages.next {
+                    next.insert((topic.to_owned(), queue_id), offset);
+                }
+            }
+            Ok(moved)
+        });
+        moved.unwrap_or(false)
+    }
+
+    fn close(&self) {
+        self.closed.store(true, Ordering::Release);
+        // In a forked child, the member belongs to the parent.
+        if self.election().session.check_open().is_ok() {
+            self.leave();
+        }
+    }
+
+    fn is_closed(&self) -> bool {
+        self.closed.load(Ordering::Acquire)
+    }
+
+    fn is_at_end(&self) -> bool {
+        self.is_closed() || self.around.is_ending.load(Ordering::SeqCst)
+    }
+
+    fn check_store(&self) -> Result<()> {
+        self.election().session.check_open()
+    }
+
+    fn stop_polls(&self) {
+        self.closed.store(true, Ordering::Release);
+        self.interrupt();
+    }
+}

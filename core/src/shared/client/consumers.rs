@@ -1,0 +1,85 @@
+//! The consumers that this process has in the groups of a shared store.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::consumer::{ClientConsumer, Surroundings};
+use crate::delivery::group::ConsumerOptions;
+use crate::runtime::error::Result;
+use crate::shared::transport::Limit;
+
+#[derive(Debug)]
+pub(crate) struct ClientConsumers {
+    surroundings: Arc<Surroundings>,
+    all: Mutex<Vec<Weak<ClientConsumer>>>,
+    has_had_any: AtomicBool,
+}
+
+impl ClientConsumers {
+    pub(crate) fn new(surroundings: Surroundings) -> Self {
+        let (all, has_had_any) = Default::default();
+        Self { surroundings: Arc::new(surroundings), all, has_had_any }
+    }
+
+    /// Adds a consumer to a group.
+    pub(crate) fn add(
+        &self,
+        group: &str,
+        options: ConsumerOptions,
+        is_listener: bool,
+    ) -> Result<Arc<ClientConsumer>> {
+        let consumer = ClientConsumer::new(&self.surroundings, group, options, is_listener);
+        let mut all = self.all.lock();
+        all.retain(|known| known.strong_count() > 0);
+        all.push(Arc::downgrade(&consumer));
+        drop(all);
+        consumer.join()?;
+        self.has_had_any.store(true, Ordering::Relaxed);
+        Ok(consumer)
+    }
+
+    pub(crate) fn has_had_any(&self) -> bool {
+        self.has_had_any.load(Ordering::Relaxed)
+    }
+
+    fn all(&self) -> Vec<Arc<ClientConsumer>> {
+        self.all.lock().iter().filter_map(Weak::upgrade).collect()
+    }
+
+    /// Lets all consumers join the present leader. Returns false if that must be tried again.
+    pub(super) fn join_again(&self) -> Result<bool> {
+        let joined: Vec<_> =
+            self.all().iter().map(|consumer| consumer.try_to_join_again()).collect();
+        joined.into_iter().try_fold(true, |all, one| Ok(all & one?))
+    }
+
+    /// Returns when the leader knows all acknowledgements of this process.
+    pub(crate) fn confirm_acknowledgements(&self, limit: Limit) -> Result<()> {
+        self.all().iter().try_for_each(|consumer| consumer.confirm_acknowledgements(limit))
+    }
+
+    /// Ends all polls, and waits until listeners are done, at most for `grace`.
+    pub(crate) fn finish(&self, grace: Duration) {
+        let Surroundings { is_ending, finished, .. } = &*self.surroundings;
+        let consumers = self.all();
+        if !is_ending.swap(true, Ordering::SeqCst) {
+            consumers.iter().for_each(|consumer| consumer.interrupt());
+        }
+        let deadline = Instant::now() + grace;
+        let mut seen = finished.get();
+        while !grace.is_zero() && consumers.iter().any(|consumer| consumer.is_busy()) {
+            if !finished.wait_past(seen, Some(deadline)) {
+                return tracing::warn!("the store closes although listeners are still at work");
+            }
+            seen = finished.get();
+        }
+    }
+
+    /// Lets all consumers leave their groups.
+    pub(crate) fn close(&self) {
+        self.all().iter().for_each(|consumer| consumer.leave());
+    }
+}

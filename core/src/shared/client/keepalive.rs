@@ -1,0 +1,93 @@
+//! The thread that keeps a process in its store, so that one leads while any has it open.
+//!
+//! In a client it waits for the end of the leader. Then it finds the next one or takes over, and
+//! lets the consumers join again before others get their messages. In the leader it looks after the
+//! socket, and resigns when the store needs another engine.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::attachment::Attachment;
+use super::consumers::ClientConsumers;
+use super::log_view::LogView;
+use crate::runtime::error::Result;
+use crate::runtime::service::{ServiceThread, Signal};
+use crate::shared::transport::Limit;
+
+/// How often the thread looks at the socket and at the files.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The first pause after a failure. It doubles up to [`LOOK_EVERY`].
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+
+pub(crate) struct Keepalive {
+    pub(crate) view: Arc<LogView>,
+    pub(crate) attachment: Arc<Attachment>,
+    pub(crate) consumers: Arc<ClientConsumers>,
+}
+
+impl Keepalive {
+    /// The process must be attached, or lead.
+    pub(crate) fn start(self) -> Result<ServiceThread> {
+        let signal = Arc::clone(&self.view.election.keepalive);
+        let on_panic = |message: String| tracing::error!(message, "watching the leader panicked");
+        ServiceThread::start("cairn-keepalive", signal, move |signal| self.run(signal), on_panic)
+    }
+
+    fn run(&self, signal: &Signal) {
+        let (mut pause, mut told) = (FIRST_PAUSE, None);
+        let mut has_joined = true;
+        while !signal.is_stopped() {
+            match self.step(signal, &mut has_joined) {
+                Ok(()) => (pause, told) = (FIRST_PAUSE, None),
+                Err(_) if self.view.election.session.check_open().is_err() => break,
+                Err(error) => {
+                    if told.replace(error.status()) != Some(error.status()) {
+                        tracing::warn!(%error, "this process cannot go on with its store yet");
+                    }
+                    signal.rest(pause);
+                    pause = LOOK_EVERY.min(pause * 2);
+                }
+            }
+        }
+        self.attachment.end();
+    }
+
+    /// Does what is due, or waits for a while. `has_joined` says whether the consumers have joined
+    /// the present leader.
+    fn step(&self, signal: &Signal, has_joined: &mut bool) -> Result<()> {
+        let election = &*self.view.election;
+        let (leader, link) = (election.leader(), self.attachment.link());
+        if leader.is_some_and(|leader| leader.service.must_resign()) {
+            *has_joined = false;
+            if let Err(error) = election.resign() {
+                tracing::warn!(%error, "another process, or a new opening, goes on with the store");
+            }
+            return Ok(());
+        }
+        if leader.is_none() && link.is_none() {
+            *has_joined = false;
+            election.connect_or_lead(Limit::NONE)?;
+            return self.attachment.attach(election, Limit::NONE).map(drop);
+        }
+        let joined = if *has_joined { Ok(true) } else { self.consumers.join_again() };
+        *has_joined = matches!(joined, Ok(true));
+        let timeout = if *has_joined { LOOK_EVERY } else { FIRST_PAUSE };
+        match link {
+            None => drop(signal.wait(Some(timeout))),
+            // Another thread can have taken over.
+            Some(link) if leader.is_some() || link.has_ended_after(timeout) => {
+                *has_joined = false;
+                self.attachment.end();
+                election.session.forget_leader();
+                return Ok(());
+            }
+            Some(_) => {}
+        }
+        // Otherwise a deleted file would keep its disk space.
+        self.view.reader.follower.look_at_files();
+        if let (Some(leader), Ok(path)) = (election.leader(), election.directory().path()) {
+            leader.keep_socket(&path)?;
+        }
+        joined.map(drop)
+    }
+}

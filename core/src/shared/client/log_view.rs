@@ -1,0 +1,228 @@
+//! The log as one process knows it: from its own view of the files, and from the leader's answers.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::backend::{Backend, Positions, Waiting};
+use crate::delivery::read::LeaderLog;
+use crate::files::codec::RecordView;
+use crate::log::commit_log::MessageView;
+use crate::options::FlushMode;
+use crate::readable::StoreReader;
+use crate::runtime::error::{Error, Result};
+use crate::shared::calls::Calls;
+use crate::shared::election::Election;
+use crate::shared::transport::Limit;
+use crate::types::offset::{AppendResult, PhysicalOffset};
+use crate::types::status::Status;
+
+/// How long a process waits for a record after the leader has named it.
+const RECORD_IS_SEEN_AFTER: Duration = Duration::from_secs(5);
+/// For how long a process goes by the end of the log in the last answer. If the leader goes, the
+/// process looks for its records from there on.
+const END_IS_KNOWN_FOR: Duration = Duration::from_millis(100);
+
+#[derive(Debug)]
+pub(crate) struct LogView {
+    pub(crate) election: Arc<Election>,
+    /// All reads of the program go through this, so that they outlast each leader.
+    pub(crate) reader: StoreReader,
+    /// The end of the log in the last answer, and when it came.
+    last_end: Mutex<Option<(u64, Instant)>>,
+    /// The highest positions in any answer.
+    end: AtomicU64,
+    durable: AtomicU64,
+    dispatched: AtomicU64,
+    /// The log goes on at least to this physical offset, which can be inside a record.
+    readable_to: AtomicU64,
+    /// The end of the last append of this process that returned without its sync.
+    appended: AtomicU64,
+    /// The last append that this process has sent, until it is known to be durable.
+    unsynced: Mutex<Option<AppendResult>>,
+}
+
+impl LogView {
+    pub(crate) fn new(election: &Arc<Election>, reader: StoreReader) -> Arc<Self> {
+        let (last_end, end, durable, dispatched, readable_to, appended, unsynced) =
+            Default::default();
+        let election = Arc::clone(election);
+        let view = Self {
+            election,
+            reader,
+            last_end,
+            end,
+            durable,
+            dispatched,
+            readable_to,
+            appended,
+            unsynced,
+        };
+        let view = Arc::new(view);
+        view.reader.follower.set_leader(Arc::downgrade(&view) as _);
+        view
+    }
+
+    /// Whether this process waits for the sync of what it appends.
+    pub(crate) fn is_sync(&self) -> bool {
+        self.election.options().flush_mode == FlushMode::Sync
+    }
+
+    pub(crate) fn note_end(&self, end: u64) {
+        *self.last_end.lock() = Some((end, Instant::now()));
+        self.end.fetch_max(end, Ordering::Relaxed);
+    }
+
+    /// Call this when the leader has named a record.
+    pub(crate) fn note_record(&self, offset: PhysicalOffset) {
+        self.readable_to.fetch_max(offset.get().saturating_add(1), Ordering::Relaxed);
+    }
+
+    fn note(&self, positions: Positions) -> Positions {
+        self.note_end(positions.end.get());
+        self.durable.fetch_max(positions.durable.get(), Ordering::Relaxed);
+        self.dispatched.store(positions.dispatched.get(), Ordering::Relaxed);
+        positions
+    }
+
+    /// Call this for an append whose sync this process has not seen.
+    pub(crate) fn note_unsynced(&self, last: AppendResult) {
+        let mut unsynced = self.unsynced.lock();
+        if unsynced.is_none_or(|known| known.physical_offset < last.physical_offset) {
+            *unsynced = Some(last);
+        }
+        if !self.is_sync() {
+            self.appended.fetch_max(last.end_offset().get(), Ordering::Relaxed);
+        }
+    }
+
+    /// The messages before this physical offset must be found by reads of this process, even if the
+    /// leader has a sync store.
+    pub(crate) fn appended(&self) -> u64 {
+        self.appended.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn unsynced(&self) -> Option<AppendResult> {
+        *self.unsynced.lock()
+    }
+
+    pub(crate) fn positions(&self, limit: Limit) -> Result<Positions> {
+        self.election.ask_within(limit).positions().map(|positions| self.note(positions))
+    }
+
+    /// How far the log is at least, without asking.
+    pub(crate) fn known_positions(&self) -> Positions {
+        let known = [&self.end, &self.durable, &self.dispatched];
+        let [end, durable, dispatched] =
+            known.map(|known| PhysicalOffset::new(known.load(Ordering::Relaxed)));
+        Positions { end, durable, dispatched }
+    }
+
+    /// A physical offset at or before the end of the log, from a moment ago.
+    pub(crate) fn end_before(&self, limit: Limit) -> Result<u64> {
+        let known = self.last_end.lock().filter(|(_, since)| since.elapsed() < END_IS_KNOWN_FOR);
+        known.map_or_else(|| Ok(self.positions(limit)?.end.get()), |(end, _)| Ok(end))
+    }
+
+    /// Syncs the log, and checks that it has these appends. If the sync of a leader fails, the next
+    /// one goes on with what is on the disk, and that may lack them.
+    pub(crate) fn flush_with(&self, appended: &[AppendResult], limit: Limit) -> Result<()> {
+        let unsynced = self.unsynced();
+        self.note(self.election.ask_within(limit).flush()?);
+        self.unsynced.lock().take_if(|last| Some(*last) == unsynced);
+        let mut suspects =
+            appended.iter().chain(&unsynced).filter(|_| self.election.has_seen_failover());
+        suspects.find(|one| !self.has(one)).map_or(Ok(()), |lost| {
+            let what = "the disk has lost the message before it was durable";
+            Err(Error::new(Status::Io, what).with_appended(*lost))
+        })
+    }
+
+    /// Call this after a call that appends. The leader may have an async store.
+    pub(crate) fn sync_if_wanted(&self) -> Result<()> {
+        let is_synced = self.election.service().is_some_and(|it| it.engine.writer.syncs_appends());
+        match self.is_sync() && !is_synced {
+            true => self.flush_with(&[], Limit::NONE),
+            false => Ok(()),
+        }
+    }
+
+    fn has(&self, appended: &AppendResult) -> bool {
+        let is_same = |message: MessageView| {
+            (message.queue_offset(), message.store_timestamp_ms())
+                == (appended.queue_offset, appended.store_timestamp_ms)
+        };
+        self.reader.read_at(appended.physical_offset).is_ok_and(is_same)
+            // Retention removes only what was durable.
+            || appended.physical_offset < self.reader.min_offset()
+    }
+
+    /// Reads a record that the leader has named.
+    pub(crate) fn read_named(&self, offset: PhysicalOffset) -> Result<MessageView> {
+        // The engine need not look for the end of the log.
+        let local =
+            self.election.service().map(|service| service.engine.readable().read_at(offset));
+        local.and_then(Result::ok).map_or_else(
+            || {
+                self.note_record(offset);
+                self.reader.wait_readable(offset, RECORD_IS_SEEN_AFTER)?;
+                self.reader.read_at(offset)
+            },
+            Ok,
+        )
+    }
+
+    /// Shows `visit` the records from a physical offset to the end of the log, and returns that end.
+    pub(crate) fn look_up(
+        &self,
+        since: u64,
+        limit: Limit,
+        mut visit: impl FnMut(&RecordView<'_>),
+    ) -> Result<u64> {
+        let end = self.positions(limit)?.end.get();
+        let unknown = |why: &dyn std::fmt::Display| {
+            let what = format!("the leader has gone, and the log does not tell what it did: {why}");
+            Error::new(Status::Io, what).at_offset(since)
+        };
+        if since >= end {
+            return Ok(end);
+        }
+        let mut scan = self.reader.scan(PhysicalOffset::new(since)).map_err(|why| unknown(&why))?;
+        while scan.offset().get() < end {
+            // The log can end with the blank that fills a file.
+            match scan.next().transpose().map_err(|why| unknown(&why))? {
+                Some(message) if message.physical_offset().get() < end => visit(&message.record()),
+                None if self.reader.max_offset().get() < end => {
+                    return Err(unknown(&"it is shorter"));
+                }
+                Some(_) | None => break,
+            }
+        }
+        Ok(end)
+    }
+}
+
+impl LeaderLog for LogView {
+    fn known_end(&self) -> u64 {
+        match self.election.service() {
+            Some(service) => service.engine.commit_log(),
+            None => self.end.load(Ordering::Relaxed).max(self.readable_to.load(Ordering::Relaxed)),
+        }
+    }
+
+    fn dispatched(&self) -> u64 {
+        match self.election.service() {
+            Some(service) => service.engine.positions().dispatched.get(),
+            None => self.dispatched.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Beside a stalled leader, reads go on with what is in the queues.
+    fn dispatch(&self) {
+        if let Ok(positions) = self.election.ask_within(Limit::now()).dispatch(self.appended()) {
+            self.note(positions);
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! What each process of a shared store has, also the leader, which is a client of itself.
+
+pub(super) mod attachment;
+pub(super) mod checker;
+pub(super) mod consumer;
+pub(super) mod consumers;
+pub(super) mod keepalive;
+pub(super) mod log_view;
+pub(super) mod sync_forwarder;

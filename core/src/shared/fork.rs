@@ -1,0 +1,78 @@
+//! A shared store that goes on in a child made by `fork`.
+
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use super::backend::{Shared, Sharing};
+use super::settings::OwnOptions;
+use crate::backend::Backend;
+use crate::files::clock::Clock;
+use crate::options::{Settings, StoreOptions};
+use crate::runtime::error::{OrFail, Result};
+use crate::runtime::paths;
+use crate::sys::HeldDirectory;
+
+/// A shared store as a process has opened it, and as its child has.
+pub(crate) struct SharedHandle {
+    shared: Arc<Shared>,
+    child: OnceLock<Box<Self>>,
+}
+
+impl SharedHandle {
+    pub(crate) fn open(
+        path: &Path,
+        options: &StoreOptions,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Sharing<Self>> {
+        options.validate()?;
+        let directory = HeldDirectory::new(paths::absolute(path)?);
+        let own = OwnOptions::new(options, options.named_settings());
+        Ok(Shared::open(directory, own, clock)?
+            .map(|shared| Self { shared, child: OnceLock::new() }))
+    }
+
+    /// The store as this process has it open. A child opens it at its first call, unless it was
+    /// closed. If that fails, the call fails with [`Status::Forked`](crate::Status::Forked).
+    #[inline]
+    pub(crate) fn of_this_process(&self) -> &Shared {
+        if self.shared.is_of_parent() { self.in_child() } else { &self.shared }
+    }
+
+    #[cold]
+    fn in_child(&self) -> &Shared {
+        if self.child.get().is_none() && !self.shared.readable().is_closed() {
+            match self.open_again().map(|child| self.child.set(Box::new(child))) {
+                Ok(Ok(())) => {}
+                // Another thread was quicker.
+                Ok(Err(second)) => drop(second.shared.close(Duration::ZERO)),
+                Err(error) => tracing::error!(%error, "a forked child cannot go on with a store"),
+            }
+        }
+        self.child.get().map_or(&self.shared, |child| child.of_this_process())
+    }
+
+    fn open_again(&self) -> Result<Self> {
+        let election = self.shared.election();
+        let directory = election.directory();
+        let directory = directory.for_child().or_fail("cannot open", directory.name())?;
+        // The settings may have changed since the parent named them.
+        let own = OwnOptions::new(election.options(), Settings::new());
+        let shared = Shared::open(directory, own, Arc::clone(&election.clock))??;
+        Ok(Self { shared, child: OnceLock::new() })
+    }
+
+    /// Like [`SharedHandle::of_this_process`], but does not open the store in a child.
+    pub(crate) fn last_opened(&self) -> &Shared {
+        self.child.get().map_or(&self.shared, |child| child.last_opened())
+    }
+}
+
+impl Drop for SharedHandle {
+    fn drop(&mut self) {
+        // The threads are in the parent, so this process cannot stop them.
+        if self.shared.is_of_parent() {
+            std::mem::forget(Arc::clone(&self.shared));
+        }
+    }
+}

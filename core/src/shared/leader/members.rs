@@ -1,0 +1,296 @@
+//! The consumers of all processes in the groups of the leader.
+//!
+//! 1. The engine has an ordinary member of the group for each consumer. The consumer gets receipts,
+//!    and reads the messages from its own view of the files.
+//! 2. A client's [keepalive](crate::shared::client::keepalive) connection ends when the client has
+//!    gone. Other members then get its unacknowledged messages. Without it, no consumer joins.
+//! 3. A client sends its acknowledgements on that connection, and waits for no answer. They arrive
+//!    also if it is killed. The next poll names them again, so that the leader knows them before it
+//!    looks for new messages.
+//! 4. After a failover, the consumers join again and claim their unacknowledged messages. Until all
+//!    that live have done that, nobody gets a message.
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::backend::Backend;
+use crate::delivery::group::{
+    ConsumerOptions, Delivery, LocalConsumer, Member, NextOffset, Receipt,
+};
+use crate::engine::Engine;
+use crate::files::lock::has_other_consumer;
+use crate::runtime::error::Result;
+use crate::runtime::watermark::Watermark;
+use crate::shared::transport::{Fields, Frame, Wire, structs};
+use crate::types::offset::QueueOffset;
+
+/// How long the consumers of the last leader have time to join. Usually they need some
+/// milliseconds, but the system may have stopped their process.
+const TIME_TO_JOIN: Duration = Duration::from_secs(5);
+/// How often a poll looks whether a consumer that it waits for has died.
+const LOOK_AGAIN: Duration = Duration::from_millis(10);
+
+/// The number of a consumer, and that of its last attempt to join. Its receipts are good only for
+/// the member that this attempt has made.
+pub(crate) type MemberEpoch = (u64, u64);
+
+/// What a consumer says when it joins.
+#[derive(Debug, Clone)]
+pub(crate) struct Joining {
+    pub(crate) session: u64,
+    pub(crate) process: u32,
+    pub(crate) group: String,
+    pub(crate) options: ConsumerOptions,
+    pub(crate) is_listener: bool,
+    /// The messages that it got from an earlier leader, and may still have.
+    pub(crate) claims: Vec<Receipt>,
+    /// With broadcasting, where it is in each queue. The leader does not save that.
+    pub(crate) next: Vec<NextOffset>,
+}
+
+structs! {
+    Joining { session, process, group, options, is_listener, claims, next }
+}
+
+/// New receipts for the claims that were granted, and the positions of a broadcasting consumer.
+pub(crate) type Joined = (Vec<Receipt>, Vec<NextOffset>);
+
+/// The members, by the number of their consumer.
+#[derive(Debug)]
+pub(crate) struct ClientMembers {
+    engine: Arc<Engine>,
+    store_path: PathBuf,
+    members: Mutex<HashMap<u64, ClientMember>>,
+    /// The session of this process, and that of each keepalive connection. `members` must be locked
+    /// before.
+    attached: Mutex<Vec<u64>>,
+    /// Until when consumers of the last leader are expected. `None` if all have joined.
+    expected_until: Mutex<Option<Instant>>,
+    /// Counts the consumers that have joined.
+    joins: Watermark,
+    is_ending: AtomicBool,
+}
+
+#[derive(Debug, Clone)]
+struct ClientMember {
+    session: u64,
+    epoch: u64,
+    member: Arc<LocalConsumer>,
+}
+
+impl ClientMembers {
+    /// `session` is that of this process.
+    pub(super) fn new(engine: &Arc<Engine>, session: u64) -> Self {
+        Self {
+            engine: Arc::clone(engine),
+            store_path: engine.readable().path().to_owned(),
+            members: Mutex::default(),
+            attached: Mutex::new(vec![session]),
+            expected_until: Mutex::new(Some(engine.writer.clock.now() + TIME_TO_JOIN)),
+            joins: Watermark::default(),
+            is_ending: AtomicBool::new(false),
+        }
+    }
+
+    fn are_others_expected(&self) -> bool {
+        let mut expected_until = self.expected_until.lock();
+        let Some(until) = *expected_until else { return false };
+        let mut joined: Vec<_> = self.members.lock().keys().copied().collect();
+        joined.sort_unstable();
+        let is_early = self.engine.writer.clock.now() < until;
+        let are_expected = is_early && has_other_consumer(&self.store_path, &joined);
+        if !are_expected {
+            *expected_until = None;
+        }
+        are_expected
+    }
+
+    /// Lets the consumers of a process join, until [`ClientMembers::detach`].
+    pub(super) fn attach(&self, session: u64) {
+        self.attached.lock().push(session);
+    }
+
+    /// Removes the consumers of a process that has gone.
+    pub(super) fn detach(&self, session: u64) {
+        if self.is_ending.load(Ordering::Acquire) {
+            return;
+        }
+        let gone: Vec<_> = {
+            let (mut members, mut attached) = (self.members.lock(), self.attached.lock());
+            // The process may have a new connection already.
+            if let Some(at) = attached.iter().position(|known| *known == session) {
+                attached.swap_remove(at);
+            }
+            members.extract_if(|_, one| one.session == session).collect()
+        };
+        gone.iter().for_each(|(_, one)| one.member.close());
+    }
+
+    /// Ends all polls, because the leader resigns. From now on, no process is taken for gone when
+    /// its connection ends. Otherwise a poll could still get the messages of that process.
+    pub(super) fn end_polls(&self) {
+        self.is_ending.store(true, Ordering::Release);
+        self.joins.close();
+        self.members.lock().values().for_each(|one| one.member.stop_polls());
+    }
+
+    /// Removes all members, after the last poll. Their consumers go on with the next leader.
+    pub(super) fn close(&self) {
+        let gone = std::mem::take(&mut *self.members.lock());
+        gone.values().for_each(|one| one.member.close());
+    }
+
+    fn find(&self, (id, epoch): MemberEpoch) -> Option<Arc<LocalConsumer>> {
+        let members = self.members.lock();
+        members.get(&id).filter(|one| one.epoch == epoch).map(|one| Arc::clone(&one.member))
+    }
+}
+
+/// The calls of consumers. They return `None` if the leader does not know the consumer in this
+/// epoch. It must then join.
+impl ClientMembers {
+    /// Returns `None` if the process is not attached, so that nothing would remove the member when
+    /// the process has gone.
+    pub(crate) fn join(&self, (id, epoch): MemberEpoch, asked: Joining) -> Result<Option<Joined>> {
+        let Joining { session, process, group, options, is_listener, claims, next } = asked;
+        if !self.attached.lock().contains(&session) {
+            return Ok(None);
+        }
+        // It may not have heard of an earlier attempt.
+        self.leave((id, epoch))?;
+        let member = Arc::new(self.engine.add_member(&group, options, process, is_listener)?);
+        let joined = (member.claim(claims), member.skip_to(next));
+        let mut members = self.members.lock();
+        let is_late = members.get(&id).is_some_and(|known| known.epoch > epoch);
+        let is_ending = self.is_ending.load(Ordering::Acquire);
+        if is_late || is_ending || !self.attached.lock().contains(&session) {
+            return Ok(None);
+        }
+        members.insert(id, ClientMember { session, epoch, member });
+        self.joins.advance(self.joins.get() + 1);
+        Ok(Some(joined))
+    }
+
+    /// First acknowledges `done`. Finds the messages before `appended`, which the process has
+    /// appended itself.
+    pub(crate) fn poll(
+        &self,
+        member: MemberEpoch,
+        done: Vec<Receipt>,
+        appended: u64,
+        (max_messages, wait_ms): (u64, u64),
+    ) -> Result<Option<Vec<Receipt>>> {
+        let Some(member) = self.find(member) else { return Ok(None) };
+        for receipt in &done {
+            member.acknowledge_at(receipt);
+        }
+        self.engine.sync_for_readers(appended)?;
+        let deadline = Instant::now() + Duration::from_millis(wait_ms.min(u32::MAX.into()));
+        let mut joins = self.joins.get();
+        while self.are_others_expected() {
+            let now = Instant::now();
+            if now >= deadline || member.is_closed() {
+                return Ok(Some(Vec::new()));
+            }
+            self.joins.wait_past(joins, Some(deadline.min(now + LOOK_AGAIN)));
+            joins = self.joins.get();
+        }
+        let max_messages = usize::try_from(max_messages).unwrap_or(usize::MAX);
+        let found =
+            member.poll(max_messages, deadline.saturating_duration_since(Instant::now()))?;
+        Ok(Some(found.iter().map(Delivery::receipt).collect()))
+    }
+
+    /// Returns whether the consumer still had the first message.
+    pub(crate) fn acknowledge(
+        &self,
+        member: MemberEpoch,
+        receipts: Vec<Receipt>,
+    ) -> Result<Option<bool>> {
+        Ok(self.find(member).map(|member| first(&receipts, |one| member.acknowledge_at(one))))
+    }
+
+    /// Like [`ClientMembers::acknowledge`], but the group gets the messages again at once.
+    pub(crate) fn release(
+        &self,
+        member: MemberEpoch,
+        receipts: Vec<Receipt>,
+    ) -> Result<Option<bool>> {
+        Ok(self.find(member).map(|member| first(&receipts, |one| member.release_at(one))))
+    }
+
+    /// Like [`ClientMembers::acknowledge`], for messages that failed, each with its error.
+    pub(crate) fn retry(
+        &self,
+        member: MemberEpoch,
+        failed: Vec<(Receipt, Option<String>)>,
+        is_listener: bool,
+    ) -> Result<Option<bool>> {
+        let Some(member) = self.find(member) else { return Ok(None) };
+        let mut deliveries = Vec::new();
+        for (receipt, error) in &failed {
+            // A retry is a copy of the message.
+            let message = self.engine.readable().read_at(receipt.physical_offset)?;
+            let delivery = Delivery::new(message, member.receiver(), receipt);
+            delivery.note_error(error.as_deref().unwrap_or_default());
+            deliveries.push(delivery);
+        }
+        let retried = match &*deliveries {
+            [one] if !is_listener => member.retry_later(one),
+            all => member.retry_all_later(all).map(|()| true),
+        };
+        self.engine.commit_log();
+        retried.map(Some)
+    }
+
+    /// Lets a message stay unacknowledged for so many milliseconds from now on.
+    pub(crate) fn extend(
+        &self,
+        member: MemberEpoch,
+        receipt: Receipt,
+        time_ms: u64,
+    ) -> Result<Option<bool>> {
+        let time = Duration::from_millis(time_ms);
+        Ok(self.find(member).map(|member| member.extend_at(&receipt, time)))
+    }
+
+    pub(crate) fn assigned(&self, member: MemberEpoch) -> Result<Option<Vec<(String, i32)>>> {
+        Ok(self.find(member).map(|member| member.assigned()))
+    }
+
+    pub(crate) fn seek(
+        &self,
+        member: MemberEpoch,
+        topic: &str,
+        queue_id: i32,
+        offset: QueueOffset,
+    ) -> Result<Option<bool>> {
+        Ok(self.find(member).map(|member| member.seek(topic, queue_id, offset)))
+    }
+
+    /// Ends the polls of a consumer that can still acknowledge its messages.
+    pub(crate) fn stop_polls(&self, member: MemberEpoch) -> Result<()> {
+        self.find(member).inspect(|member| member.stop_polls());
+        Ok(())
+    }
+
+    /// Removes the member of this epoch, or of an earlier one.
+    pub(crate) fn leave(&self, (id, epoch): MemberEpoch) -> Result<()> {
+        let mut members = self.members.lock();
+        let is_older = members.get(&id).is_some_and(|known| known.epoch <= epoch);
+        let gone = is_older.then(|| members.remove(&id)).flatten();
+        drop(members);
+        gone.inspect(|one| one.member.close());
+        Ok(())
+    }
+}
+
+/// Calls `finish` for all receipts, and returns its result for the first.
+fn first(receipts: &[Receipt], finish: impl Fn(&Receipt) -> bool) -> bool {
+    receipts.iter().map(finish).reduce(|first, _| first).unwrap_or(false)
+}

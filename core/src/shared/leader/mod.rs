@@ -1,0 +1,8 @@
+//! The process that has the lock of a shared store. It has the engine, and serves the others.
+
+pub(super) mod members;
+pub(super) mod service;
+mod serving;
+mod term;
+
+pub(super) use term::{Leader, NotLeading};

@@ -1,0 +1,203 @@
+//! What the leader does for the processes of the store, including itself.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::members::ClientMembers;
+use crate::backend::{Appending, Appends, Backend, Consuming, Positions, Scheduling, Waiting};
+use crate::delivery::delay::{DelayQuery, Recurrence};
+use crate::engine::Engine;
+use crate::log::writer::{Caller, Pending};
+use crate::options::Settings;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::Signal;
+use crate::shared::settings::{self, OwnOptions};
+use crate::shared::transport::{AnswerWhen, Appended, MessageBytes, Sender};
+use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
+use crate::types::stats::StoreStats;
+
+/// The number of waiting messages, and the time and the physical offset of the first ones.
+pub(crate) type DelayedOffsets = (u64, Vec<(i64, u64)>);
+
+#[derive(Debug)]
+pub(crate) struct Service {
+    pub(crate) engine: Arc<Engine>,
+    members: ClientMembers,
+    own: Arc<OwnOptions>,
+    /// The settings of the store.
+    stored: Mutex<Settings>,
+    /// Whether the engine has other options than the processes want.
+    is_outdated: AtomicBool,
+    has_resigned: AtomicBool,
+    /// Wakes the thread that makes the leader resign.
+    keepalive: Arc<Signal>,
+}
+
+impl Service {
+    /// `session` is that of this process.
+    pub(crate) fn new(
+        engine: Engine,
+        (own, stored): (Arc<OwnOptions>, Settings),
+        session: u64,
+        keepalive: Arc<Signal>,
+    ) -> Self {
+        let (engine, stored) = (Arc::new(engine), Mutex::new(stored));
+        let members = ClientMembers::new(&engine, session);
+        let (is_outdated, has_resigned) = Default::default();
+        Self { engine, members, own, stored, is_outdated, has_resigned, keepalive }
+    }
+
+    pub(crate) fn engine(&self) -> &Engine {
+        &self.engine
+    }
+
+    pub(crate) fn members(&self) -> &ClientMembers {
+        &self.members
+    }
+
+    pub(crate) fn service(&self) -> &Self {
+        self
+    }
+
+    pub(crate) fn has_resigned(&self) -> bool {
+        self.has_resigned.load(Ordering::SeqCst)
+    }
+
+    /// Returns false if it has resigned before.
+    pub(super) fn resign(&self) -> bool {
+        !self.has_resigned.swap(true, Ordering::SeqCst)
+    }
+
+    /// Whether the store needs another engine: for new settings, or to find out what is on the disk
+    /// after a failed write.
+    pub(crate) fn must_resign(&self) -> bool {
+        self.is_outdated.load(Ordering::Acquire) || self.engine.writer.fence.cause().is_some()
+    }
+
+    /// Fails after a failed write. A client then gets no answer, and asks the next leader.
+    pub(super) fn check_writes(&self) -> Result<()> {
+        self.engine.writer.fence.check().inspect_err(|_| self.keepalive.wakeup())
+    }
+
+    /// Takes over the settings that a client names. Returns false if the leader resigns for that.
+    pub(super) fn configure(
+        &self,
+        process: u32,
+        named: &Settings,
+        is_worker: bool,
+    ) -> Result<bool> {
+        let (mut stored, path) = (self.stored.lock(), self.engine.readable().path());
+        let merged = settings::merged(&stored, named);
+        if is_worker {
+            self.own.serve_workers();
+        }
+        let (wanted, used) = (self.own.of_leader(&merged)?, &self.engine.writer.options);
+        if merged != *stored {
+            settings::write(self.engine.writer.log.queue().disk(), path, &merged)?;
+            settings::log_changes(path, &stored, named, process);
+            *stored = merged;
+        }
+        if wanted.settings() != used.settings() || wanted.schedule_enable != used.schedule_enable {
+            self.is_outdated.store(true, Ordering::Release);
+            self.keepalive.wakeup();
+        }
+        Ok(!self.is_outdated.load(Ordering::Acquire))
+    }
+
+    /// Appends for a client, whose options decide how long that takes.
+    pub(crate) fn append(&self, appends: Appends<'_>, when: AnswerWhen) -> Appended {
+        let mut results = Vec::new();
+        let written = self.engine.write(appends, &mut results);
+        let safe = results.last().map_or(Ok(()), |last| self.make_safe(*last, when));
+        Appended { end: self.engine.positions().end.get(), results, error: written.and(safe).err() }
+    }
+
+    /// Waits until the log is as safe as a client wants, up to the end of this append.
+    pub(super) fn make_safe(&self, last: AppendResult, when: AnswerWhen) -> Result<()> {
+        let writer = &self.engine.writer;
+        match when {
+            AnswerWhen::Stored => {
+                // A private buffer of this process is not safe enough.
+                self.engine.commit_log();
+                writer.after_async_append()
+            }
+            AnswerWhen::Durable if writer.syncs_appends() => {
+                Pending::of_append(writer, last, Caller::WaitsHere).wait()
+            }
+            AnswerWhen::Durable => self.engine.flush(),
+        }
+    }
+}
+
+/// The calls that the engine has in another form.
+impl Service {
+    pub(crate) fn positions(&self) -> Result<Positions> {
+        Ok(self.engine.positions())
+    }
+
+    pub(crate) fn flush(&self) -> Result<Positions> {
+        self.engine.flush().and_then(|()| self.positions())
+    }
+
+    /// Brings all messages into their queues that may be there, and those before `appended`.
+    pub(crate) fn dispatch(&self, appended: u64) -> Result<Positions> {
+        self.engine.sync_for_readers(appended)?;
+        self.engine.dispatch().and_then(|()| self.positions())
+    }
+
+    pub(crate) fn wait_dispatched(&self, end: PhysicalOffset, wait_ms: u64) -> Result<bool> {
+        self.engine.wait_dispatched(end, Duration::from_millis(wait_ms))
+    }
+
+    pub(crate) fn dispatch_error(&self) -> Result<Option<Error>> {
+        Ok(self.engine.dispatch_error())
+    }
+
+    pub(crate) fn stats(&self) -> Result<StoreStats> {
+        Ok(self.engine.stats())
+    }
+
+    pub(crate) fn next_queue_offset(&self, topic: &str, queue_id: i32) -> Result<QueueOffset> {
+        Ok(self.engine.next_queue_offset(topic, queue_id))
+    }
+
+    pub(crate) fn min_offset(&self) -> Result<PhysicalOffset> {
+        Ok(self.engine.readable().min_offset())
+    }
+
+    pub(crate) fn has_group(&self, group: &str) -> Result<bool> {
+        Ok(self.engine.groups()?.iter().any(|known| known == group))
+    }
+
+    pub(crate) fn delays(
+        &self,
+        topic: Option<&str>,
+        key: Option<&str>,
+        limit: u64,
+    ) -> Result<DelayedOffsets> {
+        let limit = usize::try_from(limit).unwrap_or(usize::MAX);
+        let found = self.engine.delays(&DelayQuery { topic, key, limit })?;
+        let first = found.first.iter();
+        Ok((
+            found.count,
+            first.map(|one| (one.deliver_at_ms, one.message.physical_offset().get())).collect(),
+        ))
+    }
+
+    pub(crate) fn cancel(&self, sender: Sender, topic: &str, key: &str) -> Result<u64> {
+        self.engine.cancel_for(Some(&sender.value()), topic, key)
+    }
+
+    pub(crate) fn every(
+        &self,
+        schedule: &str,
+        key: &str,
+        message: MessageBytes,
+    ) -> Result<AppendResult> {
+        let recurrence = Recurrence::new(&schedule.into())?;
+        message.read(|message| self.engine.every(&recurrence, key, message))
+    }
+}

@@ -1,0 +1,187 @@
+//! A client's connection to the leader, for one request after the other.
+
+use std::io;
+
+use super::link::{Inbox, Link};
+use super::ring::Seat;
+use super::wire::{Fields, Frame, Wire};
+use crate::runtime::error::Result;
+
+/// The number of the request to send only appends on a connection from now on, which wait for their
+/// sync. Its answer is one byte, with the memory of the [ring](super::ring).
+pub(super) const GATHER: u8 = 4;
+
+/// What a connection is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Line {
+    Calls,
+    /// Appends that wait for their sync. The leader [gathers](super::gather) them.
+    Appends,
+}
+
+/// Its methods fail if it has ended. While the leader is silent, `goes_on` decides whether to wait.
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub(super) line: Line,
+    pub(super) link: Link,
+    pub(super) has_ended: bool,
+    inbox: Inbox,
+    /// Only for [`Line::Appends`], and only where processes can share memory.
+    seat: Option<Seat>,
+}
+
+impl Connection {
+    pub(super) fn new(link: Link) -> Self {
+        Self { line: Line::Calls, link, has_ended: false, inbox: Inbox::default(), seat: None }
+    }
+
+    /// Makes this a connection for [`Line::Appends`].
+    pub(super) fn turn_to_appends(&mut self, goes_on: impl Fn() -> bool) -> io::Result<()> {
+        let mut request = Frame::new();
+        request.put(&GATHER);
+        self.link.send(request.bytes(), &goes_on)?;
+        let (number, files) = self.link.receive_files(goes_on)?;
+        (self.line, self.seat) = (Line::Appends, Seat::new(number, &files));
+        Ok(())
+    }
+
+    /// Sends a request, and returns the answer.
+    pub(super) fn exchange<T: for<'a> Wire<'a>>(
+        &mut self,
+        request: &mut Frame,
+        goes_on: impl Fn() -> bool,
+    ) -> io::Result<Result<T>> {
+        let in_ring = match &self.seat {
+            Some(seat) if seat.ask(&self.link, request)? => seat.answer(&self.link, &goes_on)?,
+            _ => self.link.send(request.bytes(), &goes_on).map(|()| None)?,
+        };
+        let read = |answer: &[u8]| Fields(answer).take::<Result<T>>().and_then(|outcome| outcome);
+        if let Some(answer) = in_ring {
+            return Ok(read(&answer));
+        }
+        let answer = match self.link.receive(&mut self.inbox, goes_on) {
+            Ok(answer) => answer.map(read),
+            Err(_) => {
+                // After this, an answer is either here, or the leader learns that it was not taken.
+                self.link.close();
+                self.has_ended = true;
+                self.link.receive(&mut self.inbox, || false)?.map(read)
+            }
+        };
+        answer.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+    }
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use super::*;
+    use crate::runtime::error::Error;
+    use crate::shared::transport::gather::Gatherer;
+    use crate::shared::transport::{Appended, Gather};
+    use crate::sys::socket_pair;
+    use crate::types::status::Status;
+
+    /// Answers with an error that has the text of the request several times.
+    struct Echo;
+
+    impl Gather for Echo {
+        fn wait_for_turn(&self) {}
+
+        fn store(&mut self, mut request: Fields<'_>) -> Result<Appended> {
+            let (times, text): (u32, &str) = request.take()?;
+            request.end()?;
+            let error = Some(Error::new(Status::Io, text.repeat(times as usize)));
+            Ok(Appended { end: 0, results: Vec::new(), error })
+        }
+
+        fn sync(&mut self) -> Result<Option<Error>> {
+            Ok(None)
+        }
+    }
+
+    fn join(gatherer: &Gatherer) -> Connection {
+        let (own, other) = socket_pair().unwrap();
+        let mut connection = Connection::new(Link::to_client(own).unwrap());
+        let other = Link::to_client(other).unwrap();
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                let mut inbox = Inbox::default();
+                assert_eq!(other.receive(&mut inbox, || true).unwrap(), Some(&[GATHER][..]));
+                gatherer.take(other.into()).unwrap();
+            });
+            connection.turn_to_appends(|| true).unwrap();
+        });
+        connection
+    }
+
+    fn check_echo(connection: &mut Connection, bytes: usize, times: u32) {
+        let text: String = ('a'..='w').cycle().take(bytes).collect();
+        let mut request = Frame::new();
+        request.put(&(times, &*text));
+        let answer: Appended = connection.exchange(&mut request, || true).unwrap().unwrap();
+        let sent = Error::new(Status::Io, text.repeat(times as usize));
+        assert!(answer.error.unwrap().to_string() == sent.to_string(), "{times} times {bytes}");
+    }
+
+    #[test]
+    fn requests_and_answers_of_any_length_arrive_with_and_without_the_ring() {
+        let gatherer = Gatherer::start(Echo).unwrap();
+        let mut connection = join(&gatherer);
+        for _ in 0..2 {
+            // Around the length of a word, and around that of a slot.
+            for bytes in (1..20).chain(65_480..65_540) {
+                check_echo(&mut connection, bytes, 1);
+            }
+            check_echo(&mut connection, 100, 1000);
+            check_echo(&mut connection, 100_000, 0);
+            connection.seat = None;
+        }
+        drop(connection);
+        gatherer.stop();
+    }
+
+    #[test]
+    fn the_thread_ends_if_the_server_cannot_start() {
+        let gatherer = Gatherer::start(Echo).unwrap();
+        drop(join(&gatherer));
+        let (dropped, heard) = std::sync::mpsc::channel();
+        std::thread::spawn(move || {
+            drop(gatherer);
+            dropped.send(())
+        });
+        assert_eq!(heard.recv_timeout(crate::tests::PATIENCE), Ok(()));
+    }
+
+    #[test]
+    fn more_clients_than_bits_get_their_own_answers() {
+        let gatherer = Gatherer::start(Echo).unwrap();
+        std::thread::scope(|scope| {
+            for bytes in 1..=40 {
+                let mut connection = join(&gatherer);
+                assert!(connection.seat.is_some());
+                scope.spawn(move || {
+                    (1..200).for_each(|times| check_echo(&mut connection, bytes, times))
+                });
+            }
+        });
+        gatherer.stop();
+    }
+
+    #[test]
+    fn nonsense_in_the_ring_ends_only_its_own_connection() {
+        let gatherer = Gatherer::start(Echo).unwrap();
+        let mut good = join(&gatherer);
+        for length in [0, 3, 65_528, 65_529, u32::MAX] {
+            let mut bad = join(&gatherer);
+            // So that the gatherer sleeps, and nobody knows.
+            std::thread::sleep(std::time::Duration::from_millis(20));
+            bad.seat.as_ref().unwrap().scribble(length);
+            check_echo(&mut good, 10, 1);
+            assert_eq!(bad.link.receive(&mut bad.inbox, || true).unwrap(), None);
+            assert!(bad.exchange::<Appended>(&mut Frame::new(), || true).is_err());
+        }
+        drop(good);
+        gatherer.stop();
+    }
+}

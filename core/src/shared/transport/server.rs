@@ -1,0 +1,180 @@
+//! The leader's side: a thread for each connection answers the requests of a client, except for
+//! [appends that wait for their sync](super::gather).
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::sleep;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::connection::{GATHER, Line};
+use super::gather::{Gather, Gatherer, panicked};
+use super::greeting::Greeting;
+use super::link::{Inbox, Link};
+use super::wire::{Fields, Frame};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{ServiceThread, Signal};
+use crate::sys::StoreSocket;
+
+/// The pause after a connection could not be taken, for example because there are too many open
+/// files.
+const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
+
+/// The pause after a request without an answer. The next ones then come together, and the client
+/// does not have to wake the thread for each.
+const PAUSE_WITHOUT_ANSWER: Duration = Duration::from_millis(1);
+
+/// Answers the requests of one connection. It is dropped when the client has gone.
+pub(crate) trait Serve: Send {
+    /// Fails if the request is malformed.
+    fn answer(&mut self, request: Fields<'_>) -> Result<Reply>;
+    /// Undoes what a request has handed out, because the client did not take the answer.
+    fn take_back(&mut self, request: Fields<'_>, answer: Fields<'_>) -> Result<()>;
+}
+
+/// What the client gets for a request.
+pub(crate) enum Reply {
+    Answer(Frame),
+    Nothing,
+}
+
+type Connections = Mutex<Vec<(Arc<Link>, ServiceThread)>>;
+
+/// Takes the connections of clients, until it is stopped.
+pub(crate) struct Server {
+    listener: Mutex<Option<Listener>>,
+    shared: Arc<Served>,
+}
+
+/// The socket, and the thread that takes its connections.
+struct Listener {
+    socket: Arc<StoreSocket>,
+    thread: ServiceThread,
+}
+
+/// What all connections share.
+struct Served {
+    begin: Box<dyn Fn() -> Box<dyn Serve> + Send + Sync>,
+    ends: AtomicBool,
+    connections: Connections,
+    gatherer: Gatherer,
+}
+
+impl Server {
+    /// Calls `begin` for each new connection.
+    pub(crate) fn new(
+        gather: impl Gather + 'static,
+        begin: impl Fn() -> Box<dyn Serve> + Send + Sync + 'static,
+    ) -> Result<Self> {
+        let (begin, gatherer) = (Box::new(begin), Gatherer::start(gather)?);
+        let (ends, connections) = Default::default();
+        let shared = Arc::new(Served { begin, ends, connections, gatherer });
+        Ok(Self { listener: Mutex::default(), shared })
+    }
+
+    /// Takes the connections of a socket, in place of those of an earlier one.
+    pub(crate) fn listen(&self, socket: StoreSocket) -> Result<()> {
+        let socket = Arc::new(socket);
+        let (listening, shared) = (Arc::clone(&socket), Arc::clone(&self.shared));
+        let accept = move |signal: &Signal| {
+            while !signal.is_stopped() {
+                let link = listening.accept().and_then(Link::to_client);
+                let link = link.map_err(|source| Error::io("cannot connect", source));
+                if let Err(error) = link.and_then(|link| shared.add(link))
+                    && !signal.is_stopped()
+                {
+                    tracing::warn!(%error, "a process that shares the store cannot be served");
+                    signal.rest(PAUSE_AFTER_ERROR);
+                }
+            }
+        };
+        let thread = ServiceThread::start("cairn-accept", Arc::default(), accept, panicked)?;
+        *self.listener.lock() = Some(Listener { socket, thread });
+        Ok(())
+    }
+
+    /// Whether new clients cannot find the socket in the store's directory.
+    pub(crate) fn lacks_socket(&self, directory: &Path) -> bool {
+        self.listener.lock().as_ref().is_none_or(|it| it.socket.is_removed_from(directory))
+    }
+
+    /// Takes no more requests, and waits until those that have arrived are answered.
+    pub(crate) fn stop(&self) {
+        let Served { ends, connections, gatherer, .. } = &*self.shared;
+        ends.store(true, Ordering::Release);
+        self.listener.lock().take();
+        let connections = std::mem::take(&mut *connections.lock());
+        connections.iter().for_each(|(link, _)| link.close_requests());
+        connections.iter().for_each(|(_, thread)| thread.stop_and_join());
+        gatherer.stop();
+        connections.iter().for_each(|(link, _)| link.close());
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        self.thread.stop();
+        self.socket.close();
+        self.thread.stop_and_join();
+        self.socket.end_waiting();
+    }
+}
+
+impl Served {
+    /// Starts the thread of a new connection.
+    fn add(self: &Arc<Self>, link: Link) -> Result<()> {
+        let link = Arc::new(link);
+        let (own, shared) = (Arc::clone(&link), Arc::clone(self));
+        let body = move |_: &Signal| match shared.serve(&own, &mut *(shared.begin)()) {
+            Ok(Line::Appends) => {}
+            Ok(Line::Calls) => own.close(),
+            Err(error) => {
+                tracing::debug!(%error, "a connection of a shared store was ended");
+                own.close();
+            }
+        };
+        let thread = ServiceThread::start("cairn-client", Arc::default(), body, panicked)?;
+        let mut connections = self.connections.lock();
+        connections.retain(is_open);
+        connections.push((link, thread));
+        Ok(())
+    }
+
+    /// Answers requests until the connection ends, or until the gatherer takes it over.
+    fn serve(&self, link: &Arc<Link>, client: &mut dyn Serve) -> Result<Line> {
+        let send = |answer: &mut Frame| {
+            let sent = link.send(answer.bytes(), || !self.ends.load(Ordering::Acquire));
+            sent.map_err(|source| Error::io("the answer cannot be sent", source))
+        };
+        let (mut inbox, mut has_agreed) = (Inbox::default(), false);
+        // Without a request, the client has gone.
+        while let Ok(Some(request)) = link.receive(&mut inbox, || true) {
+            if !has_agreed {
+                let mut answer;
+                (answer, has_agreed) = Greeting::own().answer(Fields(request))?;
+                send(&mut answer)?;
+                if !has_agreed {
+                    break;
+                }
+            } else if request == [GATHER] {
+                let taken = self.gatherer.take(Arc::clone(link)).map(|()| Line::Appends);
+                return taken.map_err(|source| Error::io("appends cannot be gathered", source));
+            } else if let Reply::Answer(mut answer) = client.answer(Fields(request))? {
+                if let Err(error) = send(&mut answer) {
+                    client.take_back(Fields(request), Fields(answer.fields()))?;
+                    return Err(error);
+                }
+            } else if !inbox.has_frame() {
+                sleep(PAUSE_WITHOUT_ANSWER);
+            }
+        }
+        Ok(Line::Calls)
+    }
+}
+
+/// The thread of an ended connection has dropped its link.
+fn is_open((link, _): &(Arc<Link>, ServiceThread)) -> bool {
+    Arc::strong_count(link) > 1
+}

@@ -1,0 +1,196 @@
+//! The client's side: sends requests to the leader.
+
+use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::SystemTime;
+
+use parking_lot::Mutex;
+
+use super::appends::Sender;
+use super::connection::{Connection, Line};
+use super::greeting::Greeting;
+use super::link::Link;
+use super::patience::{Limit, Patience, Stalls};
+use super::wire::{Frame, Wire};
+use crate::files::lock::LockWait;
+use crate::log::flush::store_closed;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::progress::Callback;
+use crate::sys::{HeldDirectory, Origin};
+use crate::types::status::Status;
+
+/// A number that no other process uses. Children made by `fork` have the same random state, so
+/// their process ids count, too.
+pub(crate) fn new_id() -> u64 {
+    RandomState::new().hash_one((std::process::id(), SystemTime::now()))
+}
+
+/// Why a request has no answer.
+#[derive(Debug)]
+pub(crate) enum NoAnswer {
+    /// It was not sent, because no leader can be reached, for this reason.
+    Unreachable(Error),
+    /// It was not sent, because the leader has no protocol in common with this process.
+    Refused(Error),
+    /// The leader has gone. It may have done what was asked.
+    Lost,
+    /// The call has given up, because the leader is stalled. It may still do what was asked.
+    GivenUp(Error),
+}
+
+/// The answer to a request, if there is one.
+pub(crate) type Asked<T> = std::result::Result<T, NoAnswer>;
+
+/// A process that sends requests to the leader.
+#[derive(Debug)]
+pub(crate) struct Session {
+    pub(crate) stalls: Stalls,
+    id: u64,
+    next: AtomicU64,
+    /// Connections that no thread uses at the moment.
+    idle: Mutex<Vec<Connection>>,
+    closed: AtomicBool,
+    origin: Origin,
+}
+
+impl Session {
+    pub(crate) fn new(directory: HeldDirectory, program_goes_on: Callback<LockWait>) -> Self {
+        // 40 bits are enough, and make a short property.
+        let id = new_id() >> 24;
+        let (next, idle, closed) = (AtomicU64::new(1), Mutex::default(), AtomicBool::new(false));
+        let stalls = Stalls::new(directory, program_goes_on);
+        Self { stalls, id, next, idle, closed, origin: Origin::here() }
+    }
+
+    /// The number of this session. No other process has the same one.
+    pub(crate) fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Takes numbers for messages, and returns the mark of the first.
+    pub(crate) fn marks(&self, count: usize) -> Sender {
+        Sender { session: self.id, number: self.next.fetch_add(count as u64, Ordering::Relaxed) }
+    }
+
+    /// Begins a wait for the leader.
+    pub(crate) fn patience(&self, limit: Limit) -> Patience<'_> {
+        Patience::new(&self.stalls, limit)
+    }
+
+    /// Ends the session. Requests that were sent still get their answers.
+    pub(crate) fn close(&self) {
+        self.closed.store(true, Ordering::Release);
+        self.forget_leader();
+    }
+
+    /// Ends the connections that no thread uses, because their leader has gone.
+    pub(crate) fn forget_leader(&self) {
+        self.idle.lock().clear();
+    }
+
+    /// Whether this is a copy in a child made by `fork`. It must not be used: its connections and
+    /// locks belong to the parent.
+    pub(crate) fn is_of_parent(&self) -> bool {
+        self.origin.is_parent()
+    }
+
+    /// Fails if the session was closed, or belongs to the parent of this process.
+    pub(crate) fn check_open(&self) -> Result<()> {
+        if self.is_of_parent() {
+            let what = "a forked child cannot use what its parent has opened";
+            return Err(Error::new(Status::Forked, what));
+        }
+        if self.closed.load(Ordering::Acquire) { Err(store_closed()) } else { Ok(()) }
+    }
+
+    /// Makes sure that a leader answers.
+    pub(crate) fn connect(&self, limit: Limit) -> Asked<()> {
+        self.greet(limit).map(|connection| self.keep(connection))
+    }
+
+    fn greet(&self, limit: Limit) -> Asked<Connection> {
+        let directory = &self.stalls.directory;
+        let unreachable = |source| {
+            let error = Error::io("cannot connect to the leader of the store", source);
+            NoAnswer::Unreachable(error.at_path(directory.name()))
+        };
+        let link = directory.path().and_then(|path| Link::to_leader(&path));
+        let mut connection = Connection::new(link.map_err(unreachable)?);
+        let (own, patience) =
+            (Greeting::own(), self.patience(limit.asking_to_wait(Default::default())));
+        let answer = match self.exchange(&mut connection, &mut own.request(), &patience) {
+            Err(NoAnswer::Lost) => Err(unreachable(std::io::ErrorKind::ConnectionReset.into())),
+            answer => answer,
+        };
+        let agreed = own.check(answer?, || patience.leader());
+        agreed
+            .map(|()| connection)
+            .map_err(|error| NoAnswer::Refused(error.at_path(directory.name())))
+    }
+
+    /// Keeps a connection for the next request.
+    fn keep(&self, connection: Connection) {
+        let mut idle = self.idle.lock();
+        if !connection.has_ended && !self.closed.load(Ordering::Acquire) {
+            idle.push(connection);
+        }
+    }
+
+    /// Takes a connection that no thread uses, or opens one.
+    fn take(&self, line: Line, limit: Limit) -> Asked<Connection> {
+        let mut idle = self.idle.lock();
+        if let Some(at) = idle.iter().rposition(|connection| connection.line == line) {
+            return Ok(idle.swap_remove(at));
+        }
+        drop(idle);
+        let (mut connection, patience) = (self.greet(limit)?, self.patience(limit));
+        if line == Line::Appends {
+            patience.wait_for(connection.link.process());
+            let gathered = connection.turn_to_appends(|| patience.goes_on());
+            gathered.map_err(|_| self.no_answer(&patience))?;
+        }
+        Ok(connection)
+    }
+
+    /// Sends a request, and waits for the answer.
+    pub(crate) fn ask<T: for<'a> Wire<'a>>(
+        &self,
+        line: Line,
+        request: &mut Frame,
+        limit: Limit,
+    ) -> Asked<Result<T>> {
+        let mut connection = self.take(line, limit)?;
+        let answer = self.exchange(&mut connection, request, &self.patience(limit))?;
+        self.keep(connection);
+        Ok(answer)
+    }
+
+    /// Like [`Session::ask`], on a new connection that the caller keeps.
+    pub(crate) fn ask_and_stay<T: for<'a> Wire<'a>>(
+        &self,
+        request: &mut Frame,
+        limit: Limit,
+    ) -> Asked<Result<(T, Link)>> {
+        let mut connection = self.greet(limit)?;
+        let answer = self.exchange(&mut connection, request, &self.patience(limit))?;
+        Ok(answer.map(|answer| (answer, connection.link)))
+    }
+
+    fn exchange<T: for<'a> Wire<'a>>(
+        &self,
+        connection: &mut Connection,
+        request: &mut Frame,
+        patience: &Patience<'_>,
+    ) -> Asked<Result<T>> {
+        patience.wait_for(connection.link.process());
+        let answer = connection.exchange(request, || patience.goes_on());
+        answer.inspect(|_| self.stalls.end()).map_err(|_| self.no_answer(patience))
+    }
+
+    fn no_answer(&self, patience: &Patience<'_>) -> NoAnswer {
+        patience.error().map(NoAnswer::GivenUp).unwrap_or_else(|| {
+            self.forget_leader();
+            NoAnswer::Lost
+        })
+    }
+}

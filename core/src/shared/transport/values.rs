@@ -1,0 +1,56 @@
+//! The arguments and results of calls, in frames.
+
+use super::wire::{Fields, Frame, Wire, choices, structs};
+use crate::backend::Positions;
+use crate::delivery::filter::Filter;
+use crate::delivery::group::{ConsumerOptions, GroupProgress, Receipt};
+use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
+use crate::retention::RemovedFiles;
+use crate::runtime::error::Result;
+use crate::types::offset::AppendResult;
+use crate::types::stats::{StoreStats, TopicStats};
+
+structs! {
+    AppendResult {
+        physical_offset, size_bytes, queue_offset, queue_id, message_count, store_timestamp_ms,
+        store_host, is_repeated,
+    }
+    CountedCheck { message, half, times }
+    GroupProgress { topic, queue_id, committed, min_offset, max_offset }
+    Positions { end, durable, dispatched }
+    Receipt { topic, queue_id, offset, queue_index, epoch, tries, physical_offset }
+    RemovedFiles { files, bytes }
+    StoreStats {
+        messages, bytes, refused, syncs, append_latency_counts, append_latency_max_ms,
+        delayed_delivered, delayed_undeliverable, expired, topics,
+    }
+    TopicStats { topic, messages, bytes }
+}
+
+choices! {
+    TransactionAnswer { Commit, Rollback, Unknown }
+}
+
+impl Wire<'_> for ConsumerOptions {
+    fn put(&self, frame: &mut Frame) {
+        let subscriptions = self.subscriptions.iter();
+        let filters: Vec<_> =
+            subscriptions.map(|(topic, filter)| (topic.clone(), filter.identity())).collect();
+        frame.put(&filters);
+        // A leader of an earlier version refuses only the new options that are used.
+        let (mut texts, defaults) = (self.texts(), Self::default().texts());
+        texts.retain(|text| !defaults.contains(text));
+        frame.put(&texts.iter().map(|(name, text)| (*name, &**text)).collect::<Vec<_>>());
+    }
+
+    fn take(fields: &mut Fields<'_>) -> Result<Self> {
+        let mut options = Self::default();
+        for (topic, filter) in fields.take::<Vec<(String, String)>>()? {
+            options.subscriptions.insert(topic, Filter::with_identity(&filter)?);
+        }
+        for (name, text) in fields.take::<Vec<(&str, &str)>>()? {
+            options.set(name, text)?;
+        }
+        Ok(options)
+    }
+}

@@ -1,0 +1,164 @@
+//! The store behind a handle of C or Java.
+
+use std::ops::Deref;
+use std::time::Duration;
+
+use super::Store;
+use crate::delivery::delay::{DelayQuery, DelayedMessages};
+use crate::delivery::filter::Filter;
+use crate::delivery::read::Tail;
+use crate::log::commit_log::{MessageView, Scan, check_topic};
+use crate::readable::{ReadableStore, StoreReader};
+use crate::replication::ReplicationStatus;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::metrics::Metrics;
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
+
+/// A store that is open for appending and reading, or for reading only.
+#[doc(hidden)]
+#[derive(Debug)]
+pub enum StoreHandle {
+    /// Open for appending and reading.
+    Store(Store),
+    /// Open for reading only.
+    Reader(StoreReader),
+}
+
+impl Deref for StoreHandle {
+    type Target = ReadableStore;
+
+    fn deref(&self) -> &ReadableStore {
+        match self {
+            Self::Store(store) => store,
+            Self::Reader(reader) => reader,
+        }
+    }
+}
+
+/// A queue or a whole topic that C or Java follows.
+#[doc(hidden)]
+#[derive(Debug)]
+pub enum Following {
+    /// A queue, with queue offsets.
+    Queue(Tail),
+    /// All queues of a topic, with physical offsets.
+    Topic(Scan),
+}
+
+impl Following {
+    /// The offset after the last returned message.
+    #[must_use]
+    pub fn offset(&self) -> i64 {
+        match self {
+            Self::Queue(tail) => tail.offset().to_i64(),
+            Self::Topic(scan) => scan.offset().to_i64(),
+        }
+    }
+
+    /// Waits for a message, and also takes those after it that are there already, up to `most`.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Tail::next_timeout`] and [`Scan::next_timeout`].
+    pub fn take(&mut self, most: usize, timeout: Duration) -> Result<Vec<MessageView>> {
+        let first = match self {
+            Self::Queue(tail) => tail.next_timeout(timeout)?,
+            Self::Topic(scan) => scan.next_timeout(timeout)?,
+        };
+        let mut messages: Vec<_> = first.into_iter().collect();
+        while !messages.is_empty() && messages.len() < most {
+            let next = match self {
+                Self::Queue(tail) => tail.next(),
+                Self::Topic(scan) => scan.next(),
+            };
+            match next {
+                Some(Ok(message)) => messages.push(message),
+                // After an error the position is the same, so the next call returns the error.
+                Some(Err(_)) | None => break,
+            }
+        }
+        Ok(messages)
+    }
+}
+
+impl StoreHandle {
+    /// Follows all queues of a topic, from a physical offset on. 0 is the oldest message.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`]: there can be
+    ///   no such topic.
+    /// - Those of [`ReadableStore::scan`].
+    pub fn follow(&self, topic: &str, from: PhysicalOffset, filter: Filter) -> Result<Following> {
+        check_topic(topic)?;
+        Ok(Following::Topic(self.scan_from(from)?.select(Some(topic), filter)))
+    }
+
+    /// The store, for a call that only a writer has.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::ReadOnly`]: the store is open for reading only.
+    pub fn writer(&self) -> Result<&Store> {
+        match self {
+            Self::Store(store) => Ok(store),
+            Self::Reader(_) => {
+                Err(Error::new(Status::ReadOnly, "the store is open for reading only"))
+            }
+        }
+    }
+
+    /// What the process measures that has the store open; see [`Store::metrics`]. `None` if this is
+    /// a reader and there is no such process.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`StoreReader::metrics`].
+    pub fn metrics(&self) -> Result<Option<Metrics>> {
+        match self {
+            Self::Store(store) => Ok(Some(store.metrics())),
+            Self::Reader(reader) => reader.metrics(),
+        }
+    }
+
+    /// The messages that wait for their time; see [`Store::delays`].
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::delays`] and [`StoreReader::delays`].
+    pub fn delays(&self, query: &DelayQuery<'_>) -> Result<DelayedMessages> {
+        match self {
+            Self::Store(store) => store.delays(query),
+            Self::Reader(reader) => reader.delays(query),
+        }
+    }
+
+    /// How far copies of the store are; see [`Store::replication_status`]. `None` if this is a
+    /// reader and no process shows it.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`StoreReader::replication_status`].
+    pub fn replication_status(&self) -> Result<Option<ReplicationStatus>> {
+        match self {
+            Self::Store(store) => Ok(Some(store.replication_status())),
+            Self::Reader(reader) => reader.replication_status(),
+        }
+    }
+
+    /// Closes it.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::close`].
+    pub fn close(&self) -> Result<()> {
+        match self {
+            Self::Store(store) => store.close(),
+            Self::Reader(reader) => {
+                reader.close();
+                Ok(())
+            }
+        }
+    }
+}

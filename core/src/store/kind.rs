@@ -1,0 +1,96 @@
+//! The kinds of store. This is the one place that chooses a backend.
+
+use std::sync::Arc;
+
+use crate::backend::{Appends, Backend};
+use crate::engine::Engine;
+use crate::log::flush::CompletionSink;
+use crate::log::writer::{Caller, Pending, Writer};
+use crate::runtime::error::{Error, Result};
+use crate::shared::SharedHandle;
+use crate::types::message::Message;
+use crate::types::offset::AppendResult;
+use crate::types::status::Status;
+
+#[derive(Clone)]
+pub(super) enum Kind {
+    /// Only this process has the store open for writing.
+    Exclusive(Arc<Engine>),
+    Shared(Arc<SharedHandle>),
+}
+
+impl Kind {
+    #[inline]
+    pub(super) fn backend(&self) -> &dyn Backend {
+        match self {
+            Self::Exclusive(engine) => &**engine,
+            Self::Shared(handle) => handle.of_this_process(),
+        }
+    }
+
+    /// Appends one message: with `direct` if this process has the log, and else with `forwarded`.
+    /// A call through the backend would take a good part of the time of such an append.
+    #[inline(always)]
+    fn directly<T>(
+        &self,
+        direct: impl FnOnce(&Writer) -> Result<T>,
+        forwarded: impl FnOnce() -> Result<T>,
+    ) -> Result<T> {
+        match self {
+            Self::Exclusive(engine) => direct(&engine.writer),
+            Self::Shared(handle) => handle.of_this_process().directly(direct, forwarded),
+        }
+    }
+
+    #[inline(always)]
+    pub(super) fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
+        self.directly(|writer| writer.append(message), || self.append_one(Appends::one(message)))
+    }
+
+    #[inline(always)]
+    pub(super) fn begin_append(
+        &self,
+        message: &Message<'_>,
+        caller: Caller,
+    ) -> Result<(AppendResult, Pending)> {
+        self.directly(
+            |writer| writer.begin_append(message),
+            || self.begin_one(Appends::one(message), caller),
+        )
+    }
+
+    #[inline(always)]
+    pub(super) fn submit(
+        &self,
+        message: &Message<'_>,
+        sink: &Arc<dyn CompletionSink>,
+        token: u64,
+    ) -> Result<AppendResult> {
+        self.directly(
+            |writer| writer.append_to_sink(message, sink, token),
+            || self.backend().submit(message, sink, token),
+        )
+    }
+
+    /// Appends one message or one batch, and waits until it is acknowledged.
+    pub(super) fn append_one(&self, appends: Appends<'_>) -> Result<AppendResult> {
+        let (placed, pending) = self.begin_one(appends, Caller::WaitsHere)?;
+        pending.wait().map(|()| placed)
+    }
+
+    /// Appends one message or one batch, and leaves it to the caller to wait.
+    pub(super) fn begin_one(
+        &self,
+        appends: Appends<'_>,
+        caller: Caller,
+    ) -> Result<(AppendResult, Pending)> {
+        let mut results = Vec::with_capacity(1);
+        let (pending, appended) = self.backend().append(appends, caller, &mut results);
+        match (appended, results.pop()) {
+            (Ok(()), Some(placed)) => Ok((placed, pending)),
+            (Ok(()), None) => Err(Error::new(Status::Internal, "an append has no result")),
+            (Err(error), Some(placed)) => Err(error.with_appended(placed)),
+            (Err(error), None) => Err(error),
+        }
+    }
+}
