@@ -53,6 +53,7 @@ impl Pair {
         self.persisted = self.collect_offsets();
         for group in &mut self.groups {
             group.persisted = group.finished(&self.model.records);
+            group.persisted_failed = group.failed();
         }
     }
 
@@ -106,7 +107,7 @@ impl Pair {
         if group.members.is_empty() {
             let queues = group.queues.iter();
             let left = queues.map(|(queue, at)| (queue.clone(), at.committed..u64::MAX));
-            group.go_on_from(left.collect(), finished);
+            group.go_on_from(left.collect(), finished, group.failed());
         }
     }
 
@@ -124,7 +125,7 @@ impl Pair {
             begins.extend(own.map(|((_, queue), offset)| (queue, *offset)));
             let left = begins.into_iter();
             let left = left.map(|(queue, next)| (queue.clone(), next..self.model.next(queue)));
-            group.go_on_from(left.collect(), finished);
+            group.go_on_from(left.collect(), finished, group.persisted_failed.clone());
         }
     }
 

@@ -43,7 +43,13 @@ pub(crate) struct GroupModel {
     pub(crate) queues: BTreeMap<QueueName, Progress>,
     /// What [`GroupModel::finished`] returned when the store last wrote the offsets.
     pub(crate) persisted: BTreeMap<QueueName, BTreeSet<u64>>,
+    /// What [`GroupModel::failed`] returned at that time.
+    pub(crate) persisted_failed: Failed,
 }
+
+/// The messages of each orderly queue that have failed and are not done.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Failed(BTreeMap<QueueName, BTreeMap<u64, Open>>);
 
 pub(crate) struct Member {
     pub(crate) id: u64,
@@ -88,6 +94,7 @@ impl GroupModel {
             begun: BTreeSet::new(),
             queues: BTreeMap::new(),
             persisted: BTreeMap::new(),
+            persisted_failed: Failed::default(),
         }
     }
 
@@ -162,18 +169,32 @@ impl GroupModel {
         finished
     }
 
+    /// The failed attempts that the group keeps when it has no members.
+    pub(crate) fn failed(&self) -> Failed {
+        let of = |at: &Progress| {
+            let failed = at.open.iter().filter(|(_, open)| open.tries > 0);
+            failed
+                .map(|(last, open)| (*last, Open { holder: None, is_late: false, ..*open }))
+                .collect()
+        };
+        Failed(self.queues.iter().map(|(queue, at)| (queue.clone(), of(at))).collect())
+    }
+
     /// Goes on from offsets, as the store does when the last member has left. Each is the range
     /// from there to the end of the queue. The group may skip the messages there that are finished.
     pub(crate) fn go_on_from(
         &mut self,
         offsets: BTreeMap<QueueName, Range<u64>>,
         mut finished: BTreeMap<QueueName, BTreeSet<u64>>,
+        mut failed: Failed,
     ) {
         self.waited_for.clear();
         let progress = |(queue, left): (QueueName, Range<u64>)| {
             let mut progress = Progress::at(left.start, 0);
             progress.unwanted = finished.remove(&queue).unwrap_or_default();
             progress.unwanted.retain(|message| left.contains(message));
+            progress.open = failed.0.remove(&queue).unwrap_or_default();
+            progress.open.retain(|message, _| left.contains(message));
             (queue, progress)
         };
         self.queues = offsets.into_iter().map(progress).collect();
@@ -251,7 +272,7 @@ pub(crate) struct Progress {
     pub(crate) epoch: u32,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct Open {
     start: u64,
     holder: Option<u64>,
@@ -348,8 +369,9 @@ impl Progress {
     }
 
     /// The program stores an offset. The group goes back to it, or skips messages that are not in
-    /// hand.
+    /// hand. It forgets all failed attempts.
     pub(crate) fn store(&mut self, offset: u64) {
+        self.open.values_mut().for_each(|open| open.tries = 0);
         if offset < self.committed {
             *self = Self::at(offset, self.epoch + 1);
         } else {
