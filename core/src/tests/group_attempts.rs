@@ -82,7 +82,7 @@ fn each_message_of_a_batch_keeps_its_count() {
     let store = scene.open().unwrap();
     fill(&store, 40);
     let consumer = join(&store);
-    for count in [2, 30] {
+    for count in [30, 2] {
         consumer.retry_all_later(&consumer.poll(count, PATIENCE).unwrap()).unwrap();
     }
     assert!(consumer.acknowledge(&next(&consumer)));

@@ -17,6 +17,7 @@ mod following;
 mod foreign_files;
 mod group_attempts;
 mod group_commit;
+mod group_stalls;
 mod group_timeouts;
 mod groups;
 mod impossible;

@@ -141,7 +141,7 @@ impl Pair {
         }
         let which = which % group.members.len();
         let found = group.members[which].consumer.poll(most, NO_TIME).unwrap();
-        self.check_assignment(number);
+        self.check_assignment(number, which);
         if found.is_empty() {
             self.check_nothing_for(number, which);
         } else {
@@ -214,11 +214,16 @@ impl Pair {
     }
 
     /// Checks that members with the same subscription divide the queues among them. Their numbers
-    /// of queues differ by at most one.
-    fn check_assignment(&self, number: usize) {
+    /// of queues differ by at most one. If the group times out, all members are stalled except the
+    /// one that has just polled.
+    fn check_assignment(&self, number: usize, polled: usize) {
         let group = &self.groups[number];
         let mut by_subscription: BTreeMap<usize, Vec<Vec<QueueName>>> = BTreeMap::new();
-        for member in &group.members {
+        for (which, member) in group.members.iter().enumerate() {
+            if group.times_out && which != polled {
+                assert_eq!(member.consumer.assigned(), [], "it is stalled");
+                continue;
+            }
             let assigned = by_subscription.entry(member.subscription).or_default();
             assigned.push(member.consumer.assigned());
         }
@@ -359,8 +364,9 @@ impl Pair {
         let end = self.model.next(&name);
         assert!(!seek(end + 1), "there is nothing");
         let offset = at as u64 % (end + 1);
-        let is_assigned = consumer.assigned().contains(&name);
-        assert_eq!(seek(offset), is_assigned);
+        // A stalled member gets its queues back when it seeks.
+        let (has_moved, is_assigned) = (seek(offset), consumer.assigned().contains(&name));
+        assert_eq!(has_moved, is_assigned);
         if is_assigned {
             let progress = group.queues.entry(name).or_default();
             *progress = Progress::at(offset, progress.epoch + 1);

@@ -234,7 +234,7 @@ impl Groups {
         if keeps_offsets && state.is_empty() && self.offsets.is_mixed(name) {
             state.expect_others(wants.topics.keys(), reading.clock.now());
         }
-        let member = state.join(wants);
+        let member = state.join(wants, reading.clock.now());
         let without_queue = state.topics_without_queue(member);
         drop(state);
         active.insert(group.key(), Arc::clone(&group));

@@ -1,7 +1,7 @@
 //! A member of a group in the process that writes to the store.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use super::consumer::Member;
@@ -9,7 +9,7 @@ use super::delivery::{Delivery, Extendable, Receipt, Receiver};
 use super::groups::Groups;
 use super::membership::{Membership, PAUSE_AFTER_ERROR};
 use super::options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
-use super::state::{Joining, Next};
+use super::state::{Awaited, Joining, Next};
 use super::wake::{ConsumerWait, Polled};
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::filter::Filter;
@@ -75,6 +75,7 @@ impl LocalConsumer {
             max_in_flight: options.max_in_flight,
             max_per_second: options.max_per_second,
             consume_timeout: has_timeout.then_some(timeout),
+            stall_timeout: (!timeout.is_zero()).then_some(timeout),
             is_listener,
             process,
         };
@@ -147,7 +148,7 @@ impl LocalConsumer {
             return false;
         }
         let id = self.member.id;
-        let mut state = self.member.group.state.lock();
+        let mut state = self.member.lock_as_active();
         let (is_done, frees) =
             state.finish(id, place, |position| position.finish(id, offset, epoch));
         self.member.unlock(state);
@@ -181,7 +182,7 @@ impl LocalConsumer {
 
     fn release(&self, queue_index: usize, offset: u64, epoch: u32) -> bool {
         let id = self.member.id;
-        let mut state = self.member.group.state.lock();
+        let mut state = self.member.lock_as_active();
         let was_held = state.change(queue_index, |position| {
             let is_held = position.holds(id, offset, epoch);
             match self.options.order {
@@ -201,7 +202,8 @@ impl LocalConsumer {
             let mut pause = timeout;
             while signal.wait(Some(pause)) != Wake::Stopped {
                 pause = match member.send_back_overdue() {
-                    Ok(next) => next.unwrap_or(timeout),
+                    // A message that the listener gets during the pause is due after `timeout`.
+                    Ok(next) => next.map_or(timeout, |next| next.min(timeout)),
                     Err(error) if error.status() == Status::StoreClosed => return,
                     Err(error) => {
                         let group = &*member.group.name;
@@ -227,8 +229,7 @@ impl LocalConsumer {
         let mut failure = None;
         loop {
             let mut is_busy = false;
-            let round = group.state.lock().round(id, now);
-            for step in round {
+            for step in self.member.round(now) {
                 let next = group.state.lock().next_turn(id, step, self.member.now());
                 match next {
                     Next::Turn(turn) => match self.member.read(turn, max_messages) {
@@ -257,6 +258,7 @@ impl LocalConsumer {
             let dropped: Vec<_> = deliveries.iter().map(|one| self.acknowledge(one)).collect();
             return Ok(dropped.first() == Some(&true));
         }
+        drop(self.member.lock_as_active());
         if self.options.order == ConsumeOrder::Orderly {
             return self.retry_in_order(deliveries);
         }
@@ -312,19 +314,26 @@ impl LocalConsumer {
         let (group, queues) = (&self.member.group, &self.member.reading.queues);
         let next = |mark: Arc<Watermark>| {
             let end = mark.get() + 1;
-            WaitFuture::new(mark, end)
+            (mark, end)
         };
+        let wait = |(mark, end): &(Arc<Watermark>, u64)| WaitFuture::new(Arc::clone(mark), *end);
         let topics = self.options.subscriptions.keys();
-        let mut waits: Vec<_> = topics.map(|topic| next(queues.count_of(topic))).collect();
+        let mut marks: Vec<_> = topics.map(|topic| next(queues.count_of(topic))).collect();
         self.find_queues();
-        let state = group.state.lock();
-        waits.push(WaitFuture::new(Arc::clone(&group.changed), state.generation() + 1));
-        let assigned = state.assigned(self.member.id);
-        let due = state.next_change(self.member.id, self.member.now());
+        let (state, id) = (group.state.lock(), self.member.id);
+        marks.push((Arc::clone(&group.changed), state.generation() + 1));
+        let (assigned, now) = (state.assigned(id), self.member.now());
+        let (due, own_due) = (state.next_change(id, now), state.next_own_change(id, now));
         drop(state);
+        let mut waits: Vec<_> = marks.iter().map(wait).collect();
         let ends = assigned.iter().filter_map(|(topic, queue_id)| queues.end_of(topic, *queue_id));
-        waits.extend(ends.map(|end| next(end).watching(&self.member.dispatcher)));
-        ConsumerWait::new(waits, due.map(|due| self.member.reading.clock.real_time(due)))
+        for end in ends.map(next) {
+            waits.push(wait(&end).watching(&self.member.dispatcher));
+            marks.push(end);
+        }
+        let due = due.map(|due| self.member.reading.clock.real_time(due));
+        let awaited = Awaited { marks, due: own_due, dropped_at: OnceLock::new() };
+        ConsumerWait::new(waits, due).of(&self.member, awaited)
     }
 }
 
@@ -344,7 +353,7 @@ impl Member for LocalConsumer {
         let deadline = clock.real_time(looked).checked_add(timeout);
         let (group, id) = (&self.member.group, self.member.id);
         let dispatcher = &self.member.dispatcher;
-        let mut was_blocked = false;
+        let (mut was_blocked, mut polling) = (false, None);
         loop {
             self.member.writer.check_readable()?;
             if self.member.groups.is_ending() && !self.is_closed() {
@@ -356,6 +365,7 @@ impl Member for LocalConsumer {
             let dispatched = dispatcher.dispatched();
             let (seen, failures) = (dispatched.get(), dispatcher.failures());
             self.find_queues();
+            polling.get_or_insert_with(|| self.member.begin_poll());
             let generation = group.state.lock().generation();
             let found = self.take(max_messages, looked, deadline)?;
             if !found.is_empty() {
@@ -433,6 +443,7 @@ impl Member for LocalConsumer {
         if end.is_ok_and(|end| offset.get() > end) {
             return false;
         }
+        let _polling = self.member.begin_poll();
         let mut state = self.member.group.state.lock();
         let mine = state.assigned(self.member.id).contains(&queue);
         let place = state.place(&queue).filter(|_| mine);
@@ -477,6 +488,7 @@ impl Member for LocalConsumer {
         if !found.is_empty() {
             return Ok(Polled::Messages(found));
         }
+        let _polling = self.member.begin_poll();
         let wait = self.wait_for_change();
         // Look again, because the wait does not notice what happened before it began.
         if self.is_at_end() {

@@ -12,7 +12,7 @@ use super::groups::{Group, Groups};
 use super::options::Tries;
 use super::position::{MemberId, Position, Read};
 use super::retry::{Retry, first_topic};
-use super::state::{GroupState, Next, QueueKey, Turn};
+use super::state::{GroupState, Next, QueueKey, Step, Turn};
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::filter::Filter;
 use crate::delivery::read::{QueueBatch, ReadRequest, Reading};
@@ -46,6 +46,17 @@ pub(super) struct Membership {
     pub(super) tries: Tries,
 }
 
+/// A poll of a member, which cannot stall until this is dropped.
+#[derive(Debug)]
+pub(super) struct Polling<'m>(&'m Membership);
+
+impl Drop for Polling<'_> {
+    fn drop(&mut self) {
+        let now = self.0.now();
+        self.0.group.state.lock().end_poll(self.0.id, now);
+    }
+}
+
 impl Membership {
     pub(super) fn now(&self) -> Instant {
         self.reading.clock.now()
@@ -63,6 +74,46 @@ impl Membership {
         if has_news {
             self.groups.changed();
         }
+    }
+
+    /// Locks the state for a call that shows that the member is active.
+    pub(super) fn lock_as_active(&self) -> MutexGuard<'_, GroupState> {
+        let mut state = self.group.state.lock();
+        // A sole member saves the time that it takes to read the clock.
+        if state.has_several() {
+            state.note_active(self.id, self.now());
+        }
+        state
+    }
+
+    /// Begins a poll. A stalled member gets its share of the queues back.
+    pub(super) fn begin_poll(&self) -> Polling<'_> {
+        let mut state = self.group.state.lock();
+        let was_stalled = state.begin_poll(self.id);
+        self.unlock(state);
+        if was_stalled {
+            self.wake_others();
+        }
+        Polling(self)
+    }
+
+    /// One round through the member's queues. These include its share of the queues of members
+    /// that have stalled by now.
+    pub(super) fn round(&self, now: Instant) -> Vec<Step> {
+        let mut state = self.group.state.lock();
+        // `now` can be from before a long wait.
+        let stalled = if state.has_several() { state.review(self.now()) } else { Vec::new() };
+        let round = state.round(self.id, now);
+        self.unlock(state);
+        for process in &stalled {
+            let what = "a consumer has done nothing for consume_timeout_ms; others with the same \
+                        filter get its queues until it polls again";
+            tracing::warn!(group = &*self.group.name, process, "{what}");
+        }
+        if !stalled.is_empty() {
+            self.wake_others();
+        }
+        round
     }
 
     /// Reads a queue until it finds a message for this member, or until there is nothing more to
@@ -278,7 +329,7 @@ impl Membership {
         }
         self.wake_others();
         // Other messages may have become overdue meanwhile.
-        let next = self.group.state.lock().next_change(self.id, looked);
+        let next = self.group.state.lock().next_due(looked);
         failure.map_or(Ok(next.map(|next| next.saturating_duration_since(self.now()))), Err)
     }
 }
@@ -291,7 +342,7 @@ impl Extendable for Membership {
         let (offset, epoch) = (message.offset, message.epoch);
         let place = usize::try_from(message.queue_index).unwrap_or(usize::MAX);
         let due = self.now().checked_add(time);
-        let mut state = self.group.state.lock();
+        let mut state = self.lock_as_active();
         let was_held = state.change(place, |position| position.extend(self.id, offset, epoch, due));
         self.unlock(state);
         // The new time can be earlier than the one for which these threads wait.

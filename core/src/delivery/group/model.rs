@@ -1,6 +1,7 @@
 //! Random schedules of a group beside a plain list of its messages.
 
 mod cases;
+mod stall;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,6 +9,7 @@ use std::time::{Duration, Instant};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
+use self::stall::Polls;
 use super::options::ConsumeOrder;
 use super::position::{Holder, MemberId, Position, Read};
 use super::state::{GroupState, Joining, Moved, Next, Step, Turn};
@@ -71,6 +73,7 @@ struct Member {
     reading: Option<Turn>,
     in_hand: Vec<Got>,
     sleep: Option<Sleep>,
+    polls: Polls,
 }
 
 #[derive(Debug)]
@@ -165,20 +168,22 @@ impl World {
         is_limited: bool,
     ) -> MemberId {
         let filter = Filter::tags(WISHES[wish]).unwrap();
-        let id = self.group.join(Joining {
+        let wants = Joining {
             topics: BTreeMap::from([(TOPIC.to_owned(), filter)]),
             order,
             max_in_hand: MAX_IN_HAND,
             max_in_flight: if is_limited { MAX_IN_FLIGHT } else { 0 },
             max_per_second: 0,
             consume_timeout: (!is_listener || order == ConsumeOrder::Concurrent).then_some(TIMEOUT),
+            stall_timeout: Some(TIMEOUT),
             is_listener,
             process: 1,
-        });
+        };
+        let (id, polls) = (self.group.join(wants, self.now), Polls::new(self.now));
         self.former.retain(|(former, _)| *former != wish);
         let (round, reading, in_hand, sleep) = (Vec::new(), None, Vec::new(), None);
         let member =
-            Member { wish, order, is_listener, is_limited, round, reading, in_hand, sleep };
+            Member { wish, order, is_listener, is_limited, round, reading, in_hand, sleep, polls };
         self.members.insert(id, member);
         self.look();
         id
@@ -288,6 +293,7 @@ impl World {
         if self.members[&id].reading.is_some() {
             return true;
         }
+        self.poll(id);
         let round = &mut self.members.get_mut(&id).unwrap().round;
         if round.is_empty() {
             *round = self.group.round(id, self.now);
@@ -375,6 +381,7 @@ impl World {
         let is_limited = member.is_limited;
         let in_flight = self.queues.iter().flatten().filter(has).count();
         assert!(!is_limited || in_flight <= MAX_IN_FLIGHT, "too many in flight");
+        self.end_poll(id);
         Some(taken.len())
     }
 
@@ -404,6 +411,9 @@ impl World {
     fn wait(&mut self, id: MemberId) {
         // It may have begun a read.
         let mut found = self.end_read(id, MAX_IN_HAND);
+        if found.is_none_or(|count| count == 0) {
+            self.poll(id);
+        }
         let mut empty_reads = 0;
         self.members.get_mut(&id).unwrap().round.clear();
         loop {
@@ -441,6 +451,7 @@ impl World {
 
     fn finish(&mut self, id: MemberId, which: usize) {
         let Some((got, is_held)) = self.choose(id, which) else { return };
+        self.note_active(id);
         let finish = |at: &mut Position| at.finish(id, got.offset, got.epoch);
         let (is_done, _) = self.group.finish(id, got.queue, finish);
         assert!(is_held || !is_done, "the member does not have {got:?}");
@@ -453,6 +464,7 @@ impl World {
     /// A member says how long it still needs, which can also be a shorter time than it has left.
     fn extend(&mut self, id: MemberId, which: usize) {
         let Some((got, is_held)) = self.choose(id, which) else { return };
+        self.note_active(id);
         let member = self.members.get_mut(&id).unwrap();
         member.in_hand.push(got);
         let due = self.now + TIMEOUT / 2 * (which as u32 % 5);
@@ -466,6 +478,7 @@ impl World {
 
     fn fail(&mut self, id: MemberId, which: usize) {
         let Some((got, is_held)) = self.choose(id, which) else { return };
+        self.note_active(id);
         let is_orderly = self.members[&id].order == ConsumeOrder::Orderly;
         let failed = self.group.change(got.queue, |position| {
             if !is_orderly {
@@ -590,7 +603,7 @@ proptest! {
 
     #[test]
     fn every_message_comes_to_a_member_that_wants_it(
-        steps in vec((0..17_u8, any::<u8>(), any::<u8>()), 1..200),
+        steps in vec((0..18_u8, any::<u8>(), any::<u8>()), 1..200),
         settles in any::<bool>(),
         is_ranked in any::<bool>(),
     ) {
@@ -629,6 +642,7 @@ proptest! {
                 (12, Some(id)) => world.finish(id, other),
                 (13, Some(id)) => world.fail(id, other),
                 (16, Some(id)) => world.extend(id, other),
+                (17, Some(id)) => world.end_poll(id),
                 (14 | 15, _) if one % 4 == 0 => {
                     world.set_offset(one / 4 % 2, other, step == 14);
                 }

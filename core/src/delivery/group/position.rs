@@ -530,10 +530,16 @@ impl Position {
     /// listener has not sent them back yet.
     pub(super) fn next_due(&self, now: Instant) -> Option<Instant> {
         if self.overdue_from.is_none_or(|first| first > now) {
-            return self.overdue_from;
+            return self.overdue_from.filter(|_| self.is_in_hand());
         }
         let due = self.in_hand.values().filter_map(|message| message.holder.due);
         due.filter(|due| *due > now).min()
+    }
+
+    /// When each unacknowledged message of a member is overdue. `None` without a time limit.
+    pub(super) fn dues_of(&self, member: MemberId) -> impl Iterator<Item = Option<Instant>> {
+        let holders = self.in_hand.values().map(|message| &message.holder);
+        holders.filter(move |holder| holder.member == member).map(|holder| holder.due)
     }
 
     /// Whether a listener has messages in hand, on other threads than these.

@@ -6,6 +6,9 @@
 //!    topic has priorities, all members read all its queues, the highest ones first.
 //! 2. Only one member at a time has a message in hand. Messages that no member wants are skipped.
 //! 3. If a member consumes in order, only one member at a time has messages of a queue in hand.
+//! 4. A member that has stalled leaves its queues to the members with an equal filter.
+
+mod stall;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -14,6 +17,8 @@ use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
+pub(super) use self::stall::Awaited;
+use self::stall::{Activity, Reviews};
 use super::allocate::share;
 use super::limits::Limits;
 use super::options::ConsumeOrder;
@@ -47,6 +52,8 @@ pub(super) struct Joining {
     pub(super) max_per_second: usize,
     /// `None` without a limit.
     pub(super) consume_timeout: Option<Duration>,
+    /// The member can stall if it is not active for so long. `None` for never.
+    pub(super) stall_timeout: Option<Duration>,
     pub(super) is_listener: bool,
     /// The id of its process.
     pub(super) process: u32,
@@ -59,6 +66,7 @@ struct Member {
     /// Its queues by priority, the highest one first.
     levels: BTreeMap<Reverse<i32>, Level>,
     limits: Option<Limits>,
+    activity: Activity,
     /// Since when it has got nothing from a queue, because it has too many messages in hand.
     full_since: Option<Instant>,
     /// Whether that was logged.
@@ -138,6 +146,7 @@ pub(super) struct GroupState {
     has_moved: bool,
     /// Whether the service that saves offsets must be woken.
     has_news: bool,
+    reviews: Reviews,
     /// Counts the changes after which a member may get messages that it could not get before.
     generation: u64,
 }
@@ -185,7 +194,7 @@ pub(super) enum Next {
 
 impl GroupState {
     /// Adds a member, and divides the queues again.
-    pub(super) fn join(&mut self, wants: Joining) -> MemberId {
+    pub(super) fn join(&mut self, wants: Joining, now: Instant) -> MemberId {
         let id = self.next_member;
         self.next_member += 1;
         let whole: String =
@@ -199,9 +208,10 @@ impl GroupState {
         self.former.retain(|former| former.interests != interests);
         let (levels, full_since) = (BTreeMap::new(), None);
         let limits = Limits::new(wants.max_in_flight, wants.max_per_second);
-        let is_told = false;
-        let member = Member { wants, interests, levels, limits, full_since, is_told };
+        let (activity, is_told) = (Activity::new(wants.stall_timeout, now), false);
+        let member = Member { wants, interests, levels, limits, activity, full_since, is_told };
         self.members.insert(id, member);
+        self.reviews.is_due = true;
         self.assign();
         id
     }
@@ -314,6 +324,7 @@ impl GroupState {
                 self.ranked.contains(topic) || is_retry(topic) && !self.ranked.is_empty();
             let mut processes: BTreeMap<usize, BTreeSet<u32>> = BTreeMap::new();
             for readers in readers.values() {
+                let readers = self.without_stalled(readers);
                 for (position, id) in readers.iter().enumerate() {
                     let Some(member) = self.members.get_mut(id) else { continue };
                     let own = match is_ranked {
@@ -537,8 +548,19 @@ impl GroupState {
         self.queues_of(member).any(|queue| queue.is_being_read)
     }
 
-    /// The next time at which a member may get messages although nothing else happens.
+    /// The next time at which a member may get messages although nothing else happens. It can be
+    /// before `now` if [`GroupState::review`] is due.
     pub(super) fn next_change(&self, member: MemberId, now: Instant) -> Option<Instant> {
+        [self.next_own_change(member, now), self.next_review(now)].into_iter().flatten().min()
+    }
+
+    /// When the next message of any member will be overdue.
+    pub(super) fn next_due(&self, now: Instant) -> Option<Instant> {
+        self.queues.iter().filter_map(|queue| queue.position.next_due(now)).min()
+    }
+
+    /// Like [`GroupState::next_change`], without the times at which members can stall.
+    pub(super) fn next_own_change(&self, member: MemberId, now: Instant) -> Option<Instant> {
         let times = |queue: &Queue| [queue.paused_until, queue.position.next_due(now)];
         let times = self.queues_of(member).flat_map(times).flatten();
         let former = self.former.iter().map(|former| former.until);
@@ -628,6 +650,8 @@ impl GroupState {
     ) -> Option<R> {
         self.note_move();
         self.generation += 1;
+        // A member can lose the messages that kept it from stalling.
+        self.reviews.is_due = true;
         let queue = self.queues.get_mut(place)?;
         queue.has_moved = true;
         let changed = change(&mut queue.position);

@@ -48,7 +48,7 @@ fn a_message_that_is_sent_back_hides_no_later_one() {
     }
     world.begin_returns();
     world.end_returns(true);
-    assert_eq!(world.group.next_change(id, world.now), Some(world.now + TIMEOUT / 2));
+    assert_eq!(world.group.next_due(world.now), Some(world.now + TIMEOUT / 2));
 }
 
 #[test]
@@ -92,7 +92,8 @@ fn a_full_member_goes_on_when_a_message_of_any_queue_is_overdue() {
     let full = world.join_limited(2, ConsumeOrder::Concurrent, false, true);
     world.queues[1] = vec![Message::default(); MAX_IN_FLIGHT];
     world.wait(full);
-    world.join(2, ConsumeOrder::Concurrent, false);
+    let other = world.join(2, ConsumeOrder::Concurrent, false);
+    world.poll(other);
     world.queues[0] = vec![Message::default()];
     world.wait(full);
     assert_eq!(world.members[&full].in_hand.len(), MAX_IN_FLIGHT);
