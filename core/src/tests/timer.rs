@@ -362,6 +362,46 @@ fn a_message_that_was_cancelled_late_does_not_come_after_a_kill() {
     assert!(bodies(&killed.open().unwrap(), "orders", 2).is_empty());
 }
 
+#[test]
+fn a_message_that_was_cancelled_in_its_second_does_not_come_after_a_close() {
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    for (key, delay_ms) in [("delivered", 1100), ("cancelled", 1800), ("kept", 1900)] {
+        let keys = [key];
+        let message = Message::new("orders", key.as_bytes()).queue_id(2).keys(&keys);
+        store.append(&message.delay(Duration::from_millis(delay_ms))).unwrap();
+    }
+    scene.clock.advance_wall_and_steady(1200);
+    assert_eq!(bodies(&store, "orders", 2), [b"delivered"]);
+    assert_eq!(store.cancel("orders", "cancelled").unwrap(), 1);
+    store.close().unwrap();
+    let store = scene.open().unwrap();
+    scene.clock.advance_wall_and_steady(2000);
+    assert_eq!(bodies(&store, "orders", 2), [&b"delivered"[..], b"kept"]);
+}
+
+/// The message is taken in after its second has ended, so it waits in a later slot.
+#[test]
+fn a_late_message_that_was_cancelled_does_not_come_after_a_kill() {
+    for _ in 0..10 {
+        let scene = Scene::new(FlushMode::Async);
+        let store = scene.open().unwrap();
+        append(&store, b"keeps the wheel turning", 60_000);
+        assert!(bodies(&store, "orders", 2).is_empty());
+        scene.clock.advance_wall_and_steady(2100);
+        assert!(bodies(&store, "orders", 2).is_empty());
+        let due = (BEGIN_MS + 500).to_string();
+        let properties = [("TIMER_OUT_MS", &*due), ("REAL_TOPIC", "orders"), ("REAL_QID", "2")];
+        let late = Message::new(TIMER_TOPIC, b"late").unique_key("a").properties(&properties);
+        store.append(&late).unwrap();
+        // The thread of the timer may be quicker.
+        let cancelled = store.cancel("orders", "a").unwrap();
+        let killed = scene.copy();
+        let delivered = bodies(&killed.open().unwrap(), "orders", 2);
+        assert_eq!(delivered.len() as u64 + cancelled, 1);
+    }
+}
+
 /// Commit `076129b` kept no files of the timer, only notes in `timercheck`.
 #[test]
 fn a_store_without_the_files_of_the_timer_gets_them() {

@@ -206,7 +206,10 @@ impl ScheduleMessageService {
         let pause = pause.min(MAX_PAUSE_MS);
         progress.retry_at_ms = self.parts.clock.monotonic_ms().saturating_add(pause);
         let (level, offset) = (level_of(queue.queue_id()), progress.runs.first());
-        tracing::warn!(%error, level, offset, pause, "a delayed message cannot be delivered yet");
+        if error.status() != Status::StoreClosed {
+            let what = "a delayed message cannot be delivered yet";
+            tracing::warn!(%error, level, offset, pause, "{what}");
+        }
         Duration::from_millis(pause)
     }
 

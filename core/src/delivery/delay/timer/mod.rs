@@ -201,7 +201,7 @@ impl TimerMessages {
         if !open.wheel.has_moved && open.staged.is_none() && !open.file.is_lost() {
             return Ok(());
         }
-        open.wheel.settle(parts.log.durable().get())?;
+        open.wheel.settle(&parts.log, parts.log.durable().get())?;
         open.wheel.files.sync()?;
         open.wheel.has_moved = false;
         open.staged = None;

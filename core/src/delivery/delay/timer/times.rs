@@ -7,7 +7,7 @@ use crate::files::codec::properties::{
     PROPERTY_CANCELS, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_REAL_TOPIC, PROPERTY_ROLLED,
     PROPERTY_UNIQUE_KEY,
 };
-use crate::options::delay_levels::TIMER_PRECISION_MS;
+use crate::options::delay_levels::{TIMER_PRECISION_MS, timer_interval};
 use crate::types::names::TIMER_TOPIC;
 use crate::types::offset::AppendResult;
 
@@ -89,6 +89,12 @@ impl<'a> Times<'a> {
                     && older.age.born_ms == self.age.born_ms
                     && older.identity() == self.identity()
             })
+    }
+
+    /// The last slot in which the message can wait that a record cancels. A late message waits in
+    /// the slot that was present.
+    pub(super) fn last_slot_ms(&self, marker: &RecordView<'_>) -> i64 {
+        self.out_ms.max(timer_interval(marker.store_timestamp_ms()))
     }
 
     /// Topic and key. Distinguishes messages with the same time. Empty without a key.

@@ -36,7 +36,8 @@ use crate::options::delay_levels::{TIMER_PRECISION_MS, has_own_delay, timer_inte
 use crate::runtime::error::Result;
 use crate::types::message::Message;
 use crate::types::names::TIMER_TOPIC;
-use crate::types::offset::{PhysicalOffset};
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
 
 /// A message that is due later waits in an earlier slot.
 const ROLL_MS: i64 = 172_800_000;
@@ -196,7 +197,7 @@ impl Wheel {
             if record.flag() == SECOND_MARKER {
                 flags |= flag::CANCELS_TOO;
             }
-            self.cancelled.insert(cancelled.clone(), (times.out_ms, times.age));
+            self.cancelled.insert(cancelled.clone(), (times.last_slot_ms(record), times.age));
         }
         if times.cancels.is_none() && times.age.is_copy {
             flags |= flag::IS_COPY;
@@ -271,9 +272,9 @@ impl Wheel {
         for marker in markers {
             if let Some(marker) = find_at(log, marker)
                 && let Some(times) = Times::of(&marker.record())
-                && let Some(cancelled) = times.cancels
+                && let Some(cancelled) = times.cancels.clone()
             {
-                let marker = (times.out_ms, times.age);
+                let marker = (times.last_slot_ms(&marker.record()), times.age);
                 let newest = self.cancelled.entry(cancelled).or_insert(marker);
                 if newest.1.is_before(&marker.1) {
                     *newest = marker;
@@ -339,8 +340,10 @@ impl Wheel {
         }
         if let Err(error) = self.deliver_at(parts, writer, due.1) {
             if can_be_cured(&error) {
-                let offset = due.1;
-                tracing::warn!(%error, offset, "a message of the timer cannot be delivered yet");
+                if error.status() != Status::StoreClosed {
+                    let what = "a message of the timer cannot be delivered yet";
+                    tracing::warn!(%error, offset = due.1, "{what}");
+                }
                 self.pause_ms = (self.pause_ms * 2).clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
                 self.retry_at_ms = parts.clock.monotonic_ms().saturating_add(self.pause_ms);
                 return Ok(Some(Duration::from_millis(self.pause_ms)));
@@ -475,14 +478,14 @@ impl Wheel {
         let now_ms = parts.clock.wall_ms();
         if now_ms < self.read_ms - TIMER_PRECISION_MS {
             // The slots that were delivered are empty.
-            self.settle(parts.log.published())?;
+            self.settle(&parts.log, parts.log.published())?;
             self.read_ms = timer_interval(now_ms);
         }
         let Some(set) = parts.jumps.set_back().filter(|_| self.waits()) else { return Ok(false) };
         let followed = self.followed.filter(|(known, _)| *known == set);
         if followed.is_none() && self.present.as_ref().is_some_and(|present| !present.is_empty()) {
             // The messages of the present slot get their new times.
-            self.settle(parts.log.published())?;
+            self.settle(&parts.log, parts.log.published())?;
         }
         let next_ms = self.read_ms + TIMER_PRECISION_MS;
         let mut from_ms = followed.map_or(next_ms, |(_, followed_ms)| followed_ms.max(next_ms));
@@ -552,13 +555,15 @@ impl Wheel {
 
     /// Makes the files say exactly which messages wait, also if only some of the present second
     /// were delivered. `store_end` is the end of the store's log.
-    pub(super) fn settle(&mut self, store_end: u64) -> Result<()> {
+    pub(super) fn settle(&mut self, log: &MappedFileQueue, store_end: u64) -> Result<()> {
         let left = self.left();
         (self.present, self.is_begun) = (None, false);
-        let Some(left) = left else {
+        let Some(mut left) = left else {
             self.told_until(store_end);
             return Ok(());
         };
+        // The new chain lacks the records that cancel.
+        left.retain(|offset| self.cancelled.is_empty() || !self.is_cancelled_at(log, *offset));
         self.renew_chain(self.read_ms, |unit| left.contains(&unit.physical_offset))?;
         if left.is_empty() {
             // The next opening may go back to this slot. A wheel that is then made again from the
@@ -619,13 +624,11 @@ impl Wheel {
         messages: &[MessageView],
         sender: Option<&str>,
     ) -> Result<u64> {
-        let mut count = 0;
+        let (mut count, near) = (0, self.near()?);
         for message in messages {
             let record = message.record();
-            let Some(times) = Times::of(&record).filter(|times| self.waits_at(log, &record, times))
-            else {
-                continue;
-            };
+            let waits = |times: &Times<'_>| self.waits_at(log, &record, times, &near);
+            let Some(times) = Times::of(&record).filter(waits) else { continue };
             let key = times.key.clone().unwrap_or_default();
             // RocketMQ 5.3 looks for topic and key, later versions for the key.
             for (flag, cancelled) in (0..).zip([&*key, &*times.identity()]) {
@@ -652,7 +655,13 @@ impl Wheel {
     }
 
     /// Whether the message of a record waits. It is taken in.
-    fn waits_at(&self, log: &MappedFileQueue, record: &RecordView<'_>, times: &Times<'_>) -> bool {
+    fn waits_at(
+        &self,
+        log: &MappedFileQueue,
+        record: &RecordView<'_>,
+        times: &Times<'_>,
+        near: &HashSet<u64>,
+    ) -> bool {
         let offset = record.physical_offset().get();
         let is_done = times.cancels.is_some()
             || times.key.is_none()
@@ -660,15 +669,15 @@ impl Wheel {
             || self.deliveries.records.contains(&offset)
             || self.is_cancelled(times)
             || offset < log.min_offset();
-        let has = |present: &BinaryHeap<Reverse<(i64, u64)>>| {
-            present.iter().any(|Reverse((_, other))| *other == offset)
-        };
-        match timer_interval(times.out_ms) {
-            _ if is_done => false,
-            slot_ms if slot_ms > self.read_ms => true,
-            // A late message also waits in the present slot.
-            _ => self.present.as_ref().is_some_and(has),
+        !is_done && (timer_interval(times.out_ms) > self.read_ms || near.contains(&offset))
+    }
+
+    /// The physical offsets of the messages in the present slot, which has the late ones, too.
+    fn near(&mut self) -> Result<HashSet<u64>> {
+        if let Some(left) = self.left() {
+            return Ok(left);
         }
+        Ok(self.files.chain(self.read_ms)?.iter().map(|unit| unit.physical_offset).collect())
     }
 
     /// The waiting messages whose records begin before a physical offset, and the records that
