@@ -30,6 +30,11 @@ pub struct AppendResult {
 }
 
 impl AppendResult {
+    /// The result that is last in the log. A duplicate has the position of an earlier message.
+    pub(crate) fn latest<'a>(results: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
+        results.into_iter().max_by_key(|placed| placed.physical_offset).copied()
+    }
+
     /// The physical offset after the last byte of the call, for
     /// [`Store::wait_durable`](crate::Store::wait_durable).
     #[must_use]
