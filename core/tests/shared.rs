@@ -242,7 +242,7 @@ fn groups_go_on_in_another_process() {
         assert_eq!(found.len(), 5);
         for (at, delivery) in found.into_iter().enumerate() {
             seen.push(delivery.message().text().unwrap().into_owned());
-            // The others are still in hand when the writer goes.
+            // The others are still in hand when the leader goes.
             if at < 2 {
                 assert!(consumer.acknowledge(&delivery));
             } else if std::ptr::eq(consumer, &second) {
@@ -270,7 +270,7 @@ fn groups_go_on_in_another_process() {
 
 /// With broadcasting, the store does not know how far a consumer is.
 #[test]
-fn a_broadcasting_consumer_goes_on_with_the_next_writer() {
+fn a_broadcasting_consumer_goes_on_with_the_next_leader() {
     let directory = tempfile::tempdir().unwrap();
     let [one, two, three] = [(); 3].map(|()| Store::open(directory.path(), &options()).unwrap());
     let append = |body: &[u8], queue_id| {
@@ -317,10 +317,10 @@ fn a_broadcasting_consumer_goes_on_with_the_next_writer() {
     three.close().unwrap();
 }
 
-/// A consumer waits for messages while the writer closes the store. It does not get those that
+/// A consumer waits for messages while the leader closes the store. It does not get those that
 /// another one has in hand.
 #[test]
-fn a_writer_that_closes_takes_nothing_out_of_hand() {
+fn a_leader_that_closes_takes_nothing_out_of_hand() {
     let directory = tempfile::tempdir().unwrap();
     let [one, two, three] = [(); 3].map(|()| Store::open(directory.path(), &options()).unwrap());
     one.append(&Message::new("t", b"a")).unwrap();
@@ -340,9 +340,9 @@ fn a_writer_that_closes_takes_nothing_out_of_hand() {
     three.close().unwrap();
 }
 
-/// The writer goes while a listener is being stopped that still works on a message.
+/// The leader goes while a listener is being stopped that still works on a message.
 #[test]
-fn a_stopped_listener_ends_its_work_with_the_next_writer() {
+fn a_stopped_listener_ends_its_work_with_the_next_leader() {
     let directory = tempfile::tempdir().unwrap();
     let [one, two] = [(); 2].map(|()| Store::open(directory.path(), &options()).unwrap());
     one.append(&Message::new("t", b"a")).unwrap();
@@ -386,7 +386,7 @@ fn durable_append(topic: &[u8]) -> Vec<u8> {
     // The number of the request, a session, the number of the message, and when to answer.
     frame.extend([1]);
     frame.extend([0; 16]);
-    frame.extend([2]);
+    frame.extend([1]);
     // One message: its topic, queue and body.
     frame.extend([0, 1, 0, 0, 0]);
     frame.extend((topic.len() as u32).to_le_bytes());
@@ -407,7 +407,9 @@ fn nonsense_harms_nobody_else() {
     let one = Store::open(directory.path(), &options()).unwrap();
     let two = Store::open(directory.path(), &options()).unwrap();
     let connect = || UnixStream::connect(directory.path().join("socket")).unwrap();
-    let hello = [5, 0, 0, 0, 0, 5, 0, 0, 0];
+    // The oldest and the newest protocol, and a version without a name.
+    let hello = [13, 0, 0, 0, 0, 6, 0, 0, 0, 6, 0, 0, 0, 0, 0, 0, 0];
+    let positions = [1, 0, 0, 0, 10];
     // After this one, the connection has only appends that wait for their sync.
     let gather = |socket: &mut UnixStream| {
         socket.write_all(&[1, 0, 0, 0, 4]).unwrap();
@@ -434,11 +436,11 @@ fn nonsense_harms_nobody_else() {
             open.push(socket);
         }
     }
-    // These ask and read no answer, until the writer has no room for more.
-    for frame in [&hello[..], &durable_append(b"deaf")] {
+    // These ask and read no answer, until the leader has no room for more.
+    for frame in [&positions[..], &durable_append(b"deaf")] {
         let mut deaf = connect();
         exchange(&mut deaf, &hello);
-        if frame != hello {
+        if frame != positions {
             gather(&mut deaf);
             exchange(&mut deaf, frame);
         }
@@ -464,24 +466,24 @@ fn nonsense_harms_nobody_else() {
 
 /// Nobody takes the store from a process that still lives.
 #[test]
-fn a_stopped_writer_is_waited_for() {
+fn a_stopped_leader_is_waited_for() {
     let directory = tempfile::tempdir().unwrap();
     let acknowledged = Acknowledged::default();
-    let writer = start(directory.path(), &acknowledged);
+    let leader = start(directory.path(), &acknowledged);
     while acknowledged.lock().unwrap().is_empty() {
         thread::sleep(Duration::from_millis(1));
     }
     let store = Store::open(directory.path(), &options()).unwrap();
-    writer.stop();
+    leader.stop();
     let appended = thread::scope(|scope| {
         let append = scope.spawn(|| store.append(&Message::new("t", b"patient")));
         thread::sleep(Duration::from_secs(2));
         assert!(!append.is_finished());
-        writer.signal("-CONT");
+        leader.signal("-CONT");
         append.join().unwrap()
     });
     assert!(appended.is_ok());
-    drop(writer);
+    drop(leader);
     store.append(&Message::new("t", b"next")).unwrap();
     store.close().unwrap();
 }
@@ -524,7 +526,7 @@ fn a_store_is_shared_only_if_all_want_it() {
 }
 
 #[test]
-fn a_transaction_ends_with_the_next_writer() {
+fn a_transaction_ends_with_the_next_leader() {
     let directory = tempfile::tempdir().unwrap();
     let one = Store::open(directory.path(), &options()).unwrap();
     let two = Store::open(directory.path(), &options()).unwrap();
@@ -567,7 +569,7 @@ fn killed_consumers_leave_their_messages_to_others() {
     check_holders(&said, 3000, &dead);
 }
 
-/// A consumer whose process gets no processor for a while joins late with the next writer. Until
+/// A consumer whose process gets no processor for a while joins late with the next leader. Until
 /// then, nobody else gets the messages that it has in hand.
 #[test]
 fn a_late_consumer_keeps_its_messages() {
@@ -589,9 +591,9 @@ fn a_late_consumer_keeps_its_messages() {
     check_holders(&said, 2000, &HashSet::new());
 }
 
-/// A writer that comes and goes before a late consumer has connected thinks that it was alone.
+/// A leader that comes and goes before a late consumer has connected thinks that it was alone.
 #[test]
-fn a_late_consumer_keeps_its_messages_after_a_writer_that_it_never_met() {
+fn a_late_consumer_keeps_its_messages_after_a_leader_that_it_never_met() {
     const TEST: &str = "a_late_consumer_keeps_its_messages";
     let directory = tempfile::tempdir().unwrap();
     let store = open_with_messages(directory.path(), 1000);

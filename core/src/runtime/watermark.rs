@@ -105,6 +105,15 @@ impl Watermark {
         }
     }
 
+    /// Moves the position forward by one, for a watermark that counts events.
+    pub(crate) fn count_up(&self) {
+        // As in `moves`, either the waiter sees the new value, or this thread sees the waiter.
+        self.value.fetch_add(1, Ordering::SeqCst);
+        if self.waiters.load(Ordering::SeqCst) > 0 {
+            self.wake(false).wake_all();
+        }
+    }
+
     /// Like [`Watermark::advance`], but leaves it to the caller to wake the tasks.
     pub(crate) fn advance_quietly(&self, value: u64) -> Woken {
         if self.moves(value) { self.wake(false) } else { Woken::default() }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::calls::{Calls, Outcome};
+use super::leader::calls::{Calls, Outcome};
 use super::leader::service::Service;
 use super::leader::{Leader, NotLeading};
 use super::settings::OwnOptions;

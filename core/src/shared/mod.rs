@@ -13,17 +13,18 @@
 //! | `backend/`, `fork` | the operations of a store; the same store in a forked child |
 //! | `client/` | what each process keeps: its view of the log, its consumers, its threads |
 //! | `election` | finds the leader, or takes over |
-//! | `calls`, `leader/` | what the leader answers, and how |
+//! | `leader/` | what the leader answers, and how |
 //! | `settings` | the options that belong to the store |
 //! | `transport/` | frames between processes |
 
 mod backend;
-mod calls;
 mod client;
 mod election;
 mod fork;
 mod leader;
 mod settings;
+#[cfg(test)]
+mod tests;
 mod transport;
 
 pub(crate) use backend::is_shared;

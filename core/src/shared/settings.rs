@@ -41,7 +41,8 @@ pub(super) fn read(store: &Path) -> Result<Settings> {
             .advise("correct the file, or remove it and name the settings again")
     };
     let text = crate::options::decode_text(&bytes);
-    let values: serde_json::Map<_, _> = serde_json::from_str(&text).map_err(|why| damaged(&why))?;
+    let text = text.trim_start_matches('\u{feff}');
+    let values: serde_json::Map<_, _> = serde_json::from_str(text).map_err(|why| damaged(&why))?;
     let as_text = |(name, value): (String, serde_json::Value)| {
         (name, value.as_str().map_or_else(|| value.to_string(), str::to_owned))
     };

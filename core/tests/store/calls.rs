@@ -17,6 +17,7 @@ use crate::waits::output;
 
 in_each_role!(
     only_a_shared_store_refuses_the_calls_of_replication,
+    a_duplicate_at_the_end_does_not_spare_the_sync,
     an_open_store_answers_as_an_exclusive_one,
     a_closed_store_answers_as_an_exclusive_one,
     a_store_without_queues_answers_as_an_exclusive_one,
@@ -248,6 +249,22 @@ fn a_closed_store_answers_as_an_exclusive_one() {
         answers.result("close", store.close());
         answers
     }));
+}
+
+/// The result of a duplicate has the position of an earlier message, which is durable already.
+fn a_duplicate_at_the_end_does_not_spare_the_sync() {
+    let (directory, mut options) = (tempfile::tempdir().unwrap(), options());
+    options.flush_mode = FlushMode::Sync;
+    let store = TestStore::open(directory.path(), &options).unwrap();
+    let unique = Message::new("t", b"x").unique_key("key");
+    store.append(&unique).unwrap();
+    // The leader gathers short calls, and answers long ones one by one.
+    for count in [1, 100] {
+        let (mut messages, mut results) = (vec![Message::new("t", b"new"); count], Vec::new());
+        messages.push(unique);
+        store.append_many(&messages, &mut results).unwrap();
+        assert!(store.durable_offset() >= results[count - 1].end_offset());
+    }
 }
 
 fn a_blocked_dispatcher_is_reported() {

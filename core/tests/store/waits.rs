@@ -13,7 +13,7 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, patient_options};
-use crate::roles::TestStore;
+use crate::roles::{TestRole, TestStore};
 
 in_each_role!(
     a_message_ends_the_waits_for_it,
@@ -207,6 +207,10 @@ fn consumers_wait_as_tasks() {
         assert_eq!(waiting.join().unwrap().message().body(), b"z");
     });
     assert_eq!(mine.poll_async(1).unwrap_err().status(), Status::StoreClosed);
+    // In a shared store, each append ends the wait.
+    if TestRole::current() != TestRole::Exclusive {
+        others = idle(&other);
+    }
     assert!(!is_ready(&mut others));
     store.close().unwrap();
     output(others);

@@ -6,15 +6,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
-#[cfg(doc)]
-use super::consumer::Consumer;
 use super::delivery::Delivery;
 use super::membership::Membership;
 use super::state::Awaited;
 use crate::delivery::read::{WaitFuture, poll_any};
 use crate::files::clock::Clock;
 
-/// The result of [`Consumer::poll_async`].
+/// The result of [`Consumer::poll_async`](crate::Consumer::poll_async).
 #[derive(Debug)]
 pub enum Polled {
     /// There are messages: at least one.

@@ -212,8 +212,10 @@ pub(crate) trait LeaderLog: std::fmt::Debug + Send + Sync {
     fn known_end(&self) -> u64;
     /// The queues have at least the messages before this physical offset.
     fn dispatched(&self) -> u64;
-    /// Brings all messages into their queues.
-    fn dispatch(&self);
+    /// Brings all messages into their queues. Returns false if one cannot be written there.
+    fn dispatch(&self) -> bool;
+    /// Fails if the last [`LeaderLog::dispatch`] did, and the log has the message of this offset.
+    fn check_goes_on(&self, topic: &str, queue_id: i32, offset: u64) -> Result<()>;
 }
 
 /// The progress of a read that fills a batch.
@@ -268,8 +270,8 @@ impl Reading {
             Source::Dispatcher(dispatcher) => dispatcher.refresh(),
             Source::Follower(follower) => {
                 let before = self.dispatched();
-                follower.leader().inspect(|leader| leader.dispatch());
-                self.dispatched() != before
+                let is_blocked = follower.leader().is_some_and(|leader| !leader.dispatch());
+                is_blocked || self.dispatched() != before
             }
         }
     }
@@ -529,7 +531,11 @@ impl Reading {
             Source::Dispatcher(_) => {
                 Ok(self.queues.find(topic, queue_id).filter(|queue| queue.exists()))
             }
-            Source::Follower(follower) => follower.queue(topic, queue_id),
+            // What keeps this process from the files may keep the dispatcher from them, too.
+            Source::Follower(follower) => follower.queue(topic, queue_id).or_else(|error| {
+                self.refresh();
+                self.check_goes_on(topic, queue_id, 0).and(Err(error))
+            }),
         }
     }
 
@@ -553,7 +559,9 @@ impl Reading {
     pub(crate) fn check_goes_on(&self, topic: &str, queue_id: i32, index: u64) -> Result<()> {
         match &self.source {
             Source::Dispatcher(dispatcher) => dispatcher.check_goes_on(topic, queue_id, index),
-            Source::Follower(_) => Ok(()),
+            Source::Follower(follower) => {
+                follower.leader().map_or(Ok(()), |it| it.check_goes_on(topic, queue_id, index))
+            }
         }
     }
 

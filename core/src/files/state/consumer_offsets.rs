@@ -382,8 +382,8 @@ impl ConsumerOffsets {
         self.0.read(|table| table.ahead(&key_of(group, topic), queue_id))
     }
 
-    /// Lowers offsets that are after the end of their queue, which `end` returns. Forgets what is known
-    /// about messages after that end. Returns how many offsets were lowered, and one of them.
+    /// Lowers offsets that are after the end of their queue, which `end` returns. Forgets what is
+    /// known about messages after that end. Returns how many offsets were lowered, and one of them.
     pub(crate) fn fit(&self, end: impl Fn(&str, i32) -> u64) -> (usize, Option<String>) {
         let (mut lowered, mut example) = (0, None);
         self.0.change(|table| {

@@ -11,8 +11,8 @@ use crate::log::flush::{CompletionSink, PendingCompletion};
 use crate::log::writer::{Caller, Pending, Writer};
 use crate::readable::StoreReader;
 use crate::runtime::error::{Error, Result};
-use crate::shared::calls::{APPEND, Calls, Outcome};
 use crate::shared::election::is_of_resignation;
+use crate::shared::leader::calls::{APPEND, Calls, Outcome};
 use crate::shared::transport::{
     AnswerWhen, Appended, Frame, Limit, Line, Sender, malformed, put_appends,
 };
@@ -238,9 +238,8 @@ impl Appending for Shared {
         let waits_here = limit.is_some() && caller == Caller::WaitsHere;
         let when = if waits_here { AnswerWhen::Durable } else { AnswerWhen::Stored };
         let (is_durable, stored) = self.store(rest, (when, limit.unwrap_or(Limit::NONE)), results);
-        // A duplicate has the position of an earlier message.
-        let last = results.iter().skip(before).max_by_key(|placed| placed.physical_offset);
-        let Some(last) = last.copied().filter(|_| !is_durable) else {
+        let last = AppendResult::latest(results.iter().skip(before));
+        let Some(last) = last.filter(|_| !is_durable) else {
             return (Pending::done(), stored);
         };
         self.view.note_unsynced(last);

@@ -4,8 +4,8 @@ use super::Shared;
 use crate::backend::Consuming;
 use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress};
 use crate::runtime::error::Result;
-use crate::shared::calls::{Calls, Outcome};
 use crate::shared::election::Asking;
+use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::transport::Limit;
 use crate::types::offset::QueueOffset;
 

@@ -6,8 +6,8 @@ use crate::options::Role;
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
-use crate::shared::calls::{Calls, Outcome};
 use crate::shared::election::Asking;
+use crate::shared::leader::calls::{Calls, Outcome};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 

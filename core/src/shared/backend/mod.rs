@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RecursiveRwLock};
 
-use super::calls::Calls;
 use super::client::attachment::Attachment;
 use super::client::checker::ClientChecker;
 use super::client::consumer::Surroundings;
@@ -23,6 +22,7 @@ use super::client::keepalive::Keepalive;
 use super::client::log_view::LogView;
 use super::client::sync_forwarder::SyncForwarder;
 use super::election::{Asking, Election};
+use super::leader::calls::Calls;
 use super::settings::{self, OwnOptions};
 use super::transport::{CHECK_EVERY, Limit};
 use crate::backend::Backend;
@@ -57,7 +57,7 @@ pub(crate) fn is_shared(path: &Path) -> bool {
 /// A shared store, as one of its processes has it open. Its owner must close it.
 pub(crate) struct Shared {
     own: Weak<Self>,
-    view: Arc<LogView>,
+    pub(super) view: Arc<LogView>,
     attachment: Arc<Attachment>,
     consumers: Arc<ClientConsumers>,
     syncs: SyncForwarder,
@@ -196,13 +196,6 @@ impl Shared {
         self.election().session.is_of_parent()
     }
 
-    /// Waits until this process has taken over, and returns its engine.
-    #[cfg(test)]
-    pub(crate) fn wait_until_leading(&self) -> &crate::engine::Engine {
-        crate::tests::eventually("this process leads", || self.election().service().is_some());
-        self.election().service().unwrap().engine()
-    }
-
     fn check_open(&self) -> Result<()> {
         if self.closed.load(Ordering::Acquire) {
             return Err(store_closed());
@@ -272,10 +265,7 @@ impl Backend for Shared {
     fn metrics(&self) -> Metrics {
         let from_file = || {
             let reader = &self.view.reader;
-            metrics::read_file(reader.log.disk(), reader.path())
-                .ok()
-                .flatten()
-                .unwrap_or_default()
+            metrics::read_file(reader.log.disk(), reader.path()).ok().flatten().unwrap_or_default()
         };
         self.own_engine().map_or_else(from_file, Backend::metrics)
     }
@@ -314,6 +304,8 @@ impl Backend for Shared {
         let saved = if election.leader().is_some() { Ok(()) } else { self.save() };
         // The program can still ask where the log ended.
         let _ = self.view.reader.max_offset();
+        // Without the leader, a read would miss messages.
+        follower.refuse_calls();
         election.session.close();
         self.keepalive.stop();
         self.attachment.end();

@@ -5,7 +5,7 @@ use crate::backend::Scheduling;
 use crate::delivery::delay::{DelayQuery, DelayedMessages, Recurrence};
 use crate::readable::listed;
 use crate::runtime::error::Result;
-use crate::shared::calls::{Calls, Outcome};
+use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::transport::{Limit, MessageBytes};
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, PhysicalOffset};

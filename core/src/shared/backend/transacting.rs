@@ -11,7 +11,7 @@ use crate::files::codec::record::sys_flag;
 use crate::log::flush::store_closed;
 use crate::log::writer::Caller;
 use crate::runtime::error::{Error, Result};
-use crate::shared::calls::{Calls, Outcome};
+use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::transport::{Limit, malformed};
 use crate::types::message::Message;
 use crate::types::names::OP_TOPIC;

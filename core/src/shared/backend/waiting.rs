@@ -1,15 +1,14 @@
 //! Waits until messages are durable, or in their queues.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::Shared;
 use crate::backend::{Positions, Waiting, check_within, not_durable_in_time};
-use crate::delivery::read::{LeaderLog, WaitFuture};
+use crate::delivery::read::WaitFuture;
 use crate::log::writer::{Caller, Pending};
 use crate::runtime::error::{Error, Result};
-use crate::shared::calls::Calls;
 use crate::shared::election::is_of_resignation;
+use crate::shared::leader::calls::Calls;
 use crate::shared::transport::Limit;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
@@ -106,14 +105,6 @@ impl Waiting for Shared {
     fn wait_dispatched_async(&self, end: PhysicalOffset) -> Result<WaitFuture> {
         // This also fails in a store without queues.
         self.view.reader.reading_now()?;
-        let view = Arc::downgrade(&self.view);
-        self.view.reader.follower.wait_async(move || {
-            view.upgrade().is_some_and(|view| {
-                if view.dispatched() < end.get() && view.reader.max_offset() >= end {
-                    view.dispatch();
-                }
-                view.dispatched() >= end.get()
-            })
-        })
+        self.view.wait_dispatched_async(end.get())
     }
 }

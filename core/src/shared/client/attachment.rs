@@ -8,8 +8,8 @@ use parking_lot::Mutex;
 
 use crate::runtime::error::Result;
 use crate::runtime::watermark::Watermark;
-use crate::shared::calls::{ATTACH, Call, NOTICE, Outcome};
 use crate::shared::election::Election;
+use crate::shared::leader::calls::{ATTACH, Call, NOTICE, Outcome};
 use crate::shared::transport::{CHECK_EVERY, Frame, Limit, Link, Wire};
 
 #[derive(Debug, Default)]
@@ -43,7 +43,7 @@ impl Attachment {
                 Some(Outcome::Answered(_)) | None => break true,
             }
         };
-        self.count.advance(self.count.get() + 1);
+        self.count.count_up();
         Ok(stays)
     }
 

@@ -7,7 +7,7 @@ use super::log_view::LogView;
 use crate::delivery::transaction::{CheckerThread, TransactionCheck, TransactionChecker};
 use crate::runtime::error::Result;
 use crate::runtime::service::{ServiceThread, Signal, Wake};
-use crate::shared::calls::Calls;
+use crate::shared::leader::calls::Calls;
 
 /// How often a process asks whether a check is due.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

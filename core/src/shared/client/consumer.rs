@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
@@ -12,15 +12,16 @@ use parking_lot::{Mutex, RecursiveRwLock};
 use super::attachment::Attachment;
 use super::log_view::LogView;
 use crate::delivery::group::{
-    ConsumeMode, ConsumerOptions, ConsumerWait, Delivery, Extendable, Member, Polled, Receipt,
-    Receiver, StartFrom, is_retry_of,
+    ConsumeMode, ConsumeOrder, ConsumerOptions, ConsumerWait, Delivery, Extendable, Member, Polled,
+    Receipt, Receiver, StartFrom, is_retry_of,
 };
+use crate::delivery::read::{LeaderLog, WaitFuture};
 use crate::files::lock::{FIRST_CONSUMER, mark_consumer};
 use crate::log::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::watermark::Watermark;
-use crate::shared::calls::{Call, Calls, Outcome};
 use crate::shared::election::{Asking, Election};
+use crate::shared::leader::calls::{Call, Calls, Outcome};
 use crate::shared::leader::members::{Joining, MemberEpoch};
 use crate::shared::transport::{CHECK_EVERY, Limit, new_id};
 use crate::sys::{FileLock, LAST_BYTE};
@@ -47,23 +48,21 @@ pub(crate) struct Surroundings {
     attachment: Arc<Attachment>,
     /// Whether consumers get no more messages, because the store is being closed.
     pub(super) is_ending: AtomicBool,
-    /// Moves when a message is finished while the store is being closed.
-    pub(super) finished: Watermark,
-    finishes: AtomicU64,
+    /// Moves when a consumer leaves or releases a message. While the store is being closed, it moves
+    /// with every finished message.
+    pub(super) released: Arc<Watermark>,
 }
 
 impl Surroundings {
     pub(crate) fn new(view: &Arc<LogView>, attachment: &Arc<Attachment>) -> Self {
         let (view, attachment) = (Arc::clone(view), Arc::clone(attachment));
-        let (is_ending, finished, finishes) = Default::default();
-        Self { view, attachment, is_ending, finished, finishes }
+        Self { view, attachment, is_ending: AtomicBool::new(false), released: Arc::default() }
     }
+}
 
-    fn note_finished(&self) {
-        if self.is_ending.load(Ordering::SeqCst) {
-            self.finished.advance(self.finishes.fetch_add(1, Ordering::Relaxed) + 1);
-        }
-    }
+/// A wait for the next move of a counter.
+fn next_move(counter: &Arc<Watermark>) -> WaitFuture {
+    WaitFuture::new(Arc::clone(counter), counter.get() + 1)
 }
 
 /// An unacknowledged message.
@@ -77,6 +76,8 @@ struct Held {
     since: Instant,
     /// When it times out, if the program has extended its time.
     until: Option<Instant>,
+    /// Whether its orderly queue may have gone back to an earlier message.
+    is_in_doubt: bool,
 }
 
 /// What a consumer brings along to the next leader. Never locked during a call.
@@ -118,6 +119,8 @@ pub(crate) struct ClientConsumer {
     epoch: RecursiveRwLock<u64>,
     /// The lock by which the next leader knows that this consumer will join.
     mark: Mutex<Option<FileLock>>,
+    /// Moves when it has finished a message, so that it may get another one.
+    finished: Arc<Watermark>,
     /// Whether it gets no more messages. It can still acknowledge those that it has.
     closed: AtomicBool,
     left: AtomicBool,
@@ -141,6 +144,7 @@ impl ClientConsumer {
             messages: Mutex::default(),
             epoch: RecursiveRwLock::default(),
             mark: Mutex::new(path.and_then(|path| mark_consumer(&path, id))),
+            finished: Arc::default(),
             closed: AtomicBool::new(false),
             left: AtomicBool::new(false),
         })
@@ -148,6 +152,22 @@ impl ClientConsumer {
 
     fn election(&self) -> &Election {
         &self.around.view.election
+    }
+
+    fn note_finished(&self) {
+        self.finished.count_up();
+        if self.around.is_ending.load(Ordering::SeqCst) {
+            self.around.released.count_up();
+        }
+    }
+
+    /// Call this before a message goes back to its queue.
+    fn doubt_later(&self, key: &MessageKey) {
+        if self.options.order == ConsumeOrder::Orderly {
+            let end = (key.0.clone(), key.1, u64::MAX);
+            let mut messages = self.messages.lock();
+            messages.held.range_mut(key..=&end).for_each(|(_, held)| held.is_in_doubt = true);
+        }
     }
 
     /// Waits for a lock that a thread may hold which waits for a stalled leader.
@@ -227,9 +247,8 @@ impl ClientConsumer {
     /// between. Returns false if the leader does not know this process yet.
     fn join_after(&self, failed: u64, limit: Limit) -> Result<bool> {
         // Other threads may poll for a while, if one of them has joined.
-        let is_due = || {
-            !self.has_left() && self.epoch.try_read().is_none_or(|epoch| *epoch == failed)
-        };
+        let is_due =
+            || !self.has_left() && self.epoch.try_read().is_none_or(|epoch| *epoch == failed);
         let alone =
             |time| if is_due() { self.epoch.try_write_for(time).map(Some) } else { Some(None) };
         let Some(mut epoch) = self.lock(limit, alone)?.filter(|epoch| **epoch == failed) else {
@@ -256,7 +275,7 @@ impl ClientConsumer {
             }
         }
         drop(messages);
-        self.around.note_finished();
+        self.note_finished();
         self.confirm(ask, member)?;
         for (receipt, until) in extended {
             ask.extend(member, receipt, milliseconds(until - self.election().clock.now()))?;
@@ -340,7 +359,9 @@ impl ClientConsumer {
             let key = key_of(&receipt);
             // After a seek, it can be a message that was done before.
             messages.done.remove(&key);
-            messages.held.insert(key, Held { receipt, thread, since, until: None });
+            messages
+                .held
+                .insert(key, Held { receipt, thread, since, until: None, is_in_doubt: false });
         }
         Ok(Some(deliveries))
     }
@@ -350,7 +371,9 @@ impl ClientConsumer {
     fn acknowledge_early(&self, key: &MessageKey) -> bool {
         let Some(epoch) = self.epoch.try_read() else { return false };
         let mut messages = self.messages.lock();
-        let Some(Held { receipt, since, until: None, .. }) = messages.held.get(key) else {
+        let Some(Held { receipt, since, until: None, is_in_doubt: false, .. }) =
+            messages.held.get(key)
+        else {
             return false;
         };
         let limit = Duration::from_millis(self.options.consume_timeout_ms);
@@ -381,7 +404,7 @@ impl ClientConsumer {
             Ok(call(ask, member, vec![receipt])?
                 .inspect(|_| drop(self.messages.lock().held.remove(key))))
         });
-        self.around.note_finished();
+        self.note_finished();
         finished.unwrap_or(false)
     }
 
@@ -394,6 +417,7 @@ impl ClientConsumer {
     fn retry(&self, deliveries: &[Delivery], is_listener: bool) -> Result<bool> {
         let view = &self.around.view;
         let keys: Vec<_> = deliveries.iter().map(|one| key_of(&one.receipt())).collect();
+        keys.iter().for_each(|key| self.doubt_later(key));
         let (mut was_held, mut lost_since) = (false, None);
         let retried = self.call(Limit::NONE, |ask, member| {
             loop {
@@ -420,7 +444,7 @@ impl ClientConsumer {
             let mut messages = self.messages.lock();
             keys.iter().for_each(|key| drop(messages.held.remove(key)));
         }
-        self.around.note_finished();
+        self.note_finished();
         retried.and_then(|was_held| view.sync_if_wanted().map(|()| was_held))
     }
 
@@ -455,7 +479,7 @@ impl ClientConsumer {
     /// Leaves the group. Other members get the unacknowledged messages.
     pub(super) fn leave(&self) {
         self.messages.lock().held.clear();
-        self.around.note_finished();
+        self.note_finished();
         // A stalled leader finds the acknowledgements on the keepalive connection.
         let _ = self.confirm_acknowledgements(Limit::now());
         if self.left.swap(true, Ordering::AcqRel) {
@@ -466,6 +490,7 @@ impl ClientConsumer {
         if self.election().ask_within(Limit::now()).leave(member).is_err() {
             self.around.attachment.notify(Call::leave, &member);
         }
+        self.around.released.count_up();
     }
 
     fn is_usable(&self) -> bool {
@@ -526,9 +551,11 @@ impl Member for ClientConsumer {
 
     fn poll_async(&self, max_messages: usize) -> Result<Polled> {
         self.check_store()?;
-        let reader = &self.around.view.reader;
+        let view = &self.around.view;
+        view.catch_up();
         // Before the request, because a message may come after the answer.
-        let end = reader.max_offset();
+        let dispatched = view.dispatched();
+        let mut waits = vec![next_move(&self.finished), next_move(&self.around.released)];
         let found = self.poll(max_messages, Duration::ZERO)?;
         if !found.is_empty() {
             return Ok(Polled::Messages(found));
@@ -537,8 +564,11 @@ impl Member for ClientConsumer {
             let what = if self.is_closed() { "consumer" } else { "store" };
             return Err(Error::new(Status::StoreClosed, format!("the {what} was closed")));
         }
-        let more = reader.wait_readable_async(end)?;
-        Ok(Polled::Nothing(ConsumerWait::new(vec![more], Some(Instant::now() + ASK_AGAIN))))
+        waits.push(view.wait_dispatched_async(dispatched + 1)?);
+        // Without a poll, the leader would take this consumer for stalled.
+        let timeout = Duration::from_millis(self.options.consume_timeout_ms);
+        let pause = if timeout.is_zero() { ASK_AGAIN } else { ASK_AGAIN.min(timeout / 2) };
+        Ok(Polled::Nothing(ConsumerWait::new(waits, Some(Instant::now() + pause))))
     }
 
     fn acknowledge(&self, delivery: &Delivery) -> bool {
@@ -547,7 +577,7 @@ impl Member for ClientConsumer {
             return false;
         }
         if self.acknowledge_early(&key) {
-            self.around.note_finished();
+            self.note_finished();
             return true;
         }
         // If the next leader does not grant the claim, the last one has stored the acknowledgement.
@@ -565,7 +595,10 @@ impl Member for ClientConsumer {
 
     fn give_back(&self, delivery: &Delivery) -> bool {
         let key = key_of(&delivery.receipt());
-        self.finish(&key, |ask, member, receipts| ask.release(member, receipts), false)
+        self.doubt_later(&key);
+        let was_held = self.finish(&key, |ask, member, all| ask.release(member, all), false);
+        self.around.released.count_up();
+        was_held
     }
 
     fn commit(&self) -> Result<()> {

@@ -63,18 +63,18 @@ impl ClientConsumers {
 
     /// Ends all polls, and waits until listeners are done, at most for `grace`.
     pub(crate) fn finish(&self, grace: Duration) {
-        let Surroundings { is_ending, finished, .. } = &*self.surroundings;
+        let Surroundings { is_ending, released, .. } = &*self.surroundings;
         let consumers = self.all();
         if !is_ending.swap(true, Ordering::SeqCst) {
             consumers.iter().for_each(|consumer| consumer.interrupt());
         }
         let deadline = Instant::now() + grace;
-        let mut seen = finished.get();
+        let mut seen = released.get();
         while !grace.is_zero() && consumers.iter().any(|consumer| consumer.is_busy()) {
-            if !finished.wait_past(seen, Some(deadline)) {
+            if !released.wait_past(seen, Some(deadline)) {
                 return tracing::warn!("the store closes although listeners are still at work");
             }
-            seen = finished.get();
+            seen = released.get();
         }
     }
 

@@ -1,20 +1,20 @@
 //! The log as one process knows it: from its own view of the files, and from the leader's answers.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use crate::backend::{Backend, Positions, Waiting};
-use crate::delivery::read::LeaderLog;
+use crate::delivery::read::{LeaderLog, WaitFuture};
 use crate::files::codec::RecordView;
 use crate::log::commit_log::MessageView;
 use crate::options::FlushMode;
 use crate::readable::StoreReader;
 use crate::runtime::error::{Error, Result};
-use crate::shared::calls::Calls;
 use crate::shared::election::Election;
+use crate::shared::leader::calls::Calls;
 use crate::shared::transport::Limit;
 use crate::types::offset::{AppendResult, PhysicalOffset};
 use crate::types::status::Status;
@@ -36,6 +36,8 @@ pub(crate) struct LogView {
     end: AtomicU64,
     durable: AtomicU64,
     dispatched: AtomicU64,
+    /// Whether the dispatcher was blocked when it was last asked to dispatch.
+    is_blocked: AtomicBool,
     /// The log goes on at least to this physical offset, which can be inside a record.
     readable_to: AtomicU64,
     /// The end of the last append of this process that returned without its sync.
@@ -46,21 +48,18 @@ pub(crate) struct LogView {
 
 impl LogView {
     pub(crate) fn new(election: &Arc<Election>, reader: StoreReader) -> Arc<Self> {
-        let (last_end, end, durable, dispatched, readable_to, appended, unsynced) =
-            Default::default();
-        let election = Arc::clone(election);
-        let view = Self {
-            election,
+        let view = Arc::new(Self {
+            election: Arc::clone(election),
             reader,
-            last_end,
-            end,
-            durable,
-            dispatched,
-            readable_to,
-            appended,
-            unsynced,
-        };
-        let view = Arc::new(view);
+            last_end: Mutex::default(),
+            end: AtomicU64::default(),
+            durable: AtomicU64::default(),
+            dispatched: AtomicU64::default(),
+            is_blocked: AtomicBool::default(),
+            readable_to: AtomicU64::default(),
+            appended: AtomicU64::default(),
+            unsynced: Mutex::default(),
+        });
         view.reader.follower.set_leader(Arc::downgrade(&view) as _);
         view
     }
@@ -174,6 +173,27 @@ impl LogView {
         )
     }
 
+    /// Has the leader dispatch, unless the queues are known to have all that the log has.
+    pub(crate) fn catch_up(&self) {
+        if self.dispatched() < self.reader.max_offset().get() {
+            self.dispatch();
+        }
+    }
+
+    /// Waits until the queues have the messages before a physical offset. Asks the leader only while
+    /// the log has them.
+    pub(crate) fn wait_dispatched_async(self: &Arc<Self>, end: u64) -> Result<WaitFuture> {
+        let view = Arc::downgrade(self);
+        self.reader.follower.wait_async(move || {
+            view.upgrade().is_some_and(|view| {
+                if view.dispatched() < end && view.reader.max_offset().get() >= end {
+                    view.dispatch();
+                }
+                view.dispatched() >= end
+            })
+        })
+    }
+
     /// Shows `visit` the records from a physical offset to the end of the log, and returns that end.
     pub(crate) fn look_up(
         &self,
@@ -220,9 +240,46 @@ impl LeaderLog for LogView {
     }
 
     /// Beside a stalled leader, reads go on with what is in the queues.
-    fn dispatch(&self) {
-        if let Ok(positions) = self.election.ask_within(Limit::now()).dispatch(self.appended()) {
+    fn dispatch(&self) -> bool {
+        let asked = self.election.ask_within(Limit::now()).dispatch(self.appended());
+        let is_blocked = asked.is_ok_and(|(positions, is_blocked)| {
             self.note(positions);
+            is_blocked
+        });
+        self.is_blocked.store(is_blocked, Ordering::Relaxed);
+        !is_blocked
+    }
+
+    fn check_goes_on(&self, topic: &str, queue_id: i32, offset: u64) -> Result<()> {
+        if !self.is_blocked.load(Ordering::Relaxed) {
+            return Ok(());
         }
+        let asked = self.election.ask_within(Limit::now()).blocked_at(topic, queue_id, offset);
+        asked.ok().flatten().map_or(Ok(()), Err)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::files::clock::SystemClock;
+    use crate::shared::SharedHandle;
+    use crate::{Message, Store, StoreOptions};
+
+    #[test]
+    fn a_sync_of_the_next_leader_does_not_vouch_for_what_the_log_has_lost() {
+        let directory = tempfile::tempdir().unwrap();
+        let options = StoreOptions { shared: true, ..StoreOptions::default() };
+        let leader = Store::open(directory.path(), &options).unwrap();
+        let client = SharedHandle::open(directory.path(), &options, Arc::new(SystemClock));
+        let client = client.unwrap().unwrap();
+        let client = client.of_this_process();
+        let placed = leader.append(&Message::new("orders", b"20 pears")).unwrap();
+        leader.close().unwrap();
+        client.view.flush_with(&[placed], Limit::NONE).unwrap();
+        let lost = AppendResult { store_timestamp_ms: placed.store_timestamp_ms - 1, ..placed };
+        let error = client.view.flush_with(&[placed, lost], Limit::NONE).unwrap_err();
+        assert_eq!((error.status(), error.appended()), (Status::Io, Some(lost)));
+        client.close(Duration::ZERO).unwrap();
     }
 }

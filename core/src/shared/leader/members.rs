@@ -172,7 +172,7 @@ impl ClientMembers {
             return Ok(None);
         }
         members.insert(id, ClientMember { session, epoch, member });
-        self.joins.advance(self.joins.get() + 1);
+        self.joins.count_up();
         Ok(Some(joined))
     }
 
@@ -293,4 +293,33 @@ impl ClientMembers {
 /// Calls `finish` for all receipts, and returns its result for the first.
 fn first(receipts: &[Receipt], finish: impl Fn(&Receipt) -> bool) -> bool {
     receipts.iter().map(finish).reduce(|first, _| first).unwrap_or(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::StoreOptions;
+    use crate::files::clock::SystemClock;
+    use crate::shared::SharedHandle;
+
+    /// For the leader, this is a client that is killed while it joins.
+    #[test]
+    fn a_consumer_whose_end_the_leader_would_not_notice_does_not_join() {
+        let directory = tempfile::tempdir().unwrap();
+        let options = StoreOptions { shared: true, ..StoreOptions::default() };
+        let leader = SharedHandle::open(directory.path(), &options, Arc::new(SystemClock));
+        let leader = leader.unwrap().unwrap();
+        let leader = leader.of_this_process();
+        let members = leader.election().service().unwrap().members();
+        let (group, options) = ("g".to_owned(), ConsumerOptions::of_topic("t"));
+        let (claims, next) = Default::default();
+        let asked =
+            Joining { session: 7, process: 7, group, options, is_listener: false, claims, next };
+        assert!(members.join((9, 1), asked.clone()).unwrap().is_none());
+        members.attach(7);
+        assert!(members.join((9, 2), asked).unwrap().is_some());
+        members.detach(7);
+        assert!(members.assigned((9, 2)).unwrap().is_none());
+        leader.close(Duration::ZERO).unwrap();
+    }
 }

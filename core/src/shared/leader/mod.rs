@@ -1,5 +1,6 @@
 //! The process that has the lock of a shared store. It has the engine, and serves the others.
 
+pub(super) mod calls;
 pub(super) mod members;
 pub(super) mod service;
 mod serving;

@@ -111,7 +111,7 @@ impl Service {
     pub(crate) fn append(&self, appends: Appends<'_>, when: AnswerWhen) -> Appended {
         let mut results = Vec::new();
         let written = self.engine.write(appends, &mut results);
-        let safe = results.last().map_or(Ok(()), |last| self.make_safe(*last, when));
+        let safe = AppendResult::latest(&results).map_or(Ok(()), |last| self.make_safe(last, when));
         Appended { end: self.engine.positions().end.get(), results, error: written.and(safe).err() }
     }
 
@@ -143,9 +143,22 @@ impl Service {
     }
 
     /// Brings all messages into their queues that may be there, and those before `appended`.
-    pub(crate) fn dispatch(&self, appended: u64) -> Result<Positions> {
+    /// Also returns whether the dispatcher is blocked.
+    pub(crate) fn dispatch(&self, appended: u64) -> Result<(Positions, bool)> {
         self.engine.sync_for_readers(appended)?;
-        self.engine.dispatch().and_then(|()| self.positions())
+        self.engine.dispatch()?;
+        Ok((self.engine.positions(), self.engine.dispatch_error().is_some()))
+    }
+
+    /// Why the message of this queue offset is in the log, but does not get into its queue.
+    pub(crate) fn blocked_at(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        offset: u64,
+    ) -> Result<Option<Error>> {
+        let is_in_log = offset < self.engine.next_queue_offset(topic, queue_id).get();
+        Ok(self.engine.dispatch_error().filter(|_| is_in_log))
     }
 
     pub(crate) fn wait_dispatched(&self, end: PhysicalOffset, wait_ms: u64) -> Result<bool> {
@@ -172,6 +185,11 @@ impl Service {
         Ok(self.engine.groups()?.iter().any(|known| known == group))
     }
 
+    /// A leader with a sync store finds only durable jobs, but the append of others has returned.
+    fn sync_for_jobs(&self) -> Result<()> {
+        self.engine.sync_for_readers(self.engine.positions().end.get())
+    }
+
     pub(crate) fn delays(
         &self,
         topic: Option<&str>,
@@ -179,6 +197,7 @@ impl Service {
         limit: u64,
     ) -> Result<DelayedOffsets> {
         let limit = usize::try_from(limit).unwrap_or(usize::MAX);
+        self.sync_for_jobs()?;
         let found = self.engine.delays(&DelayQuery { topic, key, limit })?;
         let first = found.first.iter();
         Ok((
@@ -188,6 +207,7 @@ impl Service {
     }
 
     pub(crate) fn cancel(&self, sender: Sender, topic: &str, key: &str) -> Result<u64> {
+        self.sync_for_jobs()?;
         self.engine.cancel_for(Some(&sender.value()), topic, key)
     }
 

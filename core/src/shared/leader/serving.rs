@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use super::calls::{self, APPEND, ATTACH, Call, NOTICE};
 use super::members::MemberEpoch;
 use super::service::Service;
 use crate::backend::{Appends, Waiting};
 use crate::delivery::group::Receipt;
 use crate::runtime::error::{Error, Result};
-use crate::shared::calls::{self, APPEND, ATTACH, Call, NOTICE};
 use crate::shared::transport::{
     AnswerWhen, Appended, Fields, Frame, Gather, Reply, Serve, malformed, with_appends,
 };
@@ -89,7 +89,7 @@ impl Gather for Gathering {
         with_appends(fields, first, |appends| {
             let mut results = Vec::new();
             let error = engine.write(appends, &mut results).err();
-            self.last = results.last().copied().or(self.last);
+            self.last = AppendResult::latest(results.iter().chain(&self.last));
             Ok(Appended { end: engine.positions().end.get(), results, error })
         })
     }

@@ -187,8 +187,8 @@ fn end_of_frame(bytes: &[u8]) -> Option<usize> {
 /// Returns if the call is to be repeated.
 fn wait_after(error: io::Error, goes_on: &impl Fn() -> bool) -> io::Result<()> {
     match error.kind() {
-        ErrorKind::Interrupted => Ok(()),
-        ErrorKind::WouldBlock | ErrorKind::TimedOut if goes_on() => Ok(()),
+        // Each signal starts the timeout of the socket anew.
+        ErrorKind::Interrupted | ErrorKind::WouldBlock | ErrorKind::TimedOut if goes_on() => Ok(()),
         _ => Err(error),
     }
 }

@@ -162,6 +162,10 @@ impl Session {
         let mut connection = self.take(line, limit)?;
         let answer = self.exchange(&mut connection, request, &self.patience(limit))?;
         self.keep(connection);
+        #[cfg(test)]
+        if crate::shared::tests::loses_answer(request.fields()) {
+            return Err(self.no_answer(&self.patience(limit)));
+        }
         Ok(answer)
     }
 

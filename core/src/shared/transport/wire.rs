@@ -41,7 +41,7 @@ impl Frame {
     }
 
     /// The fields without the length.
-    pub(super) fn fields(&self) -> &[u8] {
+    pub(crate) fn fields(&self) -> &[u8] {
         self.0.get(4..).unwrap_or_default()
     }
 

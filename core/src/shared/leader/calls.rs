@@ -6,26 +6,26 @@
 //! - `repeated`: the next leader is asked. Doing the work twice must change nothing.
 //! - `looked_up`: the caller gets [`Outcome::Lost`], and must find out what was done.
 
-use super::leader::members::{Joined, Joining, MemberEpoch};
-use super::leader::service::{DelayedOffsets, Service};
-use super::transport::{Fields, Frame, MessageBytes, Sender, Wire, malformed};
+use super::members::{Joined, Joining, MemberEpoch};
+use super::service::{DelayedOffsets, Service};
 use crate::backend::{Appending, Consuming, Maintaining, Positions, Transacting};
 use crate::delivery::group::{GroupProgress, Receipt};
 use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
+use crate::shared::transport::{Fields, Frame, MessageBytes, Sender, Wire, malformed};
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
 
 /// The numbers of the requests that are no calls. 0 and 4 belong to the transport.
-pub(super) const APPEND: u8 = 1;
+pub(crate) const APPEND: u8 = 1;
 /// Makes a connection the keepalive connection of its client.
-pub(super) const ATTACH: u8 = 2;
+pub(crate) const ATTACH: u8 = 2;
 /// A call follows, which gets no answer.
-pub(super) const NOTICE: u8 = 3;
+pub(crate) const NOTICE: u8 = 3;
 
 /// What became of a call that is not simply repeated.
-pub(super) enum Outcome<T> {
+pub(crate) enum Outcome<T> {
     Answered(T),
     /// Its leader has gone, and there is another one. The work may be done, or a part of it.
     Lost,
@@ -40,7 +40,7 @@ macro_rules! answer_of {
 macro_rules! calls {
     ($($failover:ident $number:literal $part:ident.$name:ident($($argument:ident: $type:ty),*)
         -> $result:ty;)*) => {
-        pub(super) trait Calls {
+        pub(crate) trait Calls {
             /// Calls `local` if this process leads, and else sends the request.
             fn looked_up<T: for<'a> Wire<'a>>(
                 &self,
@@ -72,12 +72,12 @@ macro_rules! calls {
 
         /// The numbers of the calls.
         #[expect(non_camel_case_types, reason = "they have the names of their methods")]
-        pub(super) enum Call {
+        pub(crate) enum Call {
             $($name = $number,)*
         }
 
         /// Answers a call of a client. Fails if it is malformed.
-        pub(super) fn answer(service: &Service, mut fields: Fields<'_>) -> Result<Frame> {
+        pub(crate) fn answer(service: &Service, mut fields: Fields<'_>) -> Result<Frame> {
             let mut frame = Frame::new();
             match fields.take::<u8>()? {
                 $($number => {
@@ -95,13 +95,14 @@ macro_rules! calls {
 calls! {
     repeated 10 service.positions() -> Positions;
     repeated 11 service.flush() -> Positions;
-    repeated 12 service.dispatch(appended: u64) -> Positions;
+    repeated 12 service.dispatch(appended: u64) -> (Positions, bool);
     repeated 13 service.wait_dispatched(end: PhysicalOffset, wait_ms: u64) -> bool;
     repeated 14 service.dispatch_error() -> Option<Error>;
     repeated 15 service.stats() -> StoreStats;
     repeated 16 service.next_queue_offset(topic: &str, queue_id: i32) -> QueueOffset;
     repeated 17 engine.create_topic(topic: &str, queue_count: u32) -> ();
     repeated 18 engine.create_priority_topic(topic: &str, priorities: u32) -> ();
+    repeated 19 service.blocked_at(topic: &str, queue_id: i32, offset: u64) -> Option<Error>;
 
     repeated 20 engine.groups() -> Vec<String>;
     repeated 21 engine.group_progress(group: &str) -> Vec<GroupProgress>;

@@ -1,0 +1,33 @@
+//! Shared stores whose leader and clients are in one process.
+
+mod lost_answers;
+mod settings;
+mod versions;
+
+use std::path::Path;
+
+pub(super) use lost_answers::loses_answer;
+
+use super::backend::Shared;
+use crate::engine::Engine;
+use crate::tests::eventually;
+use crate::{Store, StoreOptions};
+
+impl Shared {
+    /// Waits until this process has taken over, and returns its engine.
+    pub(crate) fn wait_until_leading(&self) -> &Engine {
+        eventually("this process leads", || self.election().service().is_some());
+        self.election().service().unwrap().engine()
+    }
+}
+
+fn options() -> StoreOptions {
+    StoreOptions { shared: true, segment_size_bytes: 1 << 20, ..StoreOptions::default() }
+}
+
+/// Opens a store with some options by name.
+fn open(path: &Path, named: &[(&str, &str)]) -> Store {
+    let mut options = options();
+    named.iter().for_each(|(name, value)| options.set(name, value).unwrap());
+    Store::open(path, &options).unwrap()
+}
