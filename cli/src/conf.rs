@@ -15,6 +15,7 @@ pub(crate) fn options(conf: Option<&Path>, store: &Path) -> Result<StoreOptions,
     options.check_store(store)?;
     progress::of_recovery(&mut options);
     options.wait_for_lock_while(|| !interrupt::interrupted());
+    options.wait_for_leader_while(|| !interrupt::interrupted());
     Ok(options)
 }
 

@@ -95,7 +95,7 @@ fn run(arguments: &Arguments) -> Outcome {
             commands::serve::run(command, &writing(&command.dir, command.lock)?)
         }
         Command::Retain(command) => {
-            commands::retain::run(command, writing(&command.dir, command.lock)?)
+            commands::retain::run(command, &writing(&command.dir, command.lock)?)
         }
         Command::Topics(command) => commands::topics::run(command, &options(&command.dir)?),
         Command::Groups(command) => {

@@ -9,18 +9,24 @@ use cairnlog::{LogReader, Status, Store, StoreOptions, StoreReader};
 use crate::failure::Failure;
 use crate::interrupt;
 
-/// Opens a store as programs have it open: together with them if they share it, and else alone.
+/// Opens a store so that programs can share it meanwhile. Where no store can be shared, as on a
+/// network file system, the command has it alone.
 pub(crate) fn joined(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
-    let mut options = options.clone();
-    options.shared |= Store::is_shared(path);
-    store(path, &options)
+    let (path, options) = (path.to_owned(), options.clone());
+    unless_interrupted(move || Store::open_shared_if_possible(path, &options))
 }
 
-/// Opens a store. If this takes long, as after a crash of a program with a large log, Ctrl-C ends
-/// the command. The next opening then begins anew.
-pub(crate) fn store(store: &Path, options: &StoreOptions) -> Result<Store, Failure> {
-    let (store, options) = (store.to_owned(), options.clone());
-    let open = move || Store::open(store, &options);
+/// Opens a store just as the options say.
+pub(crate) fn store(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
+    let (path, options) = (path.to_owned(), options.clone());
+    unless_interrupted(move || Store::open(path, &options))
+}
+
+/// If opening takes long, as after a crash of a program with a large log, Ctrl-C ends the command.
+/// The next opening then begins anew.
+fn unless_interrupted(
+    open: impl FnOnce() -> cairnlog::Result<Store> + Send + 'static,
+) -> Result<Store, Failure> {
     Ok(interrupt::unless_interrupted(interrupt::GRACE, open)??)
 }
 
@@ -31,15 +37,17 @@ pub(crate) fn existing(path: &Path, options: &StoreOptions) -> Result<Store, Fai
     joined(path, &options)
 }
 
-/// Opens an existing store for maintenance. If no other process has it open, it does no work of its
-/// own: it neither delivers delayed messages nor deletes old files.
+/// Opens an existing store for maintenance, which changes none of its settings. If no other process
+/// has it open, it neither delivers delayed messages nor deletes old files.
 pub(crate) fn maintained(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
-    existing(path, &without_work(options))
+    let mut options = options.clone();
+    options.for_maintenance();
+    existing(path, &options)
 }
 
 /// Opens an existing store for work that needs the files alone. It deletes no old files.
 pub(crate) fn alone(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
-    let mut options = options.clone();
+    let mut options = Store::options_in_effect(path, options)?;
     options.retention_enable = false;
     (options.create_if_missing, options.shared) = (false, false);
     store(path, &options)
@@ -53,9 +61,15 @@ pub(crate) fn without_work(options: &StoreOptions) -> StoreOptions {
     options
 }
 
+/// The options with the settings of the store. A command that only reads also works if their file is
+/// damaged.
+fn inheriting(store: &Path, options: &StoreOptions) -> StoreOptions {
+    Store::options_in_effect(store, options).unwrap_or_else(|_| options.clone())
+}
+
 /// Opens a store for reading by queue. Other processes may write to it.
 pub(crate) fn queues(store: &Path, options: &StoreOptions) -> cairnlog::Result<StoreReader> {
-    let mut options = options.clone();
+    let mut options = inheriting(store, options);
     // The commands must also work if the key index is damaged.
     options.message_index_enable = false;
     Store::open_reader(store, &options)
@@ -85,9 +99,9 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// Opens a store's log for reading, without a lock. While a writer adds files, some may be missing
 /// in the listing of a directory. So an error counts only if it persists.
 pub(crate) fn reader(store: &Path, options: &StoreOptions) -> cairnlog::Result<LogReader> {
-    let mut looks = 1;
+    let (options, mut looks) = (inheriting(store, options), 1);
     loop {
-        match LogReader::open_with(store, options) {
+        match LogReader::open_with(store, &options) {
             Err(error) if is_damage(error.status()) && looks < LOOKS => {
                 looks += 1;
                 thread::sleep(PAUSE);

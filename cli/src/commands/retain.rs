@@ -11,18 +11,19 @@ use crate::output::Output;
 use crate::{open, question};
 use missed::{Missed, Positions};
 
-pub(crate) fn run(command: &Retain, mut options: StoreOptions) -> Outcome {
+pub(crate) fn run(command: &Retain, options: &StoreOptions) -> Outcome {
     let has_rule = command.max_age.is_some()
         || command.max_bytes.is_some()
         || command.before.is_some()
         || command.consumed;
-    set_rules(command, has_rule, &mut options)?;
+    let mut rules = Store::options_in_effect(&command.dir, options)?;
+    set_rules(command, has_rule, &mut rules)?;
     let report = if command.dry_run {
-        plan(command, &options)?
+        plan(command, &rules)?
     } else if has_rule || command.yes {
-        remove(command, &options)?
+        remove(command, &rules)?
     } else {
-        remove_by_default(command, &options)?
+        remove_by_default(command, &rules)?
     };
     let mut output = Output::new();
     output.summary(command.json, &report, report.text())?;
@@ -135,16 +136,13 @@ fn remove(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
     Ok(report)
 }
 
-/// Deletes files by the rules of this command. If another process writes to the store, it has other
-/// rules, so it is told how far to go.
+/// Deletes files by the rules of this command. The store may have other rules, so it is told how far
+/// to go.
 fn remove_expired(
     command: &Retain,
     store: &Store,
     options: &StoreOptions,
 ) -> cairnlog::Result<RemovedFiles> {
-    if store.is_written_here() {
-        return store.remove_expired();
-    }
     let expired =
         open::queues(&command.dir, options)?.removable_files(PhysicalOffset::new(0), options)?;
     let end = expired.last().map(|last| last.start_offset.get() + last.size_bytes);

@@ -17,9 +17,6 @@ pub(crate) fn run(command: &Serve, options: &StoreOptions) -> Outcome {
     let store = open::store(&command.dir, &options)?;
     report(&format!("{} is open for other programs; Ctrl-C ends this", command.dir.display()));
     while !interrupt::interrupted() {
-        // Another process may have written to the store so far. The call takes its place if it has
-        // gone.
-        let _ = store.committed_offset();
         std::thread::sleep(LOOK);
     }
     Ok(store.close()?)

@@ -21,6 +21,7 @@ mod recover;
 mod replication;
 mod retain;
 mod saved_files;
+mod sharing;
 mod state_files;
 mod stats;
 mod typing;

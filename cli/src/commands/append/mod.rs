@@ -54,7 +54,8 @@ pub(crate) fn run(command: &Append, mut options: StoreOptions) -> Outcome {
     if acks_to_stdout(command) {
         closed::check_stdout()?;
     }
-    let max_line_bytes = max_line_bytes(command.format, options.max_message_size_bytes);
+    let max_body_bytes = Store::options_in_effect(&command.dir, &options)?.max_message_size_bytes;
+    let max_line_bytes = max_line_bytes(command.format, max_body_bytes);
     check::run(command, max_line_bytes)?;
     let store = Arc::new(open::joined(&command.dir, &options)?);
     let acknowledgements = match Acknowledgements::new(command.acks.as_deref()) {

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use cairnlog::{ConsumerOffsets, DelayOffsets, Error, Topics};
+use cairnlog::{ConsumerOffsets, DelayOffsets, Error, Store, StoreOptions, Topics};
 
 use super::finding::{Finding, Findings};
 use crate::failure::{Failure, Outcome};
@@ -24,6 +24,7 @@ impl StateCheck {
         let offsets = found(ConsumerOffsets::read(store), ConsumerOffsets::damage, findings)?;
         let topics = found(Topics::read(store), Topics::damage, findings)?;
         found(DelayOffsets::read(store), DelayOffsets::damage, findings)?;
+        found(Store::options_in_effect(store, &StoreOptions::default()), |_| None, findings)?;
         if let Some(topics) = &topics {
             plausible(topics, &store.join("config/topics.json"), findings)?;
         }
