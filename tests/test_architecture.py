@@ -12,12 +12,12 @@ ENGINE = ROOT / "core" / "src"
 OUTSIDE = {"lib", "tests", "fuzzing"}
 
 
-def layers() -> list[str]:
-    """Returns the modules in the order of the table."""
+def layers() -> dict[str, list[str]]:
+    """Returns the folders in the order of the table, each with the modules that it names."""
     page = (ROOT / "docs" / "architecture.md").read_text()
     table = page.partition("| In `core/src/` |")[2].partition("\n\n")[0]
-    cells = (line.split("|")[1] for line in table.splitlines()[2:])
-    return [name for cell in cells for name in re.findall(r"`(\w+)`", cell)]
+    rows = (line.split("|") for line in table.splitlines()[2:])
+    return {row[1].strip(" `"): re.findall(r"`(\w+)`", row[2]) for row in rows}
 
 
 def sources() -> Iterator[tuple[str, Path, str]]:
@@ -26,7 +26,8 @@ def sources() -> Iterator[tuple[str, Path, str]]:
     for path, text in texts.items():
         module = path.relative_to(ENGINE).parts[0].removesuffix(".rs")
         parent = texts.get(path.parent / "mod.rs", "")
-        if module in OUTSIDE or f"#[cfg(test)]\nmod {path.stem};" in parent:
+        is_test = f"#[cfg(test)]\nmod {path.stem};" in parent or path.parent.name == "tests"
+        if module in OUTSIDE or is_test:
             continue
         code = re.split(r"(?m)^#\[cfg\((?:all\()?test\b.*\n(?:#.*\n)*mod tests \{", text)[0]
         yield module, path, re.sub(r"//.*", "", code)
@@ -47,12 +48,34 @@ def test_the_table_has_every_module_once() -> None:
 
 
 def test_no_module_uses_one_below_it() -> None:
-    order = layers()
+    order = list(layers())
     wrong = [
         f"{path}: `{module}` uses `{used}`"
         for module, used, path in sorted(uses())
         if used not in order or order.index(used) > order.index(module)
     ]
+    assert wrong == []
+
+
+def test_the_engine_knows_nothing_of_sharing() -> None:
+    order = list(layers())
+    assert order.index("backend") < order.index("engine") < order.index("shared")
+    for module, path, code in sources():
+        if module in ("backend", "engine"):
+            assert not re.search(r"\bshared::|Socket|_socket\b|UnixStream", code), path
+
+
+def test_no_module_of_a_folder_uses_a_later_one() -> None:
+    wrong = []
+    for folder, path, code in sources():
+        order, parts = layers()[folder], path.relative_to(ENGINE).with_suffix("").parts
+        if not order or parts[1] == "mod":
+            continue
+        # From a file, so many steps lead up to its folder.
+        up = "super::" * (len(parts) - 1 - (parts[-1] == "mod"))
+        used = set(re.findall(rf"(?:crate::{folder}::|(?<!::){up})(\w+)", code))
+        later = used.intersection(order[order.index(parts[1]) + 1 :])
+        wrong += [f"{path.relative_to(ENGINE)} uses `{name}`" for name in sorted(later)]
     assert wrong == []
 
 
