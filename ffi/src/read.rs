@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use engine::{
-    Batch, Consumer, Delivery, MessageView, Opened, PROPERTY_KEYS, PROPERTY_TAGS, PhysicalOffset,
-    Result,
+    Batch, Consumer, Delivery, MessageView, PROPERTY_KEYS, PROPERTY_TAGS, PhysicalOffset, Result,
+    StoreHandle,
 };
 
 use crate::arguments::{invalid, physical_offset, wait_limit};
@@ -134,10 +134,12 @@ impl cairn_batch {
 const NONE: i64 = -1;
 
 /// The readable part of the log.
-pub(crate) fn log_range(opened: &Opened) -> (i64, i64) {
+pub(crate) fn log_range(opened: &StoreHandle) -> (i64, i64) {
     match opened {
-        Opened::Store(store) => (store.min_offset().to_i64(), store.committed_offset().to_i64()),
-        Opened::Reader(reader) => (reader.min_offset().to_i64(), reader.max_offset().to_i64()),
+        StoreHandle::Store(store) => {
+            (store.min_offset().to_i64(), store.committed_offset().to_i64())
+        }
+        StoreHandle::Reader(reader) => (reader.min_offset().to_i64(), reader.max_offset().to_i64()),
     }
 }
 
@@ -311,7 +313,11 @@ struct ReadLimits {
 
 /// Reads the log, and waits if there is no message yet. A wait can end at the end of a file without
 /// a message, so it may have to wait again.
-fn read_following(opened: &Opened, from: PhysicalOffset, limits: &ReadLimits) -> Result<Batch> {
+fn read_following(
+    opened: &StoreHandle,
+    from: PhysicalOffset,
+    limits: &ReadLimits,
+) -> Result<Batch> {
     let limit = wait_limit(limits.timeout_ms);
     let begin = Instant::now();
     let mut from = from;

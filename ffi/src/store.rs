@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use engine::{Opened, Result, Store, StoreOptions};
+use engine::{Result, Store, StoreHandle, StoreOptions};
 
 use crate::arguments::{path_of, physical_offset, wait_limit};
 use crate::boundary;
@@ -19,7 +19,7 @@ use crate::text::cairn_str;
 /// A store. `cairn_store_open` opens it for reading and writing, `cairn_store_open_reader` for
 /// reading only. The comments call the second kind a reader.
 pub struct cairn_store {
-    pub(crate) opened: Arc<Opened>,
+    pub(crate) opened: Arc<StoreHandle>,
     pub(crate) fence: Fence,
     pub(crate) callbacks: Arc<Callbacks>,
     /// `None` in a store that is open for reading only.
@@ -33,7 +33,7 @@ impl cairn_store {
         Ok(Self {
             recovery: Some(cairn_recovery::from(store.recovery_report().clone())),
             path: path.as_os_str().as_encoded_bytes().to_vec(),
-            opened: Arc::new(Opened::Store(store)),
+            opened: Arc::new(StoreHandle::Store(store)),
             fence: Fence::default(),
             callbacks: Arc::default(),
         })
@@ -157,7 +157,7 @@ pub unsafe extern "C" fn cairn_store_open_reader(
         let options = cairn_options::engine_options(optional!(options));
         let reader = Store::open_reader(&path, &options)?;
         out_store.give(cairn_store {
-            opened: Arc::new(Opened::Reader(reader)),
+            opened: Arc::new(StoreHandle::Reader(reader)),
             fence: Fence::default(),
             callbacks: Arc::default(),
             recovery: None,
@@ -205,8 +205,8 @@ pub unsafe extern "C" fn cairn_store_positions(
         let out_positions = require!(struct out_positions);
         let _inside = store.fence.enter();
         out_positions.write(match &*store.opened {
-            Opened::Store(store) => positions_of(store),
-            Opened::Reader(reader) => {
+            StoreHandle::Store(store) => positions_of(store),
+            StoreHandle::Reader(reader) => {
                 let max_offset = reader.max_offset().to_i64();
                 cairn_positions {
                     struct_size: size_of::<cairn_positions>() as u32,

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use engine::{Error, Following, Opened, Result, Status};
+use engine::{Error, Following, Result, Status, StoreHandle};
 
 use crate::arguments::{invalid, physical_offset, queue_offset, wait_limit};
 use crate::boundary;
@@ -20,7 +20,7 @@ use crate::text::cairn_str;
 /// message goes to one of them.
 pub struct cairn_tail {
     /// Weak, so that a tail does not keep the store open.
-    store: Weak<Opened>,
+    store: Weak<StoreHandle>,
     fence: Fence,
     /// `None` if it follows all queues of a topic.
     queue: Option<(String, i32)>,

@@ -10,7 +10,7 @@ use pyo3::types::PyTuple;
 
 use crate::blocking::{self, Limit};
 use crate::errors::{OrRaise, closed, invalid_argument};
-use crate::store::{Opened, ReadableStore};
+use crate::store::{ReadableStore, StoreHandle};
 use crate::time::{self, Timeout};
 use crate::view::MessageView;
 use crate::wait::{self, Wait, try_lock};
@@ -135,7 +135,7 @@ impl Tail {
         }
     }
 
-    fn step(&self, opened: &Opened, slice: Duration) -> cairnlog::Result<Step> {
+    fn step(&self, opened: &StoreHandle, slice: Duration) -> cairnlog::Result<Step> {
         let next = match self.lock().as_mut() {
             Some(places) => self.take(opened, places)?,
             None => return Ok(Step::Closed),
@@ -157,7 +157,7 @@ impl Tail {
     }
 
     /// Takes the next message, with one read of each queue at most.
-    fn take(&self, opened: &Opened, places: &mut Places) -> cairnlog::Result<Next> {
+    fn take(&self, opened: &StoreHandle, places: &mut Places) -> cairnlog::Result<Next> {
         if places.next().is_none() {
             self.read(opened, places)?;
         } else if opened.is_closed() {
@@ -172,7 +172,7 @@ impl Tail {
 
     /// Reads the next messages of the queues of which none are left. Without a queue id, looks for
     /// new queues first.
-    fn read(&self, opened: &Opened, places: &mut Places) -> cairnlog::Result<()> {
+    fn read(&self, opened: &StoreHandle, places: &mut Places) -> cairnlog::Result<()> {
         if self.queue_id.is_none() {
             for queue_id in opened.queues_of(&self.topic)? {
                 if places.0.iter().all(|place| place.queue_id != queue_id) {
@@ -186,7 +186,7 @@ impl Tail {
 
     /// Reads the next messages of a queue. If the queue ends before the position, the position
     /// stays, and the queue can grow up to it.
-    fn read_queue(&self, opened: &Opened, place: &mut Place) -> cairnlog::Result<()> {
+    fn read_queue(&self, opened: &StoreHandle, place: &mut Place) -> cairnlog::Result<()> {
         let request = ReadRequest::new(&self.topic, place.queue_id, place.position)
             .max_messages(READ_AHEAD)
             .max_bytes(READ_AHEAD_BYTES)

@@ -17,9 +17,7 @@ use std::marker::PhantomData;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use cairnlog::{
-    Consumer, Error, Following, MessageView, Opened, QueueAppender, Result, Status, Store,
-};
+use cairnlog::{Consumer, Error, Following, MessageView, QueueAppender, Result, Status, Store};
 use jni::sys::jlong;
 
 /// The number of objects that Java refers to.
@@ -39,7 +37,7 @@ pub(crate) struct Handle<T> {
 }
 
 /// A store.
-pub(crate) type StoreHandle = Handle<Opened>;
+pub(crate) type StoreHandle = Handle<cairnlog::StoreHandle>;
 
 impl StoreHandle {
     /// The store, for a call that only a writer has.

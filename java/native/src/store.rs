@@ -3,9 +3,7 @@
 use std::path::PathBuf;
 use std::slice;
 
-use cairnlog::{
-    AppendResult, EncodedBatch, Error, Message, Opened, Result, Status, Store, StoreOptions,
-};
+use cairnlog::{AppendResult, EncodedBatch, Error, Message, Result, Status, Store, StoreOptions};
 use jni::objects::{JByteArray, JClass, JLongArray, JObject, JThread};
 use jni::sys::{jboolean, jint, jlong};
 use jni::{Env, EnvUnowned, JavaVM, jni_sig, jni_str};
@@ -92,7 +90,7 @@ pub(crate) fn store_open<'local>(
     options.wait_for_lock_while(|| !is_interrupted());
     let store = Store::open(&path, &options)?;
     tracing::debug!(path = %path.display(), "opened a store for Java");
-    Ok(Handle::give(Opened::Store(store)))
+    Ok(Handle::give(cairnlog::StoreHandle::Store(store)))
 }
 
 pub(crate) fn store_open_reader<'local>(
@@ -102,7 +100,7 @@ pub(crate) fn store_open_reader<'local>(
 ) -> Outcome<jlong> {
     let request = env.convert_byte_array(&request)?;
     let (path, options) = read_open_request(&request)?;
-    Ok(Handle::give(Opened::Reader(Store::open_reader(path, &options)?)))
+    Ok(Handle::give(cairnlog::StoreHandle::Reader(Store::open_reader(path, &options)?)))
 }
 
 pub(crate) fn store_close<'local>(
@@ -111,7 +109,7 @@ pub(crate) fn store_close<'local>(
     store: StoreHandle,
 ) -> Outcome<()> {
     match store.get()? {
-        Opened::Store(store) => store.close_without_waiting()?,
+        cairnlog::StoreHandle::Store(store) => store.close_without_waiting()?,
         reader => reader.close()?,
     }
     Ok(())

@@ -22,7 +22,7 @@ use crate::shutdown;
 pub(crate) use reader::StoreReader;
 
 /// An open store, or a reader of one.
-pub(crate) type Opened = Arc<dyn Readable>;
+pub(crate) type StoreHandle = Arc<dyn Readable>;
 
 /// The methods that both have.
 pub(crate) trait Readable: Deref<Target = cairnlog::ReadableStore> + Send + Sync {
@@ -44,15 +44,15 @@ impl Readable for cairnlog::StoreReader {
 /// The reading methods that `Store` and `StoreReader` share. Any thread may call any method.
 #[pyclass(frozen, subclass, weakref, module = "cairnlog")]
 pub(crate) struct ReadableStore {
-    opened: Opened,
+    opened: StoreHandle,
 }
 
 impl ReadableStore {
-    fn new(opened: Opened) -> Self {
+    fn new(opened: StoreHandle) -> Self {
         Self { opened }
     }
 
-    pub(crate) fn opened(&self) -> &Opened {
+    pub(crate) fn opened(&self) -> &StoreHandle {
         &self.opened
     }
 
