@@ -82,6 +82,14 @@ impl cairn_options {
         self.options = changed;
         Ok(())
     }
+
+    /// Like [`Self::change`], by name. A shared store then keeps the value, also if it is the
+    /// default.
+    fn set(&mut self, name: &str, value: &str) -> Result<()> {
+        let mut changed = self.options.clone();
+        changed.set(name, value)?;
+        self.change(|options| *options = changed)
+    }
 }
 
 /// The body of a function that sets one option.
@@ -91,6 +99,16 @@ macro_rules! change {
             let options = require!(mut $options);
             let value = $value;
             options.change(|options| options.$option = value)
+        })
+    };
+}
+
+/// The body of a function that sets an option that a shared store keeps.
+macro_rules! set {
+    ($options:ident.$option:ident = $value:expr) => {
+        boundary!({
+            let options = require!(mut $options);
+            options.set(stringify!($option), &$value.to_string())
         })
     };
 }
@@ -173,11 +191,7 @@ pub unsafe extern "C" fn cairn_options_set(
         let options = require!(mut options);
         let name = text!(name, InvalidArgument);
         let value = text!(value, InvalidArgument);
-        let mut changed = options.options.clone();
-        changed.set(name, value)?;
-        changed.validate()?;
-        options.options = changed;
-        Ok(())
+        options.set(name, value)
     })
 }
 
@@ -284,7 +298,7 @@ pub unsafe extern "C" fn cairn_options_set_max_message_size_bytes(
     options: *mut cairn_options,
     value: u32,
 ) -> cairn_status {
-    change!(options.max_message_size_bytes = value)
+    set!(options.max_message_size_bytes = value)
 }
 
 /// Sets how much disk space the store reserves, and how much memory it populates, ahead of the end
@@ -317,7 +331,7 @@ pub unsafe extern "C" fn cairn_options_set_append_record_crc(
     options: *mut cairn_options,
     value: i32,
 ) -> cairn_status {
-    change!(options.append_record_crc = boolean(value)?)
+    set!(options.append_record_crc = boolean(value)?)
 }
 
 /// Sets whether opening checks the CRC of every record that it reads. 0 or 1; default 1.
@@ -338,7 +352,7 @@ pub unsafe extern "C" fn cairn_options_set_consume_queue_enable(
     options: *mut cairn_options,
     value: i32,
 ) -> cairn_status {
-    change!(options.consume_queue_enable = boolean(value)?)
+    set!(options.consume_queue_enable = boolean(value)?)
 }
 
 /// Sets whether the store has a key index, which `cairn_store_query_key` needs. 0 or 1; default 1.
@@ -348,7 +362,7 @@ pub unsafe extern "C" fn cairn_options_set_message_index_enable(
     options: *mut cairn_options,
     value: i32,
 ) -> cairn_status {
-    change!(options.message_index_enable = boolean(value)?)
+    set!(options.message_index_enable = boolean(value)?)
 }
 
 /// Sets whether consumers get messages before they are durable, with `CAIRN_FLUSH_MODE_SYNC`. 0 or
