@@ -66,12 +66,38 @@ final class Diagnostics {
     }
     for (int left = events.getInt(); left > 0; left--) {
       System.Logger.Level level = LEVELS[events.getInt() - 1];
-      String[] target = Wire.readText(events).split("::", 3);
-      System.Logger logger =
-          target.length < 2 ? LOGGER : System.getLogger(NAME + "." + target[1]);
+      System.Logger logger = System.getLogger(loggerName(Wire.readText(events)));
       say(logger, level, Wire.readText(events), null);
     }
     takeLevel();
+  }
+
+  /**
+   * Returns the logger for a module of the engine, such as {@code cairnlog::log::commit_log}.
+   * Applications configure these names, so they do not follow the folders of the engine.
+   */
+  static String loggerName(String module) {
+    String[] path = module.split("::");
+    if (path.length < 2) {
+      return NAME;
+    }
+    String inner = path[Math.min(2, path.length - 1)];
+    switch (path[1]) {
+      case "delivery":
+      case "files":
+      case "indexes":
+      case "log":
+      case "runtime":
+      case "types":
+        return NAME + "." + inner;
+      case "backend":
+      case "engine":
+        return NAME + ".store";
+      case "shared":
+        return NAME + (inner.equals("transport") ? ".sharing" : ".store");
+      default:
+        return NAME + "." + path[1];
+    }
   }
 
   /** Logs one event. If a log handler of the application fails, only this event is lost. */
