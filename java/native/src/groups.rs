@@ -9,6 +9,7 @@ use jni::sys::{jboolean, jint, jlong};
 
 use crate::boundary::Outcome;
 use crate::handle::{ConsumerHandle, Handle, StoreHandle};
+use crate::interrupts::answered;
 use crate::queues::{NO_INDEX, read_filter};
 use crate::reading::Given;
 use crate::values::{byte_array, limit, milliseconds, queue_offset, text};
@@ -92,7 +93,8 @@ pub(crate) fn consumer_seek<'local>(
     offset: jlong,
 ) -> Outcome<jboolean> {
     let (topic, offset) = (text(env, &topic)?, queue_offset(offset)?);
-    Ok(consumer.get()?.seek(&topic, queue_id, offset))
+    let consumer = consumer.get()?;
+    Ok(answered(|| consumer.seek(&topic, queue_id, offset))?)
 }
 
 pub(crate) fn consumer_assigned<'local>(
@@ -100,7 +102,8 @@ pub(crate) fn consumer_assigned<'local>(
     _class: JClass<'local>,
     consumer: ConsumerHandle,
 ) -> Outcome<JByteArray<'local>> {
-    let assigned = consumer.get()?.assigned();
+    let consumer = consumer.get()?;
+    let assigned = answered(|| consumer.assigned())?;
     byte_array(env, |writer| {
         writer.count(assigned.len());
         for (topic, queue_id) in &assigned {

@@ -16,6 +16,7 @@ mod delays;
 mod diagnostics;
 mod groups;
 mod handle;
+mod interrupts;
 mod message_frame;
 mod natives;
 mod outcome;

@@ -28,6 +28,7 @@ use crate::handle::{
     ConsumerHandle, Handle, PinHandle, QueueHandle, ScratchAddress, StoreHandle, TailHandle,
     live_objects,
 };
+use crate::interrupts::answered;
 use crate::message_frame::encode_batch_items;
 use crate::outcome::write_statuses;
 use crate::queues::*;
@@ -229,7 +230,8 @@ const NATIVES: &[Entry] = &[
     },
     native! {
         store_dispatched_offset(store: StoreHandle) -> jlong {
-            store.writer()?.dispatched_offset().to_i64()
+            let store = store.writer()?;
+            answered(|| store.dispatched_offset())?.to_i64()
         }
     },
     native! { store_dispatch_error(store: StoreHandle) -> jbyte[] },
@@ -277,7 +279,8 @@ const NATIVES: &[Entry] = &[
     native! {
         consumer_acknowledge(
             consumer: ConsumerHandle, batch: BatchHandle, index: jint) -> jboolean {
-            consumer.get()?.acknowledge(batch.get()?.delivery(index)?)
+            let (consumer, delivery) = (consumer.get()?, batch.get()?.delivery(index)?);
+            answered(|| consumer.acknowledge(delivery))?
         }
     },
     native! {
@@ -289,7 +292,8 @@ const NATIVES: &[Entry] = &[
     native! {
         consumer_give_back(
             consumer: ConsumerHandle, batch: BatchHandle, index: jint) -> jboolean {
-            consumer.get()?.give_back(batch.get()?.delivery(index)?)
+            let (consumer, delivery) = (consumer.get()?, batch.get()?.delivery(index)?);
+            answered(|| consumer.give_back(delivery))?
         }
     },
     native! {
@@ -297,7 +301,8 @@ const NATIVES: &[Entry] = &[
             consumer: ConsumerHandle, batch: BatchHandle, index: jint, time_ms: jlong) -> jboolean {
             consumer.get()?.check_store()?;
             let time_ms = not_negative(time_ms, "the time to extend is negative")?;
-            batch.get()?.delivery(index)?.extend(Duration::from_millis(time_ms))
+            let delivery = batch.get()?.delivery(index)?;
+            answered(|| delivery.extend(Duration::from_millis(time_ms)))?
         }
     },
     native! {

@@ -12,6 +12,7 @@ use jni::sys::{jboolean, jint, jlong};
 
 use crate::boundary::{Outcome, write_error};
 use crate::handle::{Handle, StoreHandle, TailHandle};
+use crate::interrupts::answered;
 use crate::reading::Given;
 use crate::values::{byte_array, limit, long_array, milliseconds, queue_offset, text};
 use crate::wire::Reader;
@@ -164,7 +165,8 @@ pub(crate) fn store_dispatch_error<'local>(
     _class: JClass<'local>,
     store: StoreHandle,
 ) -> Outcome<JByteArray<'local>> {
-    match store.writer()?.dispatch_error() {
+    let store = store.writer()?;
+    match answered(|| store.dispatch_error())? {
         Some(error) => byte_array(env, |writer| write_error(writer, &error)),
         None => Ok(JByteArray::null()),
     }

@@ -4,13 +4,14 @@ use std::path::PathBuf;
 use std::slice;
 
 use cairnlog::{AppendResult, EncodedBatch, Error, Message, Result, Status, Store, StoreOptions};
-use jni::objects::{JByteArray, JClass, JLongArray, JObject, JThread};
+use jni::objects::{JByteArray, JClass, JLongArray, JObject};
 use jni::sys::{jboolean, jint, jlong};
-use jni::{Env, EnvUnowned, JavaVM, jni_sig, jni_str};
+use jni::{Env, EnvUnowned};
 
 use crate::boundary::{self, Failure, Outcome};
 use crate::completion::completion_sink;
 use crate::handle::{Handle, QueueHandle, ScratchAddress, StoreHandle};
+use crate::interrupts::{self, answered};
 use crate::message_frame::{UseTopic, with_message, with_messages};
 use crate::outcome::{
     APPEND_RESULT_BYTES, put_append_result, write_metrics, write_recovery_report, write_stats,
@@ -67,17 +68,6 @@ fn read_open_request(bytes: &[u8]) -> Result<(PathBuf, StoreOptions)> {
     Ok((path, options))
 }
 
-/// Whether this Java thread was interrupted. It stays so.
-fn is_interrupted() -> bool {
-    let asked = JavaVM::singleton().and_then(|machine| {
-        machine.attach_current_thread(|env| {
-            let thread = JThread::current_thread(env)?;
-            env.call_method(&thread, jni_str!("isInterrupted"), jni_sig!("()Z"), &[])?.z()
-        })
-    });
-    asked.unwrap_or(false)
-}
-
 pub(crate) fn store_open<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
@@ -87,7 +77,7 @@ pub(crate) fn store_open<'local>(
     let request = env.convert_byte_array(&request)?;
     let (path, mut options) = read_open_request(&request)?;
     let _listening = listen(env, &mut options, &listener)?;
-    options.wait_for_lock_while(|| !is_interrupted());
+    interrupts::end_waits(&mut options);
     let store = Store::open(&path, &options)?;
     tracing::debug!(path = %path.display(), "opened a store for Java");
     Ok(Handle::give(cairnlog::StoreHandle::Store(store)))
@@ -242,8 +232,8 @@ pub(crate) fn store_positions<'local>(
 ) -> Outcome<JLongArray<'local>> {
     let store = store.writer()?;
     // The positions are read in this order so that none is greater than the next one.
-    let durable = store.durable_offset().to_i64();
-    let committed = store.committed_offset().to_i64();
+    let durable = answered(|| store.durable_offset())?.to_i64();
+    let committed = answered(|| store.committed_offset())?.to_i64();
     let positions = [store.min_offset().to_i64(), durable, committed, store.max_offset().to_i64()];
     long_array(env, &positions)
 }
@@ -298,7 +288,8 @@ pub(crate) fn store_next_queue_offset<'local>(
     queue_id: jint,
 ) -> Outcome<jlong> {
     let topic = text(env, &topic)?;
-    Ok(store.writer()?.next_queue_offset(&topic, queue_id).to_i64())
+    let store = store.writer()?;
+    Ok(answered(|| store.next_queue_offset(&topic, queue_id))?.to_i64())
 }
 
 pub(crate) fn store_stats<'local>(
@@ -306,7 +297,8 @@ pub(crate) fn store_stats<'local>(
     _class: JClass<'local>,
     store: StoreHandle,
 ) -> Outcome<JByteArray<'local>> {
-    let stats = store.writer()?.stats();
+    let store = store.writer()?;
+    let stats = answered(|| store.stats())?;
     byte_array(env, |writer| write_stats(writer, &stats))
 }
 

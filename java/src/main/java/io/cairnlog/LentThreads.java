@@ -4,7 +4,7 @@ import java.lang.invoke.MethodHandle;
 import java.lang.invoke.MethodHandles;
 import java.lang.invoke.MethodType;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionException;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
@@ -62,11 +62,60 @@ final class LentThreads {
     if (!isVirtual()) {
       return wait.get();
     }
+    Lent<T> lent = new Lent<>(wait);
+    CompletableFuture<T> result = CompletableFuture.supplyAsync(lent, Pool.THREADS);
+    boolean interrupted = false;
     try {
-      // This does not end at an interrupt, so that no message is lost.
-      return CompletableFuture.supplyAsync(wait, Pool.THREADS).join();
-    } catch (CompletionException failed) {
+      // An interrupt is passed on, and the call still has its result, so that no message is lost.
+      while (true) {
+        try {
+          return result.get();
+        } catch (InterruptedException e) {
+          interrupted = true;
+          lent.interrupt();
+        }
+      }
+    } catch (ExecutionException failed) {
       throw thrown(failed.getCause());
+    } finally {
+      if (interrupted) {
+        Thread.currentThread().interrupt();
+      }
+    }
+  }
+
+  /** A call on a thread of the pool. The pool clears an interrupt before the next call. */
+  private static final class Lent<T> implements Supplier<T> {
+    private final Supplier<T> call;
+    private Thread thread;
+    private boolean interrupted;
+
+    Lent(Supplier<T> call) {
+      this.call = call;
+    }
+
+    @Override
+    public T get() {
+      runOn(Thread.currentThread());
+      try {
+        return call.get();
+      } finally {
+        runOn(null);
+      }
+    }
+
+    private synchronized void runOn(Thread lent) {
+      thread = lent;
+      if (interrupted) {
+        interrupt();
+      }
+    }
+
+    synchronized void interrupt() {
+      interrupted = true;
+      if (thread != null) {
+        thread.interrupt();
+      }
     }
   }
 

@@ -55,6 +55,8 @@ final class Listeners {
   private static void atExit() {
     List<PushConsumer> consumers = List.copyOf(OPEN);
     await(stop(consumers), LIMIT_NANOS, thread -> false);
+    // An interrupted thread does not wait for the stalled leader of a shared store.
+    Thread.currentThread().interrupt();
     for (PushConsumer consumer : consumers) {
       try {
         consumer.store().groups().persistOffsets();

@@ -137,7 +137,10 @@ public final class PushConsumer implements AutoCloseable {
     try {
       List<Delivery> deliveries = consumer.pollQuietly(maxBatch, POLL);
       if (!deliveries.isEmpty()) {
-        answer(deliveries, ask(deliveries));
+        ConsumeStatus status = ask(deliveries);
+        // An interrupt that the listener left behind must not end the wait for a stalled leader.
+        Thread.interrupted();
+        answer(deliveries, status);
       }
     } catch (StoreClosedException closed) {
       throw closed;

@@ -28,7 +28,9 @@
  * <li>A failed call throws a {@link io.cairnlog.CairnException} with a {@link io.cairnlog.Status}.
  * If an object that the call needs is closed, this is a {@link io.cairnlog.StoreClosedException}.
  * <li>A method with a time limit returns early if its thread is interrupted, as if the time had run
- * out. The thread stays interrupted.
+ * out. The thread stays interrupted. In a shared store, an interrupt also ends a call without a
+ * time limit that waits for a stalled leader. The call throws a {@link io.cairnlog.CairnException}
+ * with {@link io.cairnlog.Status#WAIT_TIMEOUT}, and the leader may still carry it out.
  * <li>A physical offset is a position in the log, in bytes. A queue offset is the index of a
  * message in its queue, from 0.
  * <li>No argument is null. Only results with the annotation {@code @Nullable} can be null, and

@@ -75,7 +75,7 @@ class RuntimeTest extends StoreTestCase {
     assertEquals("", said.errors, "with this option, the JVM does not warn");
   }
 
-  private static Path newestJdk() throws IOException {
+  static Path newestJdk() throws IOException {
     Path own = Path.of(System.getProperty("java.home"));
     try (Stream<Path> beside = Files.list(own.getParent())) {
       return beside.max(Comparator.comparingInt(RuntimeTest::versionOf)).orElse(own);
@@ -83,7 +83,7 @@ class RuntimeTest extends StoreTestCase {
   }
 
   /** Returns the version of a JDK, such as 25; 0 if the directory has none. */
-  private static int versionOf(Path home) {
+  static int versionOf(Path home) {
     try (Stream<String> release = Files.lines(home.resolve("release"))) {
       return release
           .filter(line -> line.startsWith("JAVA_VERSION="))

@@ -128,8 +128,12 @@ abstract class StoreTestCase {
   /** The command that starts the JVM of these tests. */
   static final List<String> JAVA = List.of(System.getProperty("java.home") + "/bin/java");
 
+  /** The same with options that make a short-lived JVM cheaper. */
+  static final List<String> QUICK_JAVA =
+      List.of(JAVA.get(0), "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData");
+
   /** Starts another JVM with the same class path. */
-  private static Process startJvm(
+  static Process startJvm(
       List<String> java, Redirect errors, List<String> options, Class<?> main, String... arguments)
       throws IOException {
     List<String> command = new ArrayList<>(java);
@@ -166,10 +170,7 @@ abstract class StoreTestCase {
   /** Runs another JVM for at most 5 minutes, checks its exit code, and returns its output. */
   static Said runJvm(int expectedExit, List<String> options, Class<?> main, String... arguments)
       throws IOException, InterruptedException {
-    // These options make a short-lived JVM cheaper.
-    List<String> java = new ArrayList<>(JAVA);
-    java.addAll(List.of("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"));
-    return runJvm(java, expectedExit, options, main, arguments);
+    return runJvm(QUICK_JAVA, expectedExit, options, main, arguments);
   }
 
   /** Like the method above, with another command that starts a JVM. */
