@@ -2,7 +2,7 @@
 
 The engine's threads only fill a bounded queue. A daemon thread takes the lines out and logs them.
 It starts with the first store and ends at exit, before the interpreter. After a ``fork()`` the
-child starts its own thread with its first store.
+child starts its own thread with its first store, or when it first uses one that it inherited.
 """
 
 from __future__ import annotations
@@ -41,12 +41,13 @@ def start() -> None:
     _native.set_diagnostics_level(logger.getEffectiveLevel())
     with _lock:
         if _thread is None:
-            _thread = new_thread(_run, "cairnlog-diagnostics")
+            thread = new_thread(_run, "cairnlog-diagnostics")
             # The thread takes no signals, which the program may wait for. It begins with those that
             # this one blocks.
             before = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals() - _FAULTS)
             try:
-                _thread.start()
+                thread.start()
+                _thread = thread
             finally:
                 signal.pthread_sigmask(signal.SIG_SETMASK, before)
 

@@ -1589,7 +1589,7 @@ class Store(ReadableStore):
         Raises LockedError if the store is already open for writing, CorruptionError if damage
         keeps it closed, StoreNotFoundError if there is no store and `create_if_missing` is
         False, and InvalidArgumentError for an unknown option. Raises ForkedError in a process
-        that was forked while a store was open.
+        that was forked while a store was open without `shared`.
 
         If `on_recovery_progress` raises an exception, the store logs it, does not call the
         function again, and opens all the same.
@@ -2078,7 +2078,8 @@ class Store(ReadableStore):
 
         Later calls raise ClosedError, but messages that you already have stay valid. A second
         `close` returns or raises the same as the first. If Ctrl-C interrupts the wait for the
-        disk, the store stays open.
+        disk, the store stays open. Closing does not wait for the stopped leader of a shared
+        store: it raises WaitTimeoutError if something could not be made durable.
         """
     def __exit__(self, exception_type: _Type, exception: _Raised, traceback: _Trace, /) -> None: ...
 
@@ -2096,11 +2097,8 @@ def release_locks() -> None:
     """Releases these locks after a `fork()`, in the parent."""
 
 def begin_child() -> None:
-    """Releases these locks after a `fork()`, in the child. If the parent had a store open, the
-    child can open none.
-
-    The parent's store threads do not exist in the child, but the lock library still knows
-    what they waited for. The threads of a new store would take over their memory.
+    """Releases these locks after a `fork()`, in the child. If the parent had an exclusive store
+    open, the child can open none.
     """
 
 def set_diagnostics_level(level: int) -> None:

@@ -139,7 +139,8 @@ class WaitTimeoutError(StateError, TimeoutError):
 
 
 class ForkedError(StateError):
-    """This process was forked from one that had the store open. It cannot use or open a store."""
+    """This process was forked while a store was open without ``shared``. It cannot use or open a
+    store. Nor can a child use the consumers of its parent."""
 
 
 class StorageError(Error, OSError):

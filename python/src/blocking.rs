@@ -8,13 +8,23 @@ use cairnlog::Pending;
 use pyo3::prelude::*;
 
 use crate::errors::OrRaise;
+use crate::{diagnostics, interrupts};
 
 /// The longest time between two checks for signals.
 pub(crate) const SLICE: Duration = Duration::from_millis(100);
 
-/// Makes a call that takes a limited time, detached from the interpreter.
-pub(crate) fn run<T: Send>(py: Python<'_>, call: impl FnOnce() -> T + Send) -> T {
-    py.detach(call)
+/// Makes a call, detached from the interpreter. It takes a limited time, unless it waits for the
+/// stalled leader of a shared store. Then it fails if a signal handler raises an exception.
+#[inline]
+pub(crate) fn run<T: Send>(py: Python<'_>, call: impl FnOnce() -> T + Send) -> PyResult<T> {
+    diagnostics::resume_in_child(py)?;
+    interrupts::catch(|| py.detach(call))
+}
+
+/// Like [`run`], for a call that cleans up. It gives up beside a stalled leader, so it needs no
+/// signal to end.
+pub(crate) fn run_to_end<T: Send>(py: Python<'_>, call: impl FnOnce() -> T + Send) -> T {
+    interrupts::without_patience(|| py.detach(call))
 }
 
 /// Calls `step` with slices of at most [`SLICE`], detached from the interpreter. Ends when `step`
@@ -24,7 +34,7 @@ pub(crate) fn wait<T: Send>(
     mut step: impl FnMut(Duration) -> Option<T> + Send,
 ) -> PyResult<T> {
     loop {
-        if let Some(outcome) = py.detach(|| step(SLICE)) {
+        if let Some(outcome) = run(py, || step(SLICE))? {
             return Ok(outcome);
         }
         py.check_signals()?;
@@ -39,7 +49,7 @@ pub(crate) fn wait_until<T: Send>(
 ) -> PyResult<Option<T>> {
     loop {
         let slice = limit.slice();
-        if let Some(outcome) = py.detach(|| step(slice)) {
+        if let Some(outcome) = run(py, || step(slice))? {
             return Ok(Some(outcome));
         }
         py.check_signals()?;

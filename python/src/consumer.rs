@@ -64,7 +64,7 @@ impl Drop for Consumer {
             return;
         }
         let engine = Arc::clone(&self.engine);
-        if Python::try_attach(|py| blocking::run(py, || engine.close())).is_none() {
+        if Python::try_attach(|py| blocking::run_to_end(py, || engine.close())).is_none() {
             engine.close();
         }
     }
@@ -150,13 +150,15 @@ impl Consumer {
 
     fn complete(&self, py: Python<'_>, delivery: &cairnlog::Delivery) -> PyResult<bool> {
         self.check_member(py)?;
-        Ok(blocking::run(py, || self.engine.acknowledge(delivery)))
+        blocking::run(py, || self.engine.acknowledge(delivery))
     }
 
     /// Gives messages back. If the consumer was closed, it has given them back already.
     fn give_back(&self, py: Python<'_>, deliveries: &[cairnlog::Delivery]) {
         if !self.is_forked() {
-            blocking::run(py, || {
+            // The program is being stopped, so it does not wait for a stalled leader. Then the
+            // messages stay in hand until the consumer is closed or their time is over.
+            blocking::run_to_end(py, || {
                 for delivery in deliveries {
                     self.engine.give_back(delivery);
                 }
@@ -221,7 +223,7 @@ impl Consumer {
     fn seek(&self, py: Python<'_>, topic: &str, queue_id: i32, offset: u64) -> PyResult<bool> {
         self.check_member(py)?;
         let offset = read::queue_offset(py, offset)?;
-        Ok(blocking::run(py, || self.engine.seek(topic, queue_id, offset)))
+        blocking::run(py, || self.engine.seek(topic, queue_id, offset))
     }
 
     /// Makes the group's positions durable now. Without this call, the store does so every
@@ -236,7 +238,7 @@ impl Consumer {
     #[getter]
     fn assigned(&self, py: Python<'_>) -> PyResult<Vec<(String, i32)>> {
         self.check_process(py)?;
-        Ok(blocking::run(py, || self.engine.assigned()))
+        blocking::run(py, || self.engine.assigned())
     }
 
     /// The name of the group.
@@ -255,7 +257,7 @@ impl Consumer {
     /// ClosedError. A second call does nothing.
     fn close(&self, py: Python<'_>) -> PyResult<()> {
         self.check_process(py)?;
-        blocking::run(py, || self.engine.close());
+        blocking::run_to_end(py, || self.engine.close());
         Ok(())
     }
 
@@ -384,7 +386,7 @@ impl Delivery {
     fn extend(&self, py: Python<'_>, timeout: Timeout) -> PyResult<bool> {
         self.consumer.get().check_member(py)?;
         let time = time::limit(Some(timeout)).unwrap_or(Duration::MAX);
-        Ok(blocking::run(py, || self.delivery.extend(time)))
+        blocking::run(py, || self.delivery.extend(time))
     }
 
     /// Notes why this try fails. Call it before you ask for a retry. An exception in a `with`

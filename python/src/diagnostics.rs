@@ -7,10 +7,11 @@
 
 use std::collections::VecDeque;
 use std::fmt::{self, Write as _};
-use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
@@ -35,6 +36,8 @@ struct Queue {
 static QUEUE: Mutex<Queue> = Mutex::new(Queue { lines: VecDeque::new(), stopped: false });
 static ARRIVED: Condvar = Condvar::new();
 static DROPPED: AtomicU64 = AtomicU64::new(0);
+/// Whether this is a forked child that has inherited a shared store, but not the logging thread.
+static LACKS_THREAD: AtomicBool = AtomicBool::new(false);
 static LEVEL: AtomicI32 = AtomicI32::new(WARNING);
 
 /// Python's number for a level. `logging` has no TRACE, so it gets a number below DEBUG.
@@ -140,6 +143,19 @@ pub(crate) fn start(py: Python<'_>) -> PyResult<()> {
     py.import("cairnlog._diagnostics")?.call_method0("start").map(|_| ())
 }
 
+/// Starts that thread in a forked child, at its first call.
+#[inline]
+pub(crate) fn resume_in_child(py: Python<'_>) -> PyResult<()> {
+    if !LACKS_THREAD.load(Ordering::Relaxed) || !LACKS_THREAD.swap(false, Ordering::Relaxed) {
+        return Ok(());
+    }
+    match start(py) {
+        // The call works without the thread, which cannot start while the interpreter exits.
+        Err(error) if error.is_instance_of::<PyRuntimeError>(py) => Ok(()),
+        started => started,
+    }
+}
+
 /// Locks the queue. Threads hold this lock only briefly, and never while they wait for the
 /// interpreter.
 fn lock() -> MutexGuard<'static, Queue> {
@@ -148,12 +164,20 @@ fn lock() -> MutexGuard<'static, Queue> {
 
 /// The locked queue. A thread that forks holds it.
 pub(crate) struct Held {
-    _queue: MutexGuard<'static, Queue>,
+    queue: MutexGuard<'static, Queue>,
+}
+
+impl Held {
+    /// Releases the queue in a forked child. The lines in it are left to the parent.
+    pub(crate) fn begin_child(mut self, has_store: bool) {
+        self.queue.lines.clear();
+        LACKS_THREAD.store(has_store, Ordering::Relaxed);
+    }
 }
 
 /// Locks the queue until the result is dropped.
 pub(crate) fn hold() -> Held {
-    Held { _queue: lock() }
+    Held { queue: lock() }
 }
 
 /// Sets the lowest level of diagnostics that the engine makes, as a number of `logging`.
@@ -170,7 +194,7 @@ pub(crate) fn next_diagnostics(py: Python<'_>, timeout: f64) -> PyResult<Option<
     begin_logging();
     let timeout = Duration::try_from_secs_f64(timeout).unwrap_or_default();
     // The package calls this on its own thread, which gets no signals. So one wait is enough.
-    let taken = blocking::run(py, || take(timeout));
+    let taken = blocking::run_to_end(py, || take(timeout));
     let dropped = DROPPED.swap(0, Ordering::Relaxed);
     Ok(taken.map(|lines| (lines, dropped)))
 }
@@ -190,6 +214,6 @@ fn take(timeout: Duration) -> Option<Vec<Line>> {
 /// Stops taking new diagnostics. `next_diagnostics` still returns those that are queued.
 #[pyfunction]
 pub(crate) fn stop_diagnostics(py: Python<'_>) {
-    blocking::run(py, || lock().stopped = true);
+    blocking::run_to_end(py, || lock().stopped = true);
     ARRIVED.notify_all();
 }

@@ -59,3 +59,10 @@ impl<T> OrRaise<T> for cairnlog::Result<T> {
         self.map_err(|error| exception(py, &error))
     }
 }
+
+/// For the result of [`blocking::run`](crate::blocking::run).
+impl<T> OrRaise<T> for PyResult<cairnlog::Result<T>> {
+    fn or_raise(self, py: Python<'_>) -> PyResult<T> {
+        self?.or_raise(py)
+    }
+}

@@ -22,6 +22,7 @@ mod consumer;
 mod delays;
 mod diagnostics;
 mod errors;
+mod interrupts;
 mod message;
 mod metrics;
 mod options;

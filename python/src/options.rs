@@ -41,7 +41,10 @@ fn set(
         "read_only_commit_log_paths" | "readOnlyCommitLogStorePaths" if !is_text => {
             options.read_only_commit_log_paths = paths(value)?;
         }
-        "store_host" if !is_text => options.store_host = address(py, value)?,
+        // Only `set` tells a shared store that the program has chosen a setting.
+        "store_host" if !is_text => {
+            options.set(name, &address(py, value)?.to_string()).or_raise(py)?;
+        }
         _ => options.set(name, &text_of(name, value)?).or_raise(py)?,
     }
     Ok(())

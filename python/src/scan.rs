@@ -117,7 +117,7 @@ impl Scan {
         let outcome = blocking::run(py, || {
             let mut place = self.place.lock().unwrap_or_else(PoisonError::into_inner);
             place.as_mut().map(act)
-        });
+        })?;
         outcome.ok_or_else(|| closed(py, "the scan was closed"))
     }
 
@@ -183,7 +183,7 @@ impl Scan {
 
     /// Ends the iterator. A second call does nothing.
     fn close(&self, py: Python<'_>) {
-        blocking::run(py, || {
+        blocking::run_to_end(py, || {
             *self.place.lock().unwrap_or_else(PoisonError::into_inner) = None;
         });
     }

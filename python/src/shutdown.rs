@@ -12,9 +12,10 @@ use crate::diagnostics;
 use crate::threads::{begin_exit, is_completing};
 
 /// An open store, and the process that opened it. A child made by `fork()` has another process id,
-/// so it does not close the stores of its parent.
+/// so it does not close the exclusive stores of its parent.
 struct Registered {
     process: u32,
+    is_shared: bool,
     store: Weak<cairnlog::Store>,
 }
 
@@ -42,55 +43,62 @@ pub(crate) fn release_locks() {
     HELD.set(None);
 }
 
-/// Whether this process was forked while a store was open.
+/// Whether this process was forked while an exclusive store was open.
 static FORKED_WITH_STORES: AtomicBool = AtomicBool::new(false);
 
-/// Releases these locks after a `fork()`, in the child. If the parent had a store open, the child
-/// can open none.
-///
-/// The parent's store threads do not exist in the child, but the lock library still knows what they
-/// waited for. The threads of a new store would take over their memory.
+/// Releases these locks after a `fork()`, in the child. If the parent had an exclusive store open,
+/// the child can open none.
 #[pyfunction]
 pub(crate) fn begin_child() {
-    let open = HELD.take().is_some_and(|(stores, _)| {
-        let mut stores = stores.iter().filter_map(|known| known.store.upgrade());
+    let Some((stores, diagnostics)) = HELD.take() else { return };
+    let has_open = |is_shared| {
+        let of_kind = stores.iter().filter(|known| known.is_shared == is_shared);
+        let mut of_kind = of_kind.filter_map(|known| known.store.upgrade());
         // Dropping the last reference here would wait for threads that do not exist in this
         // process.
-        stores.any(|store| !std::mem::ManuallyDrop::new(store).is_closed())
-    });
-    FORKED_WITH_STORES.fetch_or(open, Ordering::Relaxed);
+        of_kind.any(|store| !std::mem::ManuallyDrop::new(store).is_closed())
+    };
+    FORKED_WITH_STORES.fetch_or(has_open(false), Ordering::Relaxed);
+    diagnostics.begin_child(has_open(true));
 }
 
-/// Refuses to open a store if this process was forked while a store was open.
+/// Refuses to open a store if this process was forked while an exclusive store was open.
 pub(crate) fn check_child() -> cairnlog::Result<()> {
     if FORKED_WITH_STORES.load(Ordering::Relaxed) {
         return Err(cairnlog::Error::new(
             cairnlog::Status::Forked,
-            "this process was forked while a store was open, so it cannot open one: open \
-             stores after the fork, or start processes with spawn or forkserver",
+            "this process was forked while a store was open without shared=True, so it cannot \
+             open one: share that store, open stores after the fork, or start processes with \
+             spawn or forkserver",
         ));
     }
     Ok(())
 }
 
 /// Remembers an open store, so that the exit can close it.
-pub(crate) fn register(store: &Arc<cairnlog::Store>) {
+pub(crate) fn register(store: &Arc<cairnlog::Store>, is_shared: bool) {
     let mut stores = OPEN_STORES.lock().unwrap_or_else(PoisonError::into_inner);
     stores.retain(|known| known.store.strong_count() > 0);
-    stores.push(Registered { process: std::process::id(), store: Arc::downgrade(store) });
+    stores.push(Registered {
+        process: std::process::id(),
+        is_shared,
+        store: Arc::downgrade(store),
+    });
 }
 
 /// Closes every open store of this process. The package calls it at exit, while Python still runs,
 /// so that no thread of a store outlives the interpreter.
 #[pyfunction]
 pub(crate) fn close_all(py: Python<'_>) {
-    blocking::run(py, || {
+    blocking::run_to_end(py, || {
         let _closing = begin_exit();
         let stores = {
             let mut stores = OPEN_STORES.lock().unwrap_or_else(PoisonError::into_inner);
             std::mem::take(&mut *stores)
         };
-        for known in stores.iter().filter(|known| known.process == std::process::id()) {
+        for known in
+            stores.iter().filter(|known| known.is_shared || known.process == std::process::id())
+        {
             if let Some(store) = known.store.upgrade() {
                 close_and_log(&store);
             }
@@ -115,7 +123,7 @@ pub(crate) fn close_dropped(store: Arc<cairnlog::Store>) {
         }
         return;
     }
-    let closed = Python::try_attach(|py| blocking::run(py, || close_and_log(&store)));
+    let closed = Python::try_attach(|py| blocking::run_to_end(py, || close_and_log(&store)));
     if closed.is_none() {
         close_and_log(&store);
     }

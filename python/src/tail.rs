@@ -207,7 +207,7 @@ impl Tail {
                 [only] => Ok(look(only)),
                 several => Err(several.iter().map(|place| place.queue_id).collect::<Vec<_>>()),
             })
-        });
+        })?;
         match looked {
             Some(Ok(seen)) => Ok(seen),
             Some(Err(queues)) => {
@@ -298,7 +298,7 @@ impl Tail {
 
     /// Ends the iterator and drops the messages that it has read ahead. A second call does nothing.
     fn close(&self, py: Python<'_>) {
-        let places = blocking::run(py, || self.lock().take());
+        let places = blocking::run_to_end(py, || self.lock().take());
         drop(places);
     }
 

@@ -8,7 +8,7 @@ use pyo3::types::PyTuple;
 
 use crate::append_result::AppendResult;
 use crate::blocking;
-use crate::errors::OrRaise;
+use crate::errors::{OrRaise, is_stop};
 use crate::message::Message;
 use crate::store::Store;
 
@@ -92,8 +92,9 @@ impl Transaction {
 
     #[pyo3(signature = (*exception))]
     fn __exit__(&self, py: Python<'_>, exception: &Bound<'_, PyTuple>) -> PyResult<()> {
-        let succeeded = exception.get_item(0)?.is_none();
-        let ended = blocking::run(py, || match succeeded {
+        let kind = exception.get_item(0)?;
+        let succeeded = kind.is_none();
+        let end = || match succeeded {
             true => self.engine.commit_if_open(),
             false if self.is_work_done.load(Ordering::Relaxed) => Ok(()),
             false => match self.engine.rollback() {
@@ -102,8 +103,15 @@ impl Transaction {
                 Err(error) if error.status() == Status::NoSuchTransaction => Ok(()),
                 rolled_back => rolled_back,
             },
-        });
-        ended.or_raise(py)
+        };
+        if !is_stop(&kind)? {
+            return blocking::run(py, end).or_raise(py);
+        }
+        match blocking::run_to_end(py, end) {
+            // The leader is stalled. The transaction may stay open, as if the program had died.
+            Err(error) if error.status() == Status::WaitTimeout => Ok(()),
+            ended => ended.or_raise(py),
+        }
     }
 
     fn __repr__(&self) -> String {

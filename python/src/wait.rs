@@ -159,7 +159,7 @@ impl Wait {
                 Poll::Pending => state.waker = Some(waker),
             }
             polled
-        });
+        })?;
         match polled {
             Poll::Ready(outcome) => outcome.or_raise(py).map(|()| true),
             Poll::Pending => Ok(false),
@@ -177,7 +177,7 @@ impl Wait {
 
     /// Ends the wait. A second call does nothing.
     fn close(&self, py: Python<'_>) {
-        blocking::run(py, || {
+        blocking::run_to_end(py, || {
             let ended = std::mem::take(&mut *self.lock());
             drop(ended);
         });

@@ -8,6 +8,7 @@ mod reader;
 mod writable;
 
 use std::ops::Deref;
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -16,7 +17,7 @@ use pyo3::prelude::*;
 
 use crate::blocking;
 use crate::completion::FutureSink;
-use crate::errors::{closed, exception};
+use crate::errors::{OrRaise, closed};
 use crate::shutdown;
 
 pub(crate) use reader::StoreReader;
@@ -24,20 +25,39 @@ pub(crate) use reader::StoreReader;
 /// An open store, or a reader of one.
 pub(crate) type StoreHandle = Arc<dyn Readable>;
 
-/// The methods that both have.
+/// The methods that both have. Unlike `deref`, `path` and `is_closed` do not open a shared store in
+/// a forked child.
 pub(crate) trait Readable: Deref<Target = cairnlog::ReadableStore> + Send + Sync {
     fn delays(&self, query: &DelayQuery<'_>) -> cairnlog::Result<DelayedMessages>;
+    fn path(&self) -> &Path;
+    fn is_closed(&self) -> bool;
 }
 
 impl Readable for cairnlog::Store {
     fn delays(&self, query: &DelayQuery<'_>) -> cairnlog::Result<DelayedMessages> {
         self.delays(query)
     }
+
+    fn path(&self) -> &Path {
+        self.path()
+    }
+
+    fn is_closed(&self) -> bool {
+        self.is_closed()
+    }
 }
 
 impl Readable for cairnlog::StoreReader {
     fn delays(&self, query: &DelayQuery<'_>) -> cairnlog::Result<DelayedMessages> {
         self.delays(query)
+    }
+
+    fn path(&self) -> &Path {
+        (**self).path()
+    }
+
+    fn is_closed(&self) -> bool {
+        (**self).is_closed()
     }
 }
 
@@ -85,6 +105,8 @@ pub(crate) struct Store {
     engine: Arc<cairnlog::Store>,
     futures: Arc<FutureSink>,
     future_sink: Arc<dyn CompletionSink>,
+    /// The process that opened the store, if it is shared.
+    shared_by: Option<u32>,
     /// When `close` began to wait for listeners.
     closing_since: OnceLock<Instant>,
 }
@@ -115,13 +137,14 @@ impl Store {
         append: impl FnOnce(&Arc<dyn CompletionSink>, u64) -> Placed + Send,
     ) -> PyResult<Bound<'py, PyAny>> {
         let (token, future) = self.futures.begin(py)?;
-        match blocking::run(py, || append(&self.future_sink, token)) {
-            Ok(_) => Ok(future),
-            Err(error) => {
-                self.futures.forget(token);
-                Err(exception(py, &error))
-            }
-        }
+        let placed = blocking::run(py, || append(&self.future_sink, token)).or_raise(py);
+        placed.map(|_| future).inspect_err(|_| self.futures.forget(token))
+    }
+
+    /// Whether `close` may wait for a flush without a time limit. A client must not, because its
+    /// leader may be stopped. Asking the engine in a forked child would open the store there.
+    fn flushes_itself(&self) -> bool {
+        self.shared_by.is_none_or(|id| id == std::process::id() && self.engine.is_written_here())
     }
 
     fn check_open(&self, py: Python<'_>) -> PyResult<()> {

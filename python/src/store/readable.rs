@@ -46,7 +46,7 @@ impl ReadableStore {
         let (read, range) = blocking::run(py, || {
             let read = self.opened.read_log(from, max_messages, max_bytes);
             (read, self.first().get()..self.end().get())
-        });
+        })?;
         Ok(Batch::of_log(read.or_raise(py)?, range))
     }
 
@@ -90,7 +90,7 @@ impl ReadableStore {
         let store = slf.get();
         store.check_open(slf.py())?;
         let timeout = time::limit(timeout);
-        let from = from_offset.unwrap_or_else(|| store.end().get());
+        let from = blocking::run(slf.py(), || from_offset.unwrap_or_else(|| store.end().get()))?;
         Scan::open(slf, from, AtEnd::Follow(timeout), (topic, filter))
     }
 
@@ -287,8 +287,8 @@ impl ReadableStore {
 
     /// The size of a log file, in bytes.
     #[getter]
-    fn segment_size_bytes(&self) -> u64 {
-        self.opened.segment_size_bytes()
+    fn segment_size_bytes(&self, py: Python<'_>) -> PyResult<u64> {
+        blocking::run(py, || self.opened.segment_size_bytes())
     }
 
     /// Whether the store was closed.
@@ -313,7 +313,7 @@ impl ReadableStore {
     #[getter]
     fn min_offset(&self, py: Python<'_>) -> PyResult<u64> {
         self.check_open(py)?;
-        Ok(blocking::run(py, || self.first()).get())
+        Ok(blocking::run(py, || self.first())?.get())
     }
 
     /// The physical offset after the last byte of the log. For a `StoreReader`: after the last byte
@@ -321,6 +321,6 @@ impl ReadableStore {
     #[getter]
     fn max_offset(&self, py: Python<'_>) -> PyResult<u64> {
         self.check_open(py)?;
-        Ok(blocking::run(py, || self.end()).get())
+        Ok(blocking::run(py, || self.end())?.get())
     }
 }

@@ -72,7 +72,7 @@ impl StoreReader {
     /// Ends all waits. Later calls raise ClosedError, but messages that you already have stay
     /// valid. A second call does nothing.
     fn close(&self, py: Python<'_>) {
-        blocking::run(py, || self.engine.close());
+        blocking::run_to_end(py, || self.engine.close());
     }
 
     #[pyo3(signature = (*_exception))]

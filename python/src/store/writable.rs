@@ -1,6 +1,7 @@
 //! The methods of a store that is open for appending.
 
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,7 @@ use crate::completion::{CompletionGroup, FutureSink};
 use crate::consumer::{self, Consumer, Polling};
 use crate::diagnostics;
 use crate::errors::{OrRaise, exception, invalid_argument};
+use crate::interrupts;
 use crate::message::{Body, CommonFields, Keys, Properties, RareFields, collect};
 use crate::metrics::Metrics;
 use crate::options::from_keywords;
@@ -48,21 +50,27 @@ impl Store {
         let listening = listen(&mut options, on_recovery_progress)?;
         shutdown::check_child().or_raise(py)?;
         diagnostics::start(py)?;
-        // After Ctrl-C, this call returns and drops the token. Then the thread must not go on to
-        // wait for the lock.
-        let caller = Arc::new(());
-        let waits = Arc::downgrade(&caller);
-        options.wait_for_lock_while(move || waits.strong_count() > 0);
+        // After Ctrl-C, the thread that opens the store must not go on to wait.
+        let given_up = Arc::new(AtomicBool::new(false));
+        let is_wanted = {
+            let given_up = Arc::clone(&given_up);
+            move || !given_up.load(Ordering::Relaxed)
+        };
+        options.wait_for_lock_while(is_wanted.clone());
+        options.wait_for_leader_while(move || is_wanted() && interrupts::goes_on());
+        let shared_by = options.shared.then(std::process::id);
         let opened = blocking::run_apart(py, move || {
             let _listening = listening;
             cairnlog::Store::open(path, &options)
-        })?;
+        });
+        given_up.store(opened.is_err(), Ordering::Relaxed);
         let engine = Arc::new(opened.or_raise(py)?);
-        blocking::run(py, || shutdown::register(&engine));
+        blocking::run_to_end(py, || shutdown::register(&engine, shared_by.is_some()));
         let futures = Arc::new(FutureSink::default());
         let future_sink: Arc<dyn CompletionSink> = Arc::clone(&futures) as _;
         let readable = ReadableStore::new(Arc::clone(&engine) as _);
-        let store = Self { engine, futures, future_sink, closing_since: OnceLock::new() };
+        let store =
+            Self { engine, futures, future_sink, shared_by, closing_since: OnceLock::new() };
         Py::new(py, PyClassInitializer::from(readable).add_subclass(store))
     }
 
@@ -190,7 +198,7 @@ impl Store {
             let (pending, refused) = self.engine.begin_append_many(&lent, &mut results);
             let first = pending.wait_for(blocking::SLICE);
             (pending, refused, first)
-        });
+        })?;
         let waited = finish(py, &pending, first);
         let results = append_result::list(py, results)?;
         let error = match (waited, refused.or_raise(py)) {
@@ -489,7 +497,7 @@ impl Store {
     /// The role of the store in replication, and how far its slaves are, or how far it is itself.
     fn replication_status(&self, py: Python<'_>) -> PyResult<ReplicationStatus> {
         self.check_open(py)?;
-        Ok(blocking::run(py, || self.engine.replication_status()).into())
+        Ok(blocking::run(py, || self.engine.replication_status())?.into())
     }
 
     /// Makes a slave the master, because its old master is gone for good. From now on the store
@@ -564,7 +572,7 @@ impl Store {
     #[getter]
     fn dispatched_offset(&self, py: Python<'_>) -> PyResult<u64> {
         self.check_open(py)?;
-        Ok(blocking::run(py, || self.engine.dispatched_offset()).get())
+        Ok(blocking::run(py, || self.engine.dispatched_offset())?.get())
     }
 
     /// The error that keeps the store from dispatching new messages to consumers, or None. It is
@@ -572,34 +580,36 @@ impl Store {
     #[getter]
     fn dispatch_error<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         self.check_open(py)?;
-        let error = blocking::run(py, || self.engine.dispatch_error());
+        let error = blocking::run(py, || self.engine.dispatch_error())?;
         Ok(error.map(|error| exception(py, &error).into_value(py).into_bound(py).into_any()))
     }
 
     /// The physical offsets of the log at this moment: its beginning, its end, and what survives.
     fn positions(&self, py: Python<'_>) -> PyResult<Positions> {
         self.check_open(py)?;
-        // Each position only moves forward. So they are in order if the smallest one is read first.
-        let durable_offset = self.engine.durable_offset().get();
-        let committed_offset = self.engine.committed_offset().get();
-        Ok(Positions {
-            min_offset: self.engine.min_offset().get(),
-            max_offset: self.engine.max_offset().get(),
-            committed_offset,
-            durable_offset,
+        blocking::run(py, || {
+            // Positions only move forward. So they are in order if the smallest is read first.
+            let durable_offset = self.engine.durable_offset().get();
+            let committed_offset = self.engine.committed_offset().get();
+            Positions {
+                min_offset: self.engine.min_offset().get(),
+                max_offset: self.engine.max_offset().get(),
+                committed_offset,
+                durable_offset,
+            }
         })
     }
 
     /// The queue offset that the next message of a queue gets; 0 for a queue that does not exist.
     fn next_queue_offset(&self, py: Python<'_>, topic: &str, queue_id: i32) -> PyResult<u64> {
         self.check_open(py)?;
-        Ok(blocking::run(py, || self.engine.next_queue_offset(topic, queue_id)).get())
+        Ok(blocking::run(py, || self.engine.next_queue_offset(topic, queue_id))?.get())
     }
 
     /// Counters of the store, from the time it was opened.
     fn stats(&self, py: Python<'_>) -> PyResult<StoreStats> {
         self.check_open(py)?;
-        Ok(blocking::run(py, || self.engine.stats()).into())
+        Ok(blocking::run(py, || self.engine.stats())?.into())
     }
 
     /// What the store has measured since it was opened: how long appends and syncs take, how many
@@ -611,13 +621,13 @@ impl Store {
     /// 1
     fn metrics(&self, py: Python<'_>) -> PyResult<Metrics> {
         self.check_open(py)?;
-        Ok(self.engine.metrics().into())
+        Ok(blocking::run(py, || self.engine.metrics())?.into())
     }
 
     /// What opening the store found and did.
     #[getter]
-    fn recovery_report(&self) -> RecoveryReport {
-        self.engine.recovery_report().into()
+    fn recovery_report(&self, py: Python<'_>) -> PyResult<RecoveryReport> {
+        blocking::run(py, || self.engine.recovery_report().into())
     }
 
     /// Makes everything durable, stops the threads of the store and releases its lock. Raises the
@@ -625,7 +635,8 @@ impl Store {
     ///
     /// Later calls raise ClosedError, but messages that you already have stay valid. A second
     /// `close` returns or raises the same as the first. If Ctrl-C interrupts the wait for the disk,
-    /// the store stays open.
+    /// the store stays open. Closing does not wait for the stopped leader of a shared store: it
+    /// raises WaitTimeoutError if something could not be made durable.
     fn close(&self, py: Python<'_>) -> PyResult<()> {
         if is_completing() {
             return Err(invalid_argument(
@@ -635,12 +646,14 @@ impl Store {
                     .to_owned(),
             ));
         }
-        if let Ok(pending) = blocking::run(py, || self.engine.begin_flush()) {
+        if self.flushes_itself()
+            && let Ok(pending) = blocking::run(py, || self.engine.begin_flush())?
+        {
             // The result is ignored, because closing flushes again and reports its own error.
             drop(blocking::wait(py, |slice| pending.wait_for(slice))?);
         }
         self.closing_since.get_or_init(Instant::now);
-        blocking::run(py, || self.engine.close()).or_raise(py)
+        blocking::run_to_end(py, || self.engine.close()).or_raise(py)
     }
 
     #[pyo3(signature = (*_exception))]
