@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 
 import cairnlog
+from processes import Process, Start
 
 MAPS = Path("/proc/self/maps")
 DESCRIPTORS = Path("/proc/self/fd")
@@ -30,6 +31,7 @@ PATIENT: dict[str, Any] = {
     "sync_flush_timeout_ms": LONG * 1000,
     "page_cache_busy_timeout_ms": LONG * 1000,
 }
+SHARED = PATIENT | {"shared": True, "segment_size_bytes": "4M", "reserve_ahead_bytes": "1M"}
 
 OpenStore = Callable[..., cairnlog.Store]
 
@@ -181,3 +183,17 @@ def open_store(directory: Path, nothing_is_left: None) -> Iterator[OpenStore]:
 def store(open_store: OpenStore) -> cairnlog.Store:
     """An empty store with asynchronous flush."""
     return open_store()
+
+
+@pytest.fixture
+def start(directory: Path, open_store: OpenStore) -> Iterator[Start]:
+    """Starts other processes for the test's store, and kills them after the test."""
+    started: list[Process] = []
+
+    def start_one(path: Path = directory) -> Process:
+        started.append(Process(path, SHARED, LONG))
+        return started[-1]
+
+    yield start_one
+    for process in started:
+        process.remove()

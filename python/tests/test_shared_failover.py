@@ -1,0 +1,136 @@
+"""The processes of a shared store go on when their leader closes it or dies."""
+
+from __future__ import annotations
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+import cairnlog
+from conftest import LONG, SHARED, OpenStore, wait_until
+from processes import Start
+
+
+def test_the_leader_closes_while_others_append_and_consume(
+    open_store: OpenStore, start: Start
+) -> None:
+    leader = start().open()
+    producer, worker = open_store(**SHARED), open_store(**SHARED)
+    heard: list[int] = []
+    polled: list[int] = []
+    has_closed = threading.Event()
+
+    def append() -> int:
+        count, left = 0, 50
+        while left:
+            producer.append("orders", str(count))
+            count, left = count + 1, left - has_closed.is_set()
+        return count
+
+    def listen(delivery: cairnlog.Delivery) -> None:
+        heard.append(int(delivery.message.text()))
+
+    def poll_until(count: int) -> None:
+        while len(polled) < count:
+            (delivery,) = consumer.poll(1, LONG)
+            polled.append(int(delivery.message.text()))
+            assert delivery.acknowledge()
+
+    with (
+        worker.subscribe("billing", "orders", listen, start_from="first"),
+        worker.consumer("shipping", "orders", start_from="first") as consumer,
+        ThreadPoolExecutor(1) as thread,
+    ):
+        appended = thread.submit(append)
+        try:
+            poll_until(20)
+            leader.begin("store.close()")
+            while not leader.has_answer(0):
+                poll_until(len(polled) + 1)
+            assert leader.answer() is None
+        finally:
+            has_closed.set()
+        count = appended.result(LONG)
+        poll_until(count)
+        wait_until(lambda: len(heard) >= count)
+    stored = [int(message.text()) for message in worker.scan(topic="orders")]
+    assert stored == polled == sorted(heard) == list(range(count))
+
+
+@pytest.mark.parametrize("end", ["kill", "exit"])
+def test_acknowledgements_behind_a_long_job_survive(
+    open_store: OpenStore, start: Start, end: str
+) -> None:
+    # More than a group remembers for a program that is killed.
+    short_jobs = 17_000
+    # The periodic save must not hide a fault.
+    leader = start().open(flush_consumer_offset_interval_ms="1h")
+    store = open_store(**SHARED)
+    store.append_many([cairnlog.Message("jobs", b"job")] * (1 + short_jobs))
+    with store.consumer("workers", "jobs", start_from="first") as consumer:
+        (long_job,), done = consumer.poll(1, LONG), 0
+        while done < short_jobs:
+            deliveries = consumer.poll(500, LONG)
+            assert deliveries
+            done += sum(delivery.acknowledge() for delivery in deliveries)
+        getattr(leader, end)()
+        store.append("jobs", "last")
+        assert [delivery.message.text() for delivery in consumer.poll(500, LONG)] == ["last"]
+        assert long_job.acknowledge()
+
+
+def test_a_process_that_only_reads_takes_over_for_delayed_jobs(
+    open_store: OpenStore, start: Start
+) -> None:
+    leader = start().open()
+    store = open_store(**SHARED)
+    leader.run("store.append('mails', 'remind Ada', delay=1); store.close()")
+    assert next(store.tail_log(0, topic="mails", timeout=LONG)).text() == "remind Ada"
+
+
+def test_a_reader_does_not_take_over(open_store: OpenStore, start: Start, directory: Path) -> None:
+    leader = start().open()
+    with cairnlog.Store.open_reader(directory) as reader:
+        leader.run("store.append('mails', 'remind Ada', delay=3600)")
+        assert leader.exit() == 0
+        assert list(reader.tail_log(0, topic="mails", timeout=0.1)) == []
+        # Any leader would keep this opening out.
+        open_store().close()
+
+
+COUNT = 4000
+JOBS = f"""
+jobs = [cairnlog.Message("jobs", str(n)) if n % 20 else cairnlog.Message("later", "x", delay=0.001)
+        for n in range({COUNT})]
+"""
+
+
+def test_append_many_stores_each_message_once(
+    open_store: OpenStore, start: Start, tmp_path: Path
+) -> None:
+    """The next leader appends copies of the delayed messages before the sender goes on."""
+    wanted = [str(number) for number in range(COUNT) if number % 20]
+    paths = (tmp_path / str(number) for number in range(1000))
+
+    def kill_during_the_call() -> bool:
+        """Returns False if the leader had already stored all messages."""
+        path = next(paths)
+        leader, sender = start(path).open(), start(path).open()
+        sender.run(JOBS)
+        with cairnlog.Store.open_reader(path) as reader:
+            sender.begin("len(store.append_many(jobs))")
+            wait_until(lambda: reader.max_offset > 20_000)
+            sender.stop()
+            leader.kill()
+        with open_store(path, **SHARED) as store:
+            assert store.wait_message("later", 0, 0, LONG)
+            before = len(list(store.scan(topic="jobs")))
+            sender.resume()
+            assert sender.answer() == COUNT
+            assert [message.text() for message in store.scan(topic="jobs")] == wanted
+        sender.kill()
+        return before < len(wanted)
+
+    wait_until(kill_during_the_call)
