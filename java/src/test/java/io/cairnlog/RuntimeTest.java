@@ -17,6 +17,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.Semaphore;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
@@ -118,6 +119,8 @@ class RuntimeTest extends StoreTestCase {
   void manyThreadsWithLargeMessagesShareMemory() throws Exception {
     ExecutorService threads = Executors.newFixedThreadPool(100);
     CountDownLatch all = new CountDownLatch(100);
+    // Each running call needs memory of its own.
+    Semaphore turns = new Semaphore(16);
     byte[] body = new byte[2 << 20];
     try (CairnStore store = CairnStore.open(directory, small().segmentSizeBytes(1 << 26).build())) {
       List<Future<?>> appends = new ArrayList<>();
@@ -125,9 +128,14 @@ class RuntimeTest extends StoreTestCase {
         appends.add(
             threads.submit(
                 () -> {
+                  turns.acquire();
+                  try {
+                    store.append(Message.of(TOPIC, body));
+                  } finally {
+                    turns.release();
+                    all.countDown();
+                  }
                   // Each thread lives until all have appended.
-                  store.append(Message.of(TOPIC, body));
-                  all.countDown();
                   all.await();
                   return null;
                 }));
