@@ -179,6 +179,11 @@ replication: python-package stock-judge
 deployments: python-package
 	$(deploy) --rounds $(or $(ROUNDS),20) $(KINDS)
 
+# Kills, stops or closes the leader of a shared store, or kills a client, ROUNDS=200 times, while
+# workers in three languages append, cancel and consume. EVENTS="kill close" chooses what happens.
+failover: python-package
+	PYTHONPATH=tests $(venv)/bin/python -m failover.run --rounds $(or $(ROUNDS),200) $(EVENTS)
+
 # Kills writers in Rust, C, Python and Java KILLS=200 times with SIGKILL at random moments, and
 # checks their stores. A failure prints the SEED and STORE that repeat it. Writes target/crash.json.
 crash: python-package

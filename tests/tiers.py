@@ -66,6 +66,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("miri", needs="miri"),
         Part("soak"),
         Part("deployments", _PACKAGE, needs="java", on_disk=True),
+        Part("failover", _PACKAGE, needs="java"),
         Part("deny"),
         Part("loom"),
         Part("address"),

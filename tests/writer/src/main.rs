@@ -6,7 +6,7 @@
 //! manifest, and a blank is `{"blank":true,...}`. `look` opens damaged stores; see [`look`].
 //!
 //! `probe DIR` obeys commands from the standard input, for tests in which system calls fail; see
-//! [`probe`].
+//! [`probe`]. `worker DIR` does so in a shared store, and consumes from it; see [`worker`].
 //!
 //! The output does not come from the engine. It follows from the request and from a model of the
 //! format in this program. If the engine acknowledges something else, the process fails. With
@@ -18,6 +18,7 @@ mod look;
 mod message;
 mod probe;
 mod scenarios;
+mod worker;
 mod writer;
 
 use std::error::Error;
@@ -34,7 +35,8 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 
 /// The arguments of the program.
 const USAGE: &str = "write SCENARIO DIR [--kill N] | continue DIR [--kill N] | \
-                     dump DIR [LOG_DIR...] | probe DIR [OPTION=VALUE...] | look | list";
+                     dump DIR [LOG_DIR...] | probe DIR [OPTION=VALUE...] | \
+                     worker DIR | look | list";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -57,6 +59,7 @@ fn run(words: &[&str]) -> Outcome<()> {
             dump::dump(Path::new(directory), log_directories)
         }
         ["probe", directory, options @ ..] => probe::run(Path::new(directory), options),
+        ["worker", directory] => worker::run(Path::new(directory)),
         ["write", name, directory] => write(name, Path::new(directory), None),
         ["write", name, directory, "--kill", count] => {
             write(name, Path::new(directory), Some(count.parse()?))

@@ -1,0 +1,1 @@
+"""Failovers of a shared store; see run.py."""
