@@ -120,6 +120,15 @@ def test_calls_keep_their_time_limits(open_store: OpenStore, start: Start) -> No
     leader.resume()
 
 
+def test_frequent_signals_defeat_no_time_limit(start: Start) -> None:
+    leader, client = start().open(), start().open()
+    client.run("consumer = store.consumer('workers', 'jobs')")
+    client.run("signal.signal(signal.SIGALRM, lambda *_: None)")
+    client.run("signal.setitimer(signal.ITIMER_REAL, 0.01, 0.01)")
+    leader.stop()
+    assert client.ask("consumer.poll(1, 0.2)") == []
+
+
 async def wait_dispatched(store: cairnlog.Store) -> bool:
     return await AsyncStore(store).wait_dispatched(1 << 40, 0.2)
 
