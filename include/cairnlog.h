@@ -1279,9 +1279,9 @@ cairn_status cairn_tail_open(const struct cairn_store *store,
 // Joins a group as a new member. The members share the queues of their topics. The queues are
 // divided again whenever a member joins or leaves.
 //
-// The members of a shared store can be in several processes. Gives `CAIRN_STATUS_GROUP_ILLEGAL`
-// or `CAIRN_STATUS_TOPIC_ILLEGAL` for a wrong name, and `CAIRN_STATUS_INVALID_ARGUMENT` if the
-// options have no topic or the store has no queues.
+// In a shared store, a group can have members in several processes. Gives
+// `CAIRN_STATUS_GROUP_ILLEGAL` or `CAIRN_STATUS_TOPIC_ILLEGAL` for a wrong name, and
+// `CAIRN_STATUS_INVALID_ARGUMENT` if the options have no topic or the store has no queues.
 CAIRN_MUST_CHECK
 cairn_status cairn_consumer_open(const struct cairn_store *store,
                                  struct cairn_str group,
