@@ -61,8 +61,8 @@ pub(crate) fn without_work(options: &StoreOptions) -> StoreOptions {
     options
 }
 
-/// The options with the settings of the store. A command that only reads also works if their file is
-/// damaged.
+/// The options with the settings of the store. A command that only reads also works if their file
+/// is damaged.
 fn inheriting(store: &Path, options: &StoreOptions) -> StoreOptions {
     Store::options_in_effect(store, options).unwrap_or_else(|_| options.clone())
 }

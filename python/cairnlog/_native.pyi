@@ -1885,11 +1885,10 @@ class Store(ReadableStore):
               default 0
           max_per_second: How many messages the consumer gets in any second at most. It gets
               the others later. 0 means no limit; default 0
-          consume_timeout_ms: The visibility timeout: how long a message can stay
-              unacknowledged. Then the group gets it again at once. For a listener this counts
-              as a failed attempt; an `orderly` listener has no limit. A consumer that does
-              nothing for so long loses its queues to the others of its group, until it polls
-              again. 0 means no limit; default 900000 ms
+          consume_timeout_ms: The visibility timeout: after it, the group gets an
+              unacknowledged message again, and the queues of a consumer that does nothing.
+              For a listener this is a failed attempt; `orderly` listeners are exempt. 0 means
+              no limit; default 900000 ms
           max_reconsume_times: How many retries a message gets before it goes to the
               dead-letter topic, `%DLQ%` followed by the group's name. -1 means 16, and with
               `orderly` no limit; -1 or more; default 16

@@ -17,7 +17,6 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
-use crate::blocking;
 use crate::threads::begin_logging;
 
 /// The largest number of lines in the queue.
@@ -194,7 +193,7 @@ pub(crate) fn next_diagnostics(py: Python<'_>, timeout: f64) -> PyResult<Option<
     begin_logging();
     let timeout = Duration::try_from_secs_f64(timeout).unwrap_or_default();
     // The package calls this on its own thread, which gets no signals. So one wait is enough.
-    let taken = blocking::run_to_end(py, || take(timeout));
+    let taken = py.detach(|| take(timeout));
     let dropped = DROPPED.swap(0, Ordering::Relaxed);
     Ok(taken.map(|lines| (lines, dropped)))
 }
@@ -214,6 +213,6 @@ fn take(timeout: Duration) -> Option<Vec<Line>> {
 /// Stops taking new diagnostics. `next_diagnostics` still returns those that are queued.
 #[pyfunction]
 pub(crate) fn stop_diagnostics(py: Python<'_>) {
-    blocking::run_to_end(py, || lock().stopped = true);
+    py.detach(|| lock().stopped = true);
     ARRIVED.notify_all();
 }

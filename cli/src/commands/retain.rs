@@ -136,8 +136,8 @@ fn remove(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
     Ok(report)
 }
 
-/// Deletes files by the rules of this command. The store may have other rules, so it is told how far
-/// to go.
+/// Deletes files by the rules of this command. The store may have other rules, so it is told how
+/// far to go.
 fn remove_expired(
     command: &Retain,
     store: &Store,

@@ -88,7 +88,8 @@ impl Engine {
         self.writer.fork.end();
         ending.outcome = Some(outcome.clone());
         let end = self.writer.log.queue().published();
-        tracing::info!(path = %self.readable.path().display(), end, ok = outcome.is_ok(), "store closed");
+        let path = self.readable.path().display();
+        tracing::info!(%path, end, ok = outcome.is_ok(), "store closed");
         outcome
     }
 

@@ -392,8 +392,8 @@ fn a_late_message_that_was_cancelled_does_not_come_after_a_kill() {
         assert!(bodies(&store, "orders", 2).is_empty());
         let due = (BEGIN_MS + 500).to_string();
         let properties = [("TIMER_OUT_MS", &*due), ("REAL_TOPIC", "orders"), ("REAL_QID", "2")];
-        let late = Message::new(TIMER_TOPIC, b"late").unique_key("a").properties(&properties);
-        store.append(&late).unwrap();
+        let properties = [&properties[..], &[("UNIQ_KEY", "a")]].concat();
+        store.append(&Message::new(TIMER_TOPIC, b"late").properties(&properties)).unwrap();
         // The thread of the timer may be quicker.
         let cancelled = store.cancel("orders", "a").unwrap();
         let killed = scene.copy();

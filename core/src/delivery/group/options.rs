@@ -149,10 +149,9 @@ consumer_options! {
     /// How many messages the consumer gets in any second at most. It gets the others later. 0 means
     /// no limit.
     max_per_second: usize = 0, value::count;
-    /// The visibility timeout: how long a message can stay unacknowledged. Then the group gets it
-    /// again at once. For a listener this counts as a failed attempt; an `orderly` listener has no
-    /// limit. A consumer that does nothing for so long loses its queues to the others of its group,
-    /// until it polls again. 0 means no limit.
+    /// The visibility timeout: after it, the group gets an unacknowledged message again, and the
+    /// queues of a consumer that does nothing. For a listener this is a failed attempt; `orderly`
+    /// listeners are exempt. 0 means no limit.
     consume_timeout_ms: u64 = 900_000, value::ms;
     /// How many retries a message gets before it goes to the dead-letter topic, `%DLQ%` followed by
     /// the group's name. -1 means 16, and with `orderly` no limit.

@@ -1,5 +1,5 @@
-//! The connection that a client keeps for as long as it has the store open. When it ends, the leader
-//! knows that the client has gone, and the client that the leader has.
+//! The connection that a client keeps for as long as it has the store open. When it ends, the
+//! leader knows that the client has gone, and the client that the leader has.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -22,7 +22,8 @@ pub(crate) struct Attachment {
 
 impl Attachment {
     /// Makes the leader know this process and its settings, or makes this process the leader.
-    /// Returns false if the leader resigns because of the settings. One thread at a time calls this.
+    /// Returns false if the leader resigns because of the settings. One thread at a time calls
+    /// this.
     pub(crate) fn attach(&self, election: &Election, limit: Limit) -> Result<bool> {
         let (session, own) = (&election.session, &election.own);
         let send = || {

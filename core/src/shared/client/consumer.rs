@@ -48,8 +48,8 @@ pub(crate) struct Surroundings {
     attachment: Arc<Attachment>,
     /// Whether consumers get no more messages, because the store is being closed.
     pub(super) is_ending: AtomicBool,
-    /// Moves when a consumer leaves or releases a message. While the store is being closed, it moves
-    /// with every finished message.
+    /// Moves when a consumer leaves or releases a message. While the store is being closed, it
+    /// moves with every finished message.
     pub(super) released: Arc<Watermark>,
 }
 
@@ -242,9 +242,9 @@ impl ClientConsumer {
         self.left.load(Ordering::Acquire)
     }
 
-    /// Joins the group with the present leader, and claims the unacknowledged messages. Does nothing
-    /// if another thread has tried that since `failed`, because others could get these messages in
-    /// between. Returns false if the leader does not know this process yet.
+    /// Joins the group with the present leader, and claims the unacknowledged messages. Does
+    /// nothing if another thread has tried that since `failed`, because others could get these
+    /// messages in between. Returns false if the leader does not know this process yet.
     fn join_after(&self, failed: u64, limit: Limit) -> Result<bool> {
         // Other threads may poll for a while, if one of them has joined.
         let is_due =

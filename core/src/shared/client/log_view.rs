@@ -180,8 +180,8 @@ impl LogView {
         }
     }
 
-    /// Waits until the queues have the messages before a physical offset. Asks the leader only while
-    /// the log has them.
+    /// Waits until the queues have the messages before a physical offset. Asks the leader only
+    /// while the log has them.
     pub(crate) fn wait_dispatched_async(self: &Arc<Self>, end: u64) -> Result<WaitFuture> {
         let view = Arc::downgrade(self);
         self.reader.follower.wait_async(move || {
@@ -194,7 +194,8 @@ impl LogView {
         })
     }
 
-    /// Shows `visit` the records from a physical offset to the end of the log, and returns that end.
+    /// Shows `visit` the records from a physical offset to the end of the log, and returns that
+    /// end.
     pub(crate) fn look_up(
         &self,
         since: u64,

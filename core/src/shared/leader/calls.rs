@@ -36,7 +36,8 @@ macro_rules! answer_of {
     (looked_up $result:ty) => { Outcome<$result> };
 }
 
-/// Each line has what a failover means, the number in the frames, and the method that does the work.
+/// Each line has what a failover means, the number in the frames, and the method that does the
+/// work.
 macro_rules! calls {
     ($($failover:ident $number:literal $part:ident.$name:ident($($argument:ident: $type:ty),*)
         -> $result:ty;)*) => {

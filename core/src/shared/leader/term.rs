@@ -88,7 +88,8 @@ impl Leader {
             return Ok(());
         };
         server.listen(StoreSocket::listen(path).or_fail("cannot listen in", path)?)?;
-        tracing::warn!(path = %path.display(), "the socket of the store was removed, and is made again");
+        let path = path.display();
+        tracing::warn!(%path, "the socket of the store was removed, and is made again");
         Ok(())
     }
 

@@ -1,10 +1,10 @@
 //! The leader does the work of a call, and goes before its answer arrives.
 
-use std::cell::RefCell;
 use std::time::Duration;
 
 use super::open;
 use crate::shared::leader::calls::{APPEND, Call};
+use crate::shared::transport::losses::NEXT_LOSS;
 use crate::tests::PATIENCE;
 use crate::{
     Consumer, ConsumerOptions, DelayQuery, Due, EncodedBatch, Message, PhysicalOffset, ReadRequest,
@@ -12,17 +12,6 @@ use crate::{
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
-
-thread_local! {
-    /// The number of the request whose answer this thread loses, and the leader that goes then.
-    static LOST: RefCell<Option<(u8, Store)>> = const { RefCell::new(None) };
-}
-
-/// Whether the answer to a request that has just arrived counts as lost.
-pub(crate) fn loses_answer(request: &[u8]) -> bool {
-    let lost = LOST.with_borrow_mut(|lost| lost.take_if(|it| request.first() == Some(&it.0)));
-    lost.map(|(_, leader)| leader.close().unwrap()).is_some()
-}
 
 /// Prepares a store through a client. Then the client makes a call, and loses the answer to one of
 /// its requests.
@@ -32,9 +21,9 @@ fn with_failover<T>(request: u8, prepare: impl Fn(&Store) -> T, call: impl Fn(&S
         let leader = open(directory.path(), &[]);
         let client = open(directory.path(), &[("flush_mode", flush_mode)]);
         let prepared = prepare(&client);
-        LOST.set(Some((request, leader)));
+        NEXT_LOSS.set(Some((request, Box::new(move || leader.close().unwrap()))));
         call(&client, prepared);
-        assert!(LOST.take().is_none(), "no answer was lost");
+        assert!(NEXT_LOSS.take().is_none(), "no answer was lost");
         client.close().unwrap();
     }
 }

@@ -6,8 +6,6 @@ mod versions;
 
 use std::path::Path;
 
-pub(super) use lost_answers::loses_answer;
-
 use super::backend::Shared;
 use crate::engine::Engine;
 use crate::tests::eventually;

@@ -7,8 +7,8 @@
 //!    that it does not use at the moment, so several threads can send at the same time. The leader
 //!    has a thread for each connection, but one for all with appends that wait for their sync.
 //!    On Linux, these appends go through [shared memory](ring).
-//! 4. If the connection ends, the leader has gone. If the leader is stalled, a call can give up; see
-//!    [patience].
+//! 4. If the connection ends, the leader has gone. If the leader is stalled, a call can give up;
+//!    see [patience].
 
 mod appends;
 mod connection;
@@ -16,6 +16,8 @@ mod errors;
 mod gather;
 mod greeting;
 mod link;
+#[cfg(test)]
+pub(super) mod losses;
 mod patience;
 mod ring;
 mod server;

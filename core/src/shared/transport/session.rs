@@ -163,7 +163,7 @@ impl Session {
         let answer = self.exchange(&mut connection, request, &self.patience(limit))?;
         self.keep(connection);
         #[cfg(test)]
-        if crate::shared::tests::loses_answer(request.fields()) {
+        if super::losses::loses_answer(request.fields()) {
             return Err(self.no_answer(&self.patience(limit)));
         }
         Ok(answer)

@@ -245,10 +245,9 @@ public final class ConsumerOptions {
     }
 
     /**
-     * The visibility timeout: how long a message can stay unacknowledged. Then the group gets it
-     * again at once. For a listener this counts as a failed attempt; an {@code orderly} listener
-     * has no limit. A consumer that does nothing for so long loses its queues to the others of its
-     * group, until it polls again. 0 means no limit. Default 900000 ms.
+     * The visibility timeout: after it, the group gets an unacknowledged message again, and the
+     * queues of a consumer that does nothing. For a listener this is a failed attempt; {@code
+     * orderly} listeners are exempt. 0 means no limit. Default 900000 ms.
      */
     public Builder consumeTimeoutMs(long value) {
       return set("consume_timeout_ms", value);
