@@ -208,6 +208,8 @@ pub(crate) struct Follower {
 
 /// The leader of a shared store, which a reader can ask.
 pub(crate) trait LeaderLog: std::fmt::Debug + Send + Sync {
+    /// Reads through the engine if this process leads, which needs no look at the files.
+    fn read_here(&self, request: &ReadRequest<'_>) -> Option<QueueBatch>;
     /// The log goes on at least to this physical offset.
     fn known_end(&self) -> u64;
     /// The queues have at least the messages before this physical offset.
@@ -239,6 +241,11 @@ impl Reading {
     /// Reads messages of a queue, starting at a queue offset. Finds everything that was appended
     /// before the call.
     pub(crate) fn read(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
+        if let Source::Follower(follower) = &self.source
+            && let Some(batch) = follower.leader().and_then(|leader| leader.read_here(request))
+        {
+            return Ok(batch);
+        }
         let before = self.dispatched();
         let batch = self.read_dispatched(request)?;
         let is_at_end = matches!(

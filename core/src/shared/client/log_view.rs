@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::backend::{Backend, Positions, Waiting};
-use crate::delivery::read::{LeaderLog, WaitFuture};
+use crate::delivery::read::{LeaderLog, QueueBatch, ReadRequest, WaitFuture};
 use crate::files::codec::RecordView;
 use crate::log::commit_log::MessageView;
 use crate::options::FlushMode;
@@ -226,6 +226,10 @@ impl LogView {
 }
 
 impl LeaderLog for LogView {
+    fn read_here(&self, request: &ReadRequest<'_>) -> Option<QueueBatch> {
+        self.election.service()?.engine.readable().read(request).ok()
+    }
+
     fn known_end(&self) -> u64 {
         match self.election.service() {
             Some(service) => service.engine.commit_log(),
