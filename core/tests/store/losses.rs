@@ -169,7 +169,8 @@ fn a_record_whose_end_did_not_reach_the_disk_is_set_aside() {
         assert!(torn.recovery_report().set_aside.is_some());
         torn.close().unwrap();
         // The complete record is recovered.
-        let store = open(copy_of(store.path()).path());
+        let copy = copy_of(store.path());
+        let store = open(copy.path());
         assert_eq!(store.recovery_report().end_offset, placed.end_offset());
     }
 }
