@@ -73,8 +73,8 @@ fn a_message_that_failed_or_waited_keeps_its_priority() {
     append(&store, 1);
     append(&store, 2);
     let consumer = consumer(&store, Duration::from_millis(1));
-    for expected in ["2", "1"] {
-        let failed = next(&consumer);
+    // Both are taken first, because the retry of one would overtake the other.
+    for (failed, expected) in [(next(&consumer), "2"), (next(&consumer), "1")] {
         assert_eq!(body(&failed), expected);
         assert!(consumer.retry_later(&failed).unwrap());
     }
