@@ -159,7 +159,7 @@ impl Engine {
         }
     }
 
-    /// Lets groups consume again what their POP consumers had in hand when a broker stopped.
+    /// Lets groups consume again what their POP consumers still held when a broker stopped.
     fn take_back_popped(&self, groups: &Groups, delays: &ScheduleMessageService) -> Result<()> {
         let source = PoppedSource {
             log: self.writer.log.queue(),

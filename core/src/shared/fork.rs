@@ -1,4 +1,4 @@
-//! A shared store that goes on in a child made by `fork`.
+//! A shared store that stays usable in a child made by `fork`.
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -46,7 +46,7 @@ impl SharedHandle {
                 Ok(Ok(())) => {}
                 // Another thread was quicker.
                 Ok(Err(second)) => drop(second.shared.close(Duration::ZERO)),
-                Err(error) => tracing::error!(%error, "a forked child cannot go on with a store"),
+                Err(error) => tracing::error!(%error, "a forked child cannot open a store again"),
             }
         }
         self.child.get().map_or(&self.shared, |child| child.of_this_process())

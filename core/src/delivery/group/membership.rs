@@ -268,7 +268,7 @@ impl Membership {
     }
 
     /// Appends a message to the retry topic, or to the dead-letter topic after its last try.
-    /// Returns false if the member does not have it in hand.
+    /// Returns false if the member does not hold it.
     pub(super) fn send_back(&self, delivery: &Delivery) -> Result<bool> {
         let (place, offset, epoch) = (delivery.queue_index, delivery.offset, delivery.epoch);
         let begin = |state: &mut GroupState| {
@@ -308,7 +308,7 @@ impl Membership {
         Retry { group: &self.group.name }
     }
 
-    /// Sends back messages that listeners have had in hand for too long. Returns how long to wait
+    /// Sends back messages that listeners have held for too long. Returns how long to wait
     /// for the next ones.
     pub(super) fn send_back_overdue(&self) -> Result<Option<Duration>> {
         self.writer.check_readable()?;

@@ -36,7 +36,7 @@ pub enum ConsumeMode {
     /// One of them. The store keeps the group's queue offsets.
     Clustering,
     /// All of them. The store keeps no queue offsets, so each consumer begins where
-    /// [`ConsumerOptions::start_from`] says. To go on at an offset that the program kept, call
+    /// [`ConsumerOptions::start_from`] says. To resume at an offset that the program kept, call
     /// [`Consumer::seek`](crate::Consumer::seek). A message that cannot be processed is dropped.
     Broadcasting,
 }

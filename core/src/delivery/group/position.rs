@@ -114,7 +114,7 @@ impl Position {
         Self { next, stored: next, ..Self::default() }
     }
 
-    /// Goes on where an earlier member stopped.
+    /// Resumes where an earlier member stopped.
     pub(super) fn resume(next: u64, ahead: &Ahead, live: Option<LivePosition>) -> Self {
         let attempts = ahead.attempts.iter().copied().filter(|(_, count)| *count > 0).collect();
         let mut position = Self { live, attempts, ..Self::new(next) };
@@ -391,7 +391,7 @@ impl Position {
         }
     }
 
-    /// Marks a message as done. Returns false if the member does not have it in hand.
+    /// Marks a message as done. Returns false if the member does not hold it.
     pub(super) fn finish(&mut self, member: MemberId, offset: u64, epoch: u32) -> bool {
         let before = if cfg!(debug_assertions) { self.committed() } else { 0 };
         let is_held = |message: &InHand| epoch == self.epoch && message.is_of(member);
@@ -417,7 +417,7 @@ impl Position {
     }
 
     /// Lets a message stay in hand until `due`, unless it has no time limit. Returns false if the
-    /// member does not have it in hand.
+    /// member does not hold it.
     pub(super) fn extend(
         &mut self,
         member: MemberId,
@@ -435,7 +435,7 @@ impl Position {
     }
 
     /// Call this before a message is appended to the retry topic. The message stays in hand until
-    /// [`Position::end_return`]. Returns false if the member does not have it in hand.
+    /// [`Position::end_return`]. Returns false if the member does not hold it.
     pub(super) fn begin_return(&mut self, member: MemberId, offset: u64, epoch: u32) -> bool {
         let is_held = self.holds(member, offset, epoch);
         if let Some(message) = self.in_hand.get_mut(offset).filter(|_| is_held) {
@@ -512,7 +512,7 @@ impl Position {
         self.overdue_from = waited_for.filter_map(|message| message.holder.due).min();
     }
 
-    /// Returns the messages that listeners have had in hand for too long. The caller appends them
+    /// Returns the messages that listeners have held for too long. The caller appends them
     /// to the retry topic, and then calls [`Position::end_return`].
     pub(super) fn begin_returns(&mut self, now: Instant) -> Vec<u64> {
         let mut overdue = Vec::new();
@@ -558,7 +558,7 @@ impl Position {
     }
 
     /// Sets the queue offset that the program has stored. If it is before the offset of the group,
-    /// the group goes back to it. Otherwise messages in hand stay in hand. Forgets all failed
+    /// the group goes back to it. Otherwise members keep their messages. Forgets all failed
     /// attempts.
     pub(super) fn store(&mut self, offset: u64) {
         if offset < self.committed() {

@@ -585,7 +585,7 @@ impl GroupState {
         member.is_told
     }
 
-    /// Returns the messages that listeners have had in hand for too long. The caller appends them
+    /// Returns the messages that listeners have held for too long. The caller appends them
     /// to the retry topic.
     pub(super) fn begin_returns(&mut self, now: Instant) -> Vec<Overdue> {
         let mut overdue = Vec::new();

@@ -83,7 +83,7 @@ pub(super) struct OffsetTable {
 }
 
 impl OffsetTable {
-    /// Sets where a group goes on, and what it knows about later messages. Returns whether this is
+    /// Sets where a group resumes, and what it knows about later messages. Returns whether this is
     /// a change.
     fn set(&mut self, key: String, queue_id: i32, offset: i64, ahead: Ahead) -> bool {
         let has_changed = set_list(&mut self.done, &key, queue_id, ahead.done)

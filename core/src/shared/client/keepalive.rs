@@ -42,7 +42,7 @@ impl Keepalive {
                 Err(_) if self.view.election.session.check_open().is_err() => break,
                 Err(error) => {
                     if told.replace(error.status()) != Some(error.status()) {
-                        tracing::warn!(%error, "this process cannot go on with its store yet");
+                        tracing::warn!(%error, "this process cannot reach its store yet");
                     }
                     signal.rest(pause);
                     pause = LOOK_EVERY.min(pause * 2);
@@ -60,7 +60,7 @@ impl Keepalive {
         if leader.is_some_and(|leader| leader.service.must_resign()) {
             *has_joined = false;
             if let Err(error) = election.resign() {
-                tracing::warn!(%error, "another process, or a new opening, goes on with the store");
+                tracing::warn!(%error, "another process, or a new opening, takes over the store");
             }
             return Ok(());
         }

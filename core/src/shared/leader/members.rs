@@ -139,7 +139,7 @@ impl ClientMembers {
         self.members.lock().values().for_each(|one| one.member.stop_polls());
     }
 
-    /// Removes all members, after the last poll. Their consumers go on with the next leader.
+    /// Removes all members, after the last poll. Their consumers join the next leader.
     pub(super) fn close(&self) {
         let gone = std::mem::take(&mut *self.members.lock());
         gone.values().for_each(|one| one.member.close());
