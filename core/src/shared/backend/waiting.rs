@@ -9,7 +9,7 @@ use crate::log::writer::{Caller, Pending};
 use crate::runtime::error::{Error, Result};
 use crate::shared::election::is_of_resignation;
 use crate::shared::leader::calls::Calls;
-use crate::shared::transport::Limit;
+use crate::shared::transport::{Limit, milliseconds};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
@@ -90,7 +90,7 @@ impl Waiting for Shared {
         loop {
             let wait = limit.left().min(LONGEST_WAIT);
             let ask = self.election().ask_within(limit.asking_to_wait(wait));
-            match ask.wait_dispatched(end, wait.as_nanos().div_ceil(1_000_000) as u64) {
+            match ask.wait_dispatched(end, milliseconds(wait)) {
                 Ok(true) => return Ok(true),
                 Err(error) if error.status() == Status::WaitTimeout && limit.is_over() => {
                     return Ok(false);

@@ -23,7 +23,7 @@ use crate::runtime::watermark::Watermark;
 use crate::shared::election::{Asking, Election};
 use crate::shared::leader::calls::{Call, Calls, Outcome};
 use crate::shared::leader::members::{Joining, MemberEpoch};
-use crate::shared::transport::{CHECK_EVERY, Limit, new_id};
+use crate::shared::transport::{CHECK_EVERY, Limit, milliseconds, new_id};
 use crate::sys::{FileLock, LAST_BYTE};
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
@@ -496,11 +496,6 @@ impl ClientConsumer {
     fn is_usable(&self) -> bool {
         self.check_store().is_ok()
     }
-}
-
-/// Whole milliseconds. Less than one does not become 0.
-fn milliseconds(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
 impl Extendable for ClientConsumer {

@@ -29,7 +29,7 @@ pub(super) use appends::{AnswerWhen, Appended, MessageBytes, Sender, put_appends
 pub(super) use connection::Line;
 pub(super) use gather::Gather;
 pub(super) use link::{CHECK_EVERY, Link};
-pub(super) use patience::Limit;
+pub(super) use patience::{Limit, milliseconds};
 pub(super) use server::{Reply, Serve, Server};
 pub(super) use session::{NoAnswer, Session, new_id};
 pub(super) use wire::{Fields, Frame, Wire, malformed, structs};

@@ -54,6 +54,11 @@ impl Limit {
     }
 }
 
+/// A time for a frame, in whole milliseconds. Less than one does not become 0.
+pub(crate) fn milliseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
+}
+
 /// What all calls of a process know when they wait.
 #[derive(Debug)]
 pub(crate) struct Stalls {
