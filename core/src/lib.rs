@@ -66,7 +66,7 @@ pub use delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages, Schedule}
 pub use delivery::filter::Filter;
 pub use delivery::group::{
     ConsumeMode, ConsumeOrder, ConsumeStatus, Consumer, ConsumerOptions, ConsumerWait, Delivery,
-    GroupProgress, MessageListener, Polled, PushConsumer, PushOptions, StartFrom,
+    GroupProgress, MessageListener, Polled, PushConsumer, PushOptions, Rate, StartFrom,
 };
 pub use delivery::read::{AsyncTail, QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture};
 pub use delivery::transaction::{
@@ -91,7 +91,7 @@ pub use log::flush::{Completion, CompletionSink};
 pub use log::writer::{ANY_QUEUE, AppendFuture, Pending};
 #[doc(hidden)]
 pub use opening::Condition;
-pub use options::{AppendLockKind, DamagePolicy, FlushMode, Role, StoreOptions};
+pub use options::{AppendLockKind, DamagePolicy, FlushMode, Preset, Role, StoreOptions};
 #[doc(hidden)]
 pub use options::{OptionInfo, PropertiesFile, parse_duration};
 pub use readable::{ReadableStore, StoreReader};
@@ -105,6 +105,7 @@ pub use runtime::progress::RecoveryProgress;
 #[doc(hidden)]
 pub use store::{Following, StoreHandle, StoreHandle as Opened};
 pub use store::{QueueAppender, Store};
+pub use types::jobs::{Backlog, JobState};
 pub use types::message::{Due, EncodedBatch, Message};
 pub use types::offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};
 pub use types::stats::{APPEND_LATENCY_BOUNDS_MS, StoreStats, TopicStats};

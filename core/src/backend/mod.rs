@@ -19,12 +19,13 @@ use crate::delivery::transaction::{Transaction, TransactionChecker};
 use crate::log::commit_log::recover::RecoveryReport;
 use crate::log::flush::CompletionSink;
 use crate::log::writer::{Caller, Pending};
-use crate::options::Role;
+use crate::options::{Preset, Role};
 use crate::readable::ReadableStore;
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
+use crate::types::jobs::{Backlog, JobState};
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
@@ -32,7 +33,16 @@ use crate::types::status::Status;
 
 /// An open store of any kind.
 pub(crate) trait Backend:
-    Appending + Waiting + Consuming + Scheduling + Transacting + Maintaining + Debug + Send + Sync
+    Appending
+    + Waiting
+    + Consuming
+    + Scheduling
+    + Controlling
+    + Transacting
+    + Maintaining
+    + Debug
+    + Send
+    + Sync
 {
     fn readable(&self) -> &ReadableStore;
     fn recovery_report(&self) -> &RecoveryReport;
@@ -95,6 +105,9 @@ pub(crate) trait Consuming {
         offset: QueueOffset,
     ) -> Result<()>;
     fn retry_dead_letters(&self, group: &str) -> Result<u64>;
+    fn retry_dead_letter(&self, group: &str, id: &str) -> Result<bool>;
+    fn delete_dead_letter(&self, group: &str, id: &str) -> Result<bool>;
+    fn backlog(&self, group: &str, topic: &str) -> Result<Backlog>;
     fn delete_group(&self, group: &str) -> Result<bool>;
     fn persist_offsets(&self) -> Result<()>;
 }
@@ -111,6 +124,14 @@ pub(crate) trait Scheduling {
     ) -> Result<AppendResult>;
 }
 
+/// Finds and withdraws jobs in any state.
+pub(crate) trait Controlling {
+    fn job_state(&self, group: &str, id: &str) -> Result<JobState>;
+    fn cancel_ready(&self, topic: &str, key: &str) -> Result<u64>;
+    fn purge_topic(&self, topic: &str) -> Result<()>;
+    fn delete_topic(&self, topic: &str) -> Result<bool>;
+}
+
 pub(crate) trait Transacting {
     fn begin_transaction(&self, message: &Message<'_>) -> Result<Transaction>;
     fn commit_transaction(&self, half: PhysicalOffset) -> Result<AppendResult>;
@@ -121,6 +142,7 @@ pub(crate) trait Transacting {
 
 /// Retention and replication.
 pub(crate) trait Maintaining {
+    fn preset(&self) -> Preset;
     fn remove_expired(&self) -> Result<RemovedFiles>;
     fn remove_consumed(&self) -> Result<RemovedFiles>;
     fn remove_before(&self, offset: PhysicalOffset) -> Result<RemovedFiles>;

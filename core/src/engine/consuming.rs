@@ -9,6 +9,7 @@ use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress, LocalCons
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{check_queue_id, check_topic};
 use crate::runtime::error::{Error, Result};
+use crate::types::jobs::Backlog;
 use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
@@ -28,6 +29,10 @@ impl Engine {
         let (writer, groups) = (Arc::clone(&self.writer), self.all_groups()?);
         let consumer = (process, is_listener);
         LocalConsumer::join(writer, reading, dispatcher, groups, group, options, consumer)
+    }
+
+    pub(crate) fn has_dead_letter(&self, _group: &str, _id: &str) -> Result<bool> {
+        todo!()
     }
 
     /// A number that grows by one with each dead letter that the group tries again.
@@ -122,5 +127,17 @@ impl Consuming for Engine {
 
     fn persist_offsets(&self) -> Result<()> {
         self.all_groups()?.persist()
+    }
+
+    fn retry_dead_letter(&self, _group: &str, _id: &str) -> Result<bool> {
+        todo!()
+    }
+
+    fn delete_dead_letter(&self, _group: &str, _id: &str) -> Result<bool> {
+        todo!()
+    }
+
+    fn backlog(&self, _group: &str, _topic: &str) -> Result<Backlog> {
+        todo!()
     }
 }

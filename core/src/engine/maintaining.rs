@@ -7,7 +7,7 @@ use super::Engine;
 use crate::backend::{Consuming, Maintaining, check_within};
 use crate::delivery::read::ReadRequest;
 use crate::files::state::DelayOffsets;
-use crate::options::Role;
+use crate::options::{Preset, Role};
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::Result;
@@ -17,6 +17,10 @@ use crate::types::names::{
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 
 impl Maintaining for Engine {
+    fn preset(&self) -> Preset {
+        self.writer.options.preset
+    }
+
     fn remove_expired(&self) -> Result<RemovedFiles> {
         self.prepare_removal()?;
         self.cleaner.remove_expired()

@@ -5,6 +5,7 @@
 mod appending;
 mod closing;
 mod consuming;
+mod controlling;
 #[cfg(test)]
 #[path = "../tests/hooks.rs"]
 mod hooks;

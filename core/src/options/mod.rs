@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::broker_conf::Origin;
+pub use self::preset::Preset;
 pub use self::properties_file::PropertiesFile;
 pub(crate) use self::properties_file::decode as decode_text;
 use self::settings::Named;
@@ -27,6 +28,7 @@ use crate::types::status::Status;
 
 mod broker_conf;
 pub(crate) mod delay_levels;
+mod preset;
 mod properties_file;
 mod settings;
 pub(crate) mod values;
@@ -257,6 +259,8 @@ options! {
     /// How long opening waits while the store is in use. Then it fails with `STORE_LOCKED`. With 0
     /// it does not wait.
     lock_timeout_ms: u64 = 0, "", value::ms;
+    /// With `jobs`, the store and its consumers have the defaults of a job queue.
+    preset: Preset = Preset::None, "", preset::preset;
     /// Lets other processes write to the store and consume from it, too. Each of them must open it
     /// with this option.
     shared: bool = false, "", value::switch;
@@ -543,7 +547,8 @@ impl StoreOptions {
             return limited.text(|number| value::show(name, &number));
         }
         // The type of a mode has its values; the function that reads it names them.
-        let mode = ["FlushMode", "AppendLockKind", "DamagePolicy", "Role"].contains(&kind);
+        let mode =
+            ["FlushMode", "AppendLockKind", "DamagePolicy", "Preset", "Role"].contains(&kind);
         let refused = Self::default().assign(name, "").and_then(Parsed::err);
         refused.filter(|_| mode).unwrap_or_default()
     }

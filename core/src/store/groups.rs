@@ -6,6 +6,7 @@ use super::Store;
 use crate::delivery::group::{
     Consumer, ConsumerOptions, GroupProgress, MessageListener, PushConsumer, PushOptions,
 };
+use crate::options::Preset;
 use crate::runtime::error::Result;
 use crate::types::offset::QueueOffset;
 #[cfg(doc)]
@@ -42,7 +43,7 @@ impl Store {
     ///   no such topic.
     /// - [`Status::Io`], [`Status::TooManyOpenFiles`]: a queue file cannot be read.
     pub fn consumer(&self, group: &str, options: ConsumerOptions) -> Result<Consumer> {
-        self.backend().join(group, options, false)
+        self.join(group, options, false)
     }
 
     /// Adds a consumer to a group, for a program that calls a listener with the messages on its own
@@ -50,7 +51,15 @@ impl Store {
     /// topic. [`Store::close`] waits up to 10 seconds for listeners.
     #[doc(hidden)]
     pub fn consumer_for_listener(&self, group: &str, options: ConsumerOptions) -> Result<Consumer> {
-        self.backend().join(group, options, true)
+        self.join(group, options, true)
+    }
+
+    fn join(&self, group: &str, options: ConsumerOptions, is_listener: bool) -> Result<Consumer> {
+        let options = match self.backend().preset() {
+            Preset::None => options,
+            Preset::Jobs => options.with_job_defaults(is_listener),
+        };
+        self.backend().join(group, options, is_listener)
     }
 
     /// Adds a consumer to a group and calls `listener` with its messages, on threads of the

@@ -2,6 +2,8 @@
 //! passes them to the [`Backend`].
 
 mod appends;
+mod backlog;
+mod control;
 mod delayed;
 mod groups;
 mod handle;

@@ -3,6 +3,11 @@
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+/// Bits of [`Message::sys_flag`] that RocketMQ does not use. They are no fields, because programs
+/// can build a message with a literal. They count only with a unique key or in a series.
+pub(crate) const UNTIL_FINISHED: i32 = 1 << 29;
+pub(crate) const DEBOUNCE: i32 = 1 << 30;
+
 /// A message to append. It borrows everything, so building one copies nothing.
 ///
 /// ```
@@ -210,6 +215,27 @@ impl<'a> Message<'a> {
     /// The message without these settings.
     pub(crate) fn without_special(self) -> Self {
         Self { due: Due::Now, expires: None, priority: 0, unique_key: None, ..self }
+    }
+
+    /// Like [`Self::unique_key`], but the key counts until the job is finished or dead.
+    #[must_use]
+    pub const fn unique_until_finished(mut self, key: &'a str) -> Self {
+        self.sys_flag = self.sys_flag & !DEBOUNCE | UNTIL_FINISHED;
+        self.unique_key(key)
+    }
+
+    /// Replaces the scheduled job of the topic that was appended with the same key.
+    #[must_use]
+    pub const fn debounce(mut self, key: &'a str) -> Self {
+        self.sys_flag = self.sys_flag & !UNTIL_FINISHED | DEBOUNCE;
+        self.unique_key(key)
+    }
+
+    /// For [`Store::every`](crate::Store::every): skips a run while the last one is unfinished.
+    #[must_use]
+    pub const fn no_overlap(mut self) -> Self {
+        self.sys_flag |= UNTIL_FINISHED;
+        self
     }
 
     /// Sets whether `append` waits for the sync.

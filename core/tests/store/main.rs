@@ -9,6 +9,8 @@
 mod roles;
 
 mod async_tail;
+mod attempts;
+mod backlog;
 mod backup;
 mod batch_queues;
 mod calls;
@@ -22,10 +24,12 @@ mod filter;
 mod fixtures;
 mod group_promises;
 mod groups;
+mod job_control;
 mod limits_of_consumers;
 mod locking;
 mod losses;
 mod metrics;
+mod preset;
 mod priorities;
 mod queues;
 mod reader;

@@ -73,6 +73,8 @@ pub(crate) const PROPERTY_CALLER_KEY: &str = "CAIRN_KEY";
 pub(crate) const PROPERTY_UNIQUE: &str = "CAIRN_UNIQUE";
 /// The property with the physical offset of the waiting job that a record cancels or replaces.
 pub(crate) const PROPERTY_ENDS: &str = "CAIRN_ENDS";
+/// The property of a copy that retention has appended, with the physical offset of the original.
+pub(crate) const PROPERTY_MOVED: &str = "CAIRN_MOVED";
 /// The property with the kind of a note for the job table.
 pub(crate) const PROPERTY_NOTE: &str = "CAIRN_NOTE";
 /// The properties with which the timer works. A new message has none from an earlier wait.

@@ -20,6 +20,7 @@ mod record;
 mod replay;
 mod table;
 mod unique_keys;
+mod withdrawn;
 
 use std::ops::Range;
 use std::path::PathBuf;

@@ -7,6 +7,7 @@ use crate::runtime::error::Result;
 use crate::shared::election::Asking;
 use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::transport::Limit;
+use crate::types::jobs::Backlog;
 use crate::types::offset::QueueOffset;
 
 impl Shared {
@@ -76,5 +77,17 @@ impl Consuming for Shared {
 
     fn persist_offsets(&self) -> Result<()> {
         self.ask_about_groups()?.persist_offsets()
+    }
+
+    fn retry_dead_letter(&self, _group: &str, _id: &str) -> Result<bool> {
+        todo!()
+    }
+
+    fn delete_dead_letter(&self, _group: &str, _id: &str) -> Result<bool> {
+        todo!()
+    }
+
+    fn backlog(&self, _group: &str, _topic: &str) -> Result<Backlog> {
+        todo!()
     }
 }

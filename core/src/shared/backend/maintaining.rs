@@ -2,7 +2,7 @@
 
 use super::Shared;
 use crate::backend::Maintaining;
-use crate::options::Role;
+use crate::options::{Preset, Role};
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
@@ -39,6 +39,10 @@ impl Shared {
 }
 
 impl Maintaining for Shared {
+    fn preset(&self) -> Preset {
+        Preset::None // TODO
+    }
+
     fn remove_expired(&self) -> Result<RemovedFiles> {
         self.remove(|ask| ask.remove_expired())
     }

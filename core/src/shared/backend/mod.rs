@@ -2,6 +2,7 @@
 
 mod appending;
 mod consuming;
+mod controlling;
 mod maintaining;
 mod scheduling;
 mod transacting;

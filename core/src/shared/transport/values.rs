@@ -7,6 +7,7 @@ use crate::delivery::group::{ConsumerOptions, GroupProgress, Receipt};
 use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::Result;
+use crate::types::jobs::{Backlog, JobState};
 use crate::types::offset::AppendResult;
 use crate::types::stats::{StoreStats, TopicStats};
 
@@ -15,6 +16,7 @@ structs! {
         physical_offset, size_bytes, queue_offset, queue_id, message_count, store_timestamp_ms,
         store_host, is_repeated,
     }
+    Backlog { ready, running, scheduled, dead }
     CountedCheck { message, half, times }
     GroupProgress { topic, queue_id, committed, min_offset, max_offset }
     Positions { end, durable, dispatched }
@@ -28,6 +30,7 @@ structs! {
 }
 
 choices! {
+    JobState { Unknown, Scheduled, Ready, Running, Finished, Dead, Cancelled }
     TransactionAnswer { Commit, Rollback, Unknown }
 }
 
