@@ -5,7 +5,9 @@ use std::sync::Arc;
 use super::Engine;
 use crate::backend::Consuming;
 use crate::delivery::filter::Filter;
-use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress, LocalConsumer, Retry};
+use crate::delivery::group::{
+    Consumer, ConsumerOptions, GroupProgress, LocalConsumer, Origin, Retry,
+};
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{check_queue_id, check_topic};
 use crate::runtime::error::{Error, Result};
@@ -15,20 +17,18 @@ use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 
 impl Engine {
-    /// Adds a member to a group, for a consumer in `process`.
+    /// Adds a member to a group, for a consumer in any process.
     pub(crate) fn add_member(
         &self,
         group: &str,
         options: ConsumerOptions,
-        process: u32,
-        is_listener: bool,
+        origin: Origin,
     ) -> Result<LocalConsumer> {
         self.writer.log.check_open()?;
         let reading = self.readable.reading_now()?.clone();
         let dispatcher = Arc::clone(&self.dispatching()?.dispatcher);
         let (writer, groups) = (Arc::clone(&self.writer), self.all_groups()?);
-        let consumer = (process, is_listener);
-        LocalConsumer::join(writer, reading, dispatcher, groups, group, options, consumer)
+        LocalConsumer::join(writer, reading, dispatcher, groups, group, options, origin)
     }
 
     pub(crate) fn has_dead_letter(&self, _group: &str, _id: &str) -> Result<bool> {
@@ -53,7 +53,8 @@ impl Engine {
 
 impl Consuming for Engine {
     fn join(&self, group: &str, options: ConsumerOptions, is_listener: bool) -> Result<Consumer> {
-        let member = self.add_member(group, options, std::process::id(), is_listener)?;
+        let origin = Origin { process: std::process::id(), session: None, is_listener };
+        let member = self.add_member(group, options, origin)?;
         Ok(Consumer::new(Arc::new(member)))
     }
 

@@ -36,13 +36,17 @@ impl QueueServices {
         if recovered.before.same_boot() {
             offsets.take_left(boot_id)?;
         }
+        let is_pooled = recovered.options.transient_store_pool_enable;
+        if !recovered.before.clean_stop && (is_pooled || !recovered.before.same_boot()) {
+            offsets.note_untracked(recovered.log.published());
+        }
         let mut groups = Groups::new(offsets, settings, Arc::clone(queues), sync);
         // `Groups::new` lowers offsets that are after the end of their queue. Save that at once,
         // because new messages will get these queue offsets again.
         groups.offsets.persist()?;
         // A group relies on messages that it has appended, for example to its retry topic. In a
         // pool they are lost with the process, so its positions must not survive.
-        if !recovered.options.transient_store_pool_enable {
+        if !is_pooled {
             groups.start_live(boot_id);
         }
         let groups = Arc::new(groups);

@@ -9,6 +9,7 @@ mod clone;
 pub(crate) mod crc;
 mod directory;
 pub(crate) mod disk;
+mod event;
 #[cfg(target_os = "linux")]
 mod futex;
 mod gate;
@@ -35,6 +36,7 @@ pub(crate) mod words;
 pub(crate) use at::{is_unfinished_copy, not_a_directory, open_directory};
 pub(crate) use clone::{clone_file, exchange, give_back};
 pub(crate) use directory::HeldDirectory;
+pub(crate) use event::Event;
 pub(crate) use gate::Gate;
 pub(crate) use handed::{SharedMemory, new_memory, receive_files, send_files};
 pub(crate) use limits::{descriptor_limit, reached_mapping_limit};

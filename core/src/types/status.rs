@@ -155,6 +155,8 @@ numbers! {
         ReplicaTimeout = 112, "REPLICA_TIMEOUT";
         /// Too few slaves are connected, or they lack too much of the log. Nothing was stored.
         NotEnoughReplicas = 113, "NOT_ENOUGH_REPLICAS";
+        /// The program has interrupted the poll. The consumer can poll again.
+        Interrupted = 114, "INTERRUPTED";
 
         /// A system call failed. The error has the operating system's error number.
         Io = 200, "IO";

@@ -1,9 +1,11 @@
 //! Consumers of a group.
 
-use std::sync::Arc;
+use std::os::fd::RawFd;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::delivery::Delivery;
+use super::readiness::Readiness;
 use super::wake::Polled;
 use crate::runtime::error::Result;
 use crate::types::offset::QueueOffset;
@@ -13,7 +15,11 @@ use crate::types::status::Status;
 ///
 /// Several threads can use it. Dropping it leaves the group, as [`Consumer::close`] does.
 #[derive(Debug)]
-pub struct Consumer(Arc<dyn Member>);
+pub struct Consumer {
+    /// Made when the program asks for the descriptor.
+    readiness: OnceLock<Readiness>,
+    member: Arc<dyn Member>,
+}
 
 /// Declares the methods of a consumer once: those that programs call, and those of the member.
 macro_rules! methods {
@@ -21,13 +27,18 @@ macro_rules! methods {
         impl Consumer {$(
             $(#[$attribute])*
             pub fn $name(&self, $($argument: $type),*) -> $result {
-                self.0.$name($($argument),*)
+                self.member.$name($($argument),*)
             }
         )*}
 
         /// A member of a group, in the engine or through the leader of a shared store.
         pub(crate) trait Member: std::fmt::Debug + Send + Sync {
             $(fn $name(&self, $($argument: $type),*) -> $result;)*
+            fn poll(&self, max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>>;
+            fn acknowledge(&self, delivery: &Delivery) -> bool;
+            fn retry_later(&self, delivery: &Delivery) -> Result<bool>;
+            fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()>;
+            fn give_back(&self, delivery: &Delivery) -> bool;
             /// Ends all polls, also later ones. Messages in hand can still be acknowledged.
             fn stop_polls(&self);
         }
@@ -36,28 +47,18 @@ macro_rules! methods {
 
 impl Consumer {
     pub(crate) fn new(member: Arc<dyn Member>) -> Self {
-        Self(member)
+        Self { readiness: OnceLock::new(), member }
     }
 
     /// Ends all polls, also later ones. Messages in hand can still be acknowledged.
     pub(super) fn stop_polls(&self) {
-        self.0.stop_polls();
+        self.member.stop_polls();
     }
 
     /// Whether this is a copy in a child made by `fork`.
     pub(super) fn is_in_child(&self) -> bool {
         self.check_store().is_err_and(|error| error.status() == Status::Forked)
     }
-}
-
-methods! {
-    /// The name of the group.
-    #[must_use]
-    group() -> &str;
-
-    /// The queues that this consumer has at present: topic and queue id.
-    #[must_use]
-    assigned() -> Vec<(String, i32)>;
 
     /// Returns messages of one of the consumer's queues, at most `max_messages`. Waits if there are
     /// none. Empty if the time runs out, or if the consumer or the store is closed meanwhile.
@@ -74,21 +75,52 @@ methods! {
     /// - [`Status::Io`], [`Status::TooManyOpenFiles`]: a queue file cannot be read.
     /// - [`Status::WrongFileSize`], [`Status::Io`]: another program shortened the log file, or its
     ///   device fails.
-    poll(max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>>;
+    /// - [`Status::Interrupted`]: the program has called [`Consumer::interrupt`].
+    pub fn poll(&self, max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>> {
+        let found = self.member.poll(max_messages, timeout);
+        let Some(readiness) = self.readiness.get().filter(|_| !self.is_in_child()) else {
+            return found;
+        };
+        let (found, wait) = match found {
+            Ok(found) if found.is_empty() => match self.poll_async(max_messages) {
+                Ok(Polled::Messages(found)) => (Ok(found), None),
+                Ok(Polled::Nothing(wait)) => (Ok(found), Some(wait)),
+                Err(_) if self.is_at_end() => (Ok(found), None),
+                Err(error) => (Err(error), None),
+            },
+            found => (found, None),
+        };
+        readiness.follow(wait);
+        found
+    }
 
-    /// Returns messages as [`Consumer::poll`] does. If there are none, returns a future to wait for
-    /// them without a thread. The call itself waits only for reads of other threads, and in a
-    /// shared store for the answer of the leader.
+    /// A descriptor for `select`, `poll` or `epoll`. It is readable when a poll may find messages,
+    /// and when the consumer or its store is closed. Then call [`Consumer::poll`] with a timeout of
+    /// zero. A poll that finds nothing makes the descriptor unreadable.
+    ///
+    /// Do not read or close it. It is valid until the consumer is dropped.
     ///
     /// # Errors
     ///
-    /// Those of [`Consumer::poll`], and [`Status::StoreClosed`]: the consumer was closed, or the
-    /// store is about to close.
-    poll_async(max_messages: usize) -> Result<Polled>;
+    /// - [`Status::TooManyOpenFiles`], [`Status::OutOfMemory`]: the descriptor or its thread cannot
+    ///   be created.
+    /// - [`Status::StoreClosed`], [`Status::Forked`]: as for [`Consumer::poll`].
+    pub fn descriptor(&self) -> Result<RawFd> {
+        if self.readiness.get().is_none() || self.is_in_child() {
+            self.check_store()?;
+        }
+        let readiness = match self.readiness.get() {
+            Some(readiness) => readiness,
+            None => Readiness::start().map(|started| self.readiness.get_or_init(|| started))?,
+        };
+        Ok(readiness.descriptor())
+    }
 
     /// Marks a message as done. Returns false if the consumer no longer has it in hand, because it
     /// timed out or was acknowledged before, or if the store was closed.
-    acknowledge(delivery: &Delivery) -> bool;
+    pub fn acknowledge(&self, delivery: &Delivery) -> bool {
+        !delivery.has_ended() && self.member.acknowledge(delivery)
+    }
 
     /// Hands a message out again later, because it could not be processed now.
     ///
@@ -105,12 +137,17 @@ methods! {
     ///
     /// Those of [`Store::append`](crate::Store::append): the message cannot be appended to the
     /// retry or dead-letter topic. It stays in hand.
-    retry_later(delivery: &Delivery) -> Result<bool>;
+    pub fn retry_later(&self, delivery: &Delivery) -> Result<bool> {
+        Ok(!delivery.has_ended() && self.member.retry_later(delivery)?)
+    }
 
     /// Like [`Consumer::retry_later`], for the messages of one call of a listener. If a message
     /// cannot be appended, the group gets it again after a pause.
     #[doc(hidden)]
-    retry_all_later(deliveries: &[Delivery]) -> Result<()>;
+    pub fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()> {
+        let open: Vec<_> = deliveries.iter().filter(|one| !one.has_ended()).cloned().collect();
+        self.member.retry_all_later(&open)
+    }
 
     /// Hands a message out again at once, as if this consumer had never had it. Use this if the
     /// program is stopped while it works on the message: this is no failed try.
@@ -119,7 +156,33 @@ methods! {
     /// hand are handed out again, too.
     ///
     /// Returns false if the consumer no longer has the message in hand.
-    give_back(delivery: &Delivery) -> bool;
+    pub fn give_back(&self, delivery: &Delivery) -> bool {
+        !delivery.has_ended() && self.member.give_back(delivery)
+    }
+}
+
+methods! {
+    /// The name of the group.
+    #[must_use]
+    group() -> &str;
+
+    /// The queues that this consumer has at present: topic and queue id.
+    #[must_use]
+    assigned() -> Vec<(String, i32)>;
+
+    /// Returns messages as [`Consumer::poll`] does. If there are none, returns a future to wait for
+    /// them without a thread. The call itself waits only for reads of other threads, and in a
+    /// shared store for the answer of the leader.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Consumer::poll`], and [`Status::StoreClosed`]: the consumer was closed, or the
+    /// store is about to close.
+    poll_async(max_messages: usize) -> Result<Polled>;
+
+    /// Ends the polls that wait, or else the next one, with [`Status::Interrupted`]. The consumer
+    /// keeps its messages, and can poll again. Any thread can call this, but no signal handler.
+    interrupt() -> ();
 
     /// Writes the committed queue offsets of all groups, and syncs them. The store does this by
     /// itself within `flush_consumer_offset_interval_ms`. Messages that were appended before are

@@ -1,16 +1,21 @@
 //! The messages that consumers get.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::retry::{first_id, first_topic};
+use super::backoff::Failure;
+use super::options::MAX_PAUSE_MS;
+use super::retry::{first_id, first_topic, is_copy_of_delivered};
 use super::state::QueueKey;
 use crate::files::codec::properties::{NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR};
 use crate::log::commit_log::MessageView;
+use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
 
 /// The most bytes that are kept of an error.
 const MAX_ERROR_BYTES: usize = 1024;
@@ -27,6 +32,8 @@ pub struct Delivery {
     pub(super) offset: u64,
     pub(super) epoch: u32,
     pub(super) tries: i32,
+    /// Whether the group may have delivered this record before.
+    pub(super) was_delivered: bool,
 }
 
 /// From which queue to which consumer messages come. Those of one read share it, so that each
@@ -34,7 +41,18 @@ pub struct Delivery {
 #[derive(Debug)]
 pub(super) struct Way {
     pub(super) queue: Arc<QueueKey>,
-    pub(super) receiver: Arc<Receiver>,
+    receiver: Arc<Receiver>,
+    /// The queue offsets of the messages that a method of [`Delivery`] has ended. The consumer may
+    /// have their redeliveries by now, which an acknowledgement of the old ones must not end.
+    ended: Mutex<Vec<u64>>,
+    has_ended: AtomicBool,
+}
+
+impl Way {
+    pub(super) fn new(queue: Arc<QueueKey>, receiver: &Arc<Receiver>) -> Arc<Self> {
+        let (ended, has_ended) = Default::default();
+        Arc::new(Self { queue, receiver: Arc::clone(receiver), ended, has_ended })
+    }
 }
 
 impl Delivery {
@@ -68,6 +86,65 @@ impl Delivery {
         self.message.reconsume_times().saturating_add(self.tries)
     }
 
+    /// Whether the group may have delivered the message before: it failed, timed out, or was given
+    /// back, or its consumer closed or died. After a power failure, this is true for all messages
+    /// that were in the store.
+    #[must_use]
+    pub fn is_redelivery(&self) -> bool {
+        self.was_delivered || is_copy_of_delivered(&self.way.queue.0, &self.message)
+    }
+
+    /// Like [`Consumer::retry_later`](crate::Consumer::retry_later), with this delay in place of
+    /// that of the backoff. After the last attempt, the message becomes a dead letter.
+    ///
+    /// A listener can call this. Its result then does not count for this message.
+    ///
+    /// # Errors
+    ///
+    /// Those of `retry_later`, and [`Status::InvalidArgument`]: the delay is more than 100 years.
+    pub fn retry_after(&self, delay: Duration) -> Result<bool> {
+        if delay > Duration::from_millis(MAX_PAUSE_MS) {
+            return Err(Error::new(Status::InvalidArgument, "the delay of a retry is too long")
+                .expected("at most 100 years", format!("{} seconds", delay.as_secs())));
+        }
+        self.end(|consumer| consumer.fail(self, Failure::RetryAfter(delay)))
+    }
+
+    /// Makes the message a dead letter at once, with the error of [`Delivery::note_error`]. Returns
+    /// false if the consumer no longer has the message.
+    ///
+    /// A listener can call this. Its result then does not count for this message.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Consumer::retry_later`](crate::Consumer::retry_later).
+    pub fn give_up(&self) -> Result<bool> {
+        self.end(|consumer| consumer.fail(self, Failure::GiveUp))
+    }
+
+    /// Redelivers the message at once, as [`Consumer::give_back`](crate::Consumer::give_back) does.
+    /// This is no failed attempt. Returns false if the consumer no longer has the message.
+    ///
+    /// A listener can call this. Its result then does not count for this message.
+    #[expect(clippy::must_use_candidate, reason = "false needs no action")]
+    pub fn give_back(&self) -> bool {
+        self.end(|consumer| Ok(consumer.release(self))).unwrap_or(false)
+    }
+
+    fn end(&self, call: impl FnOnce(&dyn Leaseholder) -> Result<bool>) -> Result<bool> {
+        let consumer = self.way.receiver.consumer.upgrade().filter(|_| !self.has_ended());
+        let was_held = consumer.map_or(Ok(false), |consumer| call(&*consumer))?;
+        self.way.ended.lock().push(self.offset);
+        self.way.has_ended.store(true, Ordering::Release);
+        Ok(was_held)
+    }
+
+    /// Whether a method of this type has ended the delivery.
+    #[inline]
+    pub(super) fn has_ended(&self) -> bool {
+        self.way.has_ended.load(Ordering::Acquire) && self.way.ended.lock().contains(&self.offset)
+    }
+
     /// Keeps the message in hand for this time from now on, in place of the time that is left of
     /// [`consume_timeout_ms`](crate::ConsumerOptions::consume_timeout_ms). Call it again as often
     /// as you like. If the message has no time limit, it still has none.
@@ -75,7 +152,7 @@ impl Delivery {
     /// Returns false if the consumer no longer has the message in hand, or if the store was closed.
     #[must_use = "the message may no longer be in hand"]
     pub fn extend(&self, time: Duration) -> bool {
-        let consumer = self.way.receiver.consumer.upgrade();
+        let consumer = self.way.receiver.consumer.upgrade().filter(|_| !self.has_ended());
         consumer.is_some_and(|consumer| consumer.extend(&self.receipt(), time))
     }
 
@@ -101,13 +178,13 @@ impl Delivery {
 #[derive(Debug)]
 pub(crate) struct Receiver {
     group: Arc<str>,
-    consumer: Weak<dyn Extendable>,
+    consumer: Weak<dyn Leaseholder>,
     /// Why messages fail. They are here, so that a message without an error costs nothing more.
     errors: Mutex<BTreeMap<PhysicalOffset, String>>,
 }
 
 impl Receiver {
-    pub(crate) fn new(group: Arc<str>, consumer: Weak<dyn Extendable>) -> Arc<Self> {
+    pub(crate) fn new(group: Arc<str>, consumer: Weak<dyn Leaseholder>) -> Arc<Self> {
         Arc::new(Self { group, consumer, errors: Mutex::default() })
     }
 
@@ -128,10 +205,15 @@ impl Receiver {
     }
 }
 
-/// A consumer whose messages can stay in hand for longer.
-pub(crate) trait Extendable: std::fmt::Debug + Send + Sync {
+/// The consumer of a message, as a [`Delivery`] needs it. Each method returns false if the consumer
+/// no longer has the message.
+pub(crate) trait Leaseholder: std::fmt::Debug + Send + Sync {
     /// Like [`Delivery::extend`].
     fn extend(&self, message: &Receipt, time: Duration) -> bool;
+    /// Ends a failed attempt.
+    fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool>;
+    /// Like [`Delivery::give_back`].
+    fn release(&self, delivery: &Delivery) -> bool;
 }
 
 /// A message that a consumer got, without its content. The numbers after the queue are those that
@@ -144,6 +226,7 @@ pub(crate) struct Receipt {
     pub(crate) queue_index: u64,
     pub(crate) epoch: u32,
     pub(crate) tries: i32,
+    pub(crate) was_delivered: bool,
     pub(crate) physical_offset: PhysicalOffset,
 }
 
@@ -156,6 +239,7 @@ impl Delivery {
             queue_index: self.queue_index as u64,
             epoch: self.epoch,
             tries: self.tries,
+            was_delivered: self.was_delivered,
             physical_offset: self.message.physical_offset(),
         }
     }
@@ -164,11 +248,12 @@ impl Delivery {
         let queue = Arc::new((of.topic.clone(), of.queue_id));
         Self {
             message,
-            way: Arc::new(Way { queue, receiver: Arc::clone(receiver) }),
+            way: Way::new(queue, receiver),
             queue_index: usize::try_from(of.queue_index).unwrap_or(usize::MAX),
             offset: of.offset,
             epoch: of.epoch,
             tries: of.tries,
+            was_delivered: of.was_delivered,
         }
     }
 }

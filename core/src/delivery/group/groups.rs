@@ -2,15 +2,17 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use super::isolation::Process;
 use super::options::{ConsumeMode, ConsumerOptions, StartFrom};
 use super::position::{MemberId, Position};
+use super::rate::both_times;
 use super::state::{GroupState, Joining, Moved, QueueKey};
 use crate::delivery::read::{Reading, TimeBoundary};
 use crate::files::codec::pop::pop_retry_topics;
@@ -82,7 +84,7 @@ impl LogSync {
 }
 
 /// The groups that have members, by name.
-type Active = HashMap<String, Arc<Group>>;
+pub(super) type Active = HashMap<String, Arc<Group>>;
 
 /// The groups and topics of an open store, and their files.
 #[derive(Debug)]
@@ -91,12 +93,14 @@ pub(crate) struct Groups {
     /// returns newer ones for groups with members.
     pub(crate) offsets: ConsumerOffsets,
     /// What survives the end of the process. `None` if only what is in the file survives.
-    live: Option<LiveOffsets>,
+    pub(super) live: Option<LiveOffsets>,
     topics: Arc<Topics>,
-    queues: Arc<ConsumeQueues>,
+    pub(super) queues: Arc<ConsumeQueues>,
     log: LogSync,
     /// The groups that have members. Lock this before the state of a group.
-    active: Mutex<Active>,
+    pub(super) active: Mutex<Active>,
+    /// The processes whose consumers count crashes, by their session.
+    processes: Mutex<HashMap<Option<u64>, Weak<Process>>>,
     signal: Arc<Signal>,
     is_ending: AtomicBool,
     /// Threads that close the store.
@@ -114,9 +118,19 @@ impl Groups {
     ) -> Self {
         let (active, signal, closers) = (Mutex::default(), Arc::default(), Mutex::default());
         let is_ending = AtomicBool::new(false);
-        let (live, topics) = (None, Arc::new(topics));
-        let groups =
-            Self { offsets, live, topics, queues, log, active, signal, is_ending, closers };
+        let (live, topics, processes) = (None, Arc::new(topics), Mutex::default());
+        let groups = Self {
+            offsets,
+            live,
+            topics,
+            queues,
+            log,
+            active,
+            processes,
+            signal,
+            is_ending,
+            closers,
+        };
         groups.fit_offsets();
         groups
     }
@@ -148,6 +162,15 @@ impl Groups {
         let live = self.live.as_ref();
         let live = live.and_then(|live| live.position(&group.name, topic, queue_id));
         Position::resume(next, &ahead, live)
+    }
+
+    /// The process with a session of a shared store. `None` is that of an exclusive store.
+    pub(super) fn process(&self, session: Option<u64>) -> Arc<Process> {
+        let mut processes = self.processes.lock();
+        processes.retain(|_, process| process.strong_count() > 0);
+        let process = processes.get(&session).and_then(Weak::upgrade).unwrap_or_default();
+        processes.insert(session, Arc::downgrade(&process));
+        process
     }
 
     /// The settings of the topics. First adds all queues that have had a message.
@@ -234,11 +257,18 @@ impl Groups {
         if keeps_offsets && state.is_empty() && self.offsets.is_mixed(name) {
             state.expect_others(wants.topics.keys(), reading.clock.now());
         }
+        if !state.has_rate() && wants.group_rate.is_some() {
+            state.resume_window(both_times(&*reading.clock));
+        }
         let member = state.join(wants, reading.clock.now());
+        let is_order_new = keeps_offsets && self.offsets.is_orderly(name) != state.is_orderly();
+        if is_order_new {
+            self.offsets.set_orderly(name, state.is_orderly());
+        }
         let without_queue = state.topics_without_queue(member);
         drop(state);
         active.insert(group.key(), Arc::clone(&group));
-        if !begun.is_empty() {
+        if !begun.is_empty() || is_order_new {
             // Keep the lock, so that no other member gets messages before this is saved.
             self.save_begun(name, &begun, &active);
         }
@@ -582,6 +612,7 @@ impl ConfigService {
     /// Ends the service and writes what changed.
     pub(crate) fn shutdown(&self) -> Result<()> {
         self.thread.stop_and_join();
+        self.groups.active.lock().values().for_each(|group| group.state.lock().release_all());
         self.groups.persist()?;
         if let Some(live) = &self.groups.live {
             live.remove();

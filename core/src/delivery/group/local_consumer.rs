@@ -4,9 +4,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
+use super::backoff::{Backoff, Failure};
 use super::consumer::Member;
-use super::delivery::{Delivery, Extendable, Receipt, Receiver};
+use super::delivery::{Delivery, Leaseholder, Receipt, Receiver};
 use super::groups::Groups;
+use super::history::Cause;
+use super::interrupts::Interrupts;
+use super::isolation::CrashLimit;
 use super::membership::{Membership, PAUSE_AFTER_ERROR};
 use super::options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
 use super::state::{Awaited, Joining, Next};
@@ -27,11 +31,20 @@ use crate::types::status::Status;
 /// A queue, and the queue offset of the next message that a consumer gets from it.
 pub(crate) type NextOffset = ((String, i32), QueueOffset);
 
+/// Where the consumer of a member runs.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Origin {
+    pub(crate) process: u32,
+    /// What names the process in a shared store. Ids do not, because containers have their own.
+    pub(crate) session: Option<u64>,
+    pub(crate) is_listener: bool,
+}
+
 /// A member of a group. Its methods are those of [`Consumer`](super::Consumer).
 #[derive(Debug)]
 pub(crate) struct LocalConsumer {
     pub(super) member: Arc<Membership>,
-    pub(super) options: ConsumerOptions,
+    interrupts: Interrupts,
     /// Sends back messages that the listener has had in hand for too long. `None` without a
     /// listener or without a time limit.
     timeouts: Option<ServiceThread>,
@@ -42,7 +55,7 @@ pub(crate) struct LocalConsumer {
 }
 
 impl LocalConsumer {
-    /// Joins a group, for a consumer in the process with this id.
+    /// Joins a group.
     pub(crate) fn join(
         writer: Arc<Writer>,
         reading: Reading,
@@ -50,7 +63,7 @@ impl LocalConsumer {
         groups: &Arc<Groups>,
         group: &str,
         mut options: ConsumerOptions,
-        (process, is_listener): (u32, bool),
+        Origin { process, session, is_listener }: Origin,
     ) -> Result<Self> {
         check_group(group)?;
         options.check()?;
@@ -65,15 +78,25 @@ impl LocalConsumer {
         }
         // An orderly listener has no time limit, because handing a message out again would break
         // the order. With broadcasting there is no other member that could get the message.
+        // In a shared store, a consumer with `auto_extend` must show that its process runs.
         let has_timeout = options.consume_timeout_ms > 0
+            && (!options.auto_extend || session.is_some())
             && (!is_listener || is_clustering && options.order == ConsumeOrder::Concurrent);
         let timeout = Duration::from_millis(options.consume_timeout_ms);
+        let backoff = Backoff::new(&options, &writer.options)?;
+        let crash_limit = (options.max_crashes > 0)
+            .then(|| CrashLimit { most: options.max_crashes, process: groups.process(session) });
+        let untracked_before = groups.offsets.untracked_before(group);
         let joining = Joining {
             topics: options.subscriptions.clone(),
             order: options.order,
             max_in_hand: options.max_in_hand,
             max_in_flight: options.max_in_flight,
             max_per_second: options.max_per_second,
+            group_max_in_flight: options.group_max_in_flight,
+            group_rate: options.group_rate,
+            is_competing: options.competing,
+            crash_limit,
             consume_timeout: has_timeout.then_some(timeout),
             stall_timeout: (!timeout.is_zero()).then_some(timeout),
             is_listener,
@@ -89,11 +112,13 @@ impl LocalConsumer {
             group,
             id,
             timeouts: Arc::default(),
-            tries: options.tries(),
+            options,
+            backoff,
+            untracked_before,
         });
         let mut consumer = Self {
             member,
-            options,
+            interrupts: Interrupts::default(),
             timeouts: None,
             known: AtomicU64::new(u64::MAX),
             closed: AtomicBool::new(false),
@@ -130,7 +155,7 @@ impl LocalConsumer {
     /// the store. Call this after [`LocalConsumer::claim`]. Returns where the consumer now is in
     /// each queue.
     pub(crate) fn skip_to(&self, offsets: Vec<NextOffset>) -> Vec<NextOffset> {
-        if self.options.mode != ConsumeMode::Broadcasting {
+        if self.member.options.mode != ConsumeMode::Broadcasting {
             return Vec::new();
         }
         let mut state = self.member.group.state.lock();
@@ -143,19 +168,16 @@ impl LocalConsumer {
         moved.map(|one| ((*one.key).clone(), QueueOffset::new(one.next))).collect()
     }
 
-    fn finish(&self, place: usize, offset: u64, epoch: u32) -> bool {
-        if self.member.writer.check_readable().is_err() {
-            return false;
-        }
-        let id = self.member.id;
-        let mut state = self.member.lock_as_active();
-        let (is_done, frees) =
-            state.finish(id, place, |position| position.finish(id, offset, epoch));
-        self.member.unlock(state);
-        if frees {
-            self.member.wake_others();
-        }
-        is_done
+    /// Leaves the group because the process of the consumer has died. The caller has stopped its
+    /// polls.
+    pub(crate) fn close_as_dead(&self) {
+        self.member.group.state.lock().take_back(self.member.id, Cause::Death);
+        self.close();
+    }
+
+    /// Like [`Leaseholder::fail`].
+    pub(crate) fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
+        self.member.fail_all(std::slice::from_ref(delivery), failure)
     }
 
     /// The consumer, for [`Delivery::new`].
@@ -171,29 +193,13 @@ impl LocalConsumer {
     /// Like [`Member::acknowledge`], without the message.
     pub(crate) fn acknowledge_at(&self, message: &Receipt) -> bool {
         let place = usize::try_from(message.queue_index).unwrap_or(usize::MAX);
-        self.finish(place, message.offset, message.epoch)
+        self.member.finish(place, message.offset, message.epoch)
     }
 
     /// Like [`Member::give_back`], without the message.
     pub(crate) fn release_at(&self, receipt: &Receipt) -> bool {
         let queue_index = usize::try_from(receipt.queue_index).unwrap_or(usize::MAX);
-        self.release(queue_index, receipt.offset, receipt.epoch)
-    }
-
-    fn release(&self, queue_index: usize, offset: u64, epoch: u32) -> bool {
-        let id = self.member.id;
-        let mut state = self.member.lock_as_active();
-        let was_held = state.change(queue_index, |position| {
-            let is_held = position.holds(id, offset, epoch);
-            match self.options.order {
-                ConsumeOrder::Orderly if is_held => position.fail(id, offset, &[]),
-                _ => position.give_back(id, offset, epoch),
-            }
-            is_held
-        });
-        self.member.unlock(state);
-        self.member.wake_others();
-        was_held == Some(true)
+        self.member.release_at(queue_index, receipt.offset, receipt.epoch)
     }
 
     fn start_timeouts(&self, timeout: Duration) -> Result<ServiceThread> {
@@ -226,6 +232,10 @@ impl LocalConsumer {
         deadline: Option<Instant>,
     ) -> Result<Vec<Delivery>> {
         let (group, id) = (&self.member.group, self.member.id);
+        let max_messages = match self.member.options.max_per_poll {
+            0 => max_messages,
+            most => most.min(max_messages),
+        };
         let mut failure = None;
         loop {
             let mut is_busy = false;
@@ -252,54 +262,6 @@ impl LocalConsumer {
         }
     }
 
-    /// Sends back messages of one queue. Returns whether the first was in hand.
-    fn retry(&self, deliveries: &[Delivery]) -> Result<bool> {
-        if self.options.mode == ConsumeMode::Broadcasting {
-            let dropped: Vec<_> = deliveries.iter().map(|one| self.acknowledge(one)).collect();
-            return Ok(dropped.first() == Some(&true));
-        }
-        drop(self.member.lock_as_active());
-        if self.options.order == ConsumeOrder::Orderly {
-            return self.retry_in_order(deliveries);
-        }
-        let sent: Vec<_> = deliveries.iter().map(|one| self.member.send_back(one)).collect();
-        self.member.wake_others();
-        sent.into_iter().collect::<Result<Vec<_>>>().map(|sent| sent.first() == Some(&true))
-    }
-
-    fn retry_in_order(&self, deliveries: &[Delivery]) -> Result<bool> {
-        let (group, id) = (&self.member.group, self.member.id);
-        // The listener may have acknowledged some of these messages itself.
-        let is_held = |one: &&Delivery| {
-            let mut state = group.state.lock();
-            state.change(one.queue_index, |at| at.holds(id, one.offset, one.epoch)) == Some(true)
-        };
-        let held: Vec<_> = deliveries.iter().filter(is_held).collect();
-        let Some(first) = held.first() else { return Ok(false) };
-        let (tries, mut failed, mut pause) = (&self.member.tries, Vec::new(), None);
-        for delivery in &held {
-            let before = delivery.reconsume_times();
-            if before >= tries.most {
-                self.member.give_up(delivery)?;
-            } else {
-                delivery.forget_error();
-                failed.push(delivery.offset);
-                pause = pause.or(tries.delay(before));
-            }
-        }
-        // The messages after the first failed one must wait, too.
-        let pause = pause.unwrap_or(Duration::from_millis(self.options.suspend_queue_ms));
-        let until = self.member.now() + pause;
-        let mut state = group.state.lock();
-        state.change(first.queue_index, |position| position.fail(id, first.offset, &failed));
-        if !failed.is_empty() {
-            state.pause(first.queue_index, until);
-        }
-        self.member.unlock(state);
-        self.member.wake_others();
-        Ok(true)
-    }
-
     /// Adds queues to the group that it does not know yet.
     pub(super) fn find_queues(&self) {
         let version = self.member.reading.queues.version();
@@ -317,7 +279,7 @@ impl LocalConsumer {
             (mark, end)
         };
         let wait = |(mark, end): &(Arc<Watermark>, u64)| WaitFuture::new(Arc::clone(mark), *end);
-        let topics = self.options.subscriptions.keys();
+        let topics = self.member.options.subscriptions.keys();
         let mut marks: Vec<_> = topics.map(|topic| next(queues.count_of(topic))).collect();
         self.find_queues();
         let (state, id) = (group.state.lock(), self.member.id);
@@ -354,6 +316,7 @@ impl Member for LocalConsumer {
         let (group, id) = (&self.member.group, self.member.id);
         let dispatcher = &self.member.dispatcher;
         let (mut was_blocked, mut polling) = (false, None);
+        let interrupts = self.interrupts.watch();
         loop {
             self.member.writer.check_readable()?;
             if self.member.groups.is_ending() && !self.is_closed() {
@@ -362,6 +325,7 @@ impl Member for LocalConsumer {
             if self.is_at_end() {
                 return Ok(Vec::new());
             }
+            interrupts.check()?;
             let dispatched = dispatcher.dispatched();
             let (seen, failures) = (dispatched.get(), dispatcher.failures());
             self.find_queues();
@@ -374,7 +338,7 @@ impl Member for LocalConsumer {
             let blocked = dispatcher.blocked();
             let now = clock.now();
             if group.state.lock().is_forgetful(id, now) {
-                let (group, max_in_hand) = (&*group.name, self.options.max_in_hand);
+                let (group, max_in_hand) = (&*group.name, self.member.options.max_in_hand);
                 let what = "a consumer gets no more messages until it acknowledges some of those \
                             that it has in hand";
                 tracing::warn!(group, max_in_hand, "{what}");
@@ -393,6 +357,7 @@ impl Member for LocalConsumer {
                 [deadline, change.map(|time| clock.real_time(time))].into_iter().flatten().min();
             dispatcher.wait_past(dispatched, seen, until, || {
                 self.is_closed()
+                    || interrupts.is_raised()
                     || self.member.groups.is_ending()
                     || group.state.lock().generation() != generation
                     || dispatcher.failures() != failures
@@ -404,32 +369,29 @@ impl Member for LocalConsumer {
     }
 
     fn acknowledge(&self, delivery: &Delivery) -> bool {
-        self.finish(delivery.queue_index, delivery.offset, delivery.epoch)
+        self.member.finish(delivery.queue_index, delivery.offset, delivery.epoch)
     }
 
     fn retry_later(&self, delivery: &Delivery) -> Result<bool> {
-        self.retry(std::slice::from_ref(delivery))
+        self.fail(delivery, Failure::Retry)
     }
 
     fn give_back(&self, delivery: &Delivery) -> bool {
-        self.release(delivery.queue_index, delivery.offset, delivery.epoch)
+        self.member.release_at(delivery.queue_index, delivery.offset, delivery.epoch)
     }
 
     fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()> {
-        let sent = self.retry(deliveries);
-        if sent.is_err() {
-            // Take these messages out of hand. A listener can have no time limit, and would
-            // otherwise keep them for ever.
-            let mut state = self.member.group.state.lock();
-            for one in deliveries {
-                let (id, offset) = (self.member.id, one.offset);
-                state.change(one.queue_index, |position| position.give_back(id, offset, one.epoch));
-                state.pause(one.queue_index, self.member.now() + PAUSE_AFTER_ERROR);
-            }
-            self.member.unlock(state);
+        // A listener can have no time limit, and would keep the messages for ever after an error.
+        let sent = self.member.fail_all(deliveries, Failure::Retry);
+        sent.map(drop).inspect_err(|_| self.member.postpone(deliveries.iter()))
+    }
+
+    fn interrupt(&self) {
+        if self.check_store().is_ok() {
+            self.interrupts.raise();
+            self.member.group.state.lock().wake();
             self.member.wake_others();
         }
-        sent.map(drop)
     }
 
     fn commit(&self) -> Result<()> {
@@ -495,6 +457,7 @@ impl Member for LocalConsumer {
             let what = if self.is_closed() { "consumer" } else { "store" };
             return Err(Error::new(Status::StoreClosed, format!("the {what} was closed")));
         }
+        self.interrupts.watch().check()?;
         let found = self.take(max_messages, self.member.now(), None)?;
         Ok(if found.is_empty() { Polled::Nothing(wait) } else { Polled::Messages(found) })
     }

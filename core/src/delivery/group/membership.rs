@@ -1,17 +1,19 @@
-//! Reads the messages of one member of a group, and sends back those that fail.
+//! Reads the messages of one member of a group.
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
 
-use super::delivery::{Delivery, Extendable, Receipt, Receiver, Way};
+use super::backoff::{Backoff, Outcome};
+use super::delivery::{Delivery, Receiver, Way};
 use super::groups::{Group, Groups};
-use super::options::Tries;
-use super::position::{MemberId, Position, Read};
-use super::retry::{Retry, first_topic, is_of_failed_messages};
+use super::history::Crashes;
+use super::options::ConsumerOptions;
+use super::position::{MemberId, Read, Taken};
+use super::rate::both_times;
+use super::retry::{first_topic, is_moved_unfailed, is_of_failed_messages};
 use super::state::{GroupState, Next, QueueKey, Step, Turn};
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::filter::Filter;
@@ -43,7 +45,10 @@ pub(super) struct Membership {
     pub(super) receiver: Arc<Receiver>,
     /// Wakes the thread that sends back overdue messages.
     pub(super) timeouts: Arc<Signal>,
-    pub(super) tries: Tries,
+    pub(super) options: ConsumerOptions,
+    pub(super) backoff: Backoff,
+    /// The group may have delivered each message before this physical offset.
+    pub(super) untracked_before: u64,
 }
 
 /// A poll of a member, which cannot stall until this is dropped.
@@ -140,7 +145,10 @@ impl Membership {
                 "a group reads only messages that are there"
             );
             self.warn_of_missed(&turn, &batch);
-            let messages = batch.into_messages();
+            let mut messages = batch.into_messages();
+            if turn.lease.is_some() {
+                messages.retain(|message| offset_in(&turn.key, message) < turn.free.end);
+            }
             let mut state = self.group.state.lock();
             let found = messages.iter().map(|message| {
                 let offset = offset_in(&turn.key, message);
@@ -150,9 +158,11 @@ impl Membership {
             let found = found.collect();
             let read = Read { epoch: turn.epoch, range: start..end, found };
             let was_full = state.is_full(turn.place);
-            let tries = state.end_turn(self.id, &turn, &read, now);
+            let taken = state.end_turn(self.id, &turn, &read, now);
+            turn.lease = None;
+            let has_rate = state.has_rate();
             let is_full = state.is_full(turn.place);
-            let again = (end > start && tries.iter().all(Option::is_none))
+            let again = (end > start && taken.iter().all(Option::is_none))
                 .then(|| state.turn_at(self.id, turn.place, now));
             self.unlock(state);
             self.group.read_ended.notify_all();
@@ -167,8 +177,18 @@ impl Membership {
                 Some(Next::Turn(next)) => turn = next,
                 Some(_) => return Ok(Vec::new()),
                 None => {
-                    let mut found = self.deliver(&turn, messages, &read, &tries);
-                    if self.skip_expired(&mut found) == 0 || !found.is_empty() {
+                    let (mut found, exhausted) = self.deliver(&turn, messages, &read, &taken);
+                    let before = found.len() + exhausted.len();
+                    self.screen(&mut found, &exhausted)?;
+                    if has_rate && before > 0 {
+                        let (skipped, time) =
+                            (before - found.len(), both_times(&*self.reading.clock));
+                        self.group.state.lock().save_window(turn.place, skipped, time);
+                    }
+                    if found.len() < before {
+                        self.wake_others();
+                    }
+                    if before == 0 || !found.is_empty() {
                         return Ok(found);
                     }
                     match self.group.state.lock().turn_at(self.id, turn.place, now) {
@@ -180,30 +200,63 @@ impl Membership {
         }
     }
 
-    /// Acknowledges and removes the messages whose time is over. Returns their number.
-    fn skip_expired(&self, found: &mut Vec<Delivery>) -> usize {
-        let before = found.len();
-        found.retain(|one| {
-            let end = expires_ms(&one.message.record());
-            // A message that has failed was taken in time.
-            let is_over = end.is_some_and(|end| end <= self.reading.clock.wall_ms())
-                && one.tries == 0
-                && !is_of_failed_messages(&one.way.queue.0);
-            if is_over {
-                let mut state = self.group.state.lock();
-                let done =
-                    |position: &mut Position| position.finish(self.id, one.offset, one.epoch);
-                state.finish(self.id, one.queue_index, done);
-                self.unlock(state);
-            }
-            !is_over
-        });
-        let skipped = before - found.len();
-        self.writer.counters.expired.fetch_add(skipped as u64, Ordering::Relaxed);
-        skipped
+    /// Ends the messages that must not run, and removes them from `found`. The `exhausted` ones
+    /// have reached `max_crashes`. After an error, the group gets all messages again.
+    fn screen(&self, found: &mut Vec<Delivery>, exhausted: &[(Delivery, Crashes)]) -> Result<()> {
+        let bury = |(one, crashes): &(Delivery, Crashes)| {
+            let (group, id, reason) = (&*self.group.name, one.id(), crashes.reason());
+            tracing::warn!(group, id, "a job becomes a dead letter: {reason}");
+            one.note_error(&reason);
+            self.send_back(one, Outcome::DeadLetter).map(drop)
+        };
+        let withdrawn = exhausted
+            .iter()
+            .try_for_each(bury)
+            .and_then(|()| self.writer.jobs()?.take_withdrawn(found, |one| one.message.record()))
+            .inspect_err(|_| self.postpone(exhausted.iter().map(|(one, _)| one).chain(&*found)))?;
+        let unwanted = found.extract_if(.., |one| self.is_expired(one) || self.is_refused(one));
+        for one in withdrawn.into_iter().chain(unwanted) {
+            self.finish(one.queue_index, one.offset, one.epoch);
+        }
+        Ok(())
     }
 
-    fn read_batch(
+    /// Whether the time of a message is over. Counts it then.
+    fn is_expired(&self, one: &Delivery) -> bool {
+        let end = expires_ms(&one.message.record());
+        // A message that has failed was taken in time.
+        let is_over = end.is_some_and(|end| end <= self.reading.clock.wall_ms())
+            && one.tries == 0
+            && (!is_of_failed_messages(&one.way.queue.0) || is_moved_unfailed(&one.message));
+        if is_over {
+            self.writer.counters.expired.fetch_add(1, Ordering::Relaxed);
+        }
+        is_over
+    }
+
+    /// Whether retention has moved a message to the retry topic that no filter of the group wants.
+    fn is_refused(&self, one: &Delivery) -> bool {
+        one.way.queue.0.starts_with(RETRY_TOPIC_PREFIX)
+            && is_moved_unfailed(&one.message)
+            && self.group.state.lock().refuses(self.id, &one.topic(), &one.message)
+    }
+
+    /// Marks a message as done. Returns false if the member does not have it.
+    pub(super) fn finish(&self, place: usize, offset: u64, epoch: u32) -> bool {
+        if self.writer.check_readable().is_err() {
+            return false;
+        }
+        let mut state = self.lock_as_active();
+        let (is_done, frees) =
+            state.finish(self.id, place, |position| position.finish(self.id, offset, epoch));
+        self.unlock(state);
+        if frees {
+            self.wake_others();
+        }
+        is_done
+    }
+
+    pub(super) fn read_batch(
         &self,
         queue: &QueueKey,
         offset: u64,
@@ -217,34 +270,41 @@ impl Membership {
         self.reading.read(&request)
     }
 
+    /// The messages that the member has taken. Those that have reached `max_crashes` are apart.
     fn deliver(
         &self,
         turn: &Turn,
         messages: Vec<MessageView>,
         read: &Read,
-        tries: &[Option<i32>],
-    ) -> Vec<Delivery> {
-        let (queue, receiver) = (Arc::clone(&turn.key), Arc::clone(&self.receiver));
-        let way = Arc::new(Way { queue, receiver });
-        let deliver = |((message, (offsets, _)), tries): ((_, &(Range<u64>, _)), &Option<i32>)| {
-            Some(Delivery {
+        taken: &[Option<Taken>],
+    ) -> (Vec<Delivery>, Vec<(Delivery, Crashes)>) {
+        let way = Way::new(Arc::clone(&turn.key), &self.receiver);
+        let (mut deliveries, mut exhausted) = (Vec::with_capacity(taken.len()), Vec::new());
+        let most = self.options.max_crashes;
+        for ((message, (offsets, _)), taken) in messages.into_iter().zip(&read.found).zip(taken) {
+            let Some(Taken { tries, crashes }) = *taken else { continue };
+            let was_delivered =
+                crashes.is_some() || message.physical_offset().get() < self.untracked_before;
+            let delivery = Delivery {
                 message,
                 way: Arc::clone(&way),
                 queue_index: turn.place,
                 offset: offsets.start,
                 epoch: turn.epoch,
-                tries: (*tries)?,
-            })
-        };
-        let found = messages.into_iter().zip(&read.found).zip(tries).filter_map(deliver);
-        let mut deliveries = Vec::with_capacity(tries.len());
-        deliveries.extend(found);
+                tries,
+                was_delivered,
+            };
+            match crashes.filter(|crashes| most > 0 && usize::from(crashes.count) >= most) {
+                Some(crashes) => exhausted.push((delivery, crashes)),
+                None => deliveries.push(delivery),
+            }
+        }
         if let Some(first) = deliveries.first() {
             let lag_ms = self.reading.clock.age_ms(first.message.store_timestamp_ms());
             let (lag_ns, count) = (lag_ms.saturating_mul(1_000_000), deliveries.len() as u64);
             self.dispatcher.metrics().measured(Measured::ConsumerLag, lag_ns, count);
         }
-        deliveries
+        (deliveries, exhausted)
     }
 
     /// Whether this member may get a message. A message of the retry topic goes to members that
@@ -269,90 +329,6 @@ impl Membership {
             tracing::warn!(group, topic, queue_id, missed, "messages were removed unread");
         }
     }
-
-    /// Appends a message to the retry topic, or to the dead-letter topic after its last try.
-    /// Returns false if the member does not hold it.
-    pub(super) fn send_back(&self, delivery: &Delivery) -> Result<bool> {
-        let (place, offset, epoch) = (delivery.queue_index, delivery.offset, delivery.epoch);
-        let begin = |state: &mut GroupState| {
-            state.change(place, |position| position.begin_return(self.id, offset, epoch))
-        };
-        if begin(&mut self.group.state.lock()) != Some(true) {
-            return Ok(false);
-        }
-        let (message, error) = (&delivery.message, delivery.error());
-        let sent = self.retry().send_back(&self.writer, message, &self.tries, error.as_deref());
-        self.end_return(place, offset, epoch, sent.is_ok());
-        sent.inspect(|()| delivery.forget_error()).map(|()| true)
-    }
-
-    fn end_return(&self, place: usize, offset: u64, epoch: u32, arrived: bool) {
-        let mut state = self.group.state.lock();
-        state.change(place, |position| position.end_return(offset, epoch, arrived));
-        self.unlock(state);
-    }
-
-    /// Appends a message that failed with [`ConsumeOrder::Orderly`] to the dead-letter topic.
-    pub(super) fn give_up(&self, delivery: &Delivery) -> Result<()> {
-        let (offset, epoch) = (delivery.offset, delivery.epoch);
-        let mut state = self.group.state.lock();
-        let held = state.change(delivery.queue_index, |at| at.begin_return(self.id, offset, epoch));
-        drop(state);
-        if held != Some(true) {
-            return Ok(());
-        }
-        let error = delivery.error();
-        let sent = self.retry().give_up(&self.writer, &delivery.message, error.as_deref());
-        self.end_return(delivery.queue_index, offset, epoch, sent.is_ok());
-        sent.inspect(|()| delivery.forget_error())
-    }
-
-    fn retry(&self) -> Retry<'_> {
-        Retry { group: &self.group.name }
-    }
-
-    /// Sends back messages that listeners have held for too long. Returns how long to wait
-    /// for the next ones.
-    pub(super) fn send_back_overdue(&self) -> Result<Option<Duration>> {
-        self.writer.check_readable()?;
-        let looked = self.now();
-        let overdue = self.group.state.lock().begin_returns(looked);
-        let mut failure = None;
-        for message in overdue {
-            let batch = self.read_batch(&message.key, message.offset, 1, &Filter::all());
-            let sent = batch.and_then(|batch| match batch.messages().first() {
-                Some(view) if offset_in(&message.key, view) == message.offset => {
-                    self.retry().send_back(&self.writer, view, &self.tries, None)
-                }
-                // Retention removed it.
-                _ => Ok(()),
-            });
-            self.end_return(message.place, message.offset, message.epoch, sent.is_ok());
-            failure = failure.or(sent.err());
-        }
-        self.wake_others();
-        // Other messages may have become overdue meanwhile.
-        let next = self.group.state.lock().next_due(looked);
-        failure.map_or(Ok(next.map(|next| next.saturating_duration_since(self.now()))), Err)
-    }
-}
-
-impl Extendable for Membership {
-    fn extend(&self, message: &Receipt, time: Duration) -> bool {
-        if self.writer.check_readable().is_err() {
-            return false;
-        }
-        let (offset, epoch) = (message.offset, message.epoch);
-        let place = usize::try_from(message.queue_index).unwrap_or(usize::MAX);
-        let due = self.now().checked_add(time);
-        let mut state = self.lock_as_active();
-        let was_held = state.change(place, |position| position.extend(self.id, offset, epoch, due));
-        self.unlock(state);
-        // The new time can be earlier than the one for which these threads wait.
-        self.wake_others();
-        self.timeouts.wakeup();
-        was_held == Some(true)
-    }
 }
 
 /// When the time of a message is over.
@@ -364,7 +340,7 @@ fn expires_ms(record: &RecordView<'_>) -> Option<i64> {
 }
 
 /// The queue offset of a message in the queue from which it was read.
-fn offset_in(queue: &QueueKey, message: &MessageView) -> u64 {
+pub(super) fn offset_in(queue: &QueueKey, message: &MessageView) -> u64 {
     let offset = message.record().queue_offset_in(&queue.0, queue.1);
     offset.unwrap_or(message.queue_offset()).get()
 }

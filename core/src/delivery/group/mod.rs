@@ -10,11 +10,19 @@
 //! of messages by receipts. Delivery is at least once. `state.rs` and `position.rs` decide which
 //! member gets a message. The other files read messages, save offsets and wake members.
 
+mod access;
 mod allocate;
+pub(crate) mod backlog;
+mod backoff;
 mod by_offset;
 mod consumer;
+pub(crate) mod dead_letters;
 mod delivery;
+mod failures;
 mod groups;
+mod history;
+mod interrupts;
+mod isolation;
 mod limits;
 mod local_consumer;
 mod membership;
@@ -25,19 +33,26 @@ mod popped;
 mod position;
 mod progress;
 mod push;
+mod rate;
+mod readiness;
 mod retry;
 mod state;
 mod wake;
 
+pub(crate) use access::QueueAccess;
+pub(crate) use backoff::Failure;
 pub use consumer::Consumer;
 pub(crate) use consumer::Member;
 pub use delivery::Delivery;
-pub(crate) use delivery::{Extendable, Receipt, Receiver};
+pub(crate) use delivery::{Leaseholder, Receipt, Receiver};
 pub use groups::GroupProgress;
 pub(crate) use groups::{ConfigService, Groups, LogSync};
-pub(crate) use local_consumer::{LocalConsumer, NextOffset};
+pub(crate) use interrupts::Interrupts;
+pub(crate) use local_consumer::{LocalConsumer, NextOffset, Origin};
 pub use options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
 pub(crate) use popped::{Popped, PoppedSource};
+pub(crate) use position::MessageState;
 pub use push::{ConsumeStatus, MessageListener, PushConsumer, PushOptions};
-pub(crate) use retry::{Retry, SentBack, is_retry_of};
+pub use rate::Rate;
+pub(crate) use retry::{Retry, SentBack, first_id, first_topic, is_retry_of};
 pub use wake::{ConsumerWait, Polled};

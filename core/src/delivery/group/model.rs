@@ -174,6 +174,10 @@ impl World {
             max_in_hand: MAX_IN_HAND,
             max_in_flight: if is_limited { MAX_IN_FLIGHT } else { 0 },
             max_per_second: 0,
+            group_max_in_flight: 0,
+            group_rate: None,
+            is_competing: false,
+            crash_limit: None,
             consume_timeout: (!is_listener || order == ConsumeOrder::Concurrent).then_some(TIMEOUT),
             stall_timeout: Some(TIMEOUT),
             is_listener,
@@ -342,7 +346,8 @@ impl World {
                 read.found.push((offset..offset + 1, tag != RETRY || has_retries));
             }
         }
-        let tries = self.group.end_turn(id, &turn, &read, self.now);
+        let taken = self.group.end_turn(id, &turn, &read, self.now);
+        let tries: Vec<_> = taken.iter().map(|taken| taken.map(|taken| taken.tries)).collect();
         let taken: Vec<_> = read
             .found
             .iter()

@@ -1,9 +1,10 @@
 //! The options of a consumer in one table, with the default, unit and limits of each.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::time::Duration;
 
+use super::rate::Rate;
 use crate::delivery::filter::Filter;
 use crate::log::commit_log::check_topic;
 use crate::options::OptionInfo;
@@ -12,9 +13,9 @@ use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
 /// The longest pause of an orderly queue, and the longest delay of a retry.
-const MAX_PAUSE_MS: u64 = 100 * 365 * 24 * 3600 * 1000;
-/// How often RocketMQ tries a message again if the consumer sets no limit.
-pub(super) const DEFAULT_TRIES: i32 = 16;
+pub(super) const MAX_PAUSE_MS: u64 = 100 * 365 * 24 * 3600 * 1000;
+/// The `max_crashes` of the preset `jobs`.
+const CRASHES_OF_JOBS: usize = 5;
 
 /// Where a group begins with the queues of a topic. This is decided once, when its first consumer
 /// joins. The group begins with the first message of each queue that is created later.
@@ -59,6 +60,9 @@ macro_rules! consumer_options {
         /// The options of a consumer. The defaults are RocketMQ's. Joining a group checks the
         /// limits.
         ///
+        /// In a store with [`Preset::Jobs`](crate::Preset::Jobs), a field that has its default gets
+        /// that of the preset, unless [`ConsumerOptions::set`] has named it.
+        ///
         /// ```
         /// use cairnlog::ConsumerOptions;
         ///
@@ -80,11 +84,13 @@ macro_rules! consumer_options {
                     ".")]
                 pub $field: $type,
             )+
+            /// The options that were set by name.
+            pub(crate) named: BTreeSet<&'static str>,
         }
 
         impl Default for ConsumerOptions {
             fn default() -> Self {
-                Self { subscriptions: BTreeMap::new(), $($field: $default,)+ }
+                Self { subscriptions: BTreeMap::new(), $($field: $default,)+ named: BTreeSet::new() }
             }
         }
 
@@ -112,7 +118,10 @@ macro_rules! consumer_options {
                 match name {
                     $(stringify!($field) => {
                         let parse: fn(&str) -> Parsed<$type> = $parse;
-                        Some(parse(text).map(|parsed| self.$field = parsed))
+                        Some(parse(text).map(|parsed| {
+                            self.$field = parsed;
+                            self.named.insert(stringify!($field));
+                        }))
                     })+
                     _ => None,
                 }
@@ -139,8 +148,15 @@ consumer_options! {
     /// gets the next ones only when the last ones are acknowledged.
     order: ConsumeOrder = ConsumeOrder::Concurrent, order;
     /// Where the group begins with a topic that it never consumed. `last` skips all messages that
-    /// are already there. Later queues of the topic begin with their first message.
+    /// are already there. Later queues of the topic begin with their first message. The preset
+    /// `jobs` chooses `first`.
     start_from: StartFrom = StartFrom::Last, start_from;
+    /// Lets the consumer read all queues of its topics, so that it never idles while a message is
+    /// ready. Otherwise the consumers of a group divide the queues. The preset `jobs` turns it on.
+    competing: bool = false, value::switch;
+    /// How many messages one poll returns at most, whatever the program asks for. 0 means no limit.
+    /// The preset `jobs` chooses 1, except for listeners.
+    max_per_poll: usize = 0, value::count;
     /// How many unacknowledged messages of one queue the consumer can have.
     max_in_hand: usize = 1000, value::count, "at least 1" if |&most| most >= 1;
     /// How many unacknowledged messages the consumer can have in all its queues together. The
@@ -149,10 +165,22 @@ consumer_options! {
     /// How many messages the consumer gets in any second at most. It gets the others later. 0 means
     /// no limit.
     max_per_second: usize = 0, value::count;
+    /// How many unacknowledged messages all consumers of the group can have together, in all
+    /// processes. The lowest limit of the present consumers counts. 0 means no limit.
+    group_max_in_flight: usize = 0, value::count;
+    /// How many messages all consumers of the group get in any period of a length, as in `10/m` or
+    /// `5/30s`. The lowest rate of the present consumers counts. Empty means no limit.
+    group_rate: Option<Rate> = None, Rate::parse, "at least 1 in 1 ms to 100 years" if is_rate;
     /// The visibility timeout: after it, the group gets an unacknowledged message again, and the
     /// queues of a consumer that does nothing. For a listener this is a failed attempt; `orderly`
     /// listeners are exempt. 0 means no limit.
     consume_timeout_ms: u64 = 900_000, value::ms;
+    /// Extends the visibility timeout of the consumer's messages for as long as its process runs.
+    auto_extend: bool = false, value::switch;
+    /// After how many crashes a message becomes a dead letter. A crash is the death of the process
+    /// that has it, or the end of its visibility timeout. 0 means no limit. The preset `jobs`
+    /// chooses 5.
+    max_crashes: usize = 0, value::count, "0, or 2 to 10000" if |&most| most != 1 && most <= 10_000;
     /// How many retries a message gets before it goes to the dead-letter topic, `%DLQ%` followed by
     /// the group's name. -1 means 16, and with `orderly` no limit.
     max_reconsume_times: i32 = 16, value::signed, "-1 or more" if |&times| times >= -1;
@@ -160,6 +188,8 @@ consumer_options! {
     /// later retries. An `orderly` queue pauses for so long. Without any, RocketMQ's delays apply
     /// (10 seconds to 2 hours), or `suspend_queue_ms`.
     retry_delays: Vec<Duration> = Vec::new(), value::durations;
+    /// Makes each delay of the backoff longer by a random part of at most so many per cent.
+    retry_jitter_per_cent: usize = 0, jitter, "at most 100" if |&part| part <= 100;
     /// How long an `orderly` queue pauses before a retry, if there are no `retry_delays`.
     suspend_queue_ms: u64 = 1000, value::ms, "at most 100 years" if |&ms| ms <= MAX_PAUSE_MS;
 }
@@ -187,6 +217,7 @@ impl ConsumerOptions {
     /// - `start_from` is `first`, `last`, or a time in milliseconds since the Unix epoch.
     /// - `retry_delays` is a list of times with units, separated by commas: `30s,5m,1h`. The unit
     ///   `ns` works there, too. An empty text is an empty list.
+    /// - `group_rate` is a count and a time: `10/m`, `100/h`, `5/30s`.
     ///
     /// Units and modes can be in any case.
     ///
@@ -208,13 +239,23 @@ impl ConsumerOptions {
         })
     }
 
-    pub(super) fn tries(&self) -> Tries {
-        let most = match (self.max_reconsume_times, self.order) {
-            (-1, ConsumeOrder::Orderly) => i32::MAX,
-            (-1, ConsumeOrder::Concurrent) => DEFAULT_TRIES,
-            (limit, _) => limit,
-        };
-        Tries { most, delays: self.retry_delays.clone() }
+    /// Gives the options that the program has not chosen the defaults of the preset `jobs`.
+    pub(crate) fn with_job_defaults(mut self, is_listener: bool) -> Self {
+        if self.mode == ConsumeMode::Broadcasting {
+            return self;
+        }
+        let is_free = |name| !self.named.contains(name);
+        if self.start_from == StartFrom::Last && is_free("start_from") {
+            self.start_from = StartFrom::First;
+        }
+        self.competing |= is_free("competing");
+        if self.max_per_poll == 0 && !is_listener && is_free("max_per_poll") {
+            self.max_per_poll = 1;
+        }
+        if self.max_crashes == 0 && is_free("max_crashes") {
+            self.max_crashes = CRASHES_OF_JOBS;
+        }
+        self
     }
 
     pub(super) fn check(&self) -> Result<()> {
@@ -238,6 +279,16 @@ impl ConsumerOptions {
             _ => Ok(()),
         }
     }
+}
+
+#[expect(clippy::ref_option, reason = "the table passes each field by reference")]
+fn is_rate(rate: &Option<Rate>) -> bool {
+    let periods = Duration::from_millis(1)..=Duration::from_millis(MAX_PAUSE_MS);
+    rate.is_none_or(|rate| rate.count >= 1 && periods.contains(&rate.period))
+}
+
+fn jitter(text: &str) -> Parsed<usize> {
+    value::count(text.strip_suffix('%').unwrap_or(text).trim_end())
 }
 
 fn out_of_limits(name: &str, limits: &str, found: String) -> Error {
@@ -319,21 +370,9 @@ impl Value for Vec<Duration> {
     }
 }
 
-/// How often a message is tried, and when.
-#[derive(Debug)]
-pub(super) struct Tries {
-    /// How often a message can fail before it is given up.
-    pub(super) most: i32,
-    /// [`ConsumerOptions::retry_delays`].
-    delays: Vec<Duration>,
-}
-
-impl Tries {
-    /// How long a message waits that failed now, and `before` times before. `None` for the delays
-    /// of RocketMQ.
-    pub(super) fn delay(&self, before: i32) -> Option<Duration> {
-        let own = self.delays.get(usize::try_from(before).unwrap_or(0));
-        own.or(self.delays.last()).copied()
+impl Value for Option<Rate> {
+    fn text(&self) -> String {
+        self.map(|rate| format!("{}/{}", rate.count, vec![rate.period].text())).unwrap_or_default()
     }
 }
 
@@ -372,6 +411,8 @@ mod tests {
             max_reconsume_times: i32::MAX,
             retry_delays: vec![ns(1), ns(1_000_001), ms(1500), ms(u64::MAX), Duration::MAX],
             suspend_queue_ms: u64::MAX - 1,
+            group_rate: Some(Rate::new(usize::MAX, ns(1_000_001))),
+            competing: true,
             ..ConsumerOptions::default()
         };
         let first = ConsumerOptions { start_from: StartFrom::First, ..ConsumerOptions::default() };
@@ -382,6 +423,7 @@ mod tests {
                 for (name, text) in sent.texts() {
                     received.set(name, &text).unwrap();
                 }
+                received.named.clear();
                 assert_eq!(format!("{received:?}"), format!("{sent:?}"));
             }
         }
@@ -432,6 +474,9 @@ mod tests {
     fn joining_checks_the_limits() {
         for (name, within, outside, end) in [
             ("max_in_hand", "1", "0", "at least 1, found 0"),
+            ("max_crashes", "2", "1", "0, or 2 to 10000, found 1"),
+            ("group_rate", "1/d", "0/s", "at least 1 in 1 ms to 100 years, found 0/1000ms"),
+            ("retry_jitter_per_cent", "100%", "101", "at most 100, found 101"),
             ("max_reconsume_times", "-1", "-2", "-1 or more, found -2"),
             ("suspend_queue_ms", "36500d", "36501d", "at most 100 years, found 3153686400000"),
             ("retry_delays", "36500d", "36501d,1s", "at most 100 years, found 3153686400 seconds"),

@@ -7,7 +7,7 @@
 //!    long, if its member left, or if the members that read it do not want it.
 //! 3. The offset of the group is that of its first message that is not done.
 //! 4. Whatever is done is stored at once where it survives the process ([`LivePosition`]). So are
-//!    the failed attempts of messages in an orderly queue.
+//!    the failed attempts of messages in an orderly queue, and the [`History`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -16,8 +16,10 @@ use std::thread::ThreadId;
 use std::time::Instant;
 
 use super::by_offset::ByOffset;
-use crate::files::state::LivePosition;
+use super::history::{Cause, Crashes, History};
+use super::isolation::Lease;
 use crate::files::state::consumer_offsets::Ahead;
+use crate::files::state::{Counts, LivePosition};
 
 /// A member of a group, in the order of joining.
 pub(super) type MemberId = u64;
@@ -36,6 +38,9 @@ pub(super) struct Position {
     waiting: BTreeMap<u64, Waiting>,
     /// How often messages have failed. See [`Ahead::attempts`].
     attempts: BTreeMap<u64, i32>,
+    history: History,
+    /// See [`Ahead::recent`].
+    recent: Vec<(u64, i32)>,
     /// For each interest, a queue offset before which no message waits for it.
     looked: BTreeMap<InterestId, u64>,
     /// The queue offset at which the group began, or that the program set. All messages before it
@@ -81,6 +86,25 @@ pub(super) struct Holder {
     /// Counts the messages of a member with [`super::limits::Limits`].
     #[expect(dead_code, reason = "the number of its clones counts")]
     pub(super) in_flight: Option<Arc<()>>,
+    /// `None` if the member does not count crashes.
+    pub(super) lease: Option<Arc<Lease>>,
+}
+
+/// What happened to a message before it was delivered now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Taken {
+    /// How often it failed in an orderly queue.
+    pub(super) tries: i32,
+    /// `None` for a first delivery.
+    pub(super) crashes: Option<Crashes>,
+}
+
+/// The state of a message of a queue in one group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MessageState {
+    Ready,
+    Running,
+    Done,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -125,13 +149,96 @@ impl Position {
             }
             position.next = position.next.max(*end);
         }
+        let is_open = |(offset, _): &(u64, i32)| position.state(*offset) == MessageState::Ready;
+        let crashes = ahead.crashes.iter().copied().filter(is_open);
+        position.history = History::resume(ahead.delivered, crashes);
+        position.recent.clone_from(&ahead.recent);
         position.save();
         position
     }
 
     /// What the group must save about the messages from [`Position::committed`] on.
     pub(super) fn ahead(&self) -> Ahead {
-        Ahead { done: self.done(), attempts: self.open_attempts() }
+        Ahead {
+            done: self.done(),
+            attempts: self.open_attempts(),
+            crashes: self.crashes(),
+            recent: self.recent.clone(),
+            delivered: self.history.delivered,
+        }
+    }
+
+    fn crashes(&self) -> Vec<(u64, i32)> {
+        let counted = self.in_hand.iter().filter(|(_, message)| message.holder.lease.is_some());
+        self.history.to_save(counted.map(|(offset, _)| offset))
+    }
+
+    /// Stores the crashes, and which messages are running, where they survive the process. The end
+    /// of a message needs no such call.
+    fn save_crashes(&mut self) {
+        let crashes = self.crashes();
+        if let Some(live) = &mut self.live {
+            live.store_counts(Counts::Crashes, &crashes);
+        }
+    }
+
+    pub(super) fn history(&self) -> &History {
+        &self.history
+    }
+
+    pub(super) fn recent(&self) -> &[(u64, i32)] {
+        &self.recent
+    }
+
+    pub(super) fn save_recent(&mut self, recent: Vec<(u64, i32)>) {
+        if let Some(live) = &mut self.live {
+            live.store_counts(Counts::Recent, &recent);
+        }
+        self.recent = recent;
+    }
+
+    /// From now on, changes survive the process.
+    pub(super) fn attach(&mut self, live: Option<LivePosition>) {
+        self.live = live;
+        self.save();
+    }
+
+    /// The state of the message that begins at a queue offset.
+    pub(super) fn state(&self, offset: u64) -> MessageState {
+        let waiting = self.waiting.range(..=offset).next_back();
+        if self.in_hand.get(offset).is_some() {
+            MessageState::Running
+        } else if offset >= self.next || waiting.is_some_and(|(_, range)| range.end > offset) {
+            MessageState::Ready
+        } else {
+            MessageState::Done
+        }
+    }
+
+    /// The unacknowledged messages.
+    pub(super) fn running(&self) -> impl Iterator<Item = Range<u64>> {
+        self.in_hand.iter().map(|(start, message)| start..message.end)
+    }
+
+    /// Marks the messages in a range as done, except those that a member has.
+    pub(super) fn skip(&mut self, offsets: Range<u64>) {
+        self.read_to(offsets.end);
+        let mut at = offsets.start;
+        while at < offsets.end {
+            if let Some(skipped) = self.cut_waiting(&(at..offsets.end)) {
+                self.save_done(at..skipped.end);
+            }
+            let behind = self.waiting.range(at + 1..).next();
+            at = behind.map_or(offsets.end, |(start, _)| *start);
+        }
+    }
+
+    /// Lets the messages up to a queue offset wait, as far as no member has read them.
+    fn read_to(&mut self, end: u64) {
+        if end > self.next {
+            self.waiting.insert(self.next, Waiting { end, ..Waiting::default() });
+            self.next = end;
+        }
     }
 
     fn open_attempts(&self) -> Vec<(u64, i32)> {
@@ -143,7 +250,7 @@ impl Position {
     fn save_attempts(&mut self) {
         let attempts = self.open_attempts();
         if let Some(live) = &mut self.live {
-            live.store_attempts(&attempts);
+            live.store_counts(Counts::Attempts, &attempts);
         }
     }
 
@@ -153,7 +260,7 @@ impl Position {
     }
 
     /// The messages after [`Position::committed`] that are done, too.
-    fn done(&self) -> Vec<(u64, u64)> {
+    pub(super) fn done(&self) -> Vec<(u64, u64)> {
         let in_hand = self.in_hand.iter().map(|(start, message)| (start, message.end));
         let waiting = self.waiting.iter().map(|(start, range)| (*start, range.end));
         let mut open: Vec<_> = in_hand.chain(waiting).collect();
@@ -188,6 +295,7 @@ impl Position {
         if !self.attempts.is_empty() {
             self.attempts.remove(&last_of(messages.end));
         }
+        self.history.forget(messages.clone());
         let next = self.committed();
         let Some(live) = &mut self.live else { return };
         if messages.start >= next {
@@ -210,6 +318,10 @@ impl Position {
 
     pub(super) fn epoch(&self) -> u32 {
         self.epoch
+    }
+
+    pub(super) fn in_flight(&self) -> usize {
+        self.in_hand.len()
     }
 
     pub(super) fn is_in_hand(&self) -> bool {
@@ -247,19 +359,42 @@ impl Position {
         self.waiting.len() >= MAX_WAITING
     }
 
-    /// Records the result of a read. Returns for each message how often it failed before, or `None`
-    /// if the holder does not get it. `interests` are those of all members. Messages that none of
-    /// them wants are done.
+    /// Records the result of a read. Returns `None` for each message that the holder does not get.
+    /// `interests` are those of all members. Messages that none of them wants are done.
     pub(super) fn take(
         &mut self,
         read: &Read,
-        holder: Holder,
+        holder: &Holder,
         interest: InterestId,
         interests: &[InterestId],
-    ) -> Vec<Option<i32>> {
+    ) -> Vec<Option<Taken>> {
         if read.epoch != self.epoch {
             return vec![None; read.found.len()];
         }
+        let taken = self.hold_found(read, holder, interest, interests);
+        if !taken.is_empty() {
+            self.save_delivery(holder);
+        }
+        taken
+    }
+
+    /// Stores that a holder got messages, where it survives the process.
+    fn save_delivery(&mut self, holder: &Holder) {
+        if let Some(live) = &mut self.live {
+            live.store_delivered(self.history.delivered);
+        }
+        if holder.lease.is_some() {
+            self.save_crashes();
+        }
+    }
+
+    fn hold_found(
+        &mut self,
+        read: &Read,
+        holder: &Holder,
+        interest: InterestId,
+        interests: &[InterestId],
+    ) -> Vec<Option<Taken>> {
         let is_plain = self.waiting.is_empty()
             && self.attempts.is_empty()
             && read.range.start == self.next
@@ -267,16 +402,13 @@ impl Position {
             && read.found.iter().all(|(_, is_mine)| *is_mine);
         if is_plain {
             self.next = read.range.end;
-            for (offsets, _) in &read.found {
+            let take = |(offsets, _): &(Range<u64>, bool)| {
                 self.hold(offsets, holder.clone());
-            }
-            return vec![Some(0); read.found.len()];
+                Some(Taken { tries: 0, crashes: self.history.deliver(offsets.start) })
+            };
+            return read.found.iter().map(take).collect();
         }
-        if read.range.end > self.next {
-            let new = Waiting { end: read.range.end, ..Waiting::default() };
-            self.waiting.insert(self.next, new);
-            self.next = read.range.end;
-        }
+        self.read_to(read.range.end);
         let take = |(offsets, is_mine): &(Range<u64>, bool)| {
             // The group can have begun inside an inner batch.
             let begun = self.waiting.range(offsets.clone()).next();
@@ -284,7 +416,8 @@ impl Position {
             let mut waiting = self.take_waiting(&(start..offsets.end), interest)?;
             if *is_mine {
                 self.hold(offsets, holder.clone());
-                return Some(self.attempts_of(offsets));
+                let crashes = self.history.deliver(offsets.start);
+                return Some(Taken { tries: self.attempts_of(offsets), crashes });
             }
             waiting.is_kept = true;
             waiting.passed_by.push(interest);
@@ -297,26 +430,27 @@ impl Position {
             // Messages that failed can be skipped later, or removed by retention.
             self.attempts = self.attempts.split_off(&self.committed());
         }
+        if self.history.has_marks() {
+            self.history.forget(0..self.committed());
+        }
         taken
     }
 
     /// Gives a message to a member that got it from an earlier writer of the store. Returns how
     /// often it failed before: `tries`, or the group's own count if that is larger. `None` if the
-    /// message is done, or if another member has it.
+    /// message is done, or if another member has it. `holder` gets the crashes of the message.
     pub(super) fn claim(
         &mut self,
         offsets: &Range<u64>,
-        holder: Holder,
+        holder: impl FnOnce(Crashes) -> Holder,
         interest: InterestId,
         tries: i32,
     ) -> Option<i32> {
-        if offsets.end > self.next {
-            let new = Waiting { end: offsets.end, ..Waiting::default() };
-            self.waiting.insert(self.next, new);
-            self.next = offsets.end;
-        }
+        self.read_to(offsets.end);
         self.take_waiting(offsets, interest)?;
-        self.hold(offsets, holder);
+        let holder = holder(self.history.claim(offsets.start));
+        self.hold(offsets, holder.clone());
+        self.save_delivery(&holder);
         if tries > self.attempts_of(offsets) {
             self.attempts.insert(last_of(offsets.end), tries);
             self.save_attempts();
@@ -328,6 +462,7 @@ impl Position {
         if let Some(due) = holder.due {
             self.overdue_from = Some(self.overdue_from.map_or(due, |first| first.min(due)));
         }
+        self.history.delivered = self.history.delivered.max(offsets.end);
         let message = InHand { end: offsets.end, holder, goes_back: false };
         self.in_hand.insert(offsets.start, message);
     }
@@ -335,11 +470,14 @@ impl Position {
     /// Removes the waiting range at the start of `offsets`, at most up to their end, and returns
     /// it. `None` if no message waits there for this interest.
     fn take_waiting(&mut self, offsets: &Range<u64>, interest: InterestId) -> Option<Waiting> {
-        let (start, found) = self.waiting.range(..=offsets.start).next_back()?;
-        let start = *start;
-        if found.end <= offsets.start || found.passed_by.contains(&interest) {
-            return None;
-        }
+        let (_, found) = self.waiting.range(..=offsets.start).next_back()?;
+        if found.passed_by.contains(&interest) { None } else { self.cut_waiting(offsets) }
+    }
+
+    /// Like [`Position::take_waiting`], for any interest.
+    fn cut_waiting(&mut self, offsets: &Range<u64>) -> Option<Waiting> {
+        let found = self.waiting.range(..=offsets.start).next_back();
+        let start = *found.filter(|(_, found)| found.end > offsets.start)?.0;
         let found = self.waiting.remove(&start)?;
         if start < offsets.start {
             self.waiting.insert(start, Waiting { end: offsets.start, ..found.clone() });
@@ -382,15 +520,6 @@ impl Position {
         self.looked.clear();
     }
 
-    /// Lets a message wait, so that it is handed out again in the order of the queue.
-    fn wait(&mut self, offset: u64, message: &InHand) {
-        if message.end > self.stored {
-            let waiting = Waiting { end: message.end, ..Waiting::default() };
-            self.waiting.insert(offset, waiting);
-            self.looked.values_mut().for_each(|looked| *looked = (*looked).min(offset));
-        }
-    }
-
     /// Marks a message as done. Returns false if the member does not hold it.
     pub(super) fn finish(&mut self, member: MemberId, offset: u64, epoch: u32) -> bool {
         let before = if cfg!(debug_assertions) { self.committed() } else { 0 };
@@ -403,10 +532,8 @@ impl Position {
 
     /// Hands a message out again, if the member has it in hand.
     pub(super) fn give_back(&mut self, member: MemberId, offset: u64, epoch: u32) {
-        if self.holds(member, offset, epoch)
-            && let Some(message) = self.in_hand.remove(offset)
-        {
-            self.wait(offset, &message);
+        if self.holds(member, offset, epoch) {
+            self.wait([offset], Cause::Release);
         }
     }
 
@@ -429,6 +556,7 @@ impl Position {
         let message = self.in_hand.get_mut(offset).filter(|_| is_held);
         if let Some(message) = message.filter(|message| message.holder.due.is_some()) {
             message.holder.due = due;
+            message.holder.lease.iter().for_each(|lease| lease.extend(due));
             self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
         }
         is_held
@@ -476,23 +604,36 @@ impl Position {
                 (*count, has_failed) = (count.saturating_add(1), true);
             }
         }
-        self.wait_where(is_behind);
+        self.wait_where(Cause::Release, is_behind);
         if has_failed {
             self.save_attempts();
         }
     }
 
     /// Hands all messages out again that a member has in hand.
-    pub(super) fn leave(&mut self, member: MemberId) {
-        self.wait_where(|_, message| message.holder.member == member);
+    pub(super) fn leave(&mut self, member: MemberId, cause: Cause) {
+        self.wait_where(cause, |_, message| message.holder.member == member);
     }
 
-    fn wait_where(&mut self, which: impl Fn(u64, &InHand) -> bool) {
+    fn wait_where(&mut self, cause: Cause, which: impl Fn(u64, &InHand) -> bool) {
         let chosen = self.in_hand.iter().filter(|(offset, message)| which(*offset, message));
-        for offset in chosen.map(|(offset, _)| offset).collect::<Vec<_>>() {
-            if let Some(message) = self.in_hand.remove(offset) {
-                self.wait(offset, &message);
-            }
+        self.wait(chosen.map(|(offset, _)| offset).collect::<Vec<_>>(), cause);
+    }
+
+    /// Lets unacknowledged messages wait, so that they are redelivered in the order of the queue.
+    fn wait(&mut self, offsets: impl IntoIterator<Item = u64>, cause: Cause) {
+        let mut counts_crashes = false;
+        for offset in offsets {
+            let message = self.in_hand.remove(offset).filter(|message| message.end > self.stored);
+            let Some(InHand { end, holder, .. }) = message else { continue };
+            self.waiting.insert(offset, Waiting { end, ..Waiting::default() });
+            self.looked.values_mut().for_each(|looked| *looked = (*looked).min(offset));
+            let is_counted = holder.lease.is_some();
+            self.history.take_back(offset, if is_counted { cause } else { Cause::Release });
+            counts_crashes |= is_counted;
+        }
+        if counts_crashes {
+            self.save_crashes();
         }
     }
 
@@ -502,7 +643,8 @@ impl Position {
         if self.overdue_from.is_none_or(|first| first > now) {
             return false;
         }
-        self.wait_where(|_, message| !message.holder.is_listener && message.is_due(now));
+        let is_overdue = |_, message: &InHand| !message.holder.is_listener && message.is_due(now);
+        self.wait_where(Cause::Timeout, is_overdue);
         self.find_next_due();
         true
     }
@@ -548,7 +690,7 @@ impl Position {
         held.any(|holder| holder.is_listener && !except.contains(&holder.thread))
     }
 
-    /// Goes on at a queue offset. After this, no message is in hand.
+    /// Continues at a queue offset. After this, no message is in hand.
     pub(super) fn seek(&mut self, next: u64) {
         let live = self.live.take();
         if let Some(live) = &live {

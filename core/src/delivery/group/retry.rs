@@ -9,14 +9,14 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use super::options::{DEFAULT_TRIES, Tries};
+use super::backoff::{DEFAULT_TRIES, FIRST_LEVEL, Outcome};
 use crate::files::codec::batch::{BatchItem, BatchItems};
 use crate::files::codec::pop::pop_origin;
 use crate::files::codec::properties::{
     PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_EXPIRES, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM,
-    PROPERTY_JOB, PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID,
-    PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_SENDER, PROPERTY_TRANSACTION_PREPARED,
-    PROPERTY_UNIQUE, PROPERTY_WAIT, PropertyIter, TIMER_PROPERTIES,
+    PROPERTY_JOB, PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_MOVED, PROPERTY_PRIORITY,
+    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_SENDER,
+    PROPERTY_TRANSACTION_PREPARED, PROPERTY_UNIQUE, PROPERTY_WAIT, PropertyIter, TIMER_PROPERTIES,
 };
 use crate::files::codec::record::sys_flag;
 use crate::files::codec::{QueueKind, RecordView};
@@ -32,8 +32,8 @@ use crate::types::status::Status;
 const PROPERTY_RETRY_TOPIC: &str = "RETRY_TOPIC";
 /// The `offsetMsgId` the message had first.
 const PROPERTY_ORIGIN_MESSAGE_ID: &str = "ORIGIN_MESSAGE_ID";
-/// The delay level of the first attempt; each further one takes the next level.
-const FIRST_LEVEL: i32 = 3;
+/// Says of a moved message that the group had delivered it.
+const PROPERTY_DELIVERED: &str = "CAIRN_DELIVERED";
 /// The bits of the system flag that do not describe the message, but how this record of it was
 /// stored. A copy has its own.
 const OF_THE_RECORD: i32 =
@@ -41,7 +41,9 @@ const OF_THE_RECORD: i32 =
 /// Properties that do not describe the message, but how this record of it was stored. RocketMQ's
 /// POP consumers add `1ST_POP_TIME`. A copy with the original's offsets in light queues would get
 /// into these queues when they are built again. A message that was taken in time does not expire.
-const LEFT_OUT: [&str; 13] = [
+const LEFT_OUT: [&str; 15] = [
+    PROPERTY_MOVED,
+    PROPERTY_DELIVERED,
     PROPERTY_DELAY,
     PROPERTY_ERROR,
     PROPERTY_EXPIRES,
@@ -59,7 +61,7 @@ const LEFT_OUT: [&str; 13] = [
 
 /// The topic to which a message was first appended. `topic` is the topic from which the group read
 /// it. Only messages in retry and dead-letter topics name another one.
-pub(super) fn first_topic(group: &str, topic: &str, message: &MessageView) -> String {
+pub(crate) fn first_topic(group: &str, topic: &str, message: &MessageView) -> String {
     let named = message.property(PROPERTY_RETRY_TOPIC).filter(|_| is_of_failed_messages(topic));
     let topic = named.as_deref().unwrap_or(topic);
     pop_origin(group, topic).unwrap_or(topic).to_owned()
@@ -67,7 +69,7 @@ pub(super) fn first_topic(group: &str, topic: &str, message: &MessageView) -> St
 
 /// The `offsetMsgId` of the record that was first appended for a message. Each try of it has the
 /// same one. `topic` is the topic from which the group read the message.
-pub(super) fn first_id(topic: &str, message: &MessageView) -> String {
+pub(crate) fn first_id(topic: &str, message: &MessageView) -> String {
     let origin = || message.property(PROPERTY_ORIGIN_MESSAGE_ID);
     let noted = message.property(PROPERTY_JOB);
     let noted = noted.or_else(|| origin().filter(|_| is_of_failed_messages(topic)));
@@ -91,6 +93,18 @@ pub(super) fn is_of_failed_messages(topic: &str) -> bool {
     [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX].iter().any(|prefix| topic.starts_with(prefix))
 }
 
+/// Whether retention has moved a message to a retry topic before its first failure.
+pub(super) fn is_moved_unfailed(message: &MessageView) -> bool {
+    message.reconsume_times() == 0 && message.property(PROPERTY_MOVED).is_some()
+}
+
+/// Whether a message is the copy of one that the group has delivered. `topic` is the topic from
+/// which the group read it.
+pub(super) fn is_copy_of_delivered(topic: &str, message: &MessageView) -> bool {
+    let has = |name| message.property(name).is_some();
+    topic.starts_with(RETRY_TOPIC_PREFIX) && (!has(PROPERTY_MOVED) || has(PROPERTY_DELIVERED))
+}
+
 /// Where a copy of a message goes.
 #[derive(Clone, Copy)]
 struct Destination<'e> {
@@ -101,6 +115,15 @@ struct Destination<'e> {
     attempts: i32,
     /// Why the last try failed, if the program has said it.
     error: Option<&'e str>,
+    /// If retention moves the message: whether the group has delivered it.
+    moved: Option<bool>,
+}
+
+impl Destination<'_> {
+    /// The retry topic, without a delay.
+    fn retry(attempts: i32) -> Self {
+        Self { prefix: RETRY_TOPIC_PREFIX, wait: None, attempts, error: None, moved: None }
+    }
 }
 
 /// How long a copy waits before the group gets it.
@@ -129,37 +152,34 @@ pub(crate) struct Retry<'g> {
 }
 
 impl Retry<'_> {
-    /// Appends a message to the retry topic, or to the dead-letter topic after its last try.
+    /// Appends a message that has failed to the retry topic or to the dead-letter topic.
     pub(super) fn send_back(
         &self,
         writer: &Writer,
         message: &MessageView,
-        tries: &Tries,
+        outcome: Outcome,
         error: Option<&str>,
     ) -> Result<()> {
         let attempts = message.reconsume_times();
-        if attempts >= tries.most {
-            return self.give_up(writer, message, error);
-        }
+        let mut to = Destination { error, ..Destination::retry(attempts.saturating_add(1)) };
         let level = Wait::Level(FIRST_LEVEL.saturating_add(attempts));
-        let to = Destination {
-            prefix: RETRY_TOPIC_PREFIX,
-            wait: Some(tries.delay(attempts).map_or(level, Wait::Time)),
-            attempts: attempts.saturating_add(1),
-            error,
-        };
+        match outcome {
+            Outcome::Retry(delay) => to.wait = Some(delay.map_or(level, Wait::Time)),
+            Outcome::DeadLetter => to.prefix = DEAD_LETTER_TOPIC_PREFIX,
+        }
         self.put(writer, message, to)
     }
 
-    /// Appends a message to the dead-letter topic.
-    pub(super) fn give_up(
+    /// Appends an unfinished message to the retry topic, so that its log file can be deleted. This
+    /// is no attempt. Does not wait for a sync.
+    pub(crate) fn move_forward(
         &self,
         writer: &Writer,
         message: &MessageView,
-        error: Option<&str>,
+        was_delivered: bool,
     ) -> Result<()> {
-        let attempts = message.reconsume_times().saturating_add(1);
-        let to = Destination { prefix: DEAD_LETTER_TOPIC_PREFIX, wait: None, attempts, error };
+        let moved = Some(was_delivered || is_copy_of_delivered(&message.topic(), message));
+        let to = Destination { moved, ..Destination::retry(message.reconsume_times()) };
         self.put(writer, message, to)
     }
 
@@ -170,8 +190,7 @@ impl Retry<'_> {
         message: &MessageView,
         retry_topic: &str,
     ) -> Result<()> {
-        let attempts = message.reconsume_times().saturating_add(1);
-        let to = Destination { prefix: RETRY_TOPIC_PREFIX, wait: None, attempts, error: None };
+        let to = Destination::retry(message.reconsume_times().saturating_add(1));
         self.put_into(retry_topic, writer, message, to)
     }
 
@@ -195,8 +214,7 @@ impl Retry<'_> {
 
     /// Lets the group try a dead letter again, at once and with all retries.
     pub(crate) fn revive(&self, writer: &Writer, message: &MessageView) -> Result<()> {
-        let to = Destination { prefix: RETRY_TOPIC_PREFIX, wait: None, attempts: 0, error: None };
-        self.put(writer, message, to)
+        self.put(writer, message, Destination::retry(0))
     }
 
     /// Appends a copy to a topic of the group.
@@ -253,10 +271,18 @@ impl Retry<'_> {
         let is_old = |name: &str| {
             was_forwarded && [PROPERTY_RETRY_TOPIC, PROPERTY_ORIGIN_MESSAGE_ID].contains(&name)
         };
+        // The expiry that a broker has left in a retry does not count.
+        let can_expire = to.moved.is_some() && (was_forwarded || is_moved_unfailed(message));
+        let is_left_out = |name: &str| match name {
+            PROPERTY_EXPIRES => !can_expire,
+            PROPERTY_ERROR => to.moved.is_none(),
+            _ => LEFT_OUT.contains(&name),
+        };
+        let original = message.physical_offset().to_string();
         let kept: Vec<_> = PropertyIter::new(item.properties)
             .chain(message.properties())
             .map(|(name, value)| (String::from_utf8_lossy(name), String::from_utf8_lossy(value)))
-            .filter(|(name, _)| !LEFT_OUT.contains(&&**name) && !is_old(name))
+            .filter(|(name, _)| !is_left_out(name) && !is_old(name))
             .filter(|(name, _)| !TIMER_PROPERTIES.contains(&&**name))
             .collect();
         let has = |wanted: &str| kept.iter().any(|(name, _)| name == wanted);
@@ -267,6 +293,8 @@ impl Retry<'_> {
         if !has(PROPERTY_RETRY_TOPIC) {
             properties.push((PROPERTY_RETRY_TOPIC, &first_topic));
         }
+        properties.extend(to.moved.map(|_| (PROPERTY_MOVED, &*original)));
+        properties.extend((to.moved == Some(true)).then_some((PROPERTY_DELIVERED, "true")));
         if let Some(level) = &level {
             properties.push((PROPERTY_DELAY, level));
         }
@@ -288,6 +316,7 @@ impl Retry<'_> {
             again.born_host = Some(message.born_host());
             again.reconsume_times = to.attempts;
             again.due = due;
+            again.wait_store_ok = to.moved.is_none();
             match writer.append_taken(&again) {
                 Err(error) if is_too_long(&error) => {
                     let has_note = properties.last().is_some_and(|(name, _)| is_note(name));

@@ -3,12 +3,15 @@
 //!
 //! 1. Members with equal filters for a topic divide its queues among them, as RocketMQ does. A
 //!    member with another filter reads all queues, and gets the messages that the others left. If a
-//!    topic has priorities, all members read all its queues, the highest ones first.
+//!    topic has priorities, all members read all its queues, the highest ones first. A competing
+//!    member always reads all queues.
 //! 2. Only one member at a time has a message in hand. Messages that no member wants are skipped.
 //! 3. If a member consumes in order, only one member at a time has messages of a queue in hand.
 //! 4. A member that has stalled leaves its queues to the members with an equal filter.
 
+mod group_limits;
 mod stall;
+mod turn;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -17,12 +20,17 @@ use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
+use self::group_limits::GroupLimits;
 pub(super) use self::stall::Awaited;
 use self::stall::{Activity, Reviews};
+pub(super) use self::turn::{Next, Turn};
 use super::allocate::share;
+use super::history::Cause;
+use super::isolation::{CrashLimit, Lease};
 use super::limits::Limits;
 use super::options::ConsumeOrder;
-use super::position::{Holder, InterestId, MemberId, Position, Read};
+use super::position::{Holder, InterestId, MemberId, Position};
+use super::rate::Rate;
 use crate::delivery::filter::Filter;
 use crate::files::state::consumer_offsets::Ahead;
 use crate::log::commit_log::MessageView;
@@ -50,6 +58,10 @@ pub(super) struct Joining {
     pub(super) max_in_hand: usize,
     pub(super) max_in_flight: usize,
     pub(super) max_per_second: usize,
+    pub(super) group_max_in_flight: usize,
+    pub(super) group_rate: Option<Rate>,
+    pub(super) is_competing: bool,
+    pub(super) crash_limit: Option<CrashLimit>,
     /// `None` without a limit.
     pub(super) consume_timeout: Option<Duration>,
     /// The member can stall if it is not active for so long. `None` for never.
@@ -71,6 +83,8 @@ struct Member {
     full_since: Option<Instant>,
     /// Whether that was logged.
     is_told: bool,
+    /// When to look again, after its process could not have a message because of a suspect.
+    asks_again: Option<Instant>,
 }
 
 /// Queues with the same priority, which take turns.
@@ -87,14 +101,20 @@ pub(super) type Step = (Reverse<i32>, usize);
 
 impl Member {
     /// The member as the holder of a message that it gets now, on this thread.
-    fn holder(&self, id: MemberId, now: Instant) -> Holder {
+    fn holder(&self, id: MemberId, lease: Option<Arc<Lease>>, now: Instant) -> Holder {
         Holder {
             member: id,
             thread: std::thread::current().id(),
-            due: self.wants.consume_timeout.and_then(|limit| now.checked_add(limit)),
+            due: self.due(now),
             is_listener: self.wants.is_listener,
             in_flight: self.limits.as_ref().map(|limits| Arc::clone(&limits.in_flight)),
+            lease,
         }
+    }
+
+    /// When a message that the member gets now times out.
+    fn due(&self, now: Instant) -> Option<Instant> {
+        self.wants.consume_timeout.and_then(|limit| now.checked_add(limit))
     }
 
     /// Whether it can take no more messages in hand, from whatever queue.
@@ -147,22 +167,9 @@ pub(super) struct GroupState {
     /// Whether the service that saves offsets must be woken.
     has_news: bool,
     reviews: Reviews,
+    limits: GroupLimits,
     /// Counts the changes after which a member may get messages that it could not get before.
     generation: u64,
-}
-
-/// A part of a queue that a member reads now.
-#[derive(Debug)]
-pub(super) struct Turn {
-    /// The index of the queue in [`GroupState::queues`].
-    pub(super) place: usize,
-    pub(super) key: Arc<QueueKey>,
-    pub(super) filter: Filter,
-    interest: InterestId,
-    pub(super) epoch: u32,
-    pub(super) free: Range<u64>,
-    /// How many messages the member may take.
-    pub(super) room: usize,
 }
 
 /// How far a group has consumed a queue.
@@ -183,15 +190,6 @@ pub(super) struct Overdue {
     pub(super) epoch: u32,
 }
 
-/// The result of [`GroupState::next_turn`].
-#[derive(Debug)]
-pub(super) enum Next {
-    Turn(Turn),
-    /// Another thread is reading the queue.
-    Busy,
-    Nothing,
-}
-
 impl GroupState {
     /// Adds a member, and divides the queues again.
     pub(super) fn join(&mut self, wants: Joining, now: Instant) -> MemberId {
@@ -206,10 +204,11 @@ impl GroupState {
         };
         let interests = wants.topics.iter().map(interest).collect();
         self.former.retain(|former| former.interests != interests);
-        let (levels, full_since) = (BTreeMap::new(), None);
+        let (levels, full_since, asks_again) = (BTreeMap::new(), None, None);
         let limits = Limits::new(wants.max_in_flight, wants.max_per_second);
         let (activity, is_told) = (Activity::new(wants.stall_timeout, now), false);
-        let member = Member { wants, interests, levels, limits, activity, full_since, is_told };
+        let member =
+            Member { wants, interests, levels, limits, activity, full_since, is_told, asks_again };
         self.members.insert(id, member);
         self.reviews.is_due = true;
         self.assign();
@@ -219,15 +218,42 @@ impl GroupState {
     /// Removes a member. Other members get the messages that it had in hand.
     pub(super) fn leave(&mut self, member: MemberId, now: Instant) {
         let Some(left) = self.members.remove(&member) else { return };
-        for queue in &mut self.queues {
-            queue.position.leave(member);
-        }
+        self.take_back(member, Cause::Release);
         if !self.members.values().any(|member| member.interests == left.interests) {
             let until = now + REPLACEMENT;
             let (interests, topics) = (left.interests, left.wants.topics);
             self.former.push(Former { interests, topics, until });
         }
         self.assign();
+    }
+
+    /// Redelivers the unacknowledged messages of a member.
+    pub(super) fn take_back(&mut self, member: MemberId, cause: Cause) {
+        for queue in &mut self.queues {
+            queue.position.leave(member, cause);
+            queue.has_moved = true;
+        }
+        self.note_move();
+    }
+
+    /// Takes all unacknowledged messages back, so that the end of the process is no crash of them.
+    pub(super) fn release_all(&mut self) {
+        for member in self.members.keys().copied().collect::<Vec<_>>() {
+            self.take_back(member, Cause::Release);
+        }
+    }
+
+    /// Ends the waits of all members.
+    pub(super) fn wake(&mut self) {
+        self.generation += 1;
+    }
+
+    pub(super) fn is_orderly(&self) -> bool {
+        self.is_orderly
+    }
+
+    pub(super) fn position(&self, place: usize) -> Option<&Position> {
+        self.queues.get(place).map(|queue| &queue.position)
     }
 
     /// Keeps messages for members that join soon. If the members of a group have different filters,
@@ -327,7 +353,7 @@ impl GroupState {
                 let readers = self.without_stalled(readers);
                 for (position, id) in readers.iter().enumerate() {
                     let Some(member) = self.members.get_mut(id) else { continue };
-                    let own = match is_ranked {
+                    let own = match is_ranked || member.wants.is_competing {
                         true => &queues,
                         false => share(&queues, position, readers.len()),
                     };
@@ -351,6 +377,7 @@ impl GroupState {
         }
         let mut orders = self.members.values().map(|member| member.wants.order);
         self.is_orderly = orders.any(|order| order == ConsumeOrder::Orderly);
+        self.choose_limits();
         self.note_move();
         self.generation += 1;
     }
@@ -386,112 +413,6 @@ impl GroupState {
         places.filter_map(|place| self.queues.get(*place))
     }
 
-    /// One round through the queues of a member, as steps for [`GroupState::next_turn`]. Each
-    /// thread of the member makes its own rounds. Otherwise it could miss a queue in which another
-    /// thread left messages.
-    pub(super) fn round(&mut self, member: MemberId, now: Instant) -> Vec<Step> {
-        if self.members.get(&member).is_some_and(Member::is_full) {
-            // It may have messages in hand that came from queues of other members.
-            for queue in &mut self.queues {
-                self.generation += u64::from(queue.position.expire(now));
-            }
-        }
-        let levels = self.members.get(&member).into_iter().flat_map(|member| &member.levels);
-        let steps = |(priority, level): (&Reverse<i32>, &Level)| {
-            let (priority, turn) = (*priority, level.turn);
-            (turn..turn + level.places.len()).map(move |number| (priority, number))
-        };
-        levels.flat_map(steps).collect()
-    }
-
-    /// Gives a member the turn at one of its queues.
-    pub(super) fn next_turn(&mut self, member: MemberId, step: Step, now: Instant) -> Next {
-        if self.former.iter().any(|former| former.until <= now) {
-            self.former.retain(|former| former.until > now);
-            self.assign();
-        }
-        let Some(state) = self.members.get_mut(&member) else { return Next::Nothing };
-        let Some(level) = state.levels.get_mut(&step.0) else { return Next::Nothing };
-        let number = step.1 % level.places.len().max(1);
-        let Some(place) = level.places.get(number).copied() else { return Next::Nothing };
-        level.turn = number + 1;
-        self.turn_at(member, place, now)
-    }
-
-    pub(super) fn turn_at(&mut self, member: MemberId, place: usize, now: Instant) -> Next {
-        let (Some(state), Some(queue)) =
-            (self.members.get_mut(&member), self.queues.get_mut(place))
-        else {
-            return Next::Nothing;
-        };
-        let (Some(filter), Some(interest)) =
-            (state.wants.topics.get(&queue.key.0), state.interests.get(&queue.key.0))
-        else {
-            return Next::Nothing;
-        };
-        if queue.is_being_read {
-            return Next::Busy;
-        }
-        queue.position.expire(now);
-        let mut room = queue.position.room(member, state.wants.max_in_hand);
-        if room == 0 || state.is_full() && !state.wants.is_listener {
-            state.full_since.get_or_insert(now);
-        }
-        if let Some(limits) = &mut state.limits {
-            if limits.is_reading {
-                return Next::Busy;
-            }
-            room = room.min(limits.room()).min(limits.allowed(now));
-        }
-        let waits = state.wants.order == ConsumeOrder::Orderly && queue.position.is_in_hand();
-        if room == 0 || waits || queue.paused_until.is_some_and(|until| until > now) {
-            return Next::Nothing;
-        }
-        let Some(free) = queue.position.free(*interest) else { return Next::Nothing };
-        queue.is_being_read = true;
-        if let Some(limits) = &mut state.limits {
-            limits.is_reading = true;
-        }
-        Next::Turn(Turn {
-            place,
-            key: Arc::clone(&queue.key),
-            filter: filter.clone(),
-            interest: *interest,
-            epoch: queue.position.epoch(),
-            free,
-            room,
-        })
-    }
-
-    /// Ends a turn. Returns for each message how often it failed before, or `None` if the member
-    /// does not get it. The caller must wake the threads that wait for this read.
-    pub(super) fn end_turn(
-        &mut self,
-        member: MemberId,
-        turn: &Turn,
-        read: &Read,
-        now: Instant,
-    ) -> Vec<Option<i32>> {
-        let Some(queue) = self.queues.get_mut(turn.place) else { return Vec::new() };
-        queue.is_being_read = false;
-        queue.error = None;
-        let Some(state) = self.members.get_mut(&member) else {
-            return vec![None; read.found.len()];
-        };
-        let holder = state.holder(member, now);
-        let taken = queue.position.take(read, holder, turn.interest, &queue.interests);
-        if let Some(limits) = &mut state.limits {
-            limits.is_reading = false;
-            limits.took(taken.iter().flatten().count(), now);
-        }
-        queue.position.save();
-        queue.has_moved = true;
-        // Other members may want the messages that this one left.
-        self.generation += u64::from(queue.interests.len() > 1 && !read.range.is_empty());
-        self.note_move();
-        taken
-    }
-
     /// Gives a message to a member that got it from an earlier writer of the store. Returns the
     /// place of the queue, its epoch, and how often the message failed before. `None` if the member
     /// cannot have the message.
@@ -505,7 +426,11 @@ impl GroupState {
     ) -> Option<(usize, u32, i32)> {
         let (state, place) = (self.members.get(&member)?, self.place(key)?);
         let interest = *state.interests.get(&key.0)?;
-        let holder = state.holder(member, now);
+        let holder = |crashes| {
+            let limit = state.wants.crash_limit.as_ref();
+            let lease = limit.map(|it| it.process.claim(it.is_suspect(crashes), state.due(now)));
+            state.holder(member, lease, now)
+        };
         let queue = self.queues.get_mut(place)?;
         let tries = queue.position.claim(offsets, holder, interest, tries)?;
         let epoch = queue.position.epoch();
@@ -519,33 +444,17 @@ impl GroupState {
         self.queues.get(place).is_some_and(|queue| queue.position.is_full())
     }
 
-    /// Ends a turn in which the queue could not be read. It is tried again after a pause.
-    pub(super) fn fail_turn(
-        &mut self,
-        member: MemberId,
-        turn: &Turn,
-        error: Error,
-        until: Instant,
-    ) {
-        let member = self.members.get_mut(&member);
-        if let Some(limits) = member.and_then(|member| member.limits.as_mut()) {
-            limits.is_reading = false;
-        }
-        if let Some(queue) = self.queues.get_mut(turn.place) {
-            queue.is_being_read = false;
-            queue.error = Some(error);
-            queue.paused_until = Some(until);
-        }
-    }
-
     /// The error of one of a member's queues that cannot be read.
     pub(super) fn error(&self, member: MemberId) -> Option<Error> {
         self.queues_of(member).find_map(|queue| queue.error.clone())
     }
 
-    /// Whether another thread reads one of a member's queues.
+    /// Whether a member must wait for another thread that reads a queue.
     pub(super) fn is_busy(&self, member: MemberId) -> bool {
-        self.queues_of(member).any(|queue| queue.is_being_read)
+        match self.limits.are_set() {
+            true => self.queues.iter().any(|queue| queue.is_being_read),
+            false => self.queues_of(member).any(|queue| queue.is_being_read),
+        }
     }
 
     /// The next time at which a member may get messages although nothing else happens. It can be
@@ -568,7 +477,9 @@ impl GroupState {
         let complaint = member.filter(|member| !member.is_told);
         let complaint = complaint.and_then(|member| Some(member.full_since? + FORGETFUL));
         let allowed = member.and_then(|member| member.limits.as_ref()?.allowed_at());
-        let is_full = member.is_some_and(Member::is_full);
+        let allowed = [allowed, self.limits.allowed_at(), member.and_then(|it| it.asks_again)];
+        let allowed = allowed.into_iter().flatten();
+        let is_full = member.is_some_and(Member::is_full) || self.limits.max_in_flight.is_some();
         let queues = self.queues.iter().filter(|_| is_full);
         let freed = queues.filter_map(|queue| queue.position.next_due(now));
         let times = times.chain(former).chain(complaint).chain(allowed).chain(freed);
@@ -613,6 +524,12 @@ impl GroupState {
         })
     }
 
+    /// Whether a member subscribes to a topic with a filter that does not want a message.
+    pub(super) fn refuses(&self, member: MemberId, topic: &str, message: &MessageView) -> bool {
+        let filter = self.members.get(&member).and_then(|member| member.wants.topics.get(topic));
+        filter.is_some_and(|filter| !filter.matches(message))
+    }
+
     /// The index of a queue in [`GroupState::queues`].
     pub(super) fn place(&self, key: &QueueKey) -> Option<usize> {
         self.places.get(key).copied()
@@ -633,7 +550,9 @@ impl GroupState {
         let was_full = was_full || queue.position.room(member, most) == 0;
         let is_done = finish(&mut queue.position);
         queue.has_moved = true;
-        let frees = was_full || self.is_orderly && !queue.position.is_in_hand();
+        let frees = was_full
+            || self.limits.max_in_flight.is_some()
+            || self.is_orderly && !queue.position.is_in_hand();
         if was_full && let Some(member) = self.members.get_mut(&member) {
             member.full_since = None;
         }

@@ -4,9 +4,9 @@
 //! neither the identity nor the expiry of that job.
 
 use super::properties::{
-    PROPERTY_BEGIN, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_EXPIRES, PROPERTY_JOB, PROPERTY_NOTE,
-    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY,
-    TIMER_PROPERTIES,
+    PROPERTY_BEGIN, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_EXPIRES, PROPERTY_JOB, PROPERTY_MOVED,
+    PROPERTY_NOTE, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE,
+    PROPERTY_UNIQUE_KEY, TIMER_PROPERTIES,
 };
 use crate::types::message::Message;
 use crate::types::names::{HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC};
@@ -30,7 +30,7 @@ pub(crate) fn own_properties<'m>(message: &Message<'m>) -> Vec<(&'m str, &'m str
     let has = |wanted| message.properties.iter().any(|(name, _)| *name == wanted);
     let is_of_job = has(PROPERTY_DUE) || has(PROPERTY_UNIQUE) || has(PROPERTY_JOB);
     let is_own = |name: &str| match name {
-        PROPERTY_JOB | PROPERTY_ENDS | PROPERTY_NOTE | PROPERTY_BEGIN => false,
+        PROPERTY_JOB | PROPERTY_ENDS | PROPERTY_NOTE | PROPERTY_BEGIN | PROPERTY_MOVED => false,
         PROPERTY_UNIQUE => message.topic == TIMER_TOPIC,
         _ if is_record => true,
         PROPERTY_EXPIRES => false,

@@ -1,12 +1,15 @@
 //! `config/consumerOffset.json`: how far each group has consumed each queue.
 
+mod ahead;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::{Map, Value};
 
+pub(crate) use self::ahead::Ahead;
+use self::ahead::AheadTable;
 use super::live::{Left, LivePosition, LivePositions};
 use super::{Content, LOG_END, NOTES, State, file_functions, json};
 use crate::files::codec::is_name;
@@ -20,10 +23,10 @@ const OFFSET_TABLE: &str = "offsetTable";
 const GROUP_TOPIC_MAP: &str = "groupTopicMap";
 /// In cairnlog's own field: the topics that each group has begun to consume.
 const BEGUN: &str = "begun";
-/// In cairnlog's own field: the messages after the offset of a group that are done, too.
-const DONE: &str = "done";
-/// In cairnlog's own field: how often messages of orderly queues have failed.
-const ATTEMPTS: &str = "attempts";
+/// In cairnlog's own field: the groups whose last consumers were orderly.
+const ORDERLY: &str = "orderly";
+/// In cairnlog's own field: see [`ConsumerOffsets::untracked_before`].
+const UNTRACKED: &str = "untrackedBefore";
 /// In cairnlog's own field: the groups whose consumers had different filters for a topic.
 const MIXED: &str = "mixed";
 /// The file in which a broker with `enableLmq` keeps the offsets.
@@ -36,11 +39,6 @@ const SEPARATOR: char = '@';
 /// Up to this number of topics of groups, the file is written whole for each new group. So RocketMQ
 /// finds the group there at once.
 const MAX_WRITTEN_AT_ONCE: usize = 200;
-/// The most runs of done messages in the file, for all groups together. A run takes three of the
-/// values that the file can have. The messages of further runs are redelivered after a restart.
-const MAX_SAVED_RUNS: usize = 1_000_000;
-/// The most messages whose failed attempts are in the file, for all groups together.
-const MAX_SAVED_ATTEMPTS: usize = 100_000;
 const MAX_GROUP_BYTES: usize = 255;
 
 /// The queue offsets that groups have committed, from `config/consumerOffset.json`. Any thread can
@@ -74,10 +72,11 @@ pub(super) struct OffsetTable {
     begun: BTreeMap<String, BTreeSet<String>>,
     /// The groups whose consumers had different filters for a topic.
     mixed: BTreeSet<String>,
-    /// The messages after an offset that are done, too, because they did not end in their order.
-    done: Done,
-    /// See [`Ahead::attempts`].
-    attempts: ByQueue<(u64, i32)>,
+    /// The groups whose last consumers were orderly.
+    orderly: BTreeSet<String>,
+    /// See [`ConsumerOffsets::untracked_before`].
+    untracked: BTreeMap<String, u64>,
+    ahead: AheadTable,
     /// The processes that consumed each queue when this was read. They are not saved.
     processes: BTreeMap<(String, i32), Vec<u32>>,
 }
@@ -86,83 +85,19 @@ impl OffsetTable {
     /// Sets where a group resumes, and what it knows about later messages. Returns whether this is
     /// a change.
     fn set(&mut self, key: String, queue_id: i32, offset: i64, ahead: Ahead) -> bool {
-        let has_changed = set_list(&mut self.done, &key, queue_id, ahead.done)
-            | set_list(&mut self.attempts, &key, queue_id, ahead.attempts);
+        let has_changed = self.ahead.set(&key, queue_id, offset.max(0).cast_unsigned(), ahead);
         self.offsets.entry(key).or_default().insert(queue_id, offset) != Some(offset) || has_changed
     }
 
-    fn ahead(&self, key: &str, queue_id: i32) -> Ahead {
-        let done = list(&self.done, key, queue_id).to_vec();
-        Ahead { done, attempts: list(&self.attempts, key, queue_id).to_vec() }
+    /// Forgets offsets by their topic and group. Returns whether there were any.
+    fn remove(&mut self, is_gone: impl Fn(&str, &str) -> bool) -> bool {
+        let is_kept =
+            |key: &str| split_key(key).is_none_or(|(topic, group)| !is_gone(topic, group));
+        let before = self.offsets.len();
+        self.offsets.retain(|key, _| is_kept(key));
+        self.ahead.retain(is_kept);
+        self.offsets.len() < before
     }
-}
-
-/// What a group knows about the messages of a queue from its offset on.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Ahead {
-    /// The messages that are done, as pairs of the first one and the one after the last.
-    pub(crate) done: Vec<(u64, u64)>,
-    /// The messages that failed in an orderly queue, each with its number of failed attempts. An
-    /// inner batch is named by its last queue offset, because a group can begin inside it.
-    pub(crate) attempts: Vec<(u64, i32)>,
-}
-
-fn list<'l, T>(lists: &'l ByQueue<T>, key: &str, queue_id: i32) -> &'l [T] {
-    lists.get(key).and_then(|queues| queues.get(&queue_id)).map_or(&[], Vec::as_slice)
-}
-
-/// Replaces a list, or removes it if the new one is empty. Returns whether this is a change.
-fn set_list<T: PartialEq>(lists: &mut ByQueue<T>, key: &str, queue_id: i32, new: Vec<T>) -> bool {
-    if list(lists, key, queue_id) == new {
-        return false;
-    }
-    let queues = lists.entry(key.to_owned()).or_default();
-    match new.is_empty() {
-        true => queues.remove(&queue_id),
-        false => queues.insert(queue_id, new),
-    };
-    if queues.is_empty() {
-        lists.remove(key);
-    }
-    true
-}
-
-/// Sorts runs, joins those that touch, and cuts off what is not in the range.
-fn joined(mut runs: Vec<(u64, u64)>, within: Range<u64>) -> Vec<(u64, u64)> {
-    runs.sort_unstable();
-    let mut joined: Vec<(u64, u64)> = Vec::new();
-    for (start, end) in runs {
-        let (start, end) = (start.max(within.start), end.min(within.end));
-        match joined.last_mut() {
-            _ if start >= end => {}
-            Some(last) if start <= last.1 => last.1 = last.1.max(end),
-            _ => joined.push((start, end)),
-        }
-    }
-    joined
-}
-
-/// The lists of all queues as JSON, with at most `most` items together. Only the longest lists lose
-/// items, at their ends.
-fn first_of_each<T: Copy + Into<Value>>(lists: &ByQueue<(u64, T)>, most: usize) -> Value {
-    let mut lengths: Vec<_> = lists.values().flat_map(BTreeMap::values).map(Vec::len).collect();
-    lengths.sort_unstable();
-    let (mut room, mut longest) = (most, 0);
-    for (index, length) in lengths.iter().enumerate() {
-        let kept = (*length).min(room / (lengths.len() - index));
-        (room, longest) = (room - kept, kept);
-        if kept < *length {
-            break;
-        }
-    }
-    let pair = |(first, second): &(u64, T)| Value::Array(vec![(*first).into(), (*second).into()]);
-    let list = |(id, list): (&i32, &Vec<_>)| {
-        (id.to_string(), list.iter().take(longest).map(pair).collect::<Value>())
-    };
-    lists
-        .iter()
-        .map(|(key, queues)| (key.clone(), queues.iter().map(list).collect::<Value>()))
-        .collect()
 }
 
 impl Content for OffsetTable {
@@ -197,16 +132,18 @@ impl Content for OffsetTable {
         }
         let notes = fields.remove(NOTES).unwrap_or_default();
         let log_end = notes.get(LOG_END).and_then(Value::as_u64);
-        let begun = notes.get(BEGUN).cloned().unwrap_or_default();
-        let begun = serde_json::from_value(begun).unwrap_or_default();
-        let mixed = notes.get(MIXED).cloned().unwrap_or_default();
-        let mixed = serde_json::from_value(mixed).unwrap_or_default();
-        let done = notes.get(DONE).cloned().unwrap_or_default();
-        let done = serde_json::from_value(done).unwrap_or_default();
-        let attempts = notes.get(ATTEMPTS).cloned().unwrap_or_default();
-        let attempts = serde_json::from_value(attempts).unwrap_or_default();
-        let processes = BTreeMap::new();
-        Ok(Self { offsets, has_light_table, log_end, begun, mixed, done, attempts, processes })
+        let note = |name| notes.get(name).cloned().unwrap_or_default();
+        Ok(Self {
+            offsets,
+            has_light_table,
+            log_end,
+            begun: serde_json::from_value(note(BEGUN)).unwrap_or_default(),
+            mixed: serde_json::from_value(note(MIXED)).unwrap_or_default(),
+            orderly: serde_json::from_value(note(ORDERLY)).unwrap_or_default(),
+            untracked: serde_json::from_value(note(UNTRACKED)).unwrap_or_default(),
+            ahead: AheadTable::decode(&notes),
+            processes: BTreeMap::new(),
+        })
     }
 
     /// Derives the topics of each group from the offsets, as RocketMQ does at every write.
@@ -240,12 +177,13 @@ impl Content for OffsetTable {
         if !self.mixed.is_empty() {
             notes.insert(MIXED.to_owned(), serde_json::json!(self.mixed));
         }
-        if !self.done.is_empty() {
-            notes.insert(DONE.to_owned(), first_of_each(&self.done, MAX_SAVED_RUNS));
+        if !self.orderly.is_empty() {
+            notes.insert(ORDERLY.to_owned(), serde_json::json!(self.orderly));
         }
-        if !self.attempts.is_empty() {
-            notes.insert(ATTEMPTS.to_owned(), first_of_each(&self.attempts, MAX_SAVED_ATTEMPTS));
+        if !self.untracked.is_empty() {
+            notes.insert(UNTRACKED.to_owned(), serde_json::json!(self.untracked));
         }
+        self.ahead.encode(&mut notes);
         if !notes.is_empty() {
             fields.insert(NOTES.to_owned(), notes.into());
         }
@@ -253,21 +191,19 @@ impl Content for OffsetTable {
 
     fn take_in(&mut self, left: Left) {
         // The file also has skipped messages, and what earlier processes have left.
-        let known = (!left.was_set).then(|| self.ahead(&left.key, left.queue_id));
-        let Ahead { mut done, attempts } = known.unwrap_or_default();
-        done.extend(left.done.into_iter().map(|run| (run.start, run.end)));
-        let mut attempts = left.attempts.unwrap_or(attempts);
-        attempts.retain(|(message, _)| *message >= left.offset);
-        let ahead = Ahead { done: joined(done, left.offset..u64::MAX), attempts };
-        let offset = QueueOffset::new(left.offset).to_i64();
+        let (key, queue_id) = (left.key.clone(), left.queue_id);
+        let known = (!left.was_set).then(|| self.ahead.get(&key, queue_id));
+        let (mut ahead, offset) = (known.unwrap_or_default(), QueueOffset::new(left.offset));
         if !left.processes.is_empty() {
-            self.processes.insert((left.key.clone(), left.queue_id), left.processes);
+            self.processes.insert((key.clone(), queue_id), left.processes.clone());
         }
-        self.set(left.key, left.queue_id, offset, ahead);
+        ahead.take_in(left);
+        self.set(key, queue_id, offset.to_i64(), ahead);
     }
 
     /// Takes in where groups began.
     fn add(&mut self, mut addition: Self) {
+        self.orderly.append(&mut addition.orderly);
         for (group, topics) in addition.begun {
             let begun = self.begun.entry(group.clone()).or_default();
             for topic in topics {
@@ -280,11 +216,6 @@ impl Content for OffsetTable {
         }
     }
 }
-
-/// Lists by key and queue.
-type ByQueue<T> = BTreeMap<String, BTreeMap<i32, Vec<T>>>;
-/// Messages, as pairs of the first one and the one after the last.
-type Done = ByQueue<(u64, u64)>;
 
 fn key_of(group: &str, topic: &str) -> String {
     format!("{topic}{SEPARATOR}{group}")
@@ -379,12 +310,12 @@ impl ConsumerOffsets {
         let has_it = |(start, end): &(u64, u64)| (*start..*end).contains(&offset.get());
         let key = key_of(group, topic);
         self.get(group, topic, queue_id).is_some_and(|next| offset < next)
-            || self.0.read(|table| list(&table.done, &key, queue_id).iter().any(has_it))
+            || self.0.read(|table| table.ahead.done(&key, queue_id).iter().any(has_it))
     }
 
     /// What a group knows about the messages from its offset on.
     pub(crate) fn ahead(&self, group: &str, topic: &str, queue_id: i32) -> Ahead {
-        self.0.read(|table| table.ahead(&key_of(group, topic), queue_id))
+        self.0.read(|table| table.ahead.get(&key_of(group, topic), queue_id))
     }
 
     /// Lowers offsets that are after the end of their queue, which `end` returns. Forgets what is
@@ -395,18 +326,12 @@ impl ConsumerOffsets {
             let mut has_changed = false;
             for (key, queues) in &mut table.offsets {
                 let Some((topic, _)) = split_key(key) else { continue };
-                let mut done = table.done.get_mut(key);
                 for (queue_id, offset) in queues {
                     let end = end(topic, *queue_id);
-                    if let Some(runs) = done.as_mut().and_then(|done| done.get_mut(queue_id))
-                        && runs.last().is_some_and(|last| last.1 > end)
-                    {
-                        *runs = joined(std::mem::take(runs), 0..end);
-                        has_changed = true;
-                    }
-                    let mut attempts = list(&table.attempts, key, *queue_id).to_vec();
-                    attempts.retain(|(message, _)| *message < end);
-                    has_changed |= set_list(&mut table.attempts, key, *queue_id, attempts);
+                    let mut ahead = table.ahead.get(key, *queue_id);
+                    ahead.keep_within(0..end);
+                    has_changed |=
+                        table.ahead.set(key, *queue_id, (*offset).max(0).cast_unsigned(), ahead);
                     if u64::try_from(*offset).is_ok_and(|offset| offset > end) {
                         example.get_or_insert_with(|| format!("{key}, queue {queue_id}"));
                         *offset = QueueOffset::new(end).to_i64();
@@ -452,6 +377,32 @@ impl ConsumerOffsets {
         }
     }
 
+    /// Whether the last consumers of a group were orderly.
+    pub(crate) fn is_orderly(&self, group: &str) -> bool {
+        self.0.read(|table| table.orderly.contains(group))
+    }
+
+    pub(crate) fn set_orderly(&self, group: &str, is_orderly: bool) {
+        self.0.change(|table| match is_orderly {
+            true => table.orderly.insert(group.to_owned()),
+            false => table.orderly.remove(group),
+        });
+    }
+
+    /// A group may have delivered each message before this physical offset, although
+    /// [`Ahead::delivered`] does not say so.
+    pub(crate) fn untracked_before(&self, group: &str) -> u64 {
+        self.0.read(|table| table.untracked.get(group).copied().unwrap_or(0))
+    }
+
+    /// Notes that the last deliveries of all groups are unknown, in a log with this end.
+    pub(crate) fn note_untracked(&self, log_end: u64) {
+        self.0.change(|table| {
+            let all = table.begun.keys().map(|group| (group.clone(), log_end)).collect();
+            std::mem::replace(&mut table.untracked, all) != table.untracked
+        });
+    }
+
     /// Notes that a group has begun to consume a topic.
     pub(crate) fn begin(&self, group: &str, topic: &str) {
         self.0.change(|table| {
@@ -479,6 +430,7 @@ impl ConsumerOffsets {
             OffsetTable {
                 offsets: offsets.collect(),
                 begun: BTreeMap::from([(group.to_owned(), begun)]),
+                orderly: table.orderly.get(group).cloned().into_iter().collect(),
                 ..OffsetTable::default()
             }
         })
@@ -520,14 +472,19 @@ impl ConsumerOffsets {
     /// Forgets a group. Returns whether it was known.
     pub(crate) fn remove_group(&self, group: &str) -> bool {
         self.0.change(|table| {
-            let before = table.offsets.len();
-            table.offsets.retain(|key, _| split_key(key).is_none_or(|(_, owner)| owner != group));
-            table.done.retain(|key, _| split_key(key).is_none_or(|(_, owner)| owner != group));
-            table.attempts.retain(|key, _| split_key(key).is_none_or(|(_, owner)| owner != group));
-            let had_begun = table.begun.remove(group).is_some();
             table.mixed.remove(group);
-            had_begun || table.offsets.len() < before
+            table.orderly.remove(group);
+            table.untracked.remove(group);
+            table.begun.remove(group).is_some() | table.remove(|_, owner| owner == group)
         })
+    }
+
+    /// Forgets that a group has consumed a topic.
+    pub(crate) fn remove_topic(&self, group: &str, topic: &str) {
+        self.0.change(|table| {
+            table.begun.get_mut(group).is_some_and(|topics| topics.remove(topic))
+                | table.remove(|known, owner| (known, owner) == (topic, group))
+        });
     }
 
     /// Like [`Self::persist`], but calls `before` after copying the offsets and before writing
@@ -552,24 +509,13 @@ impl LiveOffsets {
         self.0.forget(|key| split_key(key).is_some_and(|(_, owner)| owner == group));
     }
 
+    /// Forgets that a group has consumed a topic.
+    pub(crate) fn forget_topic(&self, group: &str, topic: &str) {
+        self.0.forget(|key| split_key(key) == Some((topic, group)));
+    }
+
     /// Removes the file. Call this when `consumerOffset.json` has everything.
     pub(crate) fn remove(&self) {
         self.0.remove();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_longest_lists_are_cut_to_fit_the_file() {
-        let queues =
-            BTreeMap::from([9, 1, 6].map(|length| (length, vec![(1, 2); length as usize])));
-        let lists: Done = BTreeMap::from([("t@g".to_owned(), queues)]);
-        for (most, expected) in [(16, [1, 6, 9]), (15, [1, 6, 8]), (8, [1, 3, 3])] {
-            let saved: Done = serde_json::from_value(first_of_each(&lists, most)).unwrap();
-            assert!(saved["t@g"].values().map(Vec::len).eq(expected), "{most}: {saved:?}");
-        }
     }
 }

@@ -15,7 +15,7 @@
 //!   It ends with the processes that consume the queue, for people who look at the store.
 //! - A *done block* belongs to a position. It has the messages after that offset that are done.
 //! - An *extra block* also belongs to a position. It has messages that are done and too far from
-//!   the offset for the done block, or the failed attempts of messages in an orderly queue.
+//!   the offset for the done block, or what the group knows about earlier deliveries.
 
 mod extra;
 
@@ -27,6 +27,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+pub(crate) use self::extra::Counts;
 use self::extra::Extras;
 use super::beside;
 use crate::sys::crc;
@@ -134,8 +135,9 @@ pub(super) struct Left {
     pub(super) was_set: bool,
     /// The messages after the offset that are done.
     pub(super) done: Vec<Range<u64>>,
-    /// Messages with their numbers of failed attempts. `None` if the process stored none.
-    pub(super) attempts: Option<Vec<(u64, i32)>>,
+    /// In the order of [`Counts::ALL`]. `None` if the process stored none of a kind.
+    pub(super) counts: [Option<Vec<(u64, i32)>>; Counts::ALL.len()],
+    pub(super) delivered: u64,
     pub(super) processes: Vec<u32>,
 }
 
@@ -297,7 +299,7 @@ impl LivePosition {
     }
 
     /// Stores the offset that the program has set. It may be before messages that are done.
-    /// Forgets these, and all failed attempts.
+    /// Forgets these, and all earlier deliveries.
     pub(crate) fn set(&self, offset: u64) {
         if let Some(done) = &self.done {
             (1..DONE_WORDS).for_each(|at| done.set(at, 0));
@@ -418,9 +420,11 @@ fn position_at(
     let after_key = KEY_AT + length.div_ceil(8)..(word(place) & !IS_POSITION) as usize;
     let processes = after_key.take(PROCESS_WORDS).map(|at| word(place + at) as u32);
     let processes = processes.filter(|id| *id > 0).collect();
-    let attempts = extras.iter().rev().find_map(|place| extra::attempts_at(word, *place));
+    let counts = Counts::ALL
+        .map(|kind| extras.iter().rev().find_map(|place| extra::counts_at(word, *place, kind)));
+    let delivered = extras.iter().find_map(|place| extra::delivered_at(word, *place)).unwrap_or(0);
     let was_set = word(place + WAS_SET_AT) != 0;
-    Some(Left { key, queue_id, offset, was_set, done, attempts, processes })
+    Some(Left { key, queue_id, offset, was_set, done, counts, delivered, processes })
 }
 
 #[cfg(test)]
@@ -465,8 +469,16 @@ mod tests {
         position.store_processes(&[7, 70_000].into());
         live.forget(|key| key != "t@g");
         let (key, done, processes) = ("t@g".into(), vec![], vec![7, 70_000]);
-        let set =
-            Left { key, queue_id: 3, offset: 5, was_set: true, done, attempts: None, processes };
+        let set = Left {
+            key,
+            queue_id: 3,
+            offset: 5,
+            was_set: true,
+            done,
+            counts: Default::default(),
+            delivered: 0,
+            processes,
+        };
         assert_eq!(left(), [set]);
         for (mark, boot_id) in [(8, 1), (7, 2)] {
             assert_eq!(left_for(&OsDisk, &path, mark, boot_id).unwrap(), []);

@@ -36,7 +36,7 @@ pub use delay_offsets::DelayOffsets;
 pub(crate) use file::MAX_STATE_FILE_BYTES;
 use file::StateFile;
 use live::Left;
-pub(crate) use live::LivePosition;
+pub(crate) use live::{Counts, LivePosition};
 pub(crate) use timer_check::{Delivered, TimerCheck, TimerExport};
 pub use topics::{TopicConfig, Topics};
 

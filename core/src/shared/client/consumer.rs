@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
@@ -12,13 +12,14 @@ use parking_lot::{Mutex, RecursiveRwLock};
 use super::attachment::Attachment;
 use super::log_view::LogView;
 use crate::delivery::group::{
-    ConsumeMode, ConsumeOrder, ConsumerOptions, ConsumerWait, Delivery, Extendable, Member, Polled,
-    Receipt, Receiver, StartFrom, is_retry_of,
+    ConsumeMode, ConsumeOrder, ConsumerOptions, ConsumerWait, Delivery, Failure, Interrupts,
+    Leaseholder, Member, Polled, Receipt, Receiver, StartFrom, is_retry_of,
 };
 use crate::delivery::read::{LeaderLog, WaitFuture};
 use crate::files::lock::{FIRST_CONSUMER, mark_consumer};
 use crate::log::flush::store_closed;
 use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{ServiceThread, Signal};
 use crate::runtime::watermark::Watermark;
 use crate::shared::election::{Asking, Election};
 use crate::shared::leader::calls::{Call, Calls, Outcome};
@@ -33,6 +34,10 @@ const LONGEST_WAIT: Duration = Duration::from_secs(1);
 /// When a task that waits for messages asks again, because the members of the group may have
 /// changed.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
+
+/// How often in a visibility timeout `auto_extend` looks at the messages.
+const BEATS: u32 = 5;
+const LONGEST_BEAT: Duration = Duration::from_secs(10);
 
 /// A queue and an offset in it.
 type MessageKey = (String, i32, u64);
@@ -121,6 +126,9 @@ pub(crate) struct ClientConsumer {
     mark: Mutex<Option<FileLock>>,
     /// Moves when it has finished a message, so that it may get another one.
     finished: Arc<Watermark>,
+    interrupts: Interrupts,
+    /// Extends the timeouts of its messages. Only with `auto_extend`.
+    heartbeat: OnceLock<ServiceThread>,
     /// Whether it gets no more messages. It can still acknowledge those that it has.
     closed: AtomicBool,
     left: AtomicBool,
@@ -145,6 +153,8 @@ impl ClientConsumer {
             epoch: RecursiveRwLock::default(),
             mark: Mutex::new(path.and_then(|path| mark_consumer(&path, id))),
             finished: Arc::default(),
+            interrupts: Interrupts::default(),
+            heartbeat: OnceLock::new(),
             closed: AtomicBool::new(false),
             left: AtomicBool::new(false),
         })
@@ -221,13 +231,46 @@ impl ClientConsumer {
     }
 
     /// Joins the group for the first time.
-    pub(super) fn join(&self) -> Result<()> {
+    pub(super) fn join(self: &Arc<Self>) -> Result<()> {
         // No leader knows the consumer before its first attempt.
         let assigned = |ask: Asking<'_>, member: MemberEpoch| match member.1 {
             0 => Ok(None),
             _ => ask.assigned(member),
         };
-        self.call(Limit::NONE, assigned).map(drop)
+        self.call(Limit::NONE, assigned)?;
+        if self.options.auto_extend && self.options.consume_timeout_ms > 0 {
+            let thread = self.start_heartbeat()?;
+            self.heartbeat.get_or_init(|| thread);
+        }
+        Ok(())
+    }
+
+    fn start_heartbeat(self: &Arc<Self>) -> Result<ServiceThread> {
+        let timeout = Duration::from_millis(self.options.consume_timeout_ms);
+        let consumer = Arc::downgrade(self);
+        let body = move |signal: &Signal| {
+            while !signal.rest((timeout / BEATS).min(LONGEST_BEAT)) {
+                consumer.upgrade().inspect(|consumer| consumer.extend_old(timeout));
+            }
+        };
+        let on_panic = |message: String| tracing::error!(message, "a consumer's thread panicked");
+        ServiceThread::start("cairn-extend", Arc::default(), body, on_panic)
+    }
+
+    /// Gives a new timeout to the messages that have used up more than one beat of theirs.
+    fn extend_old(&self, timeout: Duration) {
+        let now = self.election().clock.now();
+        let is_old = |held: &&Held| {
+            let left = held.until.map_or(timeout.saturating_sub(now - held.since), |end| end - now);
+            left < timeout - timeout / BEATS
+        };
+        let messages = self.messages.lock();
+        let old: Vec<_> =
+            messages.held.values().filter(is_old).map(|it| it.receipt.clone()).collect();
+        drop(messages);
+        for receipt in &old {
+            self.extend(receipt, timeout);
+        }
     }
 
     /// Joins the present leader, unless that is done. Returns false if it must be tried again.
@@ -414,7 +457,8 @@ impl ClientConsumer {
     }
 
     /// Sends messages back that failed. Returns whether the consumer still had the first.
-    fn retry(&self, deliveries: &[Delivery], is_listener: bool) -> Result<bool> {
+    /// `failure` is `None` for the result of a listener.
+    fn retry(&self, deliveries: &[Delivery], failure: Option<Failure>) -> Result<bool> {
         let view = &self.around.view;
         let keys: Vec<_> = deliveries.iter().map(|one| key_of(&one.receipt())).collect();
         keys.iter().for_each(|key| self.doubt_later(key));
@@ -432,14 +476,14 @@ impl ClientConsumer {
                 }
                 was_held = true;
                 let since = view.end_before(Limit::NONE)?;
-                match ask.retry(member, failed, is_listener)? {
+                match ask.retry(member, failed, failure)? {
                     Outcome::Answered(answer) => return Ok(answer),
                     Outcome::Lost => lost_since = Some(since),
                 }
             }
         });
         // After an error, the group gets the messages of a listener again.
-        if retried.is_ok() || is_listener {
+        if retried.is_ok() || failure.is_none() {
             deliveries.iter().for_each(Delivery::forget_error);
             let mut messages = self.messages.lock();
             keys.iter().for_each(|key| drop(messages.held.remove(key)));
@@ -465,7 +509,7 @@ impl ClientConsumer {
     }
 
     /// Ends a poll that waits in the leader.
-    pub(super) fn interrupt(&self) {
+    pub(super) fn stop_leader_polls(&self) {
         // Beside a stalled leader, the poll gives up by itself.
         let _ = self.try_call(Limit::now(), |ask, member| ask.stop_polls(member).map(Some));
     }
@@ -478,6 +522,7 @@ impl ClientConsumer {
 
     /// Leaves the group. Other members get the unacknowledged messages.
     pub(super) fn leave(&self) {
+        self.heartbeat.get().inspect(|thread| thread.stop());
         self.messages.lock().held.clear();
         self.note_finished();
         // A stalled leader finds the acknowledgements on the keepalive connection.
@@ -498,7 +543,16 @@ impl ClientConsumer {
     }
 }
 
-impl Extendable for ClientConsumer {
+impl Leaseholder for ClientConsumer {
+    fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
+        self.check_store()?;
+        self.retry(std::slice::from_ref(delivery), Some(failure))
+    }
+
+    fn release(&self, delivery: &Delivery) -> bool {
+        self.is_usable() && self.give_back(delivery)
+    }
+
     fn extend(&self, receipt: &Receipt, time: Duration) -> bool {
         let key = key_of(receipt);
         let extended = self.call(Limit::NONE, |ask, member| {
@@ -531,12 +585,16 @@ impl Member for ClientConsumer {
     fn poll(&self, max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>> {
         let limit = Limit::after(timeout);
         self.check_store()?;
+        let interrupts = self.interrupts.watch();
         while !self.is_at_end() {
+            interrupts.check()?;
             let wait = limit.left().min(LONGEST_WAIT);
             let receive = |ask: Asking<'_>, member| self.receive((ask, member), max_messages, wait);
             match self.call(limit.asking_to_wait(wait), receive) {
                 Ok(found) if found.is_empty() && !limit.is_over() => {}
                 Err(error) if error.status() == Status::WaitTimeout && limit.is_over() => break,
+                // The leader can have kept an interrupt that has ended an earlier poll.
+                Err(error) if error.status() == Status::Interrupted => {}
                 Err(_) if self.is_at_end() => break,
                 other => return other,
             }
@@ -580,12 +638,12 @@ impl Member for ClientConsumer {
     }
 
     fn retry_later(&self, delivery: &Delivery) -> Result<bool> {
-        self.retry(std::slice::from_ref(delivery), false)
+        self.retry(std::slice::from_ref(delivery), Some(Failure::Retry))
     }
 
     fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()> {
         self.check_store()?;
-        self.retry(deliveries, true).map(drop)
+        self.retry(deliveries, None).map(drop)
     }
 
     fn give_back(&self, delivery: &Delivery) -> bool {
@@ -594,6 +652,15 @@ impl Member for ClientConsumer {
         let was_held = self.finish(&key, |ask, member, all| ask.release(member, all), false);
         self.around.released.count_up();
         was_held
+    }
+
+    fn interrupt(&self) {
+        if self.is_usable() {
+            self.interrupts.raise();
+            self.finished.count_up();
+            // Beside a stalled leader, the poll ends when it gives up.
+            let _ = self.try_call(Limit::now(), |ask, member| ask.interrupt(member).map(Some));
+        }
     }
 
     fn commit(&self) -> Result<()> {
@@ -642,6 +709,6 @@ impl Member for ClientConsumer {
 
     fn stop_polls(&self) {
         self.closed.store(true, Ordering::Release);
-        self.interrupt();
+        self.stop_leader_polls();
     }
 }

@@ -66,7 +66,7 @@ impl ClientConsumers {
         let Surroundings { is_ending, released, .. } = &*self.surroundings;
         let consumers = self.all();
         if !is_ending.swap(true, Ordering::SeqCst) {
-            consumers.iter().for_each(|consumer| consumer.interrupt());
+            consumers.iter().for_each(|consumer| consumer.stop_leader_polls());
         }
         let deadline = Instant::now() + grace;
         let mut seen = released.get();

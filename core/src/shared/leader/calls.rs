@@ -9,7 +9,7 @@
 use super::members::{Joined, Joining, MemberEpoch};
 use super::service::{DelayedOffsets, Service};
 use crate::backend::{Appending, Consuming, Maintaining, Positions, Transacting};
-use crate::delivery::group::{GroupProgress, Receipt};
+use crate::delivery::group::{Failure, GroupProgress, Receipt};
 use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
@@ -118,13 +118,14 @@ calls! {
     repeated 27 service.has_group(group: &str) -> bool;
     looked_up 28 engine.delete_group(group: &str) -> bool;
 
+    repeated 29 members.interrupt(member: MemberEpoch) -> ();
     repeated 30 members.join(member: MemberEpoch, joining: Joining) -> Option<Joined>;
     repeated 31 members.poll(member: MemberEpoch, done: Vec<Receipt>, appended: u64,
         limits: (u64, u64)) -> Option<Vec<Receipt>>;
     repeated 32 members.acknowledge(member: MemberEpoch, receipts: Vec<Receipt>) -> Option<bool>;
     repeated 33 members.release(member: MemberEpoch, receipts: Vec<Receipt>) -> Option<bool>;
     looked_up 34 members.retry(member: MemberEpoch, failed: Vec<(Receipt, Option<String>)>,
-        is_listener: bool) -> Option<bool>;
+        failure: Option<Failure>) -> Option<bool>;
     repeated 35 members.extend(member: MemberEpoch, receipt: Receipt, time_ms: u64) -> Option<bool>;
     repeated 36 members.assigned(member: MemberEpoch) -> Option<Vec<(String, i32)>>;
     repeated 37 members.seek(member: MemberEpoch, topic: &str, queue_id: i32, offset: QueueOffset)

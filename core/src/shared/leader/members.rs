@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 
 use crate::backend::Backend;
 use crate::delivery::group::{
-    ConsumerOptions, Delivery, LocalConsumer, Member, NextOffset, Receipt,
+    ConsumerOptions, Delivery, Failure, LocalConsumer, Member, NextOffset, Origin, Receipt,
 };
 use crate::engine::Engine;
 use crate::files::lock::has_other_consumer;
@@ -128,7 +128,9 @@ impl ClientMembers {
             }
             members.extract_if(|_, one| one.session == session).collect()
         };
-        gone.iter().for_each(|(_, one)| one.member.close());
+        // No poll of the process may get the messages of its other consumers.
+        gone.iter().for_each(|(_, one)| one.member.stop_polls());
+        gone.iter().for_each(|(_, one)| one.member.close_as_dead());
     }
 
     /// Ends all polls, because the leader resigns. From now on, no process is taken for gone when
@@ -163,7 +165,8 @@ impl ClientMembers {
         }
         // It may not have heard of an earlier attempt.
         self.leave((id, epoch))?;
-        let member = Arc::new(self.engine.add_member(&group, options, process, is_listener)?);
+        let origin = Origin { process, session: Some(session), is_listener };
+        let member = Arc::new(self.engine.add_member(&group, options, origin)?);
         let joined = (member.claim(claims), member.skip_to(next));
         let mut members = self.members.lock();
         let is_late = members.get(&id).is_some_and(|known| known.epoch > epoch);
@@ -225,11 +228,12 @@ impl ClientMembers {
     }
 
     /// Like [`ClientMembers::acknowledge`], for messages that failed, each with its error.
+    /// `failure` is `None` for the result of a listener.
     pub(crate) fn retry(
         &self,
         member: MemberEpoch,
         failed: Vec<(Receipt, Option<String>)>,
-        is_listener: bool,
+        failure: Option<Failure>,
     ) -> Result<Option<bool>> {
         let Some(member) = self.find(member) else { return Ok(None) };
         let mut deliveries = Vec::new();
@@ -240,9 +244,9 @@ impl ClientMembers {
             delivery.note_error(error.as_deref().unwrap_or_default());
             deliveries.push(delivery);
         }
-        let retried = match &*deliveries {
-            [one] if !is_listener => member.retry_later(one),
-            all => member.retry_all_later(all).map(|()| true),
+        let retried = match (&*deliveries, failure) {
+            ([one], Some(failure)) => member.fail(one, failure),
+            (all, _) => member.retry_all_later(all).map(|()| true),
         };
         self.engine.commit_log();
         retried.map(Some)
@@ -271,6 +275,12 @@ impl ClientMembers {
         offset: QueueOffset,
     ) -> Result<Option<bool>> {
         Ok(self.find(member).map(|member| member.seek(topic, queue_id, offset)))
+    }
+
+    /// Ends the polls of a consumer that wait, or else its next one.
+    pub(crate) fn interrupt(&self, member: MemberEpoch) -> Result<()> {
+        self.find(member).inspect(|member| member.interrupt());
+        Ok(())
     }
 
     /// Ends the polls of a consumer that can still acknowledge its messages.

@@ -1,9 +1,12 @@
 //! The arguments and results of calls, in frames.
 
+use std::time::Duration;
+
+use super::milliseconds;
 use super::wire::{Fields, Frame, Wire, choices, structs};
 use crate::backend::Positions;
 use crate::delivery::filter::Filter;
-use crate::delivery::group::{ConsumerOptions, GroupProgress, Receipt};
+use crate::delivery::group::{ConsumerOptions, Failure, GroupProgress, Receipt};
 use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::Result;
@@ -20,7 +23,7 @@ structs! {
     CountedCheck { message, half, times }
     GroupProgress { topic, queue_id, committed, min_offset, max_offset }
     Positions { end, durable, dispatched }
-    Receipt { topic, queue_id, offset, queue_index, epoch, tries, physical_offset }
+    Receipt { topic, queue_id, offset, queue_index, epoch, tries, was_delivered, physical_offset }
     RemovedFiles { files, bytes }
     StoreStats {
         messages, bytes, refused, syncs, append_latency_counts, append_latency_max_ms,
@@ -32,6 +35,21 @@ structs! {
 choices! {
     JobState { Unknown, Scheduled, Ready, Running, Finished, Dead, Cancelled }
     TransactionAnswer { Commit, Rollback, Unknown }
+}
+
+impl Wire<'_> for Failure {
+    fn put(&self, frame: &mut Frame) {
+        let delay = if let Self::RetryAfter(delay) = self { Some(*delay) } else { None };
+        frame.put(&(*self == Self::GiveUp, delay.map(milliseconds)));
+    }
+
+    fn take(fields: &mut Fields<'_>) -> Result<Self> {
+        Ok(match fields.take::<(bool, Option<u64>)>()? {
+            (true, _) => Self::GiveUp,
+            (false, Some(ms)) => Self::RetryAfter(Duration::from_millis(ms)),
+            (false, None) => Self::Retry,
+        })
+    }
 }
 
 impl Wire<'_> for ConsumerOptions {

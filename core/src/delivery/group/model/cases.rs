@@ -55,9 +55,10 @@ fn a_message_that_is_sent_back_hides_no_later_one() {
 fn a_group_can_begin_inside_an_inner_batch() {
     let mut position = Position::new(7);
     let thread = std::thread::current().id();
-    let holder = Holder { member: 0, thread, due: None, is_listener: false, in_flight: None };
+    let holder =
+        Holder { member: 0, thread, due: None, is_listener: false, in_flight: None, lease: None };
     let read = Read { epoch: 0, range: 7..10, found: vec![(5..10, true)] };
-    assert_eq!(position.take(&read, holder, 0, &[0, 1]), [Some(0)]);
+    assert!(position.take(&read, &holder, 0, &[0, 1])[0].is_some());
     assert!(position.finish(0, 5, 0));
     assert_eq!(position.committed(), 10);
 }

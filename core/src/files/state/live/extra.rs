@@ -18,15 +18,35 @@ const LARGE_RING: u64 = 1;
 const LARGE_RING_WORDS: [u64; 4] =
     [RING_WORDS << 3, RING_WORDS << 6, RING_WORDS << 9, RING_WORDS << 12];
 
-/// The kind of a block with failed attempts. It has two lists of pairs: a message and its count. A
+/// The kinds of blocks with counts. Such a block has two lists of pairs: a number and its count. A
 /// change fills the list that is not in use and then switches to it, so that a kill cannot leave
-/// half of a change. If a position has several such blocks, the last one counts.
-const ATTEMPTS: u64 = 2;
+/// half of a change. If a position has several blocks of one kind, the last one counts.
+///
+/// [`Ahead`](crate::files::state::consumer_offsets::Ahead) describes the pairs.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Counts {
+    Attempts = 2,
+    Crashes = 3,
+    Recent = 4,
+}
+
+impl Counts {
+    pub(in crate::files::state) const ALL: [Self; 3] =
+        [Self::Attempts, Self::Crashes, Self::Recent];
+
+    fn index(self) -> usize {
+        self as usize - Self::Attempts as usize
+    }
+}
+
 /// The number of pairs in use, times 2, plus the number of their list.
 const IN_USE_AT: usize = CONTENT_AT;
 const LISTS_AT: usize = IN_USE_AT + 1;
 /// A block has room for at least so many pairs in each list.
 const MIN_PAIRS: usize = 4;
+
+/// The kind of a block with one word: the queue offset after the last delivered message.
+const DELIVERED: u64 = 5;
 
 /// Extra blocks end before this word, so that they leave room for the positions of other groups.
 const MAX_END: usize = MAX_BYTES / 8 / 2;
@@ -35,18 +55,27 @@ const MAX_END: usize = MAX_BYTES / 8 / 2;
 #[derive(Debug, Default)]
 pub(super) struct Extras {
     rings: Vec<Block>,
-    attempts: Option<Block>,
+    counts: [Option<Block>; Counts::ALL.len()],
+    delivered: Option<Block>,
 }
 
 impl Extras {
     pub(super) fn new(blocks: impl Iterator<Item = Block>) -> Self {
-        let (rings, mut others): (Vec<_>, _) =
-            blocks.partition(|block| block.get(KIND_AT) == LARGE_RING);
-        Self { rings, attempts: others.pop() }
+        let mut extras = Self::default();
+        for block in blocks {
+            let kind = block.get(KIND_AT);
+            match Counts::ALL.into_iter().find(|counts| *counts as u64 == kind) {
+                Some(counts) => extras.counts[counts.index()] = Some(block),
+                None if kind == DELIVERED => extras.delivered = Some(block),
+                None => extras.rings.push(block),
+            }
+        }
+        extras
     }
 
     pub(super) fn clear(&self) {
-        self.attempts.iter().for_each(|block| block.set(IN_USE_AT, 0));
+        self.counts.iter().flatten().for_each(|block| block.set(IN_USE_AT, 0));
+        self.delivered.iter().for_each(|block| block.set(CONTENT_AT, 0));
         for ring in &self.rings {
             // Most words are zero. Storing them would make the system write their pages.
             let used = (CONTENT_AT..ring.get(0) as usize).filter(|at| ring.get(*at) != 0);
@@ -72,20 +101,29 @@ impl LivePosition {
         }
     }
 
-    /// Replaces the failed attempts of all messages. If there is no room for more, keeps the first
-    /// ones.
-    pub(crate) fn store_attempts(&mut self, attempts: &[(u64, i32)]) {
-        let room = self.extras.attempts.as_ref().map(|block| pairs_in(block.get(0)));
-        if room.is_none_or(|room| room < attempts.len()) {
-            let pairs = attempts.len().next_power_of_two().max(MIN_PAIRS);
-            let fill = |block: &Block| switch_to(block, pairs, attempts);
-            if let Some(block) = self.add_extra(ATTEMPTS, LISTS_AT + 4 * pairs, fill) {
-                self.extras.attempts = Some(block);
+    /// Replaces all counts of a kind. If there is no room for more, keeps the first ones.
+    pub(crate) fn store_counts(&mut self, kind: Counts, counts: &[(u64, i32)]) {
+        let room = self.extras.counts[kind.index()].as_ref().map(|block| pairs_in(block.get(0)));
+        if room.is_none_or(|room| room < counts.len()) {
+            let pairs = counts.len().next_power_of_two().max(MIN_PAIRS);
+            let fill = |block: &Block| switch_to(block, pairs, counts);
+            if let Some(block) = self.add_extra(kind as u64, LISTS_AT + 4 * pairs, fill) {
+                self.extras.counts[kind.index()] = Some(block);
                 return;
             }
         }
-        if let Some((block, pairs)) = self.extras.attempts.as_ref().zip(room) {
-            switch_to(block, pairs, attempts);
+        if let Some((block, pairs)) = self.extras.counts[kind.index()].as_ref().zip(room) {
+            switch_to(block, pairs, counts);
+        }
+    }
+
+    /// Stores the queue offset after the last message that the group has delivered.
+    #[inline]
+    pub(crate) fn store_delivered(&mut self, end: u64) {
+        let fill = |block: &Block| block.set(CONTENT_AT, end);
+        match &self.extras.delivered {
+            Some(block) => fill(block),
+            None => self.extras.delivered = self.add_extra(DELIVERED, CONTENT_AT + 1, fill),
         }
     }
 
@@ -105,29 +143,38 @@ impl LivePosition {
     }
 }
 
-/// How many pairs fit into each list of a block of attempts with this length.
+/// How many pairs fit into each list of a block of counts with this length.
 fn pairs_in(length: u64) -> usize {
     (length.min(MAX_END as u64) as usize).saturating_sub(LISTS_AT) / 4
 }
 
-/// Stores attempts in the list that is not in use, and then uses it.
-fn switch_to(block: &Block, pairs: usize, attempts: &[(u64, i32)]) {
+/// Stores counts in the list that is not in use, and then uses it.
+fn switch_to(block: &Block, pairs: usize, counts: &[(u64, i32)]) {
     let list = !block.get(IN_USE_AT) & 1;
     let start = LISTS_AT + list as usize * 2 * pairs;
-    for (index, (message, count)) in attempts.iter().take(pairs).enumerate() {
-        block.set(start + 2 * index, *message);
+    for (index, (number, count)) in counts.iter().take(pairs).enumerate() {
+        block.set(start + 2 * index, *number);
         block.set(start + 2 * index + 1, count.cast_unsigned().into());
     }
-    block.set(IN_USE_AT, attempts.len().min(pairs) as u64 * 2 + list);
+    block.set(IN_USE_AT, counts.len().min(pairs) as u64 * 2 + list);
 }
 
-/// The failed attempts in an extra block. `None` for other kinds.
-pub(super) fn attempts_at(word: impl Fn(usize) -> u64, place: usize) -> Option<Vec<(u64, i32)>> {
+/// The counts in an extra block. `None` for other kinds.
+pub(super) fn counts_at(
+    word: impl Fn(usize) -> u64,
+    place: usize,
+    kind: Counts,
+) -> Option<Vec<(u64, i32)>> {
     let (pairs, in_use) = (pairs_in(word(place)), word(place + IN_USE_AT));
     let start = place + LISTS_AT + (in_use & 1) as usize * 2 * pairs;
     let places = (start..).step_by(2).take((in_use / 2).min(pairs as u64) as usize);
     let pair = |at| Some((word(at), i32::try_from(word(at + 1)).ok().filter(|count| *count > 0)?));
-    (word(place + KIND_AT) == ATTEMPTS).then(|| places.filter_map(pair).collect())
+    (word(place + KIND_AT) == kind as u64).then(|| places.filter_map(pair).collect())
+}
+
+/// The queue offset after the last delivered message. `None` for other kinds of extra blocks.
+pub(super) fn delivered_at(word: impl Fn(usize) -> u64, place: usize) -> Option<u64> {
+    (word(place + KIND_AT) == DELIVERED).then(|| word(place + CONTENT_AT))
 }
 
 /// Where the ring of an extra block begins, and its number of words. `None` for other kinds.
@@ -203,14 +250,14 @@ mod tests {
         let path = directory.path().join("offsets.json");
         let live = start(&path);
         live.position("t@g", 0).unwrap().store(0);
-        assert_eq!(left(&path)[0].attempts, None);
+        assert_eq!(left(&path)[0].counts[0], None);
         for length in [1, 4, 3, 5, 0, 5000, 2] {
             let attempts: Vec<_> = (1..=length).map(|at| (at as u64 * 3, at + length)).collect();
-            live.position("t@g", 0).unwrap().store_attempts(&attempts);
-            assert_eq!(left(&path)[0].attempts, Some(attempts));
+            live.position("t@g", 0).unwrap().store_counts(Counts::Attempts, &attempts);
+            assert_eq!(left(&path)[0].counts[0], Some(attempts));
         }
         live.position("t@g", 0).unwrap().set(0);
-        assert_eq!(left(&path)[0].attempts, Some(Vec::new()));
+        assert_eq!(left(&path)[0].counts[0], Some(Vec::new()));
     }
 
     /// Version 0.0.3 steps from block to block by their lengths, and reads only positions and done

@@ -1,0 +1,130 @@
+//! Shows and changes the position of a group in a queue, whether or not the group has members.
+
+use std::ops::Range;
+
+use super::groups::Groups;
+use super::position::{MessageState, Position};
+use super::state::GroupState;
+use crate::types::offset::QueueOffset;
+
+/// The position of a group in one queue. No member takes or ends a message while this exists.
+#[derive(Debug)]
+pub(crate) struct QueueAccess<'g> {
+    groups: &'g Groups,
+    /// The group, the topic and the queue id.
+    name: (&'g str, &'g str, i32),
+    /// The state of the group and the index of the queue in it, if members have the queue.
+    active: Option<(&'g mut GroupState, usize)>,
+    /// Otherwise the position as it was saved.
+    saved: Position,
+    has_changed: bool,
+}
+
+impl QueueAccess<'_> {
+    fn position(&self) -> &Position {
+        let active = self.active.as_ref().and_then(|(state, place)| state.position(*place));
+        active.unwrap_or(&self.saved)
+    }
+
+    /// The queue offset of the first message that is not done. 0 if the group has no offset.
+    pub(crate) fn next(&self) -> u64 {
+        self.position().committed()
+    }
+
+    /// The state of the message that begins at a queue offset.
+    pub(crate) fn state(&self, offset: u64) -> MessageState {
+        self.position().state(offset)
+    }
+
+    /// The messages after [`Self::next`] that are done, sorted.
+    pub(crate) fn done(&self) -> Vec<Range<u64>> {
+        self.position().done().into_iter().map(|(start, end)| start..end).collect()
+    }
+
+    /// The unacknowledged messages, sorted.
+    pub(crate) fn running(&self) -> Vec<Range<u64>> {
+        self.position().running().collect()
+    }
+
+    /// Whether the group may have delivered a ready message before.
+    pub(crate) fn was_delivered(&self, offset: u64) -> bool {
+        self.position().history().was_delivered(offset)
+    }
+
+    /// Marks the ready messages in a range as done. This survives the process at once.
+    pub(crate) fn finish(&mut self, offsets: Range<u64>) {
+        if let Some((state, place)) = &mut self.active {
+            state.change(*place, |position| position.skip(offsets));
+        } else {
+            if !self.has_changed {
+                let (live, (group, topic, queue_id)) = (self.groups.live.as_ref(), self.name);
+                self.saved.attach(live.and_then(|live| live.position(group, topic, queue_id)));
+            }
+            self.saved.skip(offsets);
+        }
+        self.has_changed = true;
+    }
+}
+
+impl Groups {
+    /// Calls `work` under the locks of the groups. It can append plain records, but must use
+    /// neither the job table nor the groups.
+    pub(crate) fn with_queue<T>(
+        &self,
+        group: &str,
+        topic: &str,
+        queue_id: i32,
+        work: impl FnOnce(&mut QueueAccess<'_>) -> T,
+    ) -> T {
+        let all = self.active.lock();
+        let mut state = all.get(group).map(|group| group.state.lock());
+        let place = state.as_ref().and_then(|state| state.place(&(topic.to_owned(), queue_id)));
+        let next = self.offsets.get(group, topic, queue_id).filter(|_| place.is_none());
+        let resume = |next: QueueOffset| {
+            Position::resume(next.get(), &self.offsets.ahead(group, topic, queue_id), None)
+        };
+        let mut access = QueueAccess {
+            groups: self,
+            name: (group, topic, queue_id),
+            active: state.as_deref_mut().zip(place),
+            saved: next.map(resume).unwrap_or_default(),
+            has_changed: false,
+        };
+        let outcome = work(&mut access);
+        let QueueAccess { saved, has_changed, .. } = access;
+        if has_changed && place.is_none() {
+            let next = QueueOffset::new(saved.committed());
+            self.offsets.keep(group, topic, queue_id, next, saved.ahead());
+        }
+        drop(state);
+        drop(all);
+        if has_changed {
+            self.changed();
+        }
+        outcome
+    }
+
+    /// The groups that have begun with a topic, or have an offset in it. Sorted.
+    pub(crate) fn consumers_of(&self, topic: &str) -> Vec<String> {
+        let mut groups = self.offsets.groups();
+        groups
+            .retain(|group| self.offsets.has_begun(group, topic) || self.offsets.has(group, topic));
+        groups
+    }
+
+    /// Moves all groups past the dispatched messages of a topic. Groups whose members do not
+    /// consume the topic forget it.
+    pub(crate) fn forget_topic(&self, topic: &str) {
+        for group in self.consumers_of(topic) {
+            for (queue_id, range) in self.queues.ranges_of(topic) {
+                self.with_queue(&group, topic, queue_id, |queue| queue.finish(0..range.end.get()));
+            }
+            let all = self.active.lock();
+            if all.get(&group).is_none_or(|group| !group.state.lock().has_begun(topic)) {
+                self.offsets.remove_topic(&group, topic);
+                self.live.iter().for_each(|live| live.forget_topic(&group, topic));
+            }
+        }
+        self.changed();
+    }
+}

@@ -1,0 +1,1 @@
+//! Counts the jobs of a group.

@@ -1,0 +1,76 @@
+//! How often a message is tried, and when.
+
+use std::hash::{BuildHasher, RandomState};
+use std::time::Duration;
+
+use super::options::{ConsumeOrder, ConsumerOptions};
+use crate::options::StoreOptions;
+use crate::runtime::error::Result;
+
+/// How often RocketMQ tries a message again if the consumer sets no limit.
+pub(super) const DEFAULT_TRIES: i32 = 16;
+/// The delay level of the first retry. Each further one takes the next level.
+pub(super) const FIRST_LEVEL: i32 = 3;
+
+/// What a worker wants for a message that has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Failure {
+    /// A retry after the delay of the backoff.
+    Retry,
+    RetryAfter(Duration),
+    GiveUp,
+}
+
+/// What becomes of a message that has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// A retry after this delay. `None` for the delay of RocketMQ.
+    Retry(Option<Duration>),
+    DeadLetter,
+}
+
+#[derive(Debug)]
+pub(super) struct Backoff {
+    /// How often a message can fail before it is given up.
+    most: i32,
+    delays: Vec<Duration>,
+    jitter_per_cent: u32,
+}
+
+impl Backoff {
+    pub(super) fn new(options: &ConsumerOptions, store: &StoreOptions) -> Result<Self> {
+        let most = match (options.max_reconsume_times, options.order) {
+            (-1, ConsumeOrder::Orderly) => i32::MAX,
+            (-1, ConsumeOrder::Concurrent) => DEFAULT_TRIES,
+            (limit, _) => limit,
+        };
+        let mut delays = options.retry_delays.clone();
+        if delays.is_empty() && options.order == ConsumeOrder::Orderly {
+            delays.push(Duration::from_millis(options.suspend_queue_ms));
+        } else if delays.is_empty() && options.retry_jitter_per_cent > 0 {
+            // A delay level has a fixed length, so these retries wait in the timer.
+            delays = store.delays()?;
+            delays.drain(..(FIRST_LEVEL as usize).min(delays.len()).saturating_sub(1));
+        }
+        Ok(Self { most, delays, jitter_per_cent: options.retry_jitter_per_cent as u32 })
+    }
+
+    /// The outcome for a message that failed now, and `before` times before.
+    pub(super) fn outcome(&self, failure: Failure, before: i32) -> Outcome {
+        match failure {
+            _ if before >= self.most => Outcome::DeadLetter,
+            Failure::GiveUp => Outcome::DeadLetter,
+            Failure::RetryAfter(delay) => Outcome::Retry(Some(delay)),
+            Failure::Retry => {
+                let own = self.delays.get(usize::try_from(before).unwrap_or(0));
+                Outcome::Retry(own.or(self.delays.last()).map(|delay| self.with_jitter(*delay)))
+            }
+        }
+    }
+
+    fn with_jitter(&self, delay: Duration) -> Duration {
+        const WHOLE: u32 = 1_000_000;
+        let random = (RandomState::new().hash_one(()) % u64::from(WHOLE)) as u32;
+        delay + delay * self.jitter_per_cent * random / 100 / WHOLE
+    }
+}

@@ -1,0 +1,1 @@
+//! Finds the dead letters of a group.

@@ -1,0 +1,178 @@
+//! Ends the deliveries of a member that are not acknowledged: they fail, time out, or are given
+//! back.
+
+use std::time::Duration;
+
+use super::backoff::{Failure, Outcome};
+use super::delivery::{Delivery, Leaseholder, Receipt};
+use super::history::TIMED_OUT;
+use super::membership::{Membership, PAUSE_AFTER_ERROR, offset_in};
+use super::options::{ConsumeMode, ConsumeOrder};
+use super::retry::Retry;
+use crate::delivery::filter::Filter;
+use crate::log::commit_log::MessageView;
+use crate::runtime::error::Result;
+
+impl Membership {
+    /// Ends failed attempts of messages of one queue. Returns whether the member had the first.
+    pub(super) fn fail_all(&self, deliveries: &[Delivery], failure: Failure) -> Result<bool> {
+        if self.options.mode == ConsumeMode::Broadcasting {
+            let drop = |one: &Delivery| self.finish(one.queue_index, one.offset, one.epoch);
+            return Ok(deliveries.iter().map(drop).reduce(|first, _| first) == Some(true));
+        }
+        drop(self.lock_as_active());
+        if self.options.order == ConsumeOrder::Orderly {
+            return self.fail_in_order(deliveries, failure);
+        }
+        let send = |one| self.send_back(one, self.backoff.outcome(failure, one.reconsume_times()));
+        let sent: Vec<_> = deliveries.iter().map(send).collect();
+        self.wake_others();
+        sent.into_iter().collect::<Result<Vec<_>>>().map(|sent| sent.first() == Some(&true))
+    }
+
+    fn fail_in_order(&self, deliveries: &[Delivery], failure: Failure) -> Result<bool> {
+        let (group, id) = (&self.group, self.id);
+        // The listener may have acknowledged some of these messages itself.
+        let is_held = |one: &&Delivery| {
+            let state = group.state.lock();
+            state.position(one.queue_index).is_some_and(|at| at.holds(id, one.offset, one.epoch))
+        };
+        let held: Vec<_> = deliveries.iter().filter(is_held).collect();
+        let Some(first) = held.first() else { return Ok(false) };
+        let (mut failed, mut pause) = (Vec::new(), None);
+        for delivery in &held {
+            match self.backoff.outcome(failure, delivery.reconsume_times()) {
+                Outcome::DeadLetter => drop(self.send_back(delivery, Outcome::DeadLetter)?),
+                Outcome::Retry(delay) => {
+                    delivery.forget_error();
+                    failed.push(delivery.offset);
+                    pause = pause.or(delay);
+                }
+            }
+        }
+        // The messages after the first failed one must wait, too.
+        let until = pause.map(|pause| self.now() + pause);
+        let mut state = group.state.lock();
+        state.change(first.queue_index, |position| position.fail(id, first.offset, &failed));
+        if let Some(until) = until {
+            state.pause(first.queue_index, until);
+        }
+        self.unlock(state);
+        self.wake_others();
+        Ok(true)
+    }
+
+    /// Appends a message to the retry topic or to the dead-letter topic. Returns false if the
+    /// member does not have it.
+    pub(super) fn send_back(&self, delivery: &Delivery, outcome: Outcome) -> Result<bool> {
+        let (place, offset, epoch) = (delivery.queue_index, delivery.offset, delivery.epoch);
+        let began =
+            self.group.state.lock().change(place, |at| at.begin_return(self.id, offset, epoch));
+        if began != Some(true) {
+            return Ok(false);
+        }
+        let sent = self.append_failed(&delivery.message, outcome, delivery.error().as_deref());
+        self.end_return(place, offset, epoch, sent.is_ok());
+        sent.inspect(|()| delivery.forget_error()).map(|()| true)
+    }
+
+    /// Appends nothing for a job that was cancelled or purged while it ran.
+    fn append_failed(
+        &self,
+        job: &MessageView,
+        outcome: Outcome,
+        error: Option<&str>,
+    ) -> Result<()> {
+        let mut wanted = vec![job];
+        self.writer.jobs()?.take_withdrawn(&mut wanted, |job| job.record())?;
+        let retry = Retry { group: &self.group.name };
+        wanted.into_iter().try_for_each(|job| retry.send_back(&self.writer, job, outcome, error))
+    }
+
+    fn end_return(&self, place: usize, offset: u64, epoch: u32, arrived: bool) {
+        let mut state = self.group.state.lock();
+        state.change(place, |position| position.end_return(offset, epoch, arrived));
+        self.unlock(state);
+    }
+
+    /// Redelivers messages after a pause, because the store could not end them.
+    pub(super) fn postpone<'d>(&self, deliveries: impl Iterator<Item = &'d Delivery>) {
+        let mut state = self.group.state.lock();
+        for one in deliveries {
+            state.change(one.queue_index, |at| at.give_back(self.id, one.offset, one.epoch));
+            state.pause(one.queue_index, self.now() + PAUSE_AFTER_ERROR);
+        }
+        self.unlock(state);
+        self.wake_others();
+    }
+
+    /// Like [`Delivery::give_back`].
+    pub(super) fn release_at(&self, place: usize, offset: u64, epoch: u32) -> bool {
+        let mut state = self.lock_as_active();
+        let was_held = state.change(place, |position| {
+            let is_held = position.holds(self.id, offset, epoch);
+            match self.options.order {
+                ConsumeOrder::Orderly if is_held => position.fail(self.id, offset, &[]),
+                _ => position.give_back(self.id, offset, epoch),
+            }
+            is_held
+        });
+        self.unlock(state);
+        self.wake_others();
+        was_held == Some(true)
+    }
+
+    /// Sends back messages that listeners have held for too long. Returns how long to wait
+    /// for the next ones.
+    pub(super) fn send_back_overdue(&self) -> Result<Option<Duration>> {
+        self.writer.check_readable()?;
+        let looked = self.now();
+        let overdue = self.group.state.lock().begin_returns(looked);
+        let mut failure = None;
+        for message in overdue {
+            let batch = self.read_batch(&message.key, message.offset, 1, &Filter::all());
+            let sent = batch.and_then(|batch| match batch.messages().first() {
+                Some(view) if offset_in(&message.key, view) == message.offset => {
+                    let outcome = self.backoff.outcome(Failure::Retry, view.reconsume_times());
+                    self.append_failed(view, outcome, Some(TIMED_OUT))
+                }
+                // Retention removed it.
+                _ => Ok(()),
+            });
+            self.end_return(message.place, message.offset, message.epoch, sent.is_ok());
+            failure = failure.or(sent.err());
+        }
+        self.wake_others();
+        // Other messages may have become overdue meanwhile.
+        let next = self.group.state.lock().next_due(looked);
+        failure.map_or(Ok(next.map(|next| next.saturating_duration_since(self.now()))), Err)
+    }
+}
+
+impl Leaseholder for Membership {
+    fn extend(&self, message: &Receipt, time: Duration) -> bool {
+        if self.writer.check_readable().is_err() {
+            return false;
+        }
+        let (offset, epoch) = (message.offset, message.epoch);
+        let place = usize::try_from(message.queue_index).unwrap_or(usize::MAX);
+        let due = self.now().checked_add(time);
+        let mut state = self.lock_as_active();
+        let was_held = state.change(place, |position| position.extend(self.id, offset, epoch, due));
+        self.unlock(state);
+        // The new time can be earlier than the one for which these threads wait.
+        self.wake_others();
+        self.timeouts.wakeup();
+        was_held == Some(true)
+    }
+
+    fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
+        self.writer.check_readable()?;
+        self.fail_all(std::slice::from_ref(delivery), failure)
+    }
+
+    fn release(&self, delivery: &Delivery) -> bool {
+        self.writer.check_readable().is_ok()
+            && self.release_at(delivery.queue_index, delivery.offset, delivery.epoch)
+    }
+}

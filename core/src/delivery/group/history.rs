@@ -1,0 +1,150 @@
+//! What a group remembers of the earlier deliveries from one queue.
+//!
+//! A *crash* of a message is the death of the process that has it, or the end of its visibility
+//! timeout. After the death of the store's writer, it is unknown whose consumer has survived. So a
+//! message that was running is an *orphan*: the crash counts when the message is delivered again,
+//! and not if its consumer claims it.
+
+use std::collections::BTreeMap;
+
+/// The bits of an item of [`Ahead::crashes`](crate::files::state::consumer_offsets::Ahead).
+const IS_RUNNING: i32 = 1;
+const IS_TIMEOUT: i32 = 2;
+const COUNT_SHIFT: u32 = 2;
+
+/// The error of a message that has timed out.
+pub(super) const TIMED_OUT: &str = "the job outlasted its visibility timeout";
+
+/// Why a message is delivered again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// Its consumer gave it back, failed in order, closed, or does not count crashes.
+    Release,
+    Timeout,
+    Death,
+}
+
+/// The crashes of one message.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Crashes {
+    pub(super) count: u16,
+    /// Whether the last one was a timeout.
+    pub(super) is_timeout: bool,
+}
+
+impl Crashes {
+    fn plus_one(self, is_timeout: bool) -> Self {
+        Self { count: self.count.saturating_add(1), is_timeout }
+    }
+
+    /// The error of the dead letter.
+    pub(super) fn reason(self) -> String {
+        let last = match self.is_timeout {
+            true => TIMED_OUT,
+            false => "the worker died while it ran the job",
+        };
+        format!("{last}; max_crashes was reached after {} crashes and timeouts", self.count)
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Mark {
+    crashes: Crashes,
+    is_orphan: bool,
+}
+
+impl Mark {
+    /// The crashes, if the message is delivered again.
+    fn settled(self) -> Crashes {
+        if self.is_orphan { self.crashes.plus_one(false) } else { self.crashes }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct History {
+    /// The messages that were delivered before and are not done, by their first queue offset.
+    marks: BTreeMap<u64, Mark>,
+    /// Earlier members may have got each message before this queue offset.
+    resumed: u64,
+    /// The queue offset after the last message that was delivered.
+    pub(super) delivered: u64,
+}
+
+impl History {
+    /// `saved` has the messages that are not done, as [`Self::to_save`] returns them.
+    pub(super) fn resume(delivered: u64, saved: impl Iterator<Item = (u64, i32)>) -> Self {
+        let mark = |(offset, word): (u64, i32)| {
+            let count = u16::try_from(word >> COUNT_SHIFT).unwrap_or(0);
+            let crashes = Crashes { count, is_timeout: word & IS_TIMEOUT != 0 };
+            (offset, Mark { crashes, is_orphan: word & IS_RUNNING != 0 })
+        };
+        Self { marks: saved.map(mark).collect(), resumed: delivered, delivered }
+    }
+
+    /// The messages with crashes, and those that are `running` in consumers which count crashes.
+    pub(super) fn to_save(&self, running: impl Iterator<Item = u64>) -> Vec<(u64, i32)> {
+        let word = |Mark { crashes, is_orphan }| {
+            i32::from(crashes.count) << COUNT_SHIFT
+                | (i32::from(crashes.is_timeout) * IS_TIMEOUT)
+                | (i32::from(is_orphan) * IS_RUNNING)
+        };
+        let marks = self.marks.iter().map(|(offset, mark)| (*offset, word(*mark)));
+        let mut saved: Vec<_> = marks.filter(|(_, word)| *word != 0).collect();
+        let known = saved.len();
+        for offset in running {
+            match saved[..known].binary_search_by_key(&offset, |(offset, _)| *offset) {
+                Ok(index) => saved[index].1 |= IS_RUNNING,
+                Err(_) => saved.push((offset, IS_RUNNING)),
+            }
+        }
+        saved
+    }
+
+    pub(super) fn has_marks(&self) -> bool {
+        !self.marks.is_empty()
+    }
+
+    pub(super) fn was_delivered(&self, offset: u64) -> bool {
+        offset < self.resumed || self.marks.contains_key(&offset)
+    }
+
+    /// Notes that a message is delivered. Returns its crashes, or `None` for a first delivery.
+    #[inline]
+    pub(super) fn deliver(&mut self, offset: u64) -> Option<Crashes> {
+        let Some(mark) = self.marks.get_mut(&offset) else {
+            return (offset < self.resumed).then(Crashes::default);
+        };
+        *mark = Mark { crashes: mark.settled(), is_orphan: false };
+        Some(mark.crashes)
+    }
+
+    /// Notes that the consumer of a message is alive. Returns the crashes of the message.
+    pub(super) fn claim(&mut self, offset: u64) -> Crashes {
+        let mark = self.marks.entry(offset).or_default();
+        mark.is_orphan = false;
+        mark.crashes
+    }
+
+    /// Notes that a message will be delivered again.
+    pub(super) fn take_back(&mut self, offset: u64, cause: Cause) {
+        let mark = self.marks.entry(offset).or_default();
+        match cause {
+            Cause::Release => {}
+            Cause::Timeout => mark.crashes = mark.crashes.plus_one(true),
+            Cause::Death => mark.is_orphan = true,
+        }
+    }
+
+    /// The messages from a queue offset on that were delivered before, with their crashes.
+    pub(super) fn crashes_from(&self, offset: u64) -> impl Iterator<Item = (u64, Crashes)> {
+        self.marks.range(offset..).map(|(offset, mark)| (*offset, mark.settled()))
+    }
+
+    /// Forgets messages that are done.
+    #[inline]
+    pub(super) fn forget(&mut self, offsets: std::ops::Range<u64>) {
+        if self.has_marks() {
+            self.marks.extract_if(offsets, |_, _| true).for_each(drop);
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! Gives members their turns at their queues. One thread at a time reads a queue, without the lock
+//! of the group.
+
+use std::cmp::Reverse;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::{GroupState, Level, Member, QueueKey, Step};
+use crate::delivery::filter::Filter;
+use crate::delivery::group::isolation::{ASK_AGAIN, Lease};
+use crate::delivery::group::options::ConsumeOrder;
+use crate::delivery::group::position::{InterestId, MemberId, Position, Read, Taken};
+use crate::runtime::error::Error;
+
+/// A part of a queue that a member reads now.
+#[derive(Debug)]
+pub(in crate::delivery::group) struct Turn {
+    /// The index of the queue in [`GroupState::queues`].
+    pub(in crate::delivery::group) place: usize,
+    pub(in crate::delivery::group) key: Arc<QueueKey>,
+    pub(in crate::delivery::group) filter: Filter,
+    interest: InterestId,
+    pub(in crate::delivery::group) epoch: u32,
+    pub(in crate::delivery::group) free: Range<u64>,
+    /// How many messages the member may take.
+    pub(in crate::delivery::group) room: usize,
+    /// With a lease, the member must take no message after `free`, because it can be a suspect.
+    pub(in crate::delivery::group) lease: Option<Arc<Lease>>,
+}
+
+/// The result of [`GroupState::next_turn`].
+#[derive(Debug)]
+pub(in crate::delivery::group) enum Next {
+    Turn(Turn),
+    /// Another thread is reading the queue.
+    Busy,
+    Nothing,
+}
+
+impl Member {
+    /// Cuts a turn so that a suspect is read alone. Returns false if the member must wait.
+    fn isolate(&mut self, turn: &mut Turn, position: &Position, now: Instant) -> bool {
+        let Some(limit) = &self.wants.crash_limit else { return true };
+        let crashes = position.history().crashes_from(turn.free.start);
+        let mut crashes = crashes.take_while(|(offset, _)| *offset < turn.free.end);
+        let suspect = crashes.find(|(_, crashes)| limit.is_suspect(*crashes)).map(|found| found.0);
+        let is_suspect = suspect == Some(turn.free.start);
+        match suspect {
+            Some(_) if is_suspect => turn.room = 1,
+            Some(later) => turn.free.end = later,
+            None => {}
+        }
+        turn.lease = limit.process.admit(is_suspect, self.due(now), now);
+        if turn.lease.is_none() {
+            self.asks_again = Some(now + ASK_AGAIN);
+        }
+        turn.lease.is_some()
+    }
+}
+
+impl GroupState {
+    /// One round through the queues of a member, as steps for [`GroupState::next_turn`]. Each
+    /// thread of the member makes its own rounds. Otherwise it could miss a queue in which another
+    /// thread left messages.
+    pub(in crate::delivery::group) fn round(
+        &mut self,
+        member: MemberId,
+        now: Instant,
+    ) -> Vec<Step> {
+        if self.members.get(&member).is_some_and(Member::is_full) || self.room() == 0 {
+            // It may have messages in hand that came from queues of other members.
+            for queue in &mut self.queues {
+                self.generation += u64::from(queue.position.expire(now));
+            }
+        }
+        let levels = self.members.get(&member).into_iter().flat_map(|member| &member.levels);
+        let steps = |(priority, level): (&Reverse<i32>, &Level)| {
+            let (priority, turn) = (*priority, level.turn);
+            (turn..turn + level.places.len()).map(move |number| (priority, number))
+        };
+        levels.flat_map(steps).collect()
+    }
+
+    /// Gives a member the turn at one of its queues.
+    pub(in crate::delivery::group) fn next_turn(
+        &mut self,
+        member: MemberId,
+        step: Step,
+        now: Instant,
+    ) -> Next {
+        if self.former.iter().any(|former| former.until <= now) {
+            self.former.retain(|former| former.until > now);
+            self.assign();
+        }
+        let Some(state) = self.members.get_mut(&member) else { return Next::Nothing };
+        let Some(level) = state.levels.get_mut(&step.0) else { return Next::Nothing };
+        let number = step.1 % level.places.len().max(1);
+        let Some(place) = level.places.get(number).copied() else { return Next::Nothing };
+        level.turn = number + 1;
+        self.turn_at(member, place, now)
+    }
+
+    pub(in crate::delivery::group) fn turn_at(
+        &mut self,
+        member: MemberId,
+        place: usize,
+        now: Instant,
+    ) -> Next {
+        let Some(allowed) = self.allowed(now) else { return Next::Busy };
+        let (Some(state), Some(queue)) =
+            (self.members.get_mut(&member), self.queues.get_mut(place))
+        else {
+            return Next::Nothing;
+        };
+        let (Some(filter), Some(interest)) =
+            (state.wants.topics.get(&queue.key.0), state.interests.get(&queue.key.0))
+        else {
+            return Next::Nothing;
+        };
+        if queue.is_being_read {
+            return Next::Busy;
+        }
+        queue.position.expire(now);
+        let mut room = queue.position.room(member, state.wants.max_in_hand);
+        if room == 0 || state.is_full() && !state.wants.is_listener {
+            state.full_since.get_or_insert(now);
+        }
+        if let Some(limits) = &mut state.limits {
+            if limits.is_reading {
+                return Next::Busy;
+            }
+            room = room.min(limits.room()).min(limits.allowed(now));
+        }
+        room = room.min(allowed);
+        let waits = state.wants.order == ConsumeOrder::Orderly && queue.position.is_in_hand();
+        if room == 0 || waits || queue.paused_until.is_some_and(|until| until > now) {
+            return Next::Nothing;
+        }
+        let Some(free) = queue.position.free(*interest) else { return Next::Nothing };
+        let mut turn = Turn {
+            place,
+            key: Arc::clone(&queue.key),
+            filter: filter.clone(),
+            interest: *interest,
+            epoch: queue.position.epoch(),
+            free,
+            room,
+            lease: None,
+        };
+        if !state.isolate(&mut turn, &queue.position, now) {
+            return Next::Nothing;
+        }
+        queue.is_being_read = true;
+        if let Some(limits) = &mut state.limits {
+            limits.is_reading = true;
+        }
+        Next::Turn(turn)
+    }
+
+    /// Ends a turn. Returns `None` for each message that the member does not get. The caller must
+    /// wake the threads that wait for this read.
+    pub(in crate::delivery::group) fn end_turn(
+        &mut self,
+        member: MemberId,
+        turn: &Turn,
+        read: &Read,
+        now: Instant,
+    ) -> Vec<Option<Taken>> {
+        let Some(queue) = self.queues.get_mut(turn.place) else { return Vec::new() };
+        queue.is_being_read = false;
+        queue.error = None;
+        let Some(state) = self.members.get_mut(&member) else {
+            return vec![None; read.found.len()];
+        };
+        let holder = state.holder(member, turn.lease.clone(), now);
+        let taken = queue.position.take(read, &holder, turn.interest, &queue.interests);
+        let count = taken.iter().flatten().count();
+        self.limits.took(count, now);
+        if let Some(limits) = &mut state.limits {
+            limits.is_reading = false;
+            limits.took(count, now);
+        }
+        queue.position.save();
+        queue.has_moved = true;
+        // Other members may want the messages that this one left.
+        self.generation += u64::from(queue.interests.len() > 1 && !read.range.is_empty());
+        self.note_move();
+        taken
+    }
+
+    /// Ends a turn in which the queue could not be read. It is tried again after a pause.
+    pub(in crate::delivery::group) fn fail_turn(
+        &mut self,
+        member: MemberId,
+        turn: &Turn,
+        error: Error,
+        until: Instant,
+    ) {
+        let member = self.members.get_mut(&member);
+        if let Some(limits) = member.and_then(|member| member.limits.as_mut()) {
+            limits.is_reading = false;
+        }
+        if let Some(queue) = self.queues.get_mut(turn.place) {
+            queue.is_being_read = false;
+            queue.error = Some(error);
+            queue.paused_until = Some(until);
+        }
+    }
+}
