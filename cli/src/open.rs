@@ -50,7 +50,8 @@ pub(crate) fn alone(path: &Path, options: &StoreOptions) -> Result<Store, Failur
     let mut options = Store::options_in_effect(path, options)?;
     options.retention_enable = false;
     (options.create_if_missing, options.shared) = (false, false);
-    store(path, &options)
+    let path = path.to_owned();
+    unless_interrupted(move || Store::open_as_given(path, &options))
 }
 
 /// Options with which a store neither delivers delayed messages nor deletes old files.

@@ -91,7 +91,9 @@ pub use log::flush::{Completion, CompletionSink};
 pub use log::writer::{ANY_QUEUE, AppendFuture, Pending};
 #[doc(hidden)]
 pub use opening::Condition;
-pub use options::{AppendLockKind, DamagePolicy, FlushMode, Preset, Role, StoreOptions};
+pub use options::{
+    AppendLockKind, DamagePolicy, FlushMode, Preset, RetentionRule, Role, StoreOptions,
+};
 #[doc(hidden)]
 pub use options::{OptionInfo, PropertiesFile, parse_duration};
 pub use readable::{ReadableStore, StoreReader};

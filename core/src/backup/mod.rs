@@ -31,7 +31,7 @@ use crate::log::checkpoint::{
 };
 use crate::log::commit_log::{open_listed, paths_of};
 use crate::opening::Environment;
-use crate::options::{DamagePolicy, FlushMode, StoreOptions};
+use crate::options::{DamagePolicy, FlushMode, Preset, StoreOptions};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::paths;
 use crate::store::Store;
@@ -178,7 +178,7 @@ pub(crate) fn copy_store(
         destination.unlock();
     }
     let min_offset = copy
-        .finish(end, log.min_offset(), &options_of_copy(options, has_queues), environment)
+        .finish(end, log.min_offset(), &options_of_copy(store, options, has_queues), environment)
         .map_err(|error| name_damage(error, store, &target.directory))?;
     destination.install(&target)?;
     let (end_offset, duration) = (PhysicalOffset::new(end), started.elapsed());
@@ -198,7 +198,10 @@ fn name_damage(error: Error, store: &Path, copy: &Path) -> Error {
 }
 
 /// The options with which the backup opens a copy. They ensure that nothing is appended to it.
-fn options_of_copy(options: &StoreOptions, has_queues: bool) -> StoreOptions {
+fn options_of_copy(store: &Path, options: &StoreOptions, has_queues: bool) -> StoreOptions {
+    // New files of queues and index get the sizes of the store's preset.
+    let of_preset = Store::options_in_effect(store, options).ok();
+    let options = of_preset.as_ref().filter(|it| it.preset != Preset::None).unwrap_or(options);
     StoreOptions {
         create_if_missing: false,
         shared: false,
@@ -251,7 +254,7 @@ impl<'a> Copy<'a> {
         environment: &Environment,
     ) -> Result<PhysicalOffset> {
         self.note(end)?;
-        let copy = Store::open_in(self.path, options, environment)?;
+        let copy = Store::open_as_given_in(self.path, options, environment)?;
         let (begins, ends) = (copy.min_offset(), copy.max_offset().get());
         // Removes the units that point to removed log files.
         let removed = copy.remove_before(PhysicalOffset::new(min.min(ends)));

@@ -4,16 +4,17 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use self::broker_conf::Origin;
+pub use self::modes::{AppendLockKind, DamagePolicy, FlushMode, RetentionRule, Role};
 pub use self::preset::Preset;
 pub use self::properties_file::PropertiesFile;
 pub(crate) use self::properties_file::decode as decode_text;
 use self::settings::Named;
 pub(crate) use self::settings::Settings;
+pub(crate) use self::spelling::nearest_name;
 pub(crate) use self::values::delete_hours;
 pub use self::values::parse_duration;
 use self::values::{self as value, Parsed};
@@ -28,86 +29,15 @@ use crate::types::status::Status;
 
 mod broker_conf;
 pub(crate) mod delay_levels;
+mod modes;
 mod preset;
 mod properties_file;
 mod settings;
+mod spelling;
 pub(crate) mod values;
 
 /// File sizes are multiples of this.
 pub(crate) const SEGMENT_SIZE_UNIT_BYTES: u64 = 4096;
-
-/// When an append is acknowledged.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FlushMode {
-    /// When the message is in the page cache. It then survives a crash of the process, and after
-    /// the next sync a power cut. RocketMQ's `ASYNC_FLUSH`.
-    Async,
-    /// When the message is synced to the device. It then survives a power cut. RocketMQ's
-    /// `SYNC_FLUSH`.
-    Sync,
-}
-
-/// How appending threads wait for each other.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AppendLockKind {
-    /// They never sleep. For machines with more cores than appending threads.
-    Spin,
-    /// They sleep while another thread has the lock.
-    Mutex,
-    /// They spin for a while, then sleep. The store adapts the time to how long the lock is held.
-    Adaptive,
-}
-
-/// What opening a store does if a record is damaged and good records follow it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DamagePolicy {
-    /// It fails with [`Status::Corruption`] and changes nothing.
-    Refuse,
-    /// It cuts the log at the damaged record. The removed bytes are copied to `lost+found/`.
-    Truncate,
-}
-
-/// Whether a store is copied to other machines, or from one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
-    /// It is not copied.
-    None,
-    /// Slaves can copy it. Appends do not wait for them.
-    AsyncMaster,
-    /// Slaves can copy it. An append waits until enough of them have the message.
-    SyncMaster,
-    /// It is a copy of its master, and takes no appends.
-    Slave,
-}
-
-impl Role {
-    /// The role with a name, for an argument in another language.
-    #[doc(hidden)]
-    pub fn named(name: &str) -> Result<Self> {
-        value::role(name).map_err(|names| {
-            Error::new(Status::InvalidArgument, "there is no such role").expected(names, name)
-        })
-    }
-
-    /// The name, as the option `role` has it.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::None => "none",
-            Self::AsyncMaster => "async_master",
-            Self::SyncMaster => "sync_master",
-            Self::Slave => "slave",
-        }
-    }
-}
-
-impl FromStr for Role {
-    type Err = String;
-
-    fn from_str(name: &str) -> Parsed<Self> {
-        value::role(name)
-    }
-}
 
 /// An option whose number has limits.
 pub(crate) struct Limited {
@@ -159,7 +89,7 @@ macro_rules! options {
         ///
         /// A shared store keeps the settings that concern all its processes, such as retention. A
         /// field that has its default inherits the stored value, unless [`StoreOptions::set`] has
-        /// named it.
+        /// named it. The same holds for the defaults of a [`Preset`].
         ///
         /// ```
         /// use cairnlog::{FlushMode, StoreOptions};
@@ -259,10 +189,11 @@ options! {
     /// How long opening waits while the store is in use. Then it fails with `STORE_LOCKED`. With 0
     /// it does not wait.
     lock_timeout_ms: u64 = 0, "", value::ms;
-    /// With `jobs`, the store and its consumers have the defaults of a job queue.
+    /// With `jobs`, the store and its consumers get the defaults of a job queue: it is shared, has
+    /// small files, and deletes finished jobs. Later openings inherit it, until one names `none`.
     preset: Preset = Preset::None, "", preset::preset;
     /// Lets other processes write to the store and consume from it, too. Each of them must open it
-    /// with this option.
+    /// with this option, unless the store has the preset `jobs`.
     shared: bool = false, "", value::switch;
     /// The directories of the log, which take new files in turn, as long as their disk is not full.
     /// Without this option it is `commitlog` in the store's directory. Relative paths begin at the
@@ -397,6 +328,13 @@ options! {
     /// Deletes old log files while the store is open, and refuses appends when the disk is too
     /// full.
     retention_enable: bool = false, "", value::switch;
+    /// With `age`, log files go by their age and by the size of the log. With `jobs`, they go when
+    /// their jobs are finished, and no age, size or full disk deletes an unfinished job.
+    retention_rule: RetentionRule = RetentionRule::Age, "", value::retention_rule;
+    /// With the rule `jobs`: how long the store keeps the messages of a topic that has no group.
+    keep_unconsumed_hours: u64 = 720, "", value::hours, from 0 to 8_760_000;
+    /// With the rule `jobs`: how long the store keeps a dead letter that is not retried or deleted.
+    keep_dead_letters_hours: u64 = 720, "", value::hours, from 0 to 8_760_000;
     /// The age at which a log file may go. The age is that of its newest message, so a copy of the
     /// store does not become younger.
     file_reserved_time_hours: u64 = 72, "fileReservedTime", value::hours, from 0 to 8_760_000;
@@ -404,7 +342,7 @@ options! {
     /// to 23, separated by `;`. Empty means never.
     delete_when: String = "04".to_owned(), "deleteWhen", value::text;
     /// The largest size of the log, or 0 for no limit. Above it the oldest files go at any hour,
-    /// but never the newest.
+    /// but never the newest. With the rule `jobs`, the store only logs a warning.
     max_total_bytes: u64 = 0, "", value::size;
     /// How many files the store deletes at most each time.
     delete_file_batch_max: u64 = 10, "deleteFileBatchMax", value::positive, from 1;
@@ -422,7 +360,7 @@ options! {
     disk_space_clean_forcibly_ratio: u32 = 85,
         "diskSpaceCleanForciblyRatio", value::per_cent, from 30 to 85;
     /// If the disk is fuller than this, appends and new transactions fail with `DISK_USAGE_HIGH`.
-    /// Open transactions can still end.
+    /// Open transactions can still end. With the rule `jobs`, appends work while 1 GiB is free.
     disk_space_warning_ratio: u32 = 90,
         "diskSpaceWarningLevelRatio", value::per_cent, from 35 to 90;
     /// The address in the field "store host" of each record, and so in its message id.
@@ -506,8 +444,8 @@ impl StoreOptions {
     /// - Times are numbers in the unit that the option's name ends with. They can have another one:
     ///   `ms`, `s`, `min`, `h` or `d`.
     /// - Switches are `true` or `false`.
-    /// - Modes have the names of [`FlushMode`], [`AppendLockKind`], [`DamagePolicy`] and [`Role`].
-    ///   RocketMQ's `ASYNC_FLUSH` and `SYNC_FLUSH` work, too.
+    /// - Modes have the names of [`FlushMode`], [`AppendLockKind`], [`DamagePolicy`], [`Preset`],
+    ///   [`RetentionRule`] and [`Role`]. RocketMQ's `ASYNC_FLUSH` and `SYNC_FLUSH` work, too.
     /// - Several paths are separated by commas.
     ///
     /// Units, switches and modes can be in any case.
@@ -548,7 +486,8 @@ impl StoreOptions {
         }
         // The type of a mode has its values; the function that reads it names them.
         let mode =
-            ["FlushMode", "AppendLockKind", "DamagePolicy", "Preset", "Role"].contains(&kind);
+            ["FlushMode", "AppendLockKind", "DamagePolicy", "Preset", "RetentionRule", "Role"]
+                .contains(&kind);
         let refused = Self::default().assign(name, "").and_then(Parsed::err);
         refused.filter(|_| mode).unwrap_or_default()
     }
@@ -696,44 +635,8 @@ fn check(
     Err(Error::new(Status::InvalidArgument, what).expected(expected, found))
 }
 
-/// The known name that is closest to a misspelt one. Ignores case, underscores and a missing unit,
-/// and allows up to two wrong letters. All other names of RocketMQ differ in more.
-pub(crate) fn nearest_name(name: &str) -> Option<&'static str> {
-    let letters = |name: &str| -> Vec<u8> {
-        name.bytes().filter(u8::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect()
-    };
-    let typed = letters(name);
-    let known = StoreOptions::NAMES.iter().flat_map(|(ours, theirs)| [*ours, *theirs]);
-    let known = known.filter(|known| !known.is_empty()).chain(OTHER_NAMES);
-    let known = known.flat_map(|known| {
-        let ends = ["", "_ms", "_bytes", "_hours", "_enable"];
-        ends.into_iter().filter_map(move |end| Some((known.strip_suffix(end)?, known)))
-    });
-    let known = known.map(|(short, known)| (letters(short), known));
-    let known = known.filter(|(letters, _)| letters.len().abs_diff(typed.len()) <= 2);
-    let near = known.map(|(letters, known)| (distance(&typed, &letters), known)).min()?;
-    (near.0 <= 2).then_some(near.1)
-}
-
-/// Names in a `broker.conf` that cairnlog understands but that are not in the table.
-const OTHER_NAMES: [&str; 3] = [LOCK_SWITCHES[0], LOCK_SWITCHES[1], "storePathRootDir"];
-
 /// RocketMQ's two switches that together choose an [`AppendLockKind`].
 const LOCK_SWITCHES: [&str; 2] = ["useReentrantLockWhenPutMessage", "useABSLock"];
-
-/// The number of letters to insert, remove or replace to turn one word into the other.
-fn distance(from: &[u8], to: &[u8]) -> usize {
-    let mut row: Vec<usize> = (0..=to.len()).collect();
-    for (above, a) in from.iter().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], above + 1);
-        for (column, b) in to.iter().enumerate() {
-            let change = diagonal + usize::from(a != b);
-            diagonal = row[column + 1];
-            row[column + 1] = change.min(diagonal + 1).min(row[column] + 1);
-        }
-    }
-    row[to.len()]
-}
 
 #[cfg(test)]
 mod tests {
@@ -751,19 +654,6 @@ mod tests {
         assert_eq!(options.validate().unwrap_err().status(), Status::InvalidArgument);
         options.set("segment_size_bytes", "64K").unwrap();
         options.validate().unwrap();
-    }
-
-    #[test]
-    fn a_misspelt_name_is_recognised() {
-        let error = StoreOptions::default().set("fileReservedTimes", "1").unwrap_err().to_string();
-        assert_eq!(error, "there is no option fileReservedTimes; do you mean fileReservedTime?");
-        assert_eq!(nearest_name("file_reserved_time"), Some("fileReservedTime"));
-        assert_eq!(nearest_name("segmentSizeByte"), Some("segment_size_bytes"));
-        assert_eq!(nearest_name("segment_size"), Some("segment_size_bytes"));
-        // Names of RocketMQ that cairnlog does not use. No others are closer to a known name.
-        for name in ["mappedFileSizeConsumeQueueExt", "messageIndexSafe", "storeType", "useTLS"] {
-            assert_eq!(nearest_name(name), None, "{name}");
-        }
     }
 
     #[test]

@@ -18,6 +18,10 @@ impl Named {
     pub(super) fn add(&mut self, name: &'static str) {
         self.0.insert(name);
     }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.0.contains(name)
+    }
 }
 
 impl PartialEq for Named {
@@ -40,11 +44,12 @@ macro_rules! settings {
 }
 
 settings! {
-    max_message_size_bytes append_record_crc store_host
+    preset max_message_size_bytes append_record_crc store_host
     consume_queue_enable consume_queue_file_size_bytes batch_consume_queue_file_size_bytes
     message_index_enable max_hash_slot_num max_index_num
     message_delay_level dedup_window_ms
     transaction_timeout_ms transaction_check_max transaction_check_interval_ms
+    retention_rule keep_unconsumed_hours keep_dead_letters_hours
     retention_enable file_reserved_time_hours delete_when max_total_bytes delete_file_batch_max
     delete_commit_log_files_interval_ms clean_resource_interval_ms clean_file_forcibly_enable
     disk_max_used_space_ratio disk_space_clean_forcibly_ratio disk_space_warning_ratio
@@ -52,7 +57,8 @@ settings! {
 
 /// The text of an option, which also says whether it is a setting.
 pub(super) fn with_note(name: &str, text: &str) -> String {
-    let note = if NAMES.contains(&name) { " A shared store keeps it." } else { "" };
+    let is_noted = NAMES.contains(&name) && name != "preset";
+    let note = if is_noted { " A shared store keeps it." } else { "" };
     format!("{text}{note}")
 }
 
@@ -61,18 +67,18 @@ impl StoreOptions {
     /// their default.
     pub(crate) fn named_settings(&self) -> Settings {
         let (defaults, mut named) = (Self::default().settings(), self.settings());
-        named.retain(|name, value| {
-            self.named.0.contains(name.as_str()) || defaults.get(name) != Some(value)
-        });
+        named.retain(|name, value| self.named.has(name) || defaults.get(name) != Some(value));
         named
     }
 
-    /// These options with other settings. Ignores names that only later versions know.
+    /// These options with other settings, and with the defaults of their preset. Ignores names that
+    /// only later versions know.
     pub(crate) fn with_settings(&self, settings: &Settings) -> Result<Self> {
         let mut options = self.clone();
         for (name, value) in settings.iter().filter(|(name, _)| NAMES.contains(&name.as_str())) {
             options.set(name, value)?;
         }
+        options.apply_preset();
         options.validate()?;
         Ok(options)
     }

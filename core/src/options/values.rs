@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::{Span, SpanTotal, Unit};
 
-use super::{AppendLockKind, DamagePolicy, FlushMode, Role};
+use super::{AppendLockKind, DamagePolicy, FlushMode, RetentionRule, Role};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
@@ -233,6 +233,14 @@ pub(crate) fn damage_policy(text: &str) -> Parsed<DamagePolicy> {
         "refuse" => Ok(DamagePolicy::Refuse),
         "truncate" => Ok(DamagePolicy::Truncate),
         _ => Err("refuse or truncate".to_owned()),
+    }
+}
+
+pub(crate) fn retention_rule(text: &str) -> Parsed<RetentionRule> {
+    match text.to_ascii_lowercase().as_str() {
+        "age" => Ok(RetentionRule::Age),
+        "jobs" => Ok(RetentionRule::Jobs),
+        _ => Err("age or jobs".to_owned()),
     }
 }
 

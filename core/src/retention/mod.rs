@@ -38,7 +38,7 @@ use crate::files::mapped::{
     MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES, MappedFile, MappedFileQueue, QueuePaths,
 };
 use crate::log::writer::Writer;
-use crate::options::{StoreOptions, delete_hours};
+use crate::options::{Preset, StoreOptions, delete_hours};
 use crate::runtime::error::Result;
 use crate::sys::disk::DiskUsage;
 
@@ -84,6 +84,9 @@ impl CleanerParts {
 /// The number of log files that fit into the `max_total_bytes` of a new store. Large messages need
 /// larger files, and then there are fewer.
 const FILES_WITHIN_LIMIT: u64 = 8;
+
+/// The size of a log file with the preset `jobs`, unless large messages need more.
+const JOB_FILE_BYTES: u64 = 16 << 20;
 
 /// When log files are removed, and which ones.
 #[derive(Debug, Clone)]
@@ -163,12 +166,20 @@ impl Pressure {
 pub(crate) fn new_file_bytes(options: &StoreOptions) -> u64 {
     let (size, most) = (options.segment_size_bytes, options.max_total_bytes);
     let is_chosen = options.segment_size_is_set || size != MAX_SEGMENT_SIZE_BYTES;
-    if is_chosen || most == 0 {
+    if is_chosen {
+        return size;
+    }
+    let largest_message = u64::from(options.max_message_size_bytes);
+    let size = match options.preset {
+        Preset::None => size,
+        Preset::Jobs => (largest_message * 4).next_power_of_two().clamp(JOB_FILE_BYTES, size),
+    };
+    if most == 0 {
         return size;
     }
     // All messages of a batch must fit into one file. In the log they need more space than in the
     // batch.
-    let largest_batch = u64::from(options.max_message_size_bytes).saturating_mul(8);
+    let largest_batch = largest_message * 8;
     let wanted = (most / FILES_WITHIN_LIMIT).max(largest_batch).max(MIN_SEGMENT_SIZE_BYTES);
     wanted.checked_next_power_of_two().map_or(size, |wanted| wanted.min(size))
 }
@@ -211,6 +222,16 @@ mod tests {
         let mut options = StoreOptions { max_total_bytes: 1 << 20, ..StoreOptions::default() };
         options.set("segment_size_bytes", "1G").unwrap();
         assert_eq!(size(&options), 1024);
+    }
+
+    #[test]
+    fn a_job_queue_gets_small_files_that_hold_its_largest_message() {
+        let mut options = StoreOptions { preset: Preset::Jobs, ..StoreOptions::default() };
+        for (message_bytes, file_mib) in [(1, 16), (4 << 20, 16), (20 << 20, 128), (1 << 30, 1024)]
+        {
+            options.max_message_size_bytes = message_bytes;
+            assert_eq!(new_file_bytes(&options) >> 20, file_mib, "{message_bytes}");
+        }
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! The settings of a shared store, in `config/settings.json`.
+//! The settings of a store, in `config/settings.json`. A shared store keeps them, and so does an
+//! exclusive store with a preset.
 //!
 //! The file has the settings that a process has named. Only the leader writes it. An engine reads
 //! its options once, so after a change the leader resigns, and the next one reads the file.
@@ -8,14 +9,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
+use crate::backend::Backend;
+use crate::engine::Engine;
 use crate::files::state::CONFIG_DIRECTORY;
 use crate::log::commit_log::absolute_paths;
-use crate::options::{Settings, StoreOptions};
+use crate::opening::Environment;
+use crate::options::{Preset, Settings, StoreOptions, decode_text};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Disk, OsDisk};
+use crate::sys::remove_socket;
 use crate::types::status::Status;
 
 const FILE: &str = "settings.json";
+const PRESET: &str = "preset";
 const MAX_FILE_BYTES: usize = 1 << 20;
 /// How often the leader notes its position. After a crash, the next leader reads only the log after
 /// it. With a longer interval, leaders that die young would leave more and more to read.
@@ -27,20 +33,28 @@ fn path_in(store: &Path) -> PathBuf {
 
 /// The settings that a store has. Empty if there is no store.
 pub(super) fn read(store: &Path) -> Result<Settings> {
+    read_from(&OsDisk, store)
+}
+
+fn read_from(disk: &dyn Disk, store: &Path) -> Result<Settings> {
+    read_text(disk, store)?.map_or(Ok(Settings::new()), |text| parse(&text, store))
+}
+
+fn read_text(disk: &dyn Disk, store: &Path) -> Result<Option<String>> {
     use std::io::ErrorKind::{NotADirectory, NotFound};
     let path = path_in(store);
-    let bytes = match OsDisk.read_whole(&path, MAX_FILE_BYTES) {
-        Err(error) if matches!(error.kind(), NotFound | NotADirectory) => {
-            return Ok(Settings::new());
-        }
-        bytes => bytes.or_fail("cannot read", &path)?,
-    };
+    match disk.read_whole(&path, MAX_FILE_BYTES) {
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(None),
+        bytes => Ok(Some(decode_text(&bytes.or_fail("cannot read", &path)?).to_string())),
+    }
+}
+
+fn parse(text: &str, store: &Path) -> Result<Settings> {
     let damaged = |why: &dyn std::fmt::Display| {
         Error::new(Status::Corruption, format!("the settings of the store cannot be read: {why}"))
-            .at_path(&path)
+            .at_path(path_in(store))
             .advise("correct the file, or remove it and name the settings again")
     };
-    let text = crate::options::decode_text(&bytes);
     let text = text.trim_start_matches('\u{feff}');
     let values: serde_json::Map<_, _> = serde_json::from_str(text).map_err(|why| damaged(&why))?;
     let as_text = |(name, value): (String, serde_json::Value)| {
@@ -49,6 +63,69 @@ pub(super) fn read(store: &Path) -> Result<Settings> {
     let settings = values.into_iter().map(as_text).collect();
     StoreOptions::default().with_settings(&settings).map_err(|why| damaged(&why))?;
     Ok(settings)
+}
+
+/// The preset that a store remembers. An exclusive store without one needs no settings, so their
+/// damage does not matter there.
+fn stored_preset(disk: &dyn Disk, store: &Path) -> Result<Preset> {
+    let Some(text) = read_text(disk, store)?.filter(|text| text.contains(PRESET)) else {
+        return Ok(Preset::None);
+    };
+    Ok(StoreOptions::default().with_settings(&parse(&text, store)?)?.preset)
+}
+
+/// The preset with which these options open a store. If the settings cannot be read, opening
+/// reports that.
+pub(crate) fn preset_in_effect(store: &Path, options: &StoreOptions) -> Preset {
+    let stored = || stored_preset(&OsDisk, store).ok();
+    options.chosen_preset().or_else(stored).unwrap_or(Preset::None)
+}
+
+/// Opens the engine of an exclusive store. With a preset, it inherits and stores settings as a
+/// leader does.
+pub(crate) fn open_exclusive(
+    store: &Path,
+    options: &StoreOptions,
+    environment: &Environment,
+) -> Result<Engine> {
+    let disk = &*environment.disk;
+    // The second look, under the lock, reports an error.
+    let before = stored_preset(disk, store).unwrap_or(Preset::None);
+    let own = OwnOptions::new(options, options.named_settings());
+    let (in_effect, mut named) = match options.chosen_preset().unwrap_or(before) {
+        Preset::None => (options.clone(), Settings::new()),
+        Preset::Jobs => (own.in_effect(&read_from(disk, store)?)?, own.to_store()),
+    };
+    let engine = Engine::open(store, &in_effect, environment, || {
+        if stored_preset(disk, store)? != before {
+            let what = "another process has just changed the preset of the store";
+            return Err(Error::new(Status::StoreLocked, what).advise("open it again"));
+        }
+        // A leader that was killed has left it.
+        remove_socket(store);
+        Ok(|| ())
+    })?;
+    // A slave may have got the preset from its master.
+    let preset = engine.writer.options.preset;
+    if preset != before && !options.is_maintenance {
+        named.insert(PRESET.to_owned(), preset.to_string());
+    }
+    // A store on a full disk must open, so that files can be deleted.
+    if let Err(error) = add(disk, engine.readable().path(), &named) {
+        tracing::warn!(%error, "the next opening may not have these settings");
+    }
+    Ok(engine)
+}
+
+/// Adds settings to the file. The caller has the lock of the store.
+fn add(disk: &dyn Disk, store: &Path, named: &Settings) -> Result<()> {
+    if named.is_empty() {
+        return Ok(());
+    }
+    let stored = read_from(disk, store)?;
+    let all = merged(&stored, named);
+    log_changes(store, &stored, named, std::process::id());
+    if all == stored { Ok(()) } else { write(disk, store, &all) }
 }
 
 /// Replaces the file in one step, durably. The caller has the lock of the store.
@@ -108,6 +185,10 @@ pub(crate) fn options_without_sharing(
     store: &Path,
     options: &StoreOptions,
 ) -> Result<StoreOptions> {
+    if preset_in_effect(store, options) == Preset::Jobs {
+        // Such a store inherits its settings when it is opened.
+        return Ok(options.clone());
+    }
     let own = OwnOptions::new(options, options.named_settings());
     let in_effect = own.in_effect(&read(store)?)?;
     Ok(StoreOptions { lock_timeout_ms: options.lock_timeout_ms, shared: false, ..in_effect })
@@ -160,8 +241,8 @@ impl OwnOptions {
         let serves_workers = self.serves_workers.load(Ordering::Acquire);
         let is_alone = self.given.is_maintenance && !serves_workers;
         let named = if is_alone { self.named.lock().clone() } else { self.to_store() };
-        let stored = merged(&StoreOptions::default().settings(), stored);
-        let mut options = self.given.with_settings(&merged(&stored, &named))?;
+        let all = StoreOptions::default().with_settings(&merged(stored, &named))?.settings();
+        let mut options = self.given.with_settings(&all)?;
         options.schedule_enable = self.is_worker() || serves_workers;
         options.retention_enable &= !is_alone;
         Ok(options)

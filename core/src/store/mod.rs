@@ -31,7 +31,7 @@ use crate::files::clock::{Clock, SystemClock};
 use crate::log::commit_log::recover::RecoveryReport;
 use crate::log::writer::{Caller, Pending};
 use crate::opening::{self, Environment};
-use crate::options::StoreOptions;
+use crate::options::{Preset, StoreOptions};
 use crate::readable::{ReadableStore, StoreReader};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
@@ -95,6 +95,9 @@ impl Store {
     /// If a crash cut the last record short, `open` copies its bytes to `lost+found/` and zeroes
     /// them in the log. [`Store::recovery_report`] says what was found.
     ///
+    /// A store that was once opened with [`Preset::Jobs`] has this preset in each later opening. It
+    /// is then shared, unless it has a role or its file system does not allow that.
+    ///
     /// # Errors
     ///
     /// If there was no store before, a call that fails removes again what it created. If another
@@ -117,10 +120,17 @@ impl Store {
     ///   [`Status::OutOfMemory`], [`Status::TooManyOpenFiles`], [`Status::ReadOnlyFileSystem`],
     ///   [`Status::FileTooLarge`]: a system call failed.
     pub fn open(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Self> {
+        let path = path.as_ref();
         if options.shared {
-            return Self::open_shared(path.as_ref(), options, Arc::new(SystemClock));
+            return Self::open_shared(path, options, Arc::new(SystemClock));
         }
-        Self::open_in(path.as_ref(), options, &Environment::of_this_machine())
+        if options.preset_may_share() && shared::preset_in_effect(path, options) == Preset::Jobs {
+            match SharedHandle::open(path, options, Arc::new(SystemClock))? {
+                Ok(handle) => return Ok(Self { kind: Kind::Shared(Arc::new(handle)) }),
+                Err(error) => tracing::warn!(%error, "only this process can have the store open"),
+            }
+        }
+        Self::open_in(path, options, &Environment::of_this_machine())
     }
 
     /// Opens a store with the option `shared` wherever that is possible, and else without it.
@@ -152,17 +162,35 @@ impl Store {
         options: &StoreOptions,
         environment: &Environment,
     ) -> Result<Self> {
+        Self::exclusive(path, || shared::open_exclusive(path, options, environment))
+    }
+
+    /// Opens an exclusive store with just these options. It neither inherits nor stores settings.
+    #[doc(hidden)]
+    pub fn open_as_given(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Self> {
+        Self::open_as_given_in(path.as_ref(), options, &Environment::of_this_machine())
+    }
+
+    pub(crate) fn open_as_given_in(
+        path: &Path,
+        options: &StoreOptions,
+        environment: &Environment,
+    ) -> Result<Self> {
+        let when_locked = || {
+            // A leader that was killed has left it.
+            remove_socket(path);
+            Ok(|| ())
+        };
+        Self::exclusive(path, || Engine::open(path, options, environment, when_locked))
+    }
+
+    fn exclusive(path: &Path, open: impl FnOnce() -> Result<Engine>) -> Result<Self> {
         if forked_while_open() {
             let what =
                 "this process was forked while its parent had a store open, so it cannot open one";
             return Err(Error::new(Status::Forked, what).at_path(path));
         }
-        let engine = Engine::open(path, options, environment, || {
-            // A leader that was killed has left it.
-            remove_socket(path);
-            Ok(|| ())
-        })?;
-        Ok(Self { kind: Kind::Exclusive(Arc::new(engine)) })
+        Ok(Self { kind: Kind::Exclusive(Arc::new(open()?)) })
     }
 
     #[inline]
@@ -193,6 +221,13 @@ impl Store {
     #[must_use]
     pub fn is_shared(path: impl AsRef<Path>) -> bool {
         shared::is_shared(path.as_ref())
+    }
+
+    /// Whether this store was opened as a shared one, by its option or by its preset.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn was_opened_shared(&self) -> bool {
+        matches!(self.kind, Kind::Shared(_))
     }
 
     /// Whether this process writes to the files. In a shared store this can be another one.

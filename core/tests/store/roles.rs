@@ -90,7 +90,7 @@ impl TestStore {
     pub(crate) fn open(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Self> {
         let role = TestRole::current();
         let mut options = options.clone();
-        options.shared = role != TestRole::Exclusive;
+        options.set("shared", &(role != TestRole::Exclusive).to_string())?;
         let first = Store::open(&path, &options)?;
         assert!(first.is_written_here(), "the store has a leader already");
         if role != TestRole::Client {

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use cairnlog::{
-    AppendLockKind, DamagePolicy, FlushMode, MAX_SEGMENT_SIZE_BYTES, Role, StoreOptions,
+    AppendLockKind, DamagePolicy, FlushMode, MAX_SEGMENT_SIZE_BYTES, Preset, RetentionRule, Role,
+    StoreOptions,
 };
 
 use self::Decision::{Code, Irrelevant, Retention, Same, With};
@@ -34,7 +35,7 @@ const LONG_NUMBERS: [&str; 4] = [
 enum Decision {
     /// The broker has this option with the same default. It gets any other value.
     Same(fn(&StoreOptions) -> String),
-    /// Like `Same`, but only with `retention_enable`, because the store ignores it otherwise.
+    /// Like `Same`, but only if the store deletes files by their age, as a broker does.
     Retention(fn(&StoreOptions) -> String),
     /// A function writes settings or warnings.
     Code(fn(&mut Plan, &Facts<'_>)),
@@ -62,6 +63,7 @@ const OF_SLAVE: &str = "the broker is a master";
 const DECISIONS: &[(&str, Decision)] = &[
     ("create_if_missing", Irrelevant(OF_OPENING)),
     ("lock_timeout_ms", Irrelevant(OF_OPENING)),
+    ("preset", Code(preset)),
     ("shared", Irrelevant(OF_OPENING)),
     ("commit_log_paths", Code(log_directories)),
     ("read_only_commit_log_paths", With("commit_log_paths")),
@@ -108,6 +110,9 @@ const DECISIONS: &[(&str, Decision)] = &[
     plain!(Same, transaction_check_max),
     plain!(Same, transaction_check_interval_ms),
     ("retention_enable", Code(retention)),
+    ("retention_rule", With("retention_enable")),
+    ("keep_unconsumed_hours", With("retention_enable")),
+    ("keep_dead_letters_hours", With("retention_enable")),
     ("file_reserved_time_hours", With("retention_enable")),
     ("delete_when", Retention(delete_when)),
     ("max_total_bytes", With("retention_enable")),
@@ -166,7 +171,7 @@ pub(super) fn decide(plan: &mut Plan, options: &StoreOptions, paths: &Paths, sur
     let defaults = &StoreOptions::default();
     for (option, decision) in DECISIONS {
         match decision {
-            Retention(_) if !options.retention_enable => {}
+            Retention(_) if !deletes_by_age(options) => {}
             Same(value) | Retention(value) if value(options) != value(defaults) => {
                 pass_on(plan, option, &value(options));
             }
@@ -335,8 +340,24 @@ fn schedule(plan: &mut Plan, facts: &Facts<'_>) {
     }
 }
 
+fn preset(plan: &mut Plan, facts: &Facts<'_>) {
+    if facts.options.preset == Preset::Jobs {
+        plan.differs("has no preset, and leaves it to its consumers where a new group begins");
+    }
+}
+
+fn deletes_by_age(options: &StoreOptions) -> bool {
+    options.retention_enable && options.retention_rule == RetentionRule::Age
+}
+
 fn retention(plan: &mut Plan, Facts { options, paths, survey, .. }: &Facts<'_>) {
-    if options.retention_enable {
+    if options.retention_rule == RetentionRule::Jobs {
+        plan.warn(
+            "a broker cannot delete only finished jobs, so the log grows: lower fileReservedTime \
+             to an age at which all jobs are finished",
+        );
+    }
+    if deletes_by_age(options) {
         plan.require("fileReservedTime", options.file_reserved_time_hours);
         plan.require("cleanFileForciblyEnable", options.clean_file_forcibly_enable);
         if options.max_total_bytes > 0 {
@@ -356,7 +377,7 @@ fn retention(plan: &mut Plan, Facts { options, paths, survey, .. }: &Facts<'_>) 
     let hours = hours.unwrap_or(0);
     // A broker appends a waiting message again after this many seconds, by default after 2 days.
     // That must happen before its log file goes.
-    if options.retention_enable && hours < 72 {
+    if deletes_by_age(options) && hours < 72 {
         plan.offer("timerRollWindowSlot", hours.max(1) * 1800);
     }
     if hours >= TEN_YEARS_HOURS && plan.get("cleanFileForciblyEnable") == Some("false") {

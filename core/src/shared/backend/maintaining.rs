@@ -8,6 +8,7 @@ use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::shared::election::Asking;
 use crate::shared::leader::calls::{Calls, Outcome};
+use crate::shared::settings;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
@@ -40,7 +41,11 @@ impl Shared {
 
 impl Maintaining for Shared {
     fn preset(&self) -> Preset {
-        Preset::None // TODO
+        // Another process may have changed it.
+        let election = self.election();
+        let stored = election.directory().path().ok().and_then(|path| settings::read(&path).ok());
+        let options = stored.and_then(|stored| election.own.in_effect(&stored).ok());
+        options.map_or(self.first_preset, |options| options.preset)
     }
 
     fn remove_expired(&self) -> Result<RemovedFiles> {

@@ -31,7 +31,7 @@ use crate::files::clock::Clock;
 use crate::files::lock::{Holder, holder, mark_sharing};
 use crate::log::commit_log::recover::RecoveryReport;
 use crate::log::flush::store_closed;
-use crate::options::Role;
+use crate::options::{Preset, Role};
 use crate::readable::{ReadableStore, StoreReader};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::metrics::{self, Metrics};
@@ -66,6 +66,8 @@ pub(crate) struct Shared {
     keepalive: ServiceThread,
     /// What opening found, if this process has recovered the store.
     report: RecoveryReport,
+    /// The preset when this process opened the store.
+    first_preset: Preset,
     /// Whether the program's calls are refused.
     closed: AtomicBool,
     closed_as_leader: AtomicBool,
@@ -178,6 +180,7 @@ impl Shared {
             view,
             keepalive,
             report,
+            first_preset: options.preset,
             closed: AtomicBool::new(false),
             closed_as_leader: AtomicBool::new(false),
             appending: RecursiveRwLock::default(),
