@@ -107,7 +107,7 @@ pub use runtime::progress::RecoveryProgress;
 #[doc(hidden)]
 pub use store::{Following, StoreHandle, StoreHandle as Opened};
 pub use store::{QueueAppender, Store};
-pub use types::jobs::{Backlog, JobState};
+pub use types::jobs::{Backlog, GroupBacklog, JobState};
 pub use types::message::{Due, EncodedBatch, Message};
 pub use types::offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};
 pub use types::stats::{APPEND_LATENCY_BOUNDS_MS, StoreStats, TopicStats};

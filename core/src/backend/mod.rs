@@ -25,7 +25,7 @@ use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
-use crate::types::jobs::{Backlog, JobState};
+use crate::types::jobs::{GroupBacklog, JobState};
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
@@ -107,7 +107,8 @@ pub(crate) trait Consuming {
     fn retry_dead_letters(&self, group: &str) -> Result<u64>;
     fn retry_dead_letter(&self, group: &str, id: &str) -> Result<bool>;
     fn delete_dead_letter(&self, group: &str, id: &str) -> Result<bool>;
-    fn backlog(&self, group: &str, topic: &str) -> Result<Backlog>;
+    /// `None` stands for all groups, or for all topics.
+    fn backlogs(&self, group: Option<&str>, topic: Option<&str>) -> Result<Vec<GroupBacklog>>;
     fn delete_group(&self, group: &str) -> Result<bool>;
     fn persist_offsets(&self) -> Result<()>;
 }

@@ -4,15 +4,14 @@ use std::sync::Arc;
 
 use super::Engine;
 use crate::backend::Consuming;
-use crate::delivery::filter::Filter;
-use crate::delivery::group::{
-    Consumer, ConsumerOptions, GroupProgress, LocalConsumer, Origin, Retry,
-};
+use crate::delivery::delay::DelayQuery;
+use crate::delivery::group::backlog::{JobSource, MAX_COUNTS};
+use crate::delivery::group::dead_letters::DeadLetters;
+use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress, LocalConsumer, Origin};
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{check_queue_id, check_topic};
 use crate::runtime::error::{Error, Result};
-use crate::types::jobs::Backlog;
-use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;
+use crate::types::jobs::GroupBacklog;
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 
@@ -31,16 +30,32 @@ impl Engine {
         LocalConsumer::join(writer, reading, dispatcher, groups, group, options, origin)
     }
 
-    pub(crate) fn has_dead_letter(&self, _group: &str, _id: &str) -> Result<bool> {
-        todo!()
+    pub(crate) fn has_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
+        self.dead_letters(group)?.has(self.all_groups()?, id)
     }
 
     /// A number that grows by one with each dead letter that the group tries again.
     pub(crate) fn dead_letters_passed(&self, group: &str) -> Result<u64> {
-        let (groups, topic) = (self.all_groups()?, format!("{DEAD_LETTER_TOPIC_PREFIX}{group}"));
-        let ranges = groups.ranges_of(&self.writer, &topic).into_iter();
-        let next = |queue_id| groups.offset(group, &topic, queue_id).unwrap_or_default();
-        Ok(ranges.map(|(queue_id, range)| next(queue_id).max(range.start).get()).sum())
+        self.dead_letters(group)?.passed(self.all_groups()?)
+    }
+
+    fn dead_letters<'e>(&'e self, group: &'e str) -> Result<DeadLetters<'e>> {
+        DeadLetters::new(self.job_source()?, group)
+    }
+
+    fn job_source(&self) -> Result<JobSource<'_>> {
+        let reading = self.readable.reading_now()?;
+        let dispatched = self.dispatching()?.dispatcher.dispatched().get();
+        let schedule = match &self.delays {
+            Some(delays) => {
+                // A store that delivers no delayed messages reads their state on first use.
+                delays.list(&DelayQuery { limit: 0, ..DelayQuery::default() })?;
+                delays.made().map(|schedule| &**schedule)
+            }
+            None => None,
+        };
+        let (log, queues, jobs) = (&*reading.log, &*reading.queues, self.writer.jobs()?);
+        Ok(JobSource { log, queues, jobs, schedule, dispatched })
     }
 
     /// The number of messages that a group sent back and that wait for their next try.
@@ -104,21 +119,29 @@ impl Consuming for Engine {
     }
 
     fn retry_dead_letters(&self, group: &str) -> Result<u64> {
-        check_group(group)?;
-        let groups = self.all_groups()?;
-        let topic = format!("{DEAD_LETTER_TOPIC_PREFIX}{group}");
-        let mut count = 0;
-        for queue_id in self.readable.queues_of(&topic)? {
-            let next = groups.offset(group, &topic, queue_id).unwrap_or_default();
-            let mut letters = self.readable.tail(&topic, queue_id, next, Filter::all())?;
-            while let Some(letter) = letters.next() {
-                Retry { group }.revive(&self.writer, &letter?)?;
-                groups.set_offset(group, &topic, queue_id, letters.offset());
-                count += 1;
+        self.dead_letters(group)?.retry(self.all_groups()?, &self.writer, None)
+    }
+
+    fn retry_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
+        Ok(self.dead_letters(group)?.retry(self.all_groups()?, &self.writer, Some(id))? > 0)
+    }
+
+    fn delete_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
+        self.writer.log.check_open()?;
+        Ok(self.dead_letters(group)?.delete(self.all_groups()?, id)? > 0)
+    }
+
+    fn backlogs(&self, group: Option<&str>, topic: Option<&str>) -> Result<Vec<GroupBacklog>> {
+        let (groups, mut found) = (&**self.all_groups()?, Vec::new());
+        for _ in 0..MAX_COUNTS {
+            let source = self.job_source()?;
+            let log_min = source.log.min_offset();
+            found = source.backlogs(group, topic, || Ok(groups))?;
+            if source.log.min_offset() == log_min {
+                break;
             }
         }
-        groups.persist()?;
-        Ok(count)
+        Ok(found)
     }
 
     fn delete_group(&self, group: &str) -> Result<bool> {
@@ -128,17 +151,5 @@ impl Consuming for Engine {
 
     fn persist_offsets(&self) -> Result<()> {
         self.all_groups()?.persist()
-    }
-
-    fn retry_dead_letter(&self, _group: &str, _id: &str) -> Result<bool> {
-        todo!()
-    }
-
-    fn delete_dead_letter(&self, _group: &str, _id: &str) -> Result<bool> {
-        todo!()
-    }
-
-    fn backlog(&self, _group: &str, _topic: &str) -> Result<Backlog> {
-        todo!()
     }
 }

@@ -1,6 +1,7 @@
 //! The public methods that read. A store that this process writes and a reader beside another
 //! process share them.
 
+mod backlog;
 mod delayed;
 mod reader;
 

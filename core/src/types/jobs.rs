@@ -15,6 +15,26 @@ pub struct Backlog {
     pub dead: u64,
 }
 
+impl Backlog {
+    /// The jobs that are ready, running or scheduled. A series always has a scheduled one.
+    #[must_use]
+    pub fn unfinished(&self) -> u64 {
+        self.ready + self.running + self.scheduled
+    }
+}
+
+/// The [`Backlog`] of one group in one topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupBacklog {
+    /// The group. `None` for a topic that has jobs, but no group.
+    pub group: Option<String>,
+    /// The topic to which the jobs were first appended.
+    pub topic: String,
+    /// The number of jobs in each state.
+    pub counts: Backlog,
+}
+
 /// The state of one job in one group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JobState {

@@ -145,7 +145,8 @@ fn waited_at(log: &MappedFileQueue, delivered: &RecordView<'_>) -> Option<(i32, 
 type WaitingLevel = (Arc<ConsumeQueue>, Vec<Range<u64>>);
 
 impl ScheduleMessageService {
-    fn waiting(&self) -> Result<Vec<WaitingLevel>> {
+    /// The messages that wait for a delay level. The last run of each ends where its queue does.
+    pub(crate) fn waiting(&self) -> Result<Vec<WaitingLevel>> {
         let mut rounds = self.rounds.lock();
         let mut levels = Vec::new();
         for queue in self.parts.queues.of_topic(SCHEDULE_TOPIC) {

@@ -1,1 +1,271 @@
-//! Counts the jobs of a group.
+//! Counts the jobs of groups, in the process that writes the store and in a reader alike.
+//!
+//! Jobs move while they are counted. Each move first appends a record, and then ends the old one.
+//! So a count first reads which records have ended, and only then which records the log has. It can
+//! find a moving job twice, but it cannot miss one.
+//!
+//! The queues of a topic are counted by their offsets. Only retries, dead letters and messages with
+//! a delay level are read, because only their records tell their topic.
+
+mod contents;
+mod positions;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+pub(super) use contents::Contents;
+pub(super) use positions::without;
+pub(crate) use positions::{Positions, SavedPositions};
+
+use super::retry::{first_topic, is_of_failed_messages};
+use crate::delivery::delay::ScheduleMessageService;
+use crate::files::codec::pop::{pop_origin, pop_retry_topics};
+use crate::files::codec::properties::PROPERTY_REAL_TOPIC;
+use crate::files::mapped::MappedFileQueue;
+use crate::files::state::consumer_offsets::check_group;
+use crate::indexes::consume_queue::ConsumeQueues;
+use crate::log::commit_log::{MessageView, check_topic, find_at};
+use crate::log::jobs::{Job, Jobs};
+use crate::runtime::error::Result;
+use crate::types::jobs::{Backlog, GroupBacklog};
+use crate::types::names::{
+    CHECK_MAX_TIME_TOPIC, DEAD_LETTER_TOPIC_PREFIX, LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX,
+    SCHEDULE_TOPIC, SYSTEM_TOPIC_PREFIX,
+};
+use positions::{Consumed, GroupPositions};
+
+/// How often a count begins at most. It begins again if the log files change meanwhile.
+pub(crate) const MAX_COUNTS: usize = 16;
+/// The number of records that are checked together for being withdrawn.
+const RECORDS_AT_ONCE: usize = 1024;
+
+/// The parts of a store in which jobs are found.
+#[derive(Clone, Copy)]
+pub(crate) struct JobSource<'a> {
+    pub(crate) log: &'a MappedFileQueue,
+    pub(crate) queues: &'a ConsumeQueues,
+    pub(crate) jobs: &'a Jobs,
+    /// `None` if no message waits for a delay level.
+    pub(crate) schedule: Option<&'a ScheduleMessageService>,
+    /// All records before this physical offset are in their queues.
+    pub(crate) dispatched: u64,
+}
+
+/// The jobs that wait in the timer.
+#[derive(Default)]
+struct Timed {
+    /// By the topic to which they go.
+    counts: BTreeMap<String, u64>,
+    /// The physical offsets of the retries.
+    retries: Vec<u64>,
+}
+
+/// The counts of one group, by topic.
+type Counts = BTreeMap<String, Backlog>;
+
+impl JobSource<'_> {
+    /// Counts the jobs of one group or of all, in one topic or in all. The result is sorted, and
+    /// ends with the topics that have no group. If retention deletes a log file meanwhile, the
+    /// caller must count again.
+    pub(crate) fn backlogs<P: Positions>(
+        &self,
+        group: Option<&str>,
+        topic: Option<&str>,
+        positions: impl FnOnce() -> Result<P>,
+    ) -> Result<Vec<GroupBacklog>> {
+        group.map_or(Ok(()), check_group)?;
+        topic.map_or(Ok(()), check_topic)?;
+        // Do the slow work first. Jobs that are appended and finished between the reading of the
+        // positions and the end of the last catch-up count as ready.
+        let topics = group.zip(topic).map(|(group, topic)| topics_with_jobs(group, topic));
+        let mut contents = Contents::read(*self, topics)?;
+        self.timed(topic, &BTreeMap::new())?;
+        let groups = positions::read(&positions()?, &contents, group, topic);
+        let timed = self.timed(topic, &groups)?;
+        contents.catch_up()?;
+
+        let mut counts = BTreeMap::new();
+        for (group, positions) in &groups {
+            counts.insert(&**group, self.count_queues(&contents, group, positions)?);
+        }
+        let scheduled = self.count_scheduled(&contents, timed, &mut counts)?;
+        let row = |group: Option<&str>, topic: String, counts: Backlog| {
+            let scheduled = counts.scheduled + scheduled.get(&topic).unwrap_or(&0);
+            let counts = Backlog { scheduled, ..counts };
+            GroupBacklog { group: group.map(str::to_owned), topic, counts }
+        };
+        let mut rows = Vec::new();
+        for (group, counts) in counts {
+            rows.extend(counts.into_iter().map(|(topic, counts)| row(Some(group), topic, counts)));
+        }
+        if group.is_none() {
+            let consumed: BTreeSet<_> = groups.values().flat_map(BTreeMap::keys).collect();
+            let all: BTreeSet<_> = contents.topics().chain(scheduled.keys()).collect();
+            for topic in all.difference(&consumed).filter(|topic| is_of_program(topic)) {
+                let counts = self.count_topic(&contents, topic, &BTreeMap::new())?;
+                let row = row(None, (*topic).clone(), counts);
+                rows.extend((row.counts.unfinished() > 0).then_some(row));
+            }
+        }
+        rows.retain(|row| topic.is_none_or(|topic| row.topic == topic));
+        Ok(rows)
+    }
+
+    /// Asks the job table about a topic, or about all, and about the retries of these groups.
+    fn timed(
+        &self,
+        topic: Option<&str>,
+        groups: &BTreeMap<String, GroupPositions>,
+    ) -> Result<Timed> {
+        if !self.jobs.may_have_jobs() {
+            return Ok(Timed::default());
+        }
+        self.jobs.with(|table| {
+            let topics = &table.summary.topics;
+            let (mut timed, mut numbers, mut count) = (Timed::default(), BTreeSet::new(), 0);
+            for (name, jobs) in topics.all() {
+                match name.strip_prefix(RETRY_TOPIC_PREFIX) {
+                    Some(group) if groups.contains_key(group) => {
+                        numbers.extend(topics.number(name));
+                        count += jobs as usize;
+                    }
+                    _ if topic.is_none_or(|topic| topic == name) => {
+                        timed.counts.insert(name.to_owned(), jobs);
+                    }
+                    _ => {}
+                }
+            }
+            let is_other = |job: &Job| !numbers.contains(&job.topic);
+            for job in table.by_due().filter(|job| !job.as_ref().is_ok_and(is_other)).take(count) {
+                timed.retries.push(job?.offset);
+            }
+            Ok(timed)
+        })
+    }
+
+    /// Counts the jobs in the queues of a group, also in those of its retries and dead letters.
+    fn count_queues(
+        &self,
+        contents: &Contents<'_>,
+        group: &str,
+        positions: &GroupPositions,
+    ) -> Result<Counts> {
+        let mut counts = Counts::new();
+        let (failed, others): (Vec<_>, Vec<_>) =
+            positions.iter().partition(|(topic, _)| has_failed_jobs_of(group, topic));
+        for (topic, queues) in others {
+            counts.insert(topic.clone(), self.count_topic(contents, topic, queues)?);
+        }
+        for (topic, queues) in failed {
+            let is_dead = topic.starts_with(DEAD_LETTER_TOPIC_PREFIX);
+            for (queue_id, range) in contents.ranges(topic) {
+                let consumed = queues.get(&queue_id).unwrap_or(Consumed::NOTHING);
+                let messages = contents.messages(topic, queue_id, without([range], &consumed.done));
+                self.for_each(messages, |message, is_withdrawn| {
+                    let is_running = !is_dead && consumed.is_running(message.queue_offset().get());
+                    // A job that is withdrawn while it runs still finishes.
+                    if is_running || !is_withdrawn {
+                        let of_topic = counts.entry(first_topic(group, topic, message));
+                        let Backlog { ready, running, dead, .. } = of_topic.or_default();
+                        *match (is_dead, is_running) {
+                            (true, _) => dead,
+                            (false, true) => running,
+                            (false, false) => ready,
+                        } += 1;
+                    }
+                    Ok(())
+                })?;
+            }
+        }
+        Ok(counts)
+    }
+
+    /// Counts the jobs in the queues of a topic, without reading them.
+    fn count_topic(
+        &self,
+        contents: &Contents<'_>,
+        topic: &str,
+        queues: &BTreeMap<i32, Consumed>,
+    ) -> Result<Backlog> {
+        let length = |ranges: &[Range<u64>]| ranges.iter().map(|it| it.end - it.start).sum::<u64>();
+        let mut counts = Backlog::default();
+        for (queue_id, range) in contents.ranges(topic) {
+            let consumed = queues.get(&queue_id).unwrap_or(Consumed::NOTHING);
+            counts.running += length(&consumed.running);
+            let ready = without(without([range], &consumed.done), &consumed.running);
+            if !ready.is_empty() {
+                counts.ready += length(&without(ready, &self.jobs.withdrawn_in(topic, queue_id)?));
+            }
+        }
+        Ok(counts)
+    }
+
+    /// Adds the retries that wait to the counts of their groups. Returns the number of the other
+    /// scheduled jobs by topic, which is the same for each group.
+    fn count_scheduled(
+        &self,
+        contents: &Contents<'_>,
+        timed: Timed,
+        groups: &mut BTreeMap<&str, Counts>,
+    ) -> Result<BTreeMap<String, u64>> {
+        let Timed { counts: mut scheduled, retries } = timed;
+        // A record that cannot be read is never delivered.
+        let retries = retries.into_iter().filter_map(|offset| find_at(self.log, offset)).map(Ok);
+        self.for_each(retries.chain(contents.in_levels()), |message, is_withdrawn| {
+            let topic = message.property(PROPERTY_REAL_TOPIC).unwrap_or_default();
+            let group = topic.strip_prefix(RETRY_TOPIC_PREFIX);
+            match group.and_then(|group| Some((group, groups.get_mut(group)?))) {
+                _ if is_withdrawn => {}
+                Some((group, counts)) => {
+                    counts.entry(first_topic(group, &topic, message)).or_default().scheduled += 1;
+                }
+                None => *scheduled.entry(topic.into_owned()).or_default() += 1,
+            }
+            Ok(())
+        })?;
+        Ok(scheduled)
+    }
+
+    /// Calls `visit` with each message, and with whether its job was cancelled or purged.
+    pub(super) fn for_each(
+        &self,
+        mut messages: impl Iterator<Item = Result<MessageView>>,
+        mut visit: impl FnMut(&MessageView, bool) -> Result<()>,
+    ) -> Result<()> {
+        loop {
+            let mut some = messages.by_ref().take(RECORDS_AT_ONCE).collect::<Result<Vec<_>>>()?;
+            if some.is_empty() {
+                return Ok(());
+            }
+            let withdrawn = self.jobs.take_withdrawn(&mut some, MessageView::record)?;
+            withdrawn.iter().try_for_each(|message| visit(message, true))?;
+            some.iter().try_for_each(|message| visit(message, false))?;
+        }
+    }
+}
+
+/// The topics in whose queues a group can have jobs that were first appended to `topic`.
+fn topics_with_jobs(group: &str, topic: &str) -> Vec<String> {
+    let topics = own_topics(group).into_iter().chain(pop_retry_topics(group, topic));
+    topics.chain([topic.to_owned()]).collect()
+}
+
+/// The retry topic and the dead-letter topic of a group.
+fn own_topics(group: &str) -> [String; 2] {
+    [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX].map(|prefix| format!("{prefix}{group}"))
+}
+
+/// Whether a topic has the retries or the dead letters of this group.
+fn has_failed_jobs_of(group: &str, topic: &str) -> bool {
+    let prefixes = [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX];
+    prefixes.iter().any(|prefix| topic.strip_prefix(prefix) == Some(group))
+        || pop_origin(group, topic).is_some()
+}
+
+/// Whether a program appends to a topic, and not the store or a broker.
+fn is_of_program(topic: &str) -> bool {
+    let own = [SYSTEM_TOPIC_PREFIX, "RMQ_SYS_", LIGHT_QUEUE_PREFIX];
+    !is_of_failed_messages(topic)
+        && !own.iter().any(|prefix| topic.starts_with(prefix))
+        && ![SCHEDULE_TOPIC, CHECK_MAX_TIME_TOPIC].contains(&topic)
+}

@@ -1,1 +1,162 @@
-//! Finds the dead letters of a group.
+//! Finds, retries and deletes the dead letters of a group.
+//!
+//! A dead letter counts until the group has marked it as done in its dead-letter topic, or until
+//! its topic is purged. Retention can move it to the end of its queue at any time: it appends a
+//! copy, and marks the original as done.
+
+use super::backlog::{Contents, JobSource, MAX_COUNTS, Positions, without};
+use super::retry::{Retry, first_id, first_topic};
+use super::{Groups, MessageState};
+use crate::files::state::consumer_offsets::check_group;
+use crate::log::commit_log::{MessageView, read_at};
+use crate::log::writer::Writer;
+use crate::runtime::error::{Error, Result};
+use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;
+use crate::types::status::Status;
+
+/// The length of the shortest message id.
+const ID_DIGITS: usize = 32;
+
+/// The dead letters of one group.
+pub(crate) struct DeadLetters<'a> {
+    source: JobSource<'a>,
+    group: &'a str,
+    topic: String,
+}
+
+impl<'a> DeadLetters<'a> {
+    pub(crate) fn new(source: JobSource<'a>, group: &'a str) -> Result<Self> {
+        check_group(group)?;
+        let source = JobSource { schedule: None, ..source };
+        Ok(Self { source, group, topic: format!("{DEAD_LETTER_TOPIC_PREFIX}{group}") })
+    }
+
+    /// Calls `visit` with each record that is not done, and with whether it was purged. Returns how
+    /// many records the topic ever had.
+    fn for_each(
+        &self,
+        positions: &impl Positions,
+        mut visit: impl FnMut(&MessageView, bool) -> Result<()>,
+    ) -> Result<u64> {
+        let mut contents = Contents::read(self.source, Some(vec![self.topic.clone()]))?;
+        let done = |(id, _)| (id, positions.consumed(self.group, &self.topic, id).done);
+        let done: Vec<_> = contents.ranges(&self.topic).map(done).collect();
+        // A dead letter that was moved before its position was read has its copy in the log now.
+        contents.catch_up()?;
+        for (queue_id, range) in contents.ranges(&self.topic) {
+            let done = done.iter().find(|(id, _)| *id == queue_id).map_or(&[][..], |it| &it.1);
+            let letters = contents.messages(&self.topic, queue_id, without([range], done));
+            self.source.for_each(letters, &mut visit)?;
+        }
+        Ok(contents.ranges(&self.topic).map(|(_, range)| range.end).sum())
+    }
+
+    /// The dead letters in the order of their queue, each with its job's id and first topic.
+    pub(crate) fn list(
+        &self,
+        positions: &impl Positions,
+    ) -> Result<Vec<(String, String, MessageView)>> {
+        let mut letters = Vec::new();
+        self.for_each(positions, |letter, is_purged| {
+            if !is_purged {
+                let topic = first_topic(self.group, &self.topic, letter);
+                letters.push((first_id(&self.topic, letter), topic, letter.clone()));
+            }
+            Ok(())
+        })?;
+        Ok(letters)
+    }
+
+    /// A number that grows by one with each dead letter that is retried or deleted.
+    pub(crate) fn passed(&self, groups: &Groups) -> Result<u64> {
+        let mut left = 0;
+        let all = self.for_each(&groups, |_, is_purged| {
+            left += u64::from(!is_purged);
+            Ok(())
+        })?;
+        Ok(all.saturating_sub(left))
+    }
+
+    pub(crate) fn has(&self, groups: &Groups, id: &str) -> Result<bool> {
+        check_id(id)?;
+        let mut is_found = false;
+        self.for_each(&groups, |letter, is_purged| {
+            is_found |= !is_purged && self.has_id(letter, id);
+            Ok(())
+        })?;
+        Ok(is_found)
+    }
+
+    /// Retries the dead letters with an id, or all. Returns their number.
+    pub(crate) fn retry(&self, groups: &Groups, writer: &Writer, id: Option<&str>) -> Result<u64> {
+        self.remove(groups, id, |letter| {
+            // This checks the CRC. Otherwise the copy of a damaged body would get a CRC that fits.
+            let letter = read_at(self.source.log, letter.physical_offset())?;
+            Retry { group: self.group }.revive(writer, &letter)
+        })
+    }
+
+    /// Deletes the dead letters with an id. Returns their number.
+    pub(crate) fn delete(&self, groups: &Groups, id: &str) -> Result<u64> {
+        self.remove(groups, Some(id), |_| Ok(()))
+    }
+
+    /// Calls `before` with each dead letter that has an id, or with all, and marks it as done.
+    /// Returns their number.
+    fn remove(
+        &self,
+        groups: &Groups,
+        id: Option<&str>,
+        before: impl Fn(&MessageView) -> Result<()>,
+    ) -> Result<u64> {
+        id.map_or(Ok(()), check_id)?;
+        let mut count = 0;
+        for _ in 0..MAX_COUNTS {
+            let (log_min, mut has_moved) = (self.source.log.min_offset(), false);
+            self.for_each(&groups, |letter, is_purged| {
+                if id.is_some_and(|id| !self.has_id(letter, id)) {
+                    return Ok(());
+                }
+                let (queue_id, offset) = (letter.queue_id(), letter.queue_offset().get());
+                let files = self.source.queues.find(&self.topic, queue_id);
+                let first = files.map_or(0, |files| files.range().start);
+                groups.with_queue(self.group, &self.topic, queue_id, |queue| {
+                    let state = queue.state(offset);
+                    has_moved |= state == MessageState::Done;
+                    if state != MessageState::Ready {
+                        return Ok(());
+                    }
+                    if !is_purged {
+                        before(letter)?;
+                        count += 1;
+                    }
+                    // The group's offset must also pass the letters that retention has deleted.
+                    if queue.next() < first {
+                        queue.finish(0..first);
+                    }
+                    queue.finish(offset..offset + 1);
+                    Ok(())
+                })
+            })?;
+            let is_complete = !has_moved && log_min == self.source.log.min_offset();
+            if is_complete || id.is_some() && count > 0 {
+                break;
+            }
+        }
+        groups.persist()?;
+        Ok(count)
+    }
+
+    fn has_id(&self, letter: &MessageView, id: &str) -> bool {
+        first_id(&self.topic, letter).eq_ignore_ascii_case(id)
+    }
+}
+
+/// Also accepts the ids of RocketMQ's clients, which the dead letters of a broker can have.
+fn check_id(id: &str) -> Result<()> {
+    if id.len() >= ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Ok(());
+    }
+    Err(Error::new(Status::InvalidArgument, "this is not the id of a job")
+        .expected(format!("at least {ID_DIGITS} hexadecimal digits"), format!("{id:?}")))
+}

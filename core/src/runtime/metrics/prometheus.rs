@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use super::{Histogram, Metrics};
+use crate::types::jobs::{GroupBacklog, JobState};
 
 /// The powers of two, in nanoseconds, up to which durations are counted.
 const TIMES: std::ops::RangeInclusive<u32> = 8..=36;
@@ -12,11 +13,11 @@ const SIZES: std::ops::RangeInclusive<u32> = 1..=20;
 impl Metrics {
     /// The metrics in the text format of Prometheus. All have the label `store`, because a program
     /// can have several stores. Serve each text at its own address: Prometheus refuses joined
-    /// texts, because they repeat the names.
+    /// texts, because they repeat the names. For the counts of jobs, add the text of
+    /// [`Store::backlogs_to_prometheus`](crate::Store::backlogs_to_prometheus).
     #[must_use]
     pub fn to_prometheus(&self, store: &str) -> String {
-        let store = store.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-        let mut text = Text { text: String::new(), store: &store };
+        let mut text = Text::new(store);
         text.times("append", "Messages, by the time of their append", &self.append);
         text.times(
             "lock_wait",
@@ -37,18 +38,48 @@ impl Metrics {
     }
 }
 
-struct Text<'s> {
-    text: String,
-    store: &'s str,
+impl GroupBacklog {
+    /// The gauge `cairnlog_jobs`, with the labels `store`, `group`, `topic` and `state`.
+    pub(crate) fn to_prometheus(backlogs: &[Self], store: &str) -> String {
+        let (name, mut text) = ("cairnlog_jobs", Text::new(store));
+        text.begin(name, "Jobs that are not finished, by their state", "gauge");
+        for Self { group, topic, counts } in backlogs {
+            let (group, topic) = (escaped(group.as_deref().unwrap_or_default()), escaped(topic));
+            for (state, count) in [
+                (JobState::Ready, counts.ready),
+                (JobState::Running, counts.running),
+                (JobState::Scheduled, counts.scheduled),
+                (JobState::Dead, counts.dead),
+            ] {
+                let state = state.name();
+                let labels = format!(",group=\"{group}\",topic=\"{topic}\",state=\"{state}\"");
+                text.value(name, &labels, count);
+            }
+        }
+        text.text
+    }
 }
 
-impl Text<'_> {
+fn escaped(label: &str) -> String {
+    label.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+}
+
+struct Text {
+    text: String,
+    store: String,
+}
+
+impl Text {
+    fn new(store: &str) -> Self {
+        Self { text: String::new(), store: escaped(store) }
+    }
+
     fn begin(&mut self, name: &str, what: &str, kind: &str) {
         self.text.push_str(&format!("# HELP {name} {what}.\n# TYPE {name} {kind}\n"));
     }
 
     fn value(&mut self, name: &str, more_labels: &str, value: impl std::fmt::Display) {
-        let store = self.store;
+        let store = &self.store;
         // Writing to a string cannot fail.
         let _ = writeln!(self.text, "{name}{{store=\"{store}\"{more_labels}}} {value}");
     }

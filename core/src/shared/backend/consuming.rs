@@ -7,7 +7,7 @@ use crate::runtime::error::Result;
 use crate::shared::election::Asking;
 use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::transport::Limit;
-use crate::types::jobs::Backlog;
+use crate::types::jobs::GroupBacklog;
 use crate::types::offset::QueueOffset;
 
 impl Shared {
@@ -51,7 +51,7 @@ impl Consuming for Shared {
         self.ask_about_groups()?.commit_offset(group, topic, queue_id, offset)
     }
 
-    /// After a failover, the offset of the group in its dead letters tells how many there were.
+    /// After a failover, the result is the number of dead letters that have gone meanwhile.
     fn retry_dead_letters(&self, group: &str) -> Result<u64> {
         let ask = self.ask_about_groups()?;
         let before = ask.dead_letters_passed(group)?;
@@ -62,32 +62,38 @@ impl Consuming for Shared {
         Ok(ask.dead_letters_passed(group)?.saturating_sub(before))
     }
 
-    /// After a failover, what counts is whether the group was there before.
     fn delete_group(&self, group: &str) -> Result<bool> {
         let ask = self.ask_about_groups()?;
-        let was_there = ask.has_group(group)?;
-        let mut is_lost = false;
-        loop {
-            match ask.delete_group(group)? {
-                Outcome::Answered(deleted) => return Ok(deleted || is_lost && was_there),
-                Outcome::Lost => is_lost = true,
-            }
-        }
+        remove(ask.has_group(group)?, || ask.delete_group(group))
     }
 
     fn persist_offsets(&self) -> Result<()> {
         self.ask_about_groups()?.persist_offsets()
     }
 
-    fn retry_dead_letter(&self, _group: &str, _id: &str) -> Result<bool> {
-        todo!()
+    fn retry_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
+        let ask = self.ask_about_groups()?;
+        remove(ask.has_dead_letter(group, id)?, || ask.retry_dead_letter(group, id))
     }
 
-    fn delete_dead_letter(&self, _group: &str, _id: &str) -> Result<bool> {
-        todo!()
+    fn delete_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
+        let ask = self.ask_about_groups()?;
+        remove(ask.has_dead_letter(group, id)?, || ask.delete_dead_letter(group, id))
     }
 
-    fn backlog(&self, _group: &str, _topic: &str) -> Result<Backlog> {
-        todo!()
+    fn backlogs(&self, group: Option<&str>, topic: Option<&str>) -> Result<Vec<GroupBacklog>> {
+        self.ask_about_groups()?.backlogs(group, topic)
+    }
+}
+
+/// Repeats a call that removes something until a leader answers. Returns whether there was such a
+/// thing. After a failover, that is so if it was there before the first call.
+fn remove(was_there: bool, call: impl Fn() -> Result<Outcome<bool>>) -> Result<bool> {
+    let mut is_lost = false;
+    loop {
+        match call()? {
+            Outcome::Answered(removed) => return Ok(removed || is_lost && was_there),
+            Outcome::Lost => is_lost = true,
+        }
     }
 }

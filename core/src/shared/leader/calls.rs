@@ -14,7 +14,7 @@ use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::shared::transport::{Fields, Frame, MessageBytes, Sender, Wire, malformed};
-use crate::types::jobs::Backlog;
+use crate::types::jobs::GroupBacklog;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
 
@@ -150,7 +150,7 @@ calls! {
     looked_up 62 engine.remove_consumed() -> RemovedFiles;
     looked_up 63 engine.remove_before(offset: PhysicalOffset) -> RemovedFiles;
 
-    repeated 70 engine.backlog(group: &str, topic: &str) -> Backlog;
+    repeated 70 engine.backlogs(group: Option<&str>, topic: Option<&str>) -> Vec<GroupBacklog>;
     looked_up 71 engine.retry_dead_letter(group: &str, id: &str) -> bool;
     looked_up 72 engine.delete_dead_letter(group: &str, id: &str) -> bool;
     repeated 73 engine.has_dead_letter(group: &str, id: &str) -> bool;

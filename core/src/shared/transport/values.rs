@@ -10,7 +10,7 @@ use crate::delivery::group::{ConsumerOptions, Failure, GroupProgress, Receipt};
 use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::Result;
-use crate::types::jobs::{Backlog, JobState};
+use crate::types::jobs::{Backlog, GroupBacklog, JobState};
 use crate::types::offset::AppendResult;
 use crate::types::stats::{StoreStats, TopicStats};
 
@@ -21,6 +21,7 @@ structs! {
     }
     Backlog { ready, running, scheduled, dead }
     CountedCheck { message, half, times }
+    GroupBacklog { group, topic, counts }
     GroupProgress { topic, queue_id, committed, min_offset, max_offset }
     Positions { end, durable, dispatched }
     Receipt { topic, queue_id, offset, queue_index, epoch, tries, was_delivered, physical_offset }

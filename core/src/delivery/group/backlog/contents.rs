@@ -1,0 +1,167 @@
+//! The messages of queues up to the end of the log, also those that are not dispatched yet.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::JobSource;
+use crate::delivery::group::retry::is_of_failed_messages;
+use crate::files::codec::RecordView;
+use crate::files::codec::properties::PROPERTY_DELAY;
+use crate::files::codec::record::CrcCheck;
+use crate::indexes::consume_queue::ConsumeQueue;
+use crate::log::commit_log::{LogItem, MessageView, Walk, find_at, read_at};
+use crate::runtime::error::Result;
+use crate::types::names::SCHEDULE_TOPIC;
+use crate::types::offset::PhysicalOffset;
+
+/// The queues as they were at one moment, and the records that the log has got since.
+pub(crate) struct Contents<'a> {
+    source: JobSource<'a>,
+    /// By topic and queue id.
+    queues: BTreeMap<String, BTreeMap<i32, Queue>>,
+    /// Whether topics are added that are not in `queues`.
+    has_all_topics: bool,
+    /// The queue of each delay level, and the queue offsets that waited in it.
+    levels: Vec<(Arc<ConsumeQueue>, Vec<Range<u64>>)>,
+    /// The physical offsets of later messages with a delay level.
+    later_in_levels: Vec<u64>,
+    /// The records that later ones have ended, by physical offset and born timestamp.
+    ended: BTreeSet<(u64, i64)>,
+    /// The physical offset up to which the log was read.
+    end: u64,
+}
+
+#[derive(Default)]
+struct Queue {
+    range: Range<u64>,
+    /// The queue offsets and physical offsets of the retries or dead letters that were found in the
+    /// log. The files of the queue may lack them.
+    in_log: Vec<(u64, u64)>,
+}
+
+impl<'a> Contents<'a> {
+    /// Reads the queues of some topics, or of all.
+    pub(crate) fn read(source: JobSource<'a>, topics: Option<Vec<String>>) -> Result<Self> {
+        let has_all_topics = topics.is_none();
+        let with_queues = |topic: String| {
+            let queues = source.queues.of_topic(&topic).into_iter();
+            let queue = |files: &ConsumeQueue| Queue { range: files.range(), in_log: Vec::new() };
+            (topic, queues.map(|files| (files.queue_id(), queue(&files))).collect())
+        };
+        let topics = topics.unwrap_or_else(|| source.queues.topics());
+        let mut contents = Self {
+            source,
+            queues: topics.into_iter().map(with_queues).collect(),
+            has_all_topics,
+            levels: source.schedule.map_or(Ok(Vec::new()), |schedule| schedule.waiting())?,
+            later_in_levels: Vec::new(),
+            ended: BTreeSet::new(),
+            end: source.dispatched,
+        };
+        contents.catch_up().map(|()| contents)
+    }
+
+    /// Reads the records that were appended before this call.
+    pub(crate) fn catch_up(&mut self) -> Result<()> {
+        let log = self.source.log;
+        if log.committed().get() < log.published() {
+            log.commit(0)?;
+        }
+        let end = log.committed().get();
+        let mut walk = Walk::new(log, self.end.max(log.min_offset()), CrcCheck::Skip);
+        while walk.position() < end {
+            if let LogItem::Free | LogItem::Damaged(_) = walk.visit(|record| self.add(record)) {
+                break;
+            }
+        }
+        self.end = walk.position();
+        Ok(())
+    }
+
+    fn add(&mut self, record: &RecordView<'_>) {
+        if !record.is_queued() {
+            return;
+        }
+        let (topic, queue_id) = (record.topic(), record.queue_id());
+        let (start, offset) = (record.queue_offset().get(), record.physical_offset().get());
+        // A delivery or a copy names the record that waited. Nearly all other records have 0 there.
+        let named = record.prepared_transaction_offset();
+        if named != 0 || topic != SCHEDULE_TOPIC && record.property(PROPERTY_DELAY).is_some() {
+            self.ended.insert((named.max(!named).cast_unsigned(), record.born_timestamp_ms()));
+        }
+        if topic == SCHEDULE_TOPIC {
+            let level = self.levels.iter().find(|(queue, _)| queue.queue_id() == queue_id);
+            if level.and_then(|(_, runs)| runs.last()).is_none_or(|last| last.end <= start) {
+                self.later_in_levels.push(offset);
+            }
+        }
+        if self.has_all_topics && !self.queues.contains_key(&*topic) {
+            self.queues.insert(topic.to_string(), BTreeMap::new());
+        }
+        let Some(queues) = self.queues.get_mut(&*topic) else { return };
+        let Queue { range, in_log } = queues.entry(queue_id).or_default();
+        let end = start + u64::from(record.message_count_in(&topic));
+        *range = match range.is_empty() {
+            true => start..end,
+            false => range.start.min(start)..range.end.max(end),
+        };
+        if is_of_failed_messages(&topic) {
+            in_log.push((start, offset));
+        }
+    }
+
+    pub(super) fn topics(&self) -> impl Iterator<Item = &String> {
+        self.queues.keys()
+    }
+
+    /// The ids of a topic's queues, each with the queue offsets of its messages.
+    pub(crate) fn ranges(&self, topic: &str) -> impl Iterator<Item = (i32, Range<u64>)> {
+        let queues = self.queues.get(topic).into_iter().flatten();
+        queues.map(|(queue_id, queue)| (*queue_id, queue.range.clone()))
+    }
+
+    /// The retries or dead letters with these queue offsets. Leaves out those that retention has
+    /// deleted.
+    pub(crate) fn messages(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        ranges: Vec<Range<u64>>,
+    ) -> impl Iterator<Item = Result<MessageView>> {
+        let queue = self.queues.get(topic).and_then(|queues| queues.get(&queue_id));
+        let in_log = queue.map_or(&[][..], |queue| &queue.in_log);
+        let files_end = in_log.first().map_or(u64::MAX, |(first, _)| *first);
+        let files = self.source.queues.find(topic, queue_id);
+        let offsets = ranges.into_iter().flat_map(move |Range { start, end }| {
+            let units = files.iter().flat_map(|files| files.units(start..end.min(files_end)));
+            let from_files = units.map(|unit| Ok(unit?.physical_offset));
+            let later = in_log.iter().skip(in_log.partition_point(|(index, _)| *index < start));
+            let from_log = later.take_while(|(index, _)| *index < end).map(|(_, at)| Ok(*at));
+            from_files.chain(from_log).collect::<Vec<Result<u64>>>()
+        });
+        let log = self.source.log;
+        let message = move |offset| match find_at(log, offset) {
+            // This call names the damage.
+            None if offset >= log.min_offset() => {
+                read_at(log, PhysicalOffset::new(offset)).map(Some)
+            }
+            found => Ok(found),
+        };
+        offsets.filter_map(move |offset| offset.and_then(message).transpose())
+    }
+
+    /// The messages that wait for their delay level.
+    pub(super) fn in_levels(&self) -> impl Iterator<Item = Result<MessageView>> {
+        let units = self.levels.iter().flat_map(|(queue, runs)| {
+            runs.iter().flat_map(move |run| queue.units(run.clone()))
+        });
+        let offsets = units.map(|unit| unit.map(|unit| unit.physical_offset));
+        let waiting = |offset| {
+            let found = find_at(self.source.log, offset);
+            found.filter(|found| !self.ended.contains(&(offset, found.born_timestamp_ms())))
+        };
+        let offsets = offsets.chain(self.later_in_levels.iter().copied().map(Ok));
+        offsets.filter_map(move |offset| offset.map(waiting).transpose())
+    }
+}

@@ -1,0 +1,129 @@
+//! Which messages of a queue a group has finished, and which ones its consumers have.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use super::{Contents, has_failed_jobs_of, own_topics};
+use crate::delivery::group::Groups;
+use crate::files::state::ConsumerOffsets;
+use crate::types::names::SYSTEM_GROUP_PREFIX;
+
+/// The position of a group in one queue. Both lists have queue offsets, and are sorted.
+#[derive(Debug)]
+pub(crate) struct Consumed {
+    pub(crate) done: Vec<Range<u64>>,
+    pub(super) running: Vec<Range<u64>>,
+}
+
+impl Consumed {
+    pub(super) const NOTHING: &Self = &Self { done: Vec::new(), running: Vec::new() };
+
+    pub(super) fn is_running(&self, offset: u64) -> bool {
+        let after = self.running.partition_point(|run| run.end <= offset);
+        self.running.get(after).is_some_and(|run| run.start <= offset)
+    }
+}
+
+/// The positions of one group, by topic and queue id.
+pub(super) type GroupPositions = BTreeMap<String, BTreeMap<i32, Consumed>>;
+
+/// The positions of all groups of a store.
+pub(crate) trait Positions {
+    /// Tells which groups there are, and which topics they consume.
+    fn offsets(&self) -> &ConsumerOffsets;
+    fn consumed(&self, group: &str, topic: &str, queue_id: i32) -> Consumed;
+}
+
+impl Positions for &Groups {
+    fn offsets(&self) -> &ConsumerOffsets {
+        self.collect();
+        &self.offsets
+    }
+
+    fn consumed(&self, group: &str, topic: &str, queue_id: i32) -> Consumed {
+        self.with_queue(group, topic, queue_id, |queue| Consumed {
+            done: std::iter::once(0..queue.next()).chain(queue.done()).collect(),
+            running: queue.running(),
+        })
+    }
+}
+
+/// The positions as a reader finds them in the files.
+pub(crate) struct SavedPositions {
+    pub(crate) offsets: ConsumerOffsets,
+    /// Whether a process has the store open. Otherwise no job runs.
+    pub(crate) is_open: bool,
+}
+
+impl Positions for SavedPositions {
+    fn offsets(&self) -> &ConsumerOffsets {
+        &self.offsets
+    }
+
+    fn consumed(&self, group: &str, topic: &str, queue_id: i32) -> Consumed {
+        let next = self.offsets.get(group, topic, queue_id).unwrap_or_default().get();
+        let ahead = self.offsets.ahead(group, topic, queue_id);
+        let done = ahead.done.iter().map(|(start, end)| *start..*end);
+        let done: Vec<_> = std::iter::once(0..next).chain(done).collect();
+        let is_consumed =
+            self.is_open && !self.offsets.processes(group, topic, queue_id).is_empty();
+        Consumed { running: without(is_consumed.then_some(0..ahead.delivered), &done), done }
+    }
+}
+
+/// The positions of one group or of all, by name. With a `topic`, a group has only this one, and
+/// those of its retries and dead letters. A group that is named has it also before it consumes it.
+pub(super) fn read(
+    positions: &impl Positions,
+    contents: &Contents<'_>,
+    group: Option<&str>,
+    topic: Option<&str>,
+) -> BTreeMap<String, GroupPositions> {
+    let offsets = positions.offsets();
+    let of_group = |name: &str| {
+        let with_offsets = offsets.queues_of(name).into_iter().map(|(topic, ..)| topic);
+        let mut topics: BTreeSet<_> = with_offsets.chain(offsets.begun(name)).collect();
+        topics.retain(|one| topic.is_none_or(|topic| topic == one) || has_failed_jobs_of(name, one));
+        topics.extend(own_topics(name));
+        topics.extend(group.and(topic).map(str::to_owned));
+        let with_queues = |topic: String| {
+            let ids = contents.ranges(&topic).map(|(queue_id, _)| queue_id);
+            let queues = ids.map(|id| (id, positions.consumed(name, &topic, id))).collect();
+            (topic, queues)
+        };
+        (name.to_owned(), topics.into_iter().map(with_queues).collect())
+    };
+    if let Some(name) = group {
+        return BTreeMap::from([of_group(name)]);
+    }
+    let names = offsets.groups().into_iter().filter(|name| !name.starts_with(SYSTEM_GROUP_PREFIX));
+    names.map(|name| of_group(&name)).collect()
+}
+
+/// The parts of `ranges` that are in none of `removed`. Both are sorted, and so is the result.
+pub(crate) fn without(
+    ranges: impl IntoIterator<Item = Range<u64>>,
+    removed: &[Range<u64>],
+) -> Vec<Range<u64>> {
+    let mut left = Vec::new();
+    for Range { mut start, end } in ranges {
+        let later = removed.iter().skip(removed.partition_point(|gap| gap.end <= start));
+        for gap in later.take_while(|gap| gap.start < end) {
+            left.extend((start < gap.start).then_some(start..gap.start));
+            start = start.max(gap.end);
+        }
+        left.extend((start < end).then_some(start..end));
+    }
+    left
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_lose_what_is_removed() {
+        assert_eq!(without([0..10, 12..20], &[0..0, 2..3, 8..13, 19..30]), [0..2, 3..8, 13..19]);
+        assert_eq!(without([3..3, 4..6], &[0..4, 4..6]), []);
+    }
+}

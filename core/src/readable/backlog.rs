@@ -1,0 +1,106 @@
+//! Counts the jobs of groups and lists their dead letters, from the files alone.
+
+use super::StoreReader;
+use crate::delivery::group::backlog::{JobSource, MAX_COUNTS, SavedPositions};
+use crate::delivery::group::dead_letters::DeadLetters;
+use crate::files::lock::is_locked;
+use crate::files::state::ConsumerOffsets;
+use crate::log::commit_log::{LogReader, MessageView};
+use crate::opening::schedule_of;
+use crate::runtime::error::Result;
+use crate::types::jobs::{Backlog, GroupBacklog};
+use crate::types::status::Status;
+
+impl StoreReader {
+    /// How many jobs of a topic a group has in each state; see
+    /// [`Store::backlog`](crate::Store::backlog). Each call opens the files of the store anew.
+    ///
+    /// The files do not tell that a job was given back. So it counts as running while the group
+    /// has consumers.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::StoreClosed`]: the reader was closed.
+    /// - [`Status::GroupIllegal`], [`Status::TopicEmpty`], [`Status::TopicTooLong`],
+    ///   [`Status::TopicIllegal`]: there can be no such group or topic.
+    /// - Those of [`LogReader::open`] and [`LogReader::delays`].
+    pub fn backlog(&self, group: &str, topic: &str) -> Result<Backlog> {
+        let found = self.backlogs_of(Some(group), Some(topic))?;
+        Ok(found.first().map(|found| found.counts).unwrap_or_default())
+    }
+
+    /// The counts of all groups in all their topics; see
+    /// [`Store::backlogs`](crate::Store::backlogs).
+    ///
+    /// # Errors
+    ///
+    /// Those of [`StoreReader::backlog`].
+    pub fn backlogs(&self) -> Result<Vec<GroupBacklog>> {
+        self.backlogs_of(None, None)
+    }
+
+    /// The counts of [`StoreReader::backlogs`] in the text format of Prometheus; see
+    /// [`Store::backlogs_to_prometheus`](crate::Store::backlogs_to_prometheus).
+    ///
+    /// # Errors
+    ///
+    /// Those of [`StoreReader::backlog`].
+    pub fn backlogs_to_prometheus(&self, store: &str) -> Result<String> {
+        Ok(GroupBacklog::to_prometheus(&self.backlogs()?, store))
+    }
+
+    /// The counts of one group or of all, in one topic or in all.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`StoreReader::backlog`].
+    #[doc(hidden)]
+    pub fn backlogs_of(
+        &self,
+        group: Option<&str>,
+        topic: Option<&str>,
+    ) -> Result<Vec<GroupBacklog>> {
+        self.with_jobs(|source| source.backlogs(group, topic, || self.positions()))
+    }
+
+    /// The dead letters of a group in the order of their queue, each with the id and the first
+    /// topic of its job.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`StoreReader::backlog`].
+    #[doc(hidden)]
+    pub fn dead_letters(&self, group: &str) -> Result<Vec<(String, String, MessageView)>> {
+        self.with_jobs(|source| DeadLetters::new(source, group)?.list(&self.positions()?))
+    }
+
+    fn positions(&self) -> Result<SavedPositions> {
+        let path = self.path();
+        Ok(SavedPositions { offsets: ConsumerOffsets::read(path)?, is_open: is_locked(path) })
+    }
+
+    /// Calls `work` with the files that the store has now. Calls it again if the writer has added
+    /// or deleted a log file meanwhile.
+    fn with_jobs<T>(&self, work: impl Fn(JobSource<'_>) -> Result<Vec<T>>) -> Result<Vec<T>> {
+        let mut found = Vec::new();
+        for _ in 0..MAX_COUNTS {
+            self.log_now()?;
+            let log_min = self.min_offset();
+            let reader = match LogReader::open_with(self.path(), &self.options) {
+                // A copy of a store without messages may lack the directory of the log.
+                Err(error) if error.status() == Status::StoreNotFound => break,
+                reader => reader?,
+            };
+            // Read this before the queues. They then have all messages up to this offset.
+            let dispatched = reader.dispatched_offset()?.get();
+            let schedule = schedule_of(&reader, |_| true)?;
+            let (parts, schedule) = (&schedule.parts, Some(&schedule));
+            let (log, queues, jobs) = (&*parts.log, &*parts.queues, &*parts.jobs);
+            found = work(JobSource { log, queues, jobs, schedule, dispatched })?;
+            if self.min_offset() == log_min && self.max_offset().get() <= log.committed().get() {
+                break;
+            }
+        }
+        Ok(found)
+    }
+}
