@@ -5,6 +5,7 @@
 //! ignores the one at the struct if both have one.
 
 mod brokers;
+mod groups;
 mod later;
 mod usage;
 mod values;
@@ -13,17 +14,16 @@ mod web;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cairnlog::{Due, Filter, StartFrom, StoreOptions};
+use cairnlog::{Due, Filter, StoreOptions};
 use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 
 pub(crate) use self::brokers::{
     DEFAULT_BROKER, DEFAULT_NAME_SERVER, FollowBroker, Handover, StockSlave,
 };
+pub(crate) use self::groups::{Consume, Groups, ResetTo, TopicList};
 pub(crate) use self::later::{Cancel, Delays, parse_delay, parse_deliver_at, parse_expires};
 pub(crate) use self::usage::parse;
-use self::values::{
-    parse_delay_level, parse_from, parse_hours, parse_milliseconds, parse_seconds, parse_size,
-};
+use self::values::{parse_delay_level, parse_hours, parse_milliseconds, parse_seconds, parse_size};
 pub(crate) use self::values::{parse_end_time, parse_reset, parse_time};
 pub(crate) use self::web::Web;
 use crate::failure::Failure;
@@ -64,8 +64,8 @@ pub(crate) enum Command {
     ///
     /// With --format jsonl, each line is a JSON object with "body" or "body_base64".
     /// It can also have "topic", "queue_id", "tags", "keys", "properties",
-    /// "delay", "deliver_at", "delay_level", "unique_key", "expires", "priority",
-    /// "flag", "sys_flag", "born_timestamp", "born_host", "reconsume_times",
+    /// "delay", "deliver_at", "delay_level", "unique_key", "debounce_key", "expires",
+    /// "priority", "flag", "sys_flag", "born_timestamp", "born_host", "reconsume_times",
     /// "prepared_transaction_offset" and "wait_store_ok". The other fields that
     /// cat --json prints are ignored. If the input has the records in which delayed
     /// messages and transactions waited, those that have ended are left out.
@@ -104,7 +104,7 @@ pub(crate) enum Command {
     /// the command runs, delayed messages are delivered, and old ones deleted if
     /// retention is on.
     Serve(Serve),
-    /// List topics and their queues
+    /// List topics and their queues, or purge or delete one
     ///
     /// Prints one line per queue: topic, queue id, first queue offset, next queue
     /// offset, number of messages, store time of the last message in milliseconds
@@ -112,16 +112,22 @@ pub(crate) enum Command {
     /// read queues and number of write queues from config/topics.json. Unknown values
     /// are "-", in JSON null.
     ///
-    /// Changes nothing; the store may be in use.
-    Topics(List),
-    /// Show or set the position of consumer groups
+    /// With --purge and --delete, the command asks first at a terminal, and programs can
+    /// use the store at the same time only if they open it with `shared`. Without them it
+    /// changes nothing, and the store may be in use.
+    Topics(TopicList),
+    /// Show or change the positions, jobs and dead letters of groups
     ///
     /// Prints one line per group and queue: group, topic, queue id, queue offset that
     /// the group consumes next, first and next queue offset of the queue, and the
     /// number of messages that the group has not had. Unknown values are "-", in JSON
     /// null.
     ///
-    /// With --reset-to, --retry-dead-letters and --delete, programs can use the store at
+    /// With --backlog, it prints one line per group and topic, with the number of jobs in
+    /// each state. A topic that has jobs but no group has the group "-". A terminal
+    /// gets both tables.
+    ///
+    /// With --job and the options that change something, programs can use the store at
     /// the same time only if they open it with `shared`. Without them the command changes
     /// nothing, and the store may be in use.
     Groups(Groups),
@@ -137,7 +143,8 @@ pub(crate) enum Command {
     /// Cancel messages that wait for their time
     ///
     /// Consumers never get them. The exit status is 1 if no message with this key waits. A
-    /// message that waits for its delay level cannot be cancelled.
+    /// message that waits for its delay level cannot be cancelled. With --ready, a job that is
+    /// running is not counted: it finishes, but is not retried.
     Cancel(Cancel),
     /// Show how fast a running program appends and syncs
     ///
@@ -257,6 +264,32 @@ pub(crate) enum Format {
     Jsonl,
 }
 
+/// How long a unique key counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Unique {
+    /// For one hour, or as in --conf
+    Window,
+    /// Until its job is finished, dead or cancelled
+    #[value(alias = "until_finished")]
+    UntilFinished,
+}
+
+/// For commands that can create a store.
+#[derive(Debug, Args)]
+pub(crate) struct PresetArgument {
+    /// With jobs, the store has the defaults of a job queue; it remembers this
+    #[arg(long, value_parser = ["none", "jobs"], ignore_case = true)]
+    preset: Option<String>,
+}
+
+impl PresetArgument {
+    /// The options with this preset. Without one, that of `--conf` or of the store stays.
+    pub(crate) fn add_to(&self, mut options: StoreOptions) -> Result<StoreOptions, Failure> {
+        self.preset.iter().try_for_each(|preset| options.set("preset", preset))?;
+        Ok(options)
+    }
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct Append {
     /// Directory of the store; created if it does not exist
@@ -298,9 +331,18 @@ pub(crate) struct Append {
     #[arg(long, value_name = "SCHEDULE",
           conflicts_with_all = ["delay", "deliver_at", "delay_level", "unique_key"])]
     pub(crate) every: Option<String>,
+    /// With --every: skip a run while the last one is unfinished
+    #[arg(long, requires = "every")]
+    pub(crate) no_overlap: bool,
     /// Append nothing if the topic got a message with this key in the last hour
     #[arg(long, value_name = "K")]
     pub(crate) unique_key: Option<String>,
+    /// How long a unique key counts; default window
+    #[arg(long, ignore_case = true, conflicts_with_all = ["every", "debounce_key"])]
+    pub(crate) unique: Option<Unique>,
+    /// Replace the scheduled job of the topic that was appended with this key
+    #[arg(long, value_name = "K", conflicts_with_all = ["every", "unique_key"])]
+    pub(crate) debounce_key: Option<String>,
     /// Let consumers skip a message this long after it is due, for example 1h
     #[arg(long, value_name = "TIME", value_parser = parse_expires, conflicts_with = "delay_level")]
     pub(crate) expires: Option<Duration>,
@@ -328,7 +370,7 @@ pub(crate) struct Append {
     /// Do not wait for the sync of a store with --flush sync
     #[arg(long)]
     pub(crate) no_wait: bool,
-    /// Size of the log files of a new store, for example 64M; default 1G
+    /// Size of the log files of a new store, for example 64M; default 1G, or as in the preset
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     pub(crate) segment_size: Option<usize>,
     /// Format of the input
@@ -337,7 +379,7 @@ pub(crate) struct Append {
     /// Write a line to this file for each acknowledged message
     #[arg(long, value_name = "FILE|-")]
     pub(crate) acks: Option<PathBuf>,
-    /// Print the id of each acknowledged message, for cancel and query --id
+    /// Print the id of each acknowledged message, for cancel, query --id and groups --job
     #[arg(long, conflicts_with_all = ["acks", "json"])]
     pub(crate) ids: bool,
     /// Print the summary as a JSON object
@@ -346,6 +388,8 @@ pub(crate) struct Append {
     /// Input files; standard input without FILE, or for -
     #[arg(value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) preset: PresetArgument,
     #[command(flatten)]
     pub(crate) lock: LockTimeout,
 }
@@ -474,36 +518,7 @@ pub(crate) struct Serve {
     /// Directory of the store; it is created if there is none
     pub(crate) dir: PathBuf,
     #[command(flatten)]
-    pub(crate) lock: LockTimeout,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Consume {
-    /// Directory of the store
-    pub(crate) dir: PathBuf,
-    /// Consumer group
-    #[arg(short, long)]
-    pub(crate) group: String,
-    /// Topic; repeat the option for several topics
-    #[arg(short, long = "topic", value_name = "TOPIC", required = true)]
-    pub(crate) topics: Vec<String>,
-    /// Where a new group starts, for example at @2026-12-18
-    #[arg(long, value_name = "first|last|@TIME", default_value = "first",
-          value_parser = parse_from)]
-    pub(crate) from: StartFrom,
-    /// Consume at most N messages
-    #[arg(long, value_name = "N")]
-    pub(crate) max: Option<u64>,
-    #[command(flatten)]
-    pub(crate) filter: FilterArguments,
-    /// Wait for new messages until Ctrl-C
-    #[arg(long, conflicts_with = "timeout")]
-    pub(crate) follow: bool,
-    /// Stop after this time without a new message, for example 500 or 5s
-    #[arg(long, value_name = "MS", default_value_t = 0, value_parser = parse_milliseconds)]
-    pub(crate) timeout: u64,
-    #[command(flatten)]
-    pub(crate) shape: MessageShape,
+    pub(crate) preset: PresetArgument,
     #[command(flatten)]
     pub(crate) lock: LockTimeout,
 }
@@ -540,7 +555,7 @@ pub(crate) struct Retain {
 /// The largest age that a store accepts.
 pub(crate) const MAX_HOURS: u64 = 8_760_000;
 
-/// The arguments of `topics` and `replication`.
+/// The arguments of `replication`.
 #[derive(Debug, Args)]
 pub(crate) struct List {
     /// Directory of the store
@@ -563,56 +578,6 @@ pub(crate) struct Stats {
     /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Groups {
-    /// Directory of the store
-    pub(crate) dir: PathBuf,
-    /// Only this group
-    #[arg(short, long)]
-    pub(crate) group: Option<String>,
-    /// Only this topic
-    #[arg(short, long)]
-    pub(crate) topic: Option<String>,
-    /// Only this queue
-    #[arg(short, long, value_name = "N", requires = "topic")]
-    pub(crate) queue: Option<i32>,
-    /// Set the queue offset that the group consumes next
-    #[arg(long, value_name = "first|last|OFFSET|@TIME", requires = "group", requires = "topic",
-          value_parser = parse_reset)]
-    pub(crate) reset_to: Option<ResetTo>,
-    /// Let the group try its dead letters again
-    #[arg(long, requires = "group", conflicts_with = "reset_to")]
-    pub(crate) retry_dead_letters: bool,
-    /// Forget the group and its positions
-    #[arg(long, requires = "group", conflicts_with_all = ["reset_to", "retry_dead_letters"])]
-    pub(crate) delete: bool,
-    /// Print one JSON object per line
-    #[arg(long)]
-    pub(crate) json: bool,
-    #[command(flatten)]
-    pub(crate) lock: LockTimeout,
-}
-
-impl Groups {
-    /// Whether the command changes a group.
-    pub(crate) fn writes(&self) -> bool {
-        self.reset_to.is_some() || self.retry_dead_letters || self.delete
-    }
-}
-
-/// The new position of a group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ResetTo {
-    /// At the first message.
-    First,
-    /// After the last message.
-    Last,
-    /// At this queue offset.
-    Offset(u64),
-    /// At the first message that was stored at this time or later.
-    TimeMs(i64),
 }
 
 /// The part of a store that `inspect` shows.

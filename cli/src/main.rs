@@ -45,7 +45,8 @@ fn main() -> ExitCode {
 
 fn run(arguments: &Arguments) -> Outcome {
     let interruption = match &arguments.command {
-        Command::Groups(command) if command.writes() => Interruption::Wait,
+        Command::Groups(command) if command.writes() || command.job.is_some() => Interruption::Wait,
+        Command::Topics(command) if command.changed().is_some() => Interruption::Wait,
         Command::Retain(command) if !command.dry_run => Interruption::Wait,
         Command::Append(_)
         | Command::Consume(_)
@@ -85,7 +86,8 @@ fn run(arguments: &Arguments) -> Outcome {
     match &arguments.command {
         Command::Append(command) => {
             commands::append::check_usage(command)?;
-            commands::append::run(command, writing(&command.dir, command.lock)?)
+            let options = command.preset.add_to(writing(&command.dir, command.lock)?)?;
+            commands::append::run(command, options)
         }
         Command::Cat(command) => commands::cat::run(command, &options(&command.dir)?),
         Command::Query(command) => commands::query::run(command, &options(&command.dir)?),
@@ -93,12 +95,15 @@ fn run(arguments: &Arguments) -> Outcome {
             commands::consume::run(command, &writing(&command.dir, command.lock)?)
         }
         Command::Serve(command) => {
-            commands::serve::run(command, &writing(&command.dir, command.lock)?)
+            let options = command.preset.add_to(writing(&command.dir, command.lock)?)?;
+            commands::serve::run(command, &options)
         }
         Command::Retain(command) => {
             commands::retain::run(command, &writing(&command.dir, command.lock)?)
         }
-        Command::Topics(command) => commands::topics::run(command, &options(&command.dir)?),
+        Command::Topics(command) => {
+            commands::topics::run(command, &writing(&command.dir, command.lock)?)
+        }
         Command::Groups(command) => {
             commands::groups::run(command, &writing(&command.dir, command.lock)?)
         }
@@ -139,12 +144,12 @@ fn run(arguments: &Arguments) -> Outcome {
 fn is_only_for_output(command: &Command) -> bool {
     match command {
         Command::Groups(command) => !command.writes(),
+        Command::Topics(command) => command.changed().is_none(),
         Command::Retain(command) => command.dry_run,
         Command::Recover(command) => command.dry_run,
         Command::Cat(_)
         | Command::Query(_)
         | Command::Consume(_)
-        | Command::Topics(_)
         | Command::Delays(_)
         | Command::Stats(_)
         | Command::Replication(_)

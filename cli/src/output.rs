@@ -46,6 +46,12 @@ impl Output {
         Self { writer, columns: None, is_terminal: io::stdout().is_terminal() }
     }
 
+    /// Writes the only line of a command.
+    pub(crate) fn only_line(text: impl std::fmt::Display) -> Outcome {
+        let mut output = Self::new();
+        output.line(text).and_then(|()| output.flush())
+    }
+
     /// Lines as the terminal may get them. A pipe or a file gets every byte as it is.
     fn shown<'a>(&self, lines: &'a [u8]) -> Cow<'a, [u8]> {
         match self.is_terminal {

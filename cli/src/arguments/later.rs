@@ -45,6 +45,9 @@ pub(crate) struct Cancel {
     pub(crate) topic: String,
     /// Key or id of the messages
     pub(crate) key: String,
+    /// Also cancel jobs that are ready or wait for a retry, for all groups
+    #[arg(long)]
+    pub(crate) ready: bool,
     #[command(flatten)]
     pub(crate) lock: LockTimeout,
 }

@@ -4,12 +4,15 @@
 //! A message is consumed when standard output has taken it. If standard output is a pipe, its
 //! reader must also have read the message. However the command ends, the group gets all other
 //! messages again.
+//!
+//! In a store with the preset `jobs`, the command takes the next job only when the last one is
+//! read. Otherwise jobs would wait in the pipe while other workers idle.
 
 use std::collections::VecDeque;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cairnlog::{Consumer, ConsumerOptions, Delivery, Store, StoreOptions};
+use cairnlog::{Consumer, ConsumerOptions, Delivery, Preset, StartFrom, Store, StoreOptions};
 
 use crate::arguments::Consume;
 use crate::failure::{Failure, Outcome};
@@ -21,15 +24,17 @@ use crate::{interrupt, names, open};
 const BATCH_MESSAGES: usize = 256;
 /// How often a waiting command checks for Ctrl-C.
 const LOOK: Duration = Duration::from_millis(50);
-/// The pause between two checks of a pipe that has unread bytes.
+/// The pause between two checks of a pipe that has unread bytes. It doubles up to its limit.
+const FIRST_PIPE_LOOK: Duration = Duration::from_micros(50);
 const PIPE_LOOK: Duration = Duration::from_millis(5);
 /// How long a message can stay unread before the group gets it again from this command.
 const MAX_UNREAD_MS: u64 = 365 * 24 * 3_600_000;
 
 pub(crate) fn run(command: &Consume, options: &StoreOptions) -> Outcome {
     let consumer_options = consumer_options(command)?;
+    let reads_ahead = Store::options_in_effect(&command.dir, options)?.preset != Preset::Jobs;
     let store = open::existing(&command.dir, options)?;
-    let consumed = consume(command, &store, consumer_options);
+    let consumed = consume(command, &store, consumer_options, reads_ahead);
     // This also makes the last acknowledgements durable.
     let closed = store.close();
     consumed?;
@@ -44,17 +49,29 @@ fn consumer_options(command: &Consume) -> Result<ConsumerOptions, Failure> {
     for topic in &command.topics {
         options = options.subscribe(topic, filter.clone());
     }
+    if command.from == StartFrom::Last {
+        // This is the default of the library, which a preset replaces unless it is named.
+        options.set("start_from", "last")?;
+    }
+    let named = command.named.iter().try_for_each(|(name, value)| options.set(name, value));
+    let checked = named.and_then(|()| options.check_limits());
+    checked.map_err(|error| Failure::Usage(format!("wrong usage: {error}")))?;
     Ok(options)
 }
 
-fn consume(command: &Consume, store: &Store, options: ConsumerOptions) -> Outcome {
+fn consume(
+    command: &Consume,
+    store: &Store,
+    options: ConsumerOptions,
+    reads_ahead: bool,
+) -> Outcome {
     open::wait_dispatched(store)?;
     let consumer = store.consumer(&command.group, options)?;
     for topic in &command.topics {
         names::check_topic(&command.dir, topic, None)?;
     }
     let mut printed = Printed::new();
-    let ended = print_all(command, &consumer, &mut printed);
+    let ended = print_all(command, &consumer, &mut printed, reads_ahead);
     // Acknowledge what was read before the reader ended, or before Ctrl-C.
     let acknowledged = printed.acknowledge(&consumer);
     consumer.close();
@@ -62,26 +79,31 @@ fn consume(command: &Consume, store: &Store, options: ConsumerOptions) -> Outcom
 }
 
 /// Prints until the reader has the requested number of messages, or no message arrives in time.
-fn print_all(command: &Consume, consumer: &Consumer, printed: &mut Printed) -> Outcome {
+fn print_all(
+    command: &Consume,
+    consumer: &Consumer,
+    printed: &mut Printed,
+    reads_ahead: bool,
+) -> Outcome {
     let mut left = command.max.unwrap_or(u64::MAX);
     let patience = Duration::from_millis(command.timeout);
     let mut last_message = Instant::now();
     loop {
         interrupt::check()?;
         printed.acknowledge(consumer)?;
-        if left == 0 {
-            if !printed.is_unread() {
-                return Ok(());
-            }
-            thread::sleep(PIPE_LOOK);
+        if printed.is_unread() && (left == 0 || !reads_ahead) {
+            printed.wait_for_reader();
             continue;
+        }
+        if left == 0 {
+            return Ok(());
         }
         let most = usize::try_from(left).map_or(BATCH_MESSAGES, |left| left.min(BATCH_MESSAGES));
         let mut batch = consumer.poll(most, Duration::ZERO)?;
         if batch.is_empty() && printed.is_unread() {
             // The group gives out only a limited number of messages that are not acknowledged. More
             // follow when the reader has read some.
-            thread::sleep(PIPE_LOOK);
+            printed.wait_for_reader();
             continue;
         }
         if batch.is_empty() {
@@ -109,11 +131,14 @@ struct Printed {
     pipe: Option<Pipe>,
     /// Messages that are not acknowledged yet. The number counts all printed bytes up to their end.
     unread: VecDeque<(u64, Vec<Delivery>)>,
+    /// The time until the next check of the pipe.
+    pause: Duration,
 }
 
 impl Printed {
     fn new() -> Self {
-        Self { output: Output::new(), pipe: Pipe::of_stdout(), unread: VecDeque::new() }
+        let (output, pipe) = (Output::new(), Pipe::of_stdout());
+        Self { output, pipe, unread: VecDeque::new(), pause: FIRST_PIPE_LOOK }
     }
 
     fn print(&mut self, command: &Consume, batch: Vec<Delivery>) -> Outcome {
@@ -122,7 +147,13 @@ impl Printed {
         }
         self.output.flush()?;
         self.unread.push_back((self.output.written_bytes(), batch));
+        self.pause = FIRST_PIPE_LOOK;
         Ok(())
+    }
+
+    fn wait_for_reader(&mut self) {
+        thread::sleep(self.pause);
+        self.pause = PIPE_LOOK.min(self.pause * 2);
     }
 
     fn is_unread(&self) -> bool {

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairnlog::{DelayOffsets, DelayQuery, StoreOptions};
+use cairnlog::{DelayOffsets, DelayQuery, Store, StoreOptions};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde::Serialize;
 
+use super::jobs::with_store;
 use crate::arguments::{Cancel, Delays};
 use crate::failure::{Failure, Outcome, cannot_read, report};
 use crate::formats::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
@@ -103,13 +104,14 @@ fn local(ms: i64) -> Option<String> {
 }
 
 pub(crate) fn cancel(command: &Cancel, options: &StoreOptions) -> Outcome {
-    let store = open::maintained(&command.dir, options)?;
-    let cancelled = store.cancel(&command.topic, &command.key);
-    let closed = store.close();
-    let cancelled = cancelled?;
-    closed?;
+    let cancel = if command.ready { Store::cancel_ready } else { Store::cancel };
+    let cancel = |store: &Store| cancel(store, &command.topic, &command.key);
+    let cancelled = with_store(&command.dir, options, cancel)?;
     if cancelled == 0 {
-        let what = format!("no message with key {} waits for its time", command.key);
+        let what = match command.ready {
+            true => format!("no job with key {} is scheduled or ready", command.key),
+            false => format!("no message with key {} waits for its time", command.key),
+        };
         return Err(Failure::failed(&command.topic, what));
     }
     report(&format!("{cancelled} cancelled"));

@@ -1,6 +1,8 @@
-//! `groups`: shows how far each group has consumed, or sets its offsets.
+//! `groups`: shows how far each group has consumed, or sets its offsets. [`jobs`] has the
+//! options for jobs and dead letters.
 
 use std::collections::BTreeMap;
+use std::io::{self, IsTerminal};
 use std::ops::Range;
 use std::path::Path;
 
@@ -10,6 +12,7 @@ use cairnlog::{
 };
 use serde::Serialize;
 
+use super::jobs;
 use crate::arguments::{Groups, ResetTo};
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
@@ -28,26 +31,31 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
         reset(&store, command, (group, topic), to)?;
         store.close()?;
     }
-    if let Some(group) = &command.group
-        && (command.retry_dead_letters || command.delete)
-    {
-        let store = open::maintained(&command.dir, options)?;
-        let changed = match command.delete {
-            true => store.delete_group(group).map(|was_known| match was_known {
-                true => format!("group {group} is deleted"),
-                false => format!("there is no group {group}"),
-            }),
-            false => store
-                .retry_dead_letters(group)
-                .map(|count| format!("group {group} gets {count} dead letters again")),
-        };
-        let closed = store.close();
-        let mut output = Output::new();
-        output.line(changed?)?;
-        output.flush()?;
-        return Ok(closed?);
+    if command.backlog {
+        return jobs::print_backlogs(command, options);
     }
-    list(command, options)
+    let Some(group) = command.group.as_deref() else { return list(command, options) };
+    if let Some(id) = &command.job {
+        return jobs::print_state(command, options, group, id);
+    }
+    if let Some(id) = command.retry_dead_letter.as_ref().or(command.delete_dead_letter.as_ref()) {
+        return jobs::remove_dead_letter(command, options, group, id);
+    }
+    if command.dead_letters {
+        return jobs::print_dead_letters(command, options, group);
+    }
+    if !command.retry_dead_letters && !command.delete {
+        return list(command, options);
+    }
+    Output::only_line(jobs::with_store(&command.dir, options, |store| match command.delete {
+        true => store.delete_group(group).map(|was_known| match was_known {
+            true => format!("group {group} is deleted"),
+            false => format!("there is no group {group}"),
+        }),
+        false => store
+            .retry_dead_letters(group)
+            .map(|count| format!("group {group} gets {count} dead letters again")),
+    })?)
 }
 
 /// Sets a group's offsets. If the offset for one queue is invalid, changes none.
@@ -143,6 +151,11 @@ fn list(command: &Groups, options: &StoreOptions) -> Outcome {
                 output.row(&row)?;
             }
         }
+    }
+    // Scripts expect one table.
+    if io::stdout().is_terminal() && !command.json && command.queue.is_none() {
+        output.line("")?;
+        jobs::write_backlogs(command, &queues, &mut output)?;
     }
     output.flush()?;
     if is_empty && let Some(name) = command.group.as_ref().or(command.topic.as_ref()) {

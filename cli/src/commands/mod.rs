@@ -11,6 +11,7 @@ pub(crate) mod groups;
 pub(crate) mod handover;
 pub(crate) mod help;
 pub(crate) mod inspect;
+pub(crate) mod jobs;
 pub(crate) mod options;
 pub(crate) mod query;
 pub(crate) mod recover;

@@ -7,7 +7,7 @@ use cairnlog::{Histogram, Metrics, Store, StoreOptions, StoreReader};
 use serde::Serialize;
 
 use crate::arguments::Stats;
-use crate::failure::{Failure, Outcome};
+use crate::failure::{Failure, Outcome, report};
 use crate::interrupt;
 use crate::output::Output;
 
@@ -27,7 +27,13 @@ pub(crate) fn run(command: &Stats, options: &StoreOptions) -> Outcome {
         return follow(&reader, metrics, command.json, &mut output);
     }
     if command.prometheus {
-        output.text(&metrics.to_prometheus(&command.dir.to_string_lossy()))?;
+        let name = command.dir.to_string_lossy();
+        output.text(&metrics.to_prometheus(&name))?;
+        // Damage in one dead letter must not hide all other metrics.
+        match reader.backlogs_to_prometheus(&name) {
+            Ok(text) => output.text(&text)?,
+            Err(error) => report(&format!("the jobs cannot be counted: {error}")),
+        }
     } else {
         output.begin_table(command.json, "measured unit count p50 p99 max")?;
         let Metrics { append, lock_wait, sync, group_size, dispatch_lag, consumer_lag, .. } =

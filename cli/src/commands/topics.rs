@@ -1,17 +1,50 @@
-//! `topics`: lists the topics and queues, and what they contain.
+//! `topics`: lists the topics and queues, and what they contain, or purges or deletes a topic.
 
 use std::collections::BTreeSet;
 
 use cairnlog::{StoreOptions, Topics};
 use serde::Serialize;
 
-use crate::arguments::List;
+use super::jobs::{self, BacklogRow};
+use crate::arguments::TopicList;
 use crate::failure::{Failure, Outcome, report};
-use crate::interrupt;
 use crate::output::Output;
 use crate::queues::Queues;
+use crate::{interrupt, names, open, question};
 
-pub(crate) fn run(command: &List, options: &StoreOptions) -> Outcome {
+pub(crate) fn run(command: &TopicList, options: &StoreOptions) -> Outcome {
+    match command.changed() {
+        Some(topic) => remove(command, topic, options),
+        None => list(command, options),
+    }
+}
+
+/// Purges or deletes a topic.
+fn remove(command: &TopicList, topic: &str, options: &StoreOptions) -> Outcome {
+    let backlogs = jobs::backlogs(&open::queues(&command.dir, options)?, None, Some(topic))?;
+    let deletes = command.delete.is_some();
+    if !deletes && backlogs.is_empty() {
+        names::check_topic(&command.dir, topic, None)?;
+    }
+    if !command.yes && question::can_ask() {
+        backlogs.iter().map(BacklogRow::to_string).for_each(|line| report(&line));
+        let what = if deletes { "with all its jobs" } else { "of all its jobs" };
+        let verb = if deletes { "Delete" } else { "Purge" };
+        if !question::ask(&format!("{verb} topic {topic} {what} and dead letters?"))? {
+            return Err(Failure::Failed("nothing was deleted".to_owned()));
+        }
+    }
+    let text = jobs::with_store(&command.dir, options, |store| match deletes {
+        false => store.purge_topic(topic).map(|()| format!("topic {topic} is purged")),
+        true => store.delete_topic(topic).map(|was_known| match was_known {
+            true => format!("topic {topic} is deleted"),
+            false => format!("there is no topic {topic}"),
+        }),
+    })?;
+    Output::only_line(text)
+}
+
+fn list(command: &TopicList, options: &StoreOptions) -> Outcome {
     let configs = Topics::read(&command.dir)?;
     let queues = Queues::open(&command.dir, options)?;
     let mut output = Output::new();

@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::error::Category;
 use serde_json::{Value, json};
 
-use crate::arguments::{Append, parse_delay, parse_deliver_at, parse_expires};
+use crate::arguments::{Append, Unique, parse_delay, parse_deliver_at, parse_expires};
 
 /// The values that all messages of a command share.
 #[derive(Debug, Clone)]
@@ -27,6 +27,9 @@ pub(crate) struct Shared {
     delay_level: u32,
     due: Due,
     unique_key: Option<String>,
+    unique: Option<Unique>,
+    debounce_key: Option<String>,
+    no_overlap: bool,
     expires: Option<Duration>,
     priority: u32,
     wait_store_ok: bool,
@@ -44,6 +47,9 @@ impl Shared {
             delay_level: command.delay_level,
             due: command.delay.or(command.deliver_at).unwrap_or_default(),
             unique_key: command.unique_key.clone(),
+            unique: command.unique,
+            debounce_key: command.debounce_key.clone(),
+            no_overlap: command.no_overlap,
             expires: command.expires,
             priority: command.priority,
             wait_store_ok: !command.no_wait,
@@ -93,10 +99,30 @@ impl Shared {
             .wait_store_ok(self.wait_store_ok);
         message.tag = self.tag.as_deref();
         message.due = self.due;
-        message.unique_key = self.unique_key.as_deref();
         message.expires = self.expires;
         message.priority = self.priority;
-        Ok(append(&message))
+        Ok(append(&self.with_job_key(message, None, None)))
+    }
+
+    /// Adds a unique key or a debounce key. Either one replaces both of the command line. Call this
+    /// after `sys_flag` is set.
+    fn with_job_key<'a>(
+        &'a self,
+        message: Message<'a>,
+        unique_key: Option<&'a str>,
+        debounce_key: Option<&'a str>,
+    ) -> Message<'a> {
+        let keys = match (unique_key, debounce_key) {
+            (None, None) => (self.unique_key.as_deref(), self.debounce_key.as_deref()),
+            own => own,
+        };
+        let message = if self.no_overlap { message.no_overlap() } else { message };
+        match (keys, self.unique) {
+            ((_, Some(key)), _) => message.debounce(key),
+            ((Some(key), _), Some(Unique::UntilFinished)) => message.unique_until_finished(key),
+            ((Some(key), _), _) => message.unique_key(key),
+            ((None, None), _) => message,
+        }
     }
 }
 
@@ -132,6 +158,7 @@ pub(crate) struct JsonMessage<'a> {
     #[serde(default, deserialize_with = "deliver_at")]
     deliver_at: Option<Due>,
     unique_key: Option<String>,
+    debounce_key: Option<String>,
     #[serde(default, deserialize_with = "expires")]
     expires: Option<Duration>,
     priority: Option<u32>,
@@ -154,6 +181,9 @@ impl JsonMessage<'_> {
         if delays.into_iter().filter(|is_given| *is_given).count() > 1 {
             let names = "delay, deliver_at and delay_level";
             return Err(format!("an object can have only one of {names}"));
+        }
+        if message.unique_key.is_some() && message.debounce_key.is_some() {
+            return Err("an object can have unique_key or debounce_key, but not both".to_owned());
         }
         match (&message.body, &message.body_base64) {
             (Some(_), Some(_)) => {
@@ -219,7 +249,6 @@ impl JsonMessage<'_> {
             .wait_store_ok(self.wait_store_ok.unwrap_or(true) && shared.wait_store_ok);
         message.tag = self.tags.as_deref().or(shared.tag.as_deref());
         message.due = due;
-        message.unique_key = self.unique_key.as_deref().or(shared.unique_key.as_deref());
         message.expires = self.expires.or(shared.expires);
         message.priority = self.priority.unwrap_or(shared.priority);
         message.flag = self.flag;
@@ -228,7 +257,8 @@ impl JsonMessage<'_> {
         message.reconsume_times = self.reconsume_times;
         message.prepared_transaction_offset = self.prepared_transaction_offset;
         message.born_timestamp_ms = self.born_timestamp.map(|time| self.milliseconds(time));
-        Ok(append(&message))
+        let (unique_key, debounce_key) = (self.unique_key.as_deref(), self.debounce_key.as_deref());
+        Ok(append(&shared.with_job_key(message, unique_key, debounce_key)))
     }
 }
 

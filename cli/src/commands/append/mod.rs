@@ -126,6 +126,11 @@ pub(crate) fn check_usage(command: &Append) -> Outcome {
             "wrong usage: --format lines needs a topic (-t TOPIC)".to_owned(),
         ));
     }
+    if command.format == Format::Lines && command.unique.is_some() && command.unique_key.is_none() {
+        return Err(Failure::Usage(
+            "wrong usage: --unique needs a key (--unique-key KEY)".to_owned(),
+        ));
+    }
     if command.dir.is_file() {
         return Err(Failure::Usage(format!(
             "wrong usage: {} is a file: the directory of the store comes first, then the input",

@@ -4,10 +4,10 @@
 use cairnlog::{ConsumerOffsets, PROPERTY_REAL_TOPIC, QueueOffset, Store};
 use serde_json::json;
 
+use super::life;
 use super::site::{Answer, Asked, Site};
-use super::{life, watch};
 use crate::arguments::parse_reset;
-use crate::commands::groups;
+use crate::commands::{groups, jobs};
 use crate::failure::Failure;
 use crate::open;
 
@@ -18,6 +18,8 @@ pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
     }
     let act = match asked.needed("act")? {
         "retry" => retry,
+        "retry_one" => retry_one,
+        "delete_one" => delete_one,
         "cancel" => cancel,
         "reset" => reset,
         other => return Err(Failure::failed(other, "there is no such act")),
@@ -36,7 +38,7 @@ pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
 fn retry(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
     let group = asked.needed("group")?;
     let Some(store) = store else {
-        let count = watch::dead_letters(&groups::offsets(&site.dir)?, &*site.queues()?, group)?;
+        let count = site.queues()?.reader.dead_letters(group)?.len();
         let will = format!(
             "Group {group} will get its dead letters again, with all retries. Now it has {count}."
         );
@@ -44,6 +46,24 @@ fn retry(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
     };
     let count = store.retry_dead_letters(group)?;
     Ok(json!({ "done": format!("Dead letters that group {group} gets again: {count}.") }))
+}
+
+fn retry_one(_: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
+    let (group, id) = (asked.needed("group")?, asked.needed("id")?);
+    match store.map(|store| store.retry_dead_letter(group, id)).transpose()? {
+        None => Ok(json!({ "will": format!("Group {group} will get job {id} again.") })),
+        Some(true) => Ok(json!({ "done": format!("Group {group} gets the job again.") })),
+        Some(false) => Err(jobs::no_dead_letter(group, id)),
+    }
+}
+
+fn delete_one(_: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
+    let (group, id) = (asked.needed("group")?, asked.needed("id")?);
+    match store.map(|store| store.delete_dead_letter(group, id)).transpose()? {
+        None => Ok(json!({ "will": format!("Group {group} will never get job {id} again.") })),
+        Some(true) => Ok(json!({ "done": "The dead letter is deleted." })),
+        Some(false) => Err(jobs::no_dead_letter(group, id)),
+    }
 }
 
 fn cancel(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {

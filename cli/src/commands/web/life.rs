@@ -143,17 +143,19 @@ impl Life<'_> {
         }
         tries.sort_by_key(MessageView::physical_offset);
         let failed = |copy: &MessageView| match copy.reconsume_times() {
+            _ if copy.property("CAIRN_MOVED").is_some() => Event::of("Moved by retention", copy),
             0 => Event::of("Taken from the dead letters", copy),
             times => Event::of(format!("Try {times} failed"), copy),
         };
         let mut events: Vec<_> = tries.iter().map(failed).collect();
         let last = tries.last().unwrap_or(first);
         let is_dead = !tries.is_empty() && last.topic().starts_with(DEAD_LETTER_TOPIC_PREFIX);
+        let is_done = offsets.is_done(group, &last.topic(), last.queue_id(), last.queue_offset());
         let (what, time) = if waits(last) {
             ("Next try", Some(self.due_ms(last)))
         } else if is_dead {
-            ("Dead letter", None)
-        } else if !offsets.is_done(group, &last.topic(), last.queue_id(), last.queue_offset()) {
+            (if is_done { "Dead letter, deleted" } else { "Dead letter" }, None)
+        } else if !is_done {
             ("Waits, or is in hand", None)
         } else if is_cut {
             ("Acknowledged, skipped or sent back: there are too many retries to tell", None)

@@ -130,6 +130,7 @@ fn answer(
         "now" => views::now,
         "groups" => views::groups,
         "group" => views::group,
+        "dead_letters" => views::dead_letters,
         "topics" => views::topics,
         "messages" => views::messages,
         "delayed" => views::delayed,

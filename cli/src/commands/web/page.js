@@ -156,14 +156,16 @@ async function act(fields) {
   dialog.showModal();
 }
 
-/** @param {Json} answer @param {Fields} fields @param {Columns} columns */
-function messages(answer, fields, columns) {
+/** @param {Json} answer @param {Fields} fields */
+function messages(answer, fields) {
   const older = { ...fields, before: `${answer.before}` };
   return [
     ...answer.damage.map((/** @type {string} */ text) => problem(text)),
     table(answer.rows, {
       Stored: (row) => messageLink(row.store_timestamp, row.physical_offset),
-      ...columns,
+      Topic: topicLink,
+      Queue: (row) => row.queue_id,
+      Tag: (row) => row.tags,
       Keys: (row) => row.keys,
       Body: (row) => row.body,
     }),
@@ -252,6 +254,46 @@ function body({ message, decompressed_base64: decompressed, is_cut: isCut }) {
 
 /** @type {Columns} */
 const FAILED = { Tries: (row) => row.reconsume_times, "Last error": (row) => row.error };
+/** @type {Columns} */
+const COUNTS = {
+  Ready: (row) => row.ready,
+  Running: (row) => row.running,
+  Scheduled: (row) => row.scheduled,
+  Dead: (row) => row.dead,
+};
+
+/** The jobs of each topic. @param {Json} answer */
+const backlogs = (answer) => [
+  table(answer.rows, { Topic: topicLink, ...COUNTS }),
+  rest(answer, "those with the most unfinished jobs"),
+];
+
+/** @param {string} group @param {Json} answer */
+function deadLetters(group, answer) {
+  /** @param {Json} row */
+  const change = ({ id }) =>
+    make(
+      "span",
+      {},
+      button("Retry", () => act({ act: "retry_one", group, id })),
+      " ",
+      button("Delete", () => act({ act: "delete_one", group, id })),
+    );
+  return [
+    changes &&
+      answer.count > 0 &&
+      note(button("Retry dead letters", () => act({ act: "retry", group }))),
+    table(answer.rows, {
+      Stored: (row) => messageLink(row.store_timestamp, row.physical_offset),
+      Topic: topicLink,
+      ...FAILED,
+      Keys: (row) => row.keys,
+      Body: (row) => row.body,
+      ...(changes && { Change: change }),
+    }),
+    rest(answer, "the newest"),
+  ];
+}
 
 /**
  * A view has the labels of its search, and makes its content. That of a live view is made again
@@ -320,12 +362,13 @@ const VIEWS = {
       const answer = await ask("groups", fields);
       const rows = table(answer.rows, {
         Group: groupLink,
-        Backlog: (row) => row.lag,
+        ...COUNTS,
         "Over time": (row) => line(row.history),
         "Oldest waiting": (row) => time(row.oldest),
-        "Dead letters": (row) => row.dead_letters,
       });
-      return [rows, rest(answer, "those with the largest backlog")];
+      const alone = [heading("Topics without a group"), ...backlogs(answer.topics)];
+      const more = rest(answer, "those with the most unfinished jobs");
+      return [rows, more, ...(answer.topics.count > 0 ? alone : [])];
     },
   },
   group: {
@@ -333,32 +376,30 @@ const VIEWS = {
     isLive: true,
     async content(fields) {
       const { group } = fields;
-      const [retries, dead] = [{ topic: `%RETRY%${group}` }, { topic: `%DLQ%${group}` }];
-      const asked = [ask("group", fields), ask("delayed", retries), ask("messages", dead)];
-      const [answer, waiting, letters] = await Promise.all(asked);
-      const count = answer.group.dead_letters;
+      const asked = [ask("group", fields), ask("delayed", { topic: `%RETRY%${group}` })];
+      const [answer, waiting] = await Promise.all(asked);
+      const none = { count: 0, rows: [] };
+      const letters = answer.group.dead === 0 ? none : await ask("dead_letters", { group });
       return [
-        make("div", { class: "charts" }, chart("Backlog", answer.group.history)),
+        make("div", { class: "charts" }, chart("Unfinished jobs", answer.group.history)),
+        heading("Jobs"),
+        ...backlogs(answer.topics),
         heading("Queues"),
         table(answer.rows, {
           Topic: topicLink,
           Queue: (row) => row.queue_id,
           Position: (row) => row.next_consumed,
           End: (row) => row.next_offset,
-          Backlog: (row) => row.lag,
+          Lag: (row) => row.lag,
           "Oldest waiting": (row) =>
             row.damage ?? (row.oldest && messageLink(row.oldest[0], row.oldest[1])),
           Processes: (row) => now.state !== "closed" && row.processes.join(", "),
         }),
-        rest(answer, "those with the largest backlog"),
+        rest(answer, "those with the largest lag"),
         heading("Retries that wait"),
         ...delayed(waiting, FAILED),
         heading("Dead letters"),
-        letters.rows.length > 0 && note(`Not yet tried again: ${number(count)}.`),
-        changes &&
-          count > 0 &&
-          note(button("Retry dead letters", () => act({ act: "retry", group }))),
-        ...messages(letters, dead, FAILED),
+        ...deadLetters(group, letters),
       ];
     },
   },
@@ -391,12 +432,7 @@ const VIEWS = {
       sql: "SQL filter",
     },
     async content(fields) {
-      const answer = await ask("messages", fields);
-      return messages(answer, fields, {
-        Topic: topicLink,
-        Queue: (row) => row.queue_id,
-        Tag: (row) => row.tags,
-      });
+      return messages(await ask("messages", fields), fields);
     },
   },
   delayed: {

@@ -76,7 +76,10 @@ fn of_group(group: &Group, condition: &Condition) -> impl Iterator<Item = Proble
         let what = format!("Group {name} cannot read its next message: {}", queue.damage.as_ref()?);
         Some((what, "If the message is damaged, set the position of the group after it."))
     });
-    let waiting = group.queues.iter().filter(|queue| condition.is_open && queue.oldest.is_some());
+    let counts = group.counts.unwrap_or_default();
+    // Cancelled jobs stay in their queues until a consumer skips them.
+    let has_work = condition.is_open && counts.ready + counts.running > 0;
+    let waiting = group.queues.iter().filter(|queue| has_work && queue.oldest.is_some());
     let still = waiting.min_by_key(|queue| queue.still_since).and_then(|queue| {
         let still_ms = Timestamp::now().as_millisecond() - queue.still_since;
         let (topic, id, time) = (&queue.row.topic, queue.row.queue_id, duration(still_ms));
@@ -88,9 +91,9 @@ fn of_group(group: &Group, condition: &Condition) -> impl Iterator<Item = Proble
         };
         (still_ms >= STILL_MS).then_some((what, advice))
     });
-    let dead = (group.dead_letters > 0).then(|| {
-        let what = format!("Group {name} has dead letters: {}.", group.dead_letters);
-        (what, "Mend the cause of their errors, then let the group try them again.")
+    let dead = (counts.dead > 0).then(|| {
+        let what = format!("Group {name} has dead letters: {}.", counts.dead);
+        (what, "Fix the cause of their errors, then let the group try them again.")
     });
     let problem = |(what, advice)| Problem { what, advice, group: Some(name.clone()) };
     [blocked, still, dead].into_iter().flatten().map(problem)

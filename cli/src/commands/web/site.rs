@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::commands::groups::GroupRow;
+use crate::commands::jobs::{BacklogRow, Counts};
 use crate::failure::Failure;
 use crate::open;
 use crate::queues::Queues;
@@ -40,6 +41,8 @@ pub(super) struct Seen {
     pub(super) groups: Option<Arc<BTreeMap<String, Group>>>,
     /// From [`LogReader::waiting_retries`].
     pub(super) retries: BTreeMap<String, u64>,
+    /// `None` until they were counted once.
+    pub(super) backlogs: Option<Arc<[BacklogRow]>>,
     pub(super) survey: Option<Survey>,
     /// What could not be read, by the name of the work.
     pub(super) failures: BTreeMap<&'static str, String>,
@@ -48,11 +51,12 @@ pub(super) struct Seen {
 #[derive(Serialize)]
 pub(super) struct Group {
     pub(super) group: String,
-    pub(super) lag: u64,
-    pub(super) dead_letters: u64,
+    /// The sums for all its topics. `None` until they were counted once.
+    #[serde(flatten)]
+    pub(super) counts: Option<Counts>,
     /// The store time of the oldest message that waits.
     pub(super) oldest: Option<i64>,
-    /// Each time at which the lag changed, with the new lag.
+    /// Each time at which the number of unfinished jobs changed, with the new number.
     pub(super) history: VecDeque<(i64, u64)>,
     /// Those with the most lag come first.
     #[serde(skip)]

@@ -11,6 +11,7 @@ use super::search::Search;
 use super::site::{Answer, Asked, MOST_ROWS, Site};
 use super::{content, problems};
 use crate::arguments::{MessageShape, Query, parse_end_time, parse_time};
+use crate::commands::jobs::{BacklogRow, Counts};
 use crate::commands::{query, topics};
 use crate::failure::Failure;
 use crate::open;
@@ -46,21 +47,42 @@ pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
     }))
 }
 
-/// The groups with the most lag.
+/// The groups with the most unfinished jobs, and the topics with jobs that have no group.
 pub(super) fn groups(site: &Site, asked: &Asked) -> Answer {
     let all = site.groups()?;
     let mut found: Vec<_> = all.values().filter(|group| has(&group.group, asked)).collect();
-    found.sort_by_key(|group| Reverse(group.lag));
+    found.sort_by_key(|group| Reverse(group.counts.map(Counts::unfinished)));
     let count = found.len();
     found.truncate(MOST_ROWS);
-    Ok(json!({ "count": count, "rows": found }))
+    Ok(json!({ "count": count, "rows": found, "topics": backlogs(site, None, asked) }))
 }
 
 pub(super) fn group(site: &Site, asked: &Asked) -> Answer {
     let (name, all) = (asked.needed("group")?, site.groups()?);
     let group = all.get(name).ok_or_else(|| Failure::failed(name, "there is no such group"))?;
     let found: Vec<_> = group.queues.iter().filter(|queue| has(&queue.row.topic, asked)).collect();
-    Ok(json!({ "group": group, "count": found.len(), "rows": found[..found.len().min(MOST_ROWS)] }))
+    let (rows, topics) = (&found[..found.len().min(MOST_ROWS)], backlogs(site, Some(name), asked));
+    Ok(json!({ "group": group, "count": found.len(), "rows": rows, "topics": topics }))
+}
+
+/// The topics of a group, or those without one, with the most unfinished jobs.
+fn backlogs(site: &Site, group: Option<&str>, asked: &Asked) -> Value {
+    let all = site.seen().backlogs.clone().unwrap_or_default();
+    let is_wanted = |row: &&BacklogRow| row.group.as_deref() == group && has(&row.topic, asked);
+    let mut found: Vec<_> = all.iter().filter(is_wanted).collect();
+    found.sort_by_key(|row| Reverse(row.counts.unfinished()));
+    json!({ "count": found.len(), "rows": found[..found.len().min(MOST_ROWS)] })
+}
+
+/// The newest dead letters of a group.
+pub(super) fn dead_letters(site: &Site, asked: &Asked) -> Answer {
+    let letters = site.queues()?.reader.dead_letters(asked.needed("group")?)?;
+    let rows = letters.iter().rev().take(MOST_ROWS).map(|(id, topic, message)| {
+        let mut row = row(message);
+        (row["id"], row["topic"]) = (json!(id), json!(topic));
+        row
+    });
+    Ok(json!({ "count": letters.len(), "rows": rows.collect::<Vec<_>>() }))
 }
 
 /// Whether a name has the text that was asked for.

@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cairnlog::{ConsumerOffsets, LogReader, Metrics, PhysicalOffset};
+use cairnlog::{LogReader, Metrics, PhysicalOffset};
 use jiff::Timestamp;
 use serde_json::json;
 
 use super::ranges::Ranges;
 use super::site::{Group, GroupQueue, Site, Survey, piece, text_of};
 use crate::commands::groups::{self, GroupRow};
+use crate::commands::jobs::{self, Counts};
 use crate::commands::stats::SecondRow;
 use crate::failure::{Failure, Outcome};
 use crate::open;
@@ -39,6 +40,11 @@ pub(super) fn start(site: &Arc<Site>) {
         let log = open::log(&site.dir, &site.options)?;
         let retries = log.as_ref().map(LogReader::waiting_retries).transpose()?;
         site.seen().retries = retries.unwrap_or_default();
+        Ok(())
+    });
+    repeat(site, "the counts of jobs", 1, |site| {
+        let backlogs = jobs::backlogs(&site.queues()?.reader, None, None)?;
+        site.seen().backlogs = Some(backlogs.into());
         Ok(())
     });
     repeat(site, "the log", 5, survey);
@@ -99,6 +105,10 @@ fn all_groups(site: &Site, read: &mut Instant, ranges: &mut Ranges) -> Outcome {
     let (offsets, queues) = (groups::offsets(&site.dir)?, site.queues()?);
     ranges.begin_look(&queues);
     let retries = site.seen().retries.clone();
+    let (backlogs, mut sums) = (site.seen().backlogs.clone(), HashMap::<_, Counts>::new());
+    for row in backlogs.iter().flat_map(|rows| rows.iter()) {
+        sums.entry(row.group.as_deref()).or_default().include(row.counts);
+    }
     let before = site.seen().groups.clone().unwrap_or_default();
     let (now, mut consumed, mut all) = (Timestamp::now().as_millisecond(), 0, BTreeMap::new());
     for name in offsets.groups() {
@@ -124,18 +134,20 @@ fn all_groups(site: &Site, read: &mut Instant, ranges: &mut Ranges) -> Outcome {
             }
         }
         own.sort_by_key(|queue| Reverse(queue.row.lag));
-        let lag = own.iter().filter_map(|queue| queue.row.lag).sum();
+        let counts =
+            backlogs.as_ref().map(|_| sums.get(&Some(&*name)).copied().unwrap_or_default());
         let mut history = known.map(|group| group.history.clone()).unwrap_or_default();
-        if history.back().is_none_or(|(_, last)| *last != lag) {
-            history.push_back((now, lag));
+        if let Some(unfinished) = counts.map(Counts::unfinished)
+            && history.back().is_none_or(|(_, last)| *last != unfinished)
+        {
+            history.push_back((now, unfinished));
         }
-        // The first entry has the lag at the beginning of the line.
+        // The first entry has the number at the beginning of the line.
         while history.get(1).is_some_and(|(time, _)| now - time > HISTORY_SECONDS as i64 * 1000) {
             history.pop_front();
         }
         let oldest = own.iter().filter_map(|queue| Some(queue.oldest?.0)).min();
-        let dead_letters = dead_letters(&offsets, &queues, &name)?;
-        let group = Group { group: name.clone(), lag, dead_letters, oldest, history, queues: own };
+        let group = Group { group: name.clone(), counts, oldest, history, queues: own };
         all.insert(name, group);
     }
     let mut seen = site.seen();
@@ -153,21 +165,6 @@ fn oldest(queues: &Queues, row: &GroupRow) -> (Option<(i64, u64)>, Option<String
         Ok(found) => (found.map(|at| (at.store_timestamp_ms(), at.physical_offset().get())), None),
         Err(error) => (None, Some(error.to_string())),
     }
-}
-
-/// The number of dead letters that a group has not tried again.
-pub(super) fn dead_letters(
-    offsets: &ConsumerOffsets,
-    queues: &Queues,
-    group: &str,
-) -> Result<u64, Failure> {
-    let topic = format!("{DEAD_LETTER_TOPIC_PREFIX}{group}");
-    let count = |queue_id| {
-        let range = queues.range(&topic, queue_id)?;
-        let next = offsets.get(group, &topic, queue_id).unwrap_or_default().get();
-        Ok(range.end.saturating_sub(next.max(range.start)))
-    };
-    queues.ids_of(&topic)?.into_iter().map(count).sum()
 }
 
 fn survey(site: &Site) -> Outcome {

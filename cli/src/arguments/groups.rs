@@ -1,0 +1,141 @@
+//! The arguments of the commands for consumer groups and their topics.
+
+use std::path::PathBuf;
+
+use cairnlog::StartFrom;
+use clap::Args;
+
+use super::values::{parse_from, parse_milliseconds, parse_reset};
+use super::{FilterArguments, LockTimeout, MessageShape};
+
+#[derive(Debug, Args)]
+pub(crate) struct Consume {
+    /// Directory of the store
+    pub(crate) dir: PathBuf,
+    /// Consumer group
+    #[arg(short, long)]
+    pub(crate) group: String,
+    /// Topic; repeat the option for several topics
+    #[arg(short, long = "topic", value_name = "TOPIC", required = true)]
+    pub(crate) topics: Vec<String>,
+    /// Where a new group starts, for example at @2026-12-18
+    #[arg(long, value_name = "first|last|@TIME", default_value = "first",
+          value_parser = parse_from)]
+    pub(crate) from: StartFrom,
+    /// Consume at most N messages
+    #[arg(long, value_name = "N")]
+    pub(crate) max: Option<u64>,
+    #[command(flatten)]
+    pub(crate) filter: FilterArguments,
+    /// Wait for new messages until Ctrl-C
+    #[arg(long, conflicts_with = "timeout")]
+    pub(crate) follow: bool,
+    /// Stop after this time without a new message, for example 500 or 5s
+    #[arg(long, value_name = "MS", default_value_t = 0, value_parser = parse_milliseconds)]
+    pub(crate) timeout: u64,
+    /// Set an option of the consumer, for example group_rate=10/m; repeat it for several
+    #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parse_named)]
+    pub(crate) named: Vec<(String, String)>,
+    #[command(flatten)]
+    pub(crate) shape: MessageShape,
+    #[command(flatten)]
+    pub(crate) lock: LockTimeout,
+}
+
+fn parse_named(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("expected a name, then =, then a value")?;
+    Ok((name.trim().to_owned(), value.to_owned()))
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TopicList {
+    /// Directory of the store
+    pub(crate) dir: PathBuf,
+    /// Cancel all jobs of this topic that are not running, and delete its dead letters
+    #[arg(long, value_name = "TOPIC", group = "change")]
+    pub(crate) purge: Option<String>,
+    /// Purge this topic, and forget it with its settings and the positions of its groups
+    #[arg(long, value_name = "TOPIC", group = "change")]
+    pub(crate) delete: Option<String>,
+    /// Do not ask before a topic is purged or deleted
+    #[arg(short, long, requires = "change")]
+    pub(crate) yes: bool,
+    /// Print one JSON object per line
+    #[arg(long, conflicts_with = "change")]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) lock: LockTimeout,
+}
+
+impl TopicList {
+    /// The topic that the command purges or deletes.
+    pub(crate) fn changed(&self) -> Option<&str> {
+        self.purge.as_deref().or(self.delete.as_deref())
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Groups {
+    /// Directory of the store
+    pub(crate) dir: PathBuf,
+    /// Only this group
+    #[arg(short, long)]
+    pub(crate) group: Option<String>,
+    /// Only this topic
+    #[arg(short, long)]
+    pub(crate) topic: Option<String>,
+    /// Only this queue
+    #[arg(short, long, value_name = "N", requires = "topic")]
+    pub(crate) queue: Option<i32>,
+    /// Count the jobs of each topic instead: ready, running, scheduled, dead
+    #[arg(short, long, group = "action", conflicts_with = "queue")]
+    pub(crate) backlog: bool,
+    /// Print the state of the job with this id instead
+    #[arg(long, value_name = "ID", group = "action", requires = "group", conflicts_with = "topic")]
+    pub(crate) job: Option<String>,
+    /// List the group's dead letters instead: id, topic, store time, attempts, last error
+    #[arg(long, group = "action", requires = "group", conflicts_with = "queue")]
+    pub(crate) dead_letters: bool,
+    /// Set the queue offset that the group consumes next
+    #[arg(long, value_name = "first|last|OFFSET|@TIME", group = "action", requires = "group",
+          requires = "topic", value_parser = parse_reset)]
+    pub(crate) reset_to: Option<ResetTo>,
+    /// Let the group try its dead letters again
+    #[arg(long, group = "action", requires = "group")]
+    pub(crate) retry_dead_letters: bool,
+    /// Let the group try the dead letter with this id again
+    #[arg(long, value_name = "ID", group = "action", requires = "group", conflicts_with = "topic")]
+    pub(crate) retry_dead_letter: Option<String>,
+    /// Delete the dead letter with this id
+    #[arg(long, value_name = "ID", group = "action", requires = "group", conflicts_with = "topic")]
+    pub(crate) delete_dead_letter: Option<String>,
+    /// Forget the group and its positions
+    #[arg(long, group = "action", requires = "group")]
+    pub(crate) delete: bool,
+    /// Print one JSON object per line
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) lock: LockTimeout,
+}
+
+impl Groups {
+    /// Whether the command changes a group.
+    pub(crate) fn writes(&self) -> bool {
+        let has_id = self.retry_dead_letter.is_some() || self.delete_dead_letter.is_some();
+        has_id || self.reset_to.is_some() || self.retry_dead_letters || self.delete
+    }
+}
+
+/// The new position of a group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ResetTo {
+    /// At the first message.
+    First,
+    /// After the last message.
+    Last,
+    /// At this queue offset.
+    Offset(u64),
+    /// At the first message that was stored at this time or later.
+    TimeMs(i64),
+}

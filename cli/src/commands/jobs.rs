@@ -1,0 +1,177 @@
+//! What `groups` says about jobs: their counts, the state of one, and the dead letters.
+
+use std::fmt;
+use std::path::Path;
+
+use cairnlog::{Backlog, GroupBacklog, PROPERTY_ERROR, Store, StoreOptions, StoreReader};
+use serde::Serialize;
+use serde_json::json;
+
+use super::groups;
+use crate::arguments::Groups;
+use crate::failure::{Failure, Outcome, report};
+use crate::output::Output;
+use crate::queues::Queues;
+use crate::{interrupt, open};
+
+/// Opens a store for maintenance, calls `work`, and closes the store.
+pub(crate) fn with_store<T>(
+    dir: &Path,
+    options: &StoreOptions,
+    work: impl FnOnce(&Store) -> cairnlog::Result<T>,
+) -> Result<T, Failure> {
+    let store = open::maintained(dir, options)?;
+    let done = work(&store);
+    let closed = store.close();
+    Ok(done.and_then(|done| closed.map(|()| done))?)
+}
+
+pub(super) fn print_backlogs(command: &Groups, options: &StoreOptions) -> Outcome {
+    let offsets = groups::offsets(&command.dir)?;
+    let (queues, mut output) = (Queues::open(&command.dir, options)?, Output::new());
+    write_backlogs(command, &queues, &mut output)?;
+    output.flush()?;
+    if let Some(group) = command.group.as_ref().filter(|name| !offsets.groups().contains(name)) {
+        report(&format!("{}: group {group} has had no consumer", command.dir.display()));
+    }
+    queues.check()
+}
+
+pub(super) fn write_backlogs(command: &Groups, queues: &Queues, output: &mut Output) -> Outcome {
+    let rows = backlogs(&queues.reader, command.group.as_deref(), command.topic.as_deref())?;
+    output.begin_table(command.json, "group topic ready running scheduled dead")?;
+    rows.iter().try_for_each(|row| output.row(row))
+}
+
+/// The counts of one group or of all, in one topic or in all.
+pub(crate) fn backlogs(
+    reader: &StoreReader,
+    group: Option<&str>,
+    topic: Option<&str>,
+) -> Result<Vec<BacklogRow>, Failure> {
+    let row = |GroupBacklog { group, topic, counts, .. }| {
+        let Backlog { ready, running, scheduled, dead, .. } = counts;
+        BacklogRow { group, topic, counts: Counts { ready, running, scheduled, dead } }
+    };
+    Ok(reader.backlogs_of(group, topic)?.into_iter().map(row).collect())
+}
+
+pub(super) fn print_state(
+    command: &Groups,
+    options: &StoreOptions,
+    group: &str,
+    id: &str,
+) -> Outcome {
+    let state = with_store(&command.dir, options, |store| store.job_state(group, id))?.name();
+    let mut output = Output::new();
+    output.summary(command.json, &json!({ "group": group, "id": id, "state": state }), state)?;
+    output.flush()
+}
+
+pub(super) fn print_dead_letters(command: &Groups, options: &StoreOptions, group: &str) -> Outcome {
+    let offsets = groups::offsets(&command.dir)?;
+    let (queues, mut output) = (Queues::open(&command.dir, options)?, Output::new());
+    let letters = queues.reader.dead_letters(group)?;
+    output.begin_table(command.json, "id topic store_timestamp attempts error")?;
+    for (id, topic, message) in &letters {
+        interrupt::check()?;
+        if command.topic.as_ref().is_some_and(|wanted| wanted != topic) {
+            continue;
+        }
+        let record = message.record();
+        output.row(&DeadLetterRow {
+            id,
+            topic,
+            store_timestamp: record.store_timestamp_ms(),
+            attempts: record.reconsume_times(),
+            error: record.property(PROPERTY_ERROR).map(|error| match command.json {
+                true => error.into_owned(),
+                // A row is one line.
+                false => error.replace(['\n', '\r'], " "),
+            }),
+            body: &String::from_utf8_lossy(&record.content()?),
+        })?;
+    }
+    output.flush()?;
+    if letters.is_empty() && !offsets.groups().iter().any(|name| name == group) {
+        report(&format!("{}: there is no group {group}", command.dir.display()));
+    }
+    queues.check()
+}
+
+/// Retries or deletes one dead letter.
+pub(super) fn remove_dead_letter(
+    command: &Groups,
+    options: &StoreOptions,
+    group: &str,
+    id: &str,
+) -> Outcome {
+    let deletes = command.delete_dead_letter.is_some();
+    let remove = if deletes { Store::delete_dead_letter } else { Store::retry_dead_letter };
+    if !with_store(&command.dir, options, |store| remove(store, group, id))? {
+        return Err(no_dead_letter(group, id));
+    }
+    Output::only_line(match deletes {
+        true => "the dead letter is deleted".to_owned(),
+        false => format!("group {group} gets the job again"),
+    })
+}
+
+pub(crate) fn no_dead_letter(group: &str, id: &str) -> Failure {
+    Failure::Failed(format!("group {group} has no dead letter with id {id}"))
+}
+
+#[derive(Serialize)]
+pub(crate) struct BacklogRow {
+    /// `None` for a topic without a group.
+    pub(crate) group: Option<String>,
+    pub(crate) topic: String,
+    #[serde(flatten)]
+    pub(crate) counts: Counts,
+}
+
+impl fmt::Display for BacklogRow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Counts { ready, running, scheduled, dead } = self.counts;
+        match &self.group {
+            Some(group) => write!(f, "group {group}")?,
+            None => write!(f, "topic {}", self.topic)?,
+        }
+        write!(
+            f,
+            " has {ready} ready, {running} running, {scheduled} scheduled and {dead} dead jobs"
+        )
+    }
+}
+
+/// The fields of a [`Backlog`].
+#[derive(Debug, Clone, Copy, Default, Serialize)]
+pub(crate) struct Counts {
+    pub(crate) ready: u64,
+    pub(crate) running: u64,
+    scheduled: u64,
+    pub(crate) dead: u64,
+}
+
+impl Counts {
+    pub(crate) fn unfinished(self) -> u64 {
+        self.ready + self.running + self.scheduled
+    }
+
+    pub(crate) fn include(&mut self, other: Self) {
+        self.ready += other.ready;
+        self.running += other.running;
+        self.scheduled += other.scheduled;
+        self.dead += other.dead;
+    }
+}
+
+#[derive(Serialize)]
+struct DeadLetterRow<'a> {
+    id: &'a str,
+    topic: &'a str,
+    store_timestamp: i64,
+    attempts: i32,
+    error: Option<String>,
+    body: &'a str,
+}
