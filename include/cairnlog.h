@@ -64,7 +64,7 @@
 //   allocate memory. Let the handler set a volatile sig_atomic_t or write to a pipe, and let a
 //   thread that sees this close the store.
 // * A signal ends no waiting call. Wait with a limit, and look at your flag in between, or call
-//   cairn_consumer_close on another thread.
+//   cairn_consumer_interrupt on another thread.
 //
 // Offsets and times
 //
@@ -117,6 +117,7 @@ template <typename Struct> inline Struct cairn_init() {
 #define CAIRN_MESSAGE_VIEW_INIT CAIRN_INIT(cairn_message_view)
 #define CAIRN_ASSIGNED_QUEUE_INIT CAIRN_INIT(cairn_assigned_queue)
 #define CAIRN_QUEUE_PROGRESS_INIT CAIRN_INIT(cairn_queue_progress)
+#define CAIRN_BACKLOG_INIT CAIRN_INIT(cairn_backlog)
 #define CAIRN_DELAY_INIT CAIRN_INIT(cairn_delay)
 #define CAIRN_RECOVERY_PROGRESS_INIT CAIRN_INIT(cairn_recovery_progress)
 #define CAIRN_RECOVERY_REPORT_INIT CAIRN_INIT(cairn_recovery_report)
@@ -243,6 +244,8 @@ enum cairn_status
     CAIRN_STATUS_REPLICA_TIMEOUT = 112,
     // Too few slaves are connected, or they lack too much of the log. Nothing was stored.
     CAIRN_STATUS_NOT_ENOUGH_REPLICAS = 113,
+    // The program has interrupted the poll. The consumer can poll again.
+    CAIRN_STATUS_INTERRUPTED = 114,
     // A system call failed. The error has the operating system's error number.
     CAIRN_STATUS_IO = 200,
     // The disk or the quota is full. Nothing was stored. Appends work again when there is room.
@@ -400,6 +403,35 @@ typedef int32_t cairn_flush_mode;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
+// The state of one job in one group.
+enum cairn_job_state
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+    // The store never had the job, or retention has deleted it.
+    CAIRN_JOB_STATE_UNKNOWN = 0,
+    // The job waits for its time or for a retry.
+    CAIRN_JOB_STATE_SCHEDULED = 1,
+    // A consumer can get the job now.
+    CAIRN_JOB_STATE_READY = 2,
+    // A consumer has the job, and has not acknowledged it.
+    CAIRN_JOB_STATE_RUNNING = 3,
+    // The group has acknowledged or skipped the job, or its dead letter was deleted.
+    CAIRN_JOB_STATE_FINISHED = 4,
+    // The job is a dead letter.
+    CAIRN_JOB_STATE_DEAD = 5,
+    // The job was cancelled, replaced or purged.
+    CAIRN_JOB_STATE_CANCELLED = 6,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum cairn_job_state cairn_job_state;
+#else
+typedef int32_t cairn_job_state;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
 // How important a diagnostic message is. Higher numbers are less important.
 enum cairn_log_level
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
@@ -452,6 +484,25 @@ enum cairn_measured
 typedef enum cairn_measured cairn_measured;
 #else
 typedef int32_t cairn_measured;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
+// The defaults of a store and its consumers.
+enum cairn_preset
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+    // Those of a log. The default.
+    CAIRN_PRESET_NONE = 0,
+    // Those of a job queue, which docs/workers.md lists.
+    CAIRN_PRESET_JOBS = 1,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum cairn_preset cairn_preset;
+#else
+typedef int32_t cairn_preset;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
@@ -828,6 +879,15 @@ typedef struct cairn_message {
     // messages with a higher number first. If it is not 0, it takes the place of `queue_id`.
     // Messages of a batch or a transaction must have 0.
     uint64_t priority;
+    // A key with which this message replaces the scheduled job of the topic that was appended with
+    // the same `debounce_key`. A job that is ready stays. Empty for none. It needs an empty
+    // `unique_key`.
+    struct cairn_str debounce_key;
+    // 1 if `unique_key` counts until the job is finished, dead or cancelled, and not for
+    // `dedup_window_ms`. Otherwise 0.
+    uint32_t unique_until_finished;
+    // For `cairn_store_every`: 1 to skip a run while the last one is unfinished. Otherwise 0.
+    uint32_t no_overlap;
 } cairn_message;
 
 // The position of an appended message or batch, in the log and in its queue.
@@ -971,7 +1031,9 @@ typedef struct cairn_assigned_queue {
 } cairn_assigned_queue;
 
 // Processes messages of one queue, in their order. Returns one `cairn_consume_status` for all of
-// them. Any other number means `CAIRN_CONSUME_STATUS_RETRY_LATER`.
+// them. Any other number means `CAIRN_CONSUME_STATUS_RETRY_LATER`. The status does not count for
+// a message after `cairn_delivery_retry_after`, `cairn_delivery_give_up` or
+// `cairn_delivery_give_back`.
 //
 // It runs on threads of the push consumer, on several at once if there are several. A message can
 // come more than once. Do not free `batch`.
@@ -997,6 +1059,23 @@ typedef struct cairn_queue_progress {
     // do not count.
     uint64_t lag;
 } cairn_queue_progress;
+
+// How many jobs of one topic a group has in each state.
+typedef struct cairn_backlog {
+    // Set by `CAIRN_BACKLOG_INIT`.
+    uint32_t struct_size;
+    // Always 0.
+    uint32_t reserved;
+    // The jobs that a consumer can get now. Jobs that the group's filters or an expiry will skip
+    // count, too.
+    uint64_t ready;
+    // The jobs that a consumer has, and has not acknowledged.
+    uint64_t running;
+    // The jobs that wait for their time or for a retry. A series counts as one.
+    uint64_t scheduled;
+    // The dead letters that were neither retried nor deleted.
+    uint64_t dead;
+} cairn_backlog;
 
 // An open transaction about which the store asks. A newer library can add fields at the end.
 typedef struct cairn_transaction_check {
@@ -1457,6 +1536,12 @@ cairn_status cairn_options_set(struct cairn_options *options,
                                struct cairn_str name,
                                struct cairn_str value,
                                struct cairn_error **out_error);
+
+// Chooses the defaults for all options that you do not set. A `cairn_preset`. The store remembers
+// it, so other programs need not repeat it.
+CAIRN_MUST_CHECK
+cairn_status cairn_options_set_preset(struct cairn_options *options,
+                                      int32_t value);
 
 // Sets the size of a log file in bytes for a new store. An existing store keeps its size. A
 // multiple of 4096 from 65536 to 1073741824; default 1073741824.
@@ -2010,8 +2095,9 @@ cairn_status cairn_consumer_options_subscribe(struct cairn_consumer_options *opt
                                               struct cairn_error **out_error);
 
 // Sets any option except the topics by its name, from text, for example `max_per_second` to `10`.
-// Counts and times have the units of `cairn_options_set`. `retry_delays` is a list of times with
-// units, as in `30s,5m,1h`, and replaces all earlier delays.
+// docs/options.md lists them. Counts and times have the units of `cairn_options_set`.
+// `retry_delays` is a list of times with units, as in `30s,5m,1h`, and replaces all earlier
+// delays. `group_rate` is a count and a time, as in `10/m`.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT`, and changes nothing, if the option does not exist or
 // cannot have this value.
@@ -2034,7 +2120,8 @@ cairn_status cairn_consumer_options_set_order(struct cairn_consumer_options *opt
                                               int32_t order);
 
 // Sets where the group begins with a topic that it never consumed. A `cairn_start_from`; default
-// `CAIRN_START_FROM_LAST`, which skips all messages that are already there.
+// `CAIRN_START_FROM_LAST`, which skips all messages that are already there. With
+// `CAIRN_PRESET_JOBS` the default is `CAIRN_START_FROM_FIRST`.
 //
 // `timestamp_ms` is a time in milliseconds since the Unix epoch, and counts only for
 // `CAIRN_START_FROM_TIMESTAMP`.
@@ -2099,12 +2186,31 @@ void cairn_consumer_options_free(struct cairn_consumer_options *options);
 // When the time runs out, or another thread closes the consumer or the store, the batch is empty
 // with `CAIRN_READ_OUTCOME_OFFSET_OVERFLOW_ONE`. Later calls do the same at once on a closed
 // consumer, and give `CAIRN_STATUS_STORE_CLOSED` on a closed store.
+//
+// Gives `CAIRN_STATUS_INTERRUPTED` after `cairn_consumer_interrupt`.
 CAIRN_MUST_CHECK
 cairn_status cairn_consumer_poll(const struct cairn_consumer *consumer,
                                  size_t max_messages,
                                  uint64_t timeout_ms,
                                  struct cairn_batch **out_batch,
                                  struct cairn_error **out_error);
+
+// Ends the calls of `cairn_consumer_poll` that wait, with `CAIRN_STATUS_INTERRUPTED`. If none
+// waits, the next call gives this status. The consumer stays usable, and keeps its unacknowledged
+// messages.
+CAIRN_MUST_CHECK
+cairn_status cairn_consumer_interrupt(const struct cairn_consumer *consumer,
+                                      struct cairn_error **out_error);
+
+// Gives a file descriptor for an event loop. It is readable when a poll may find messages, or when
+// the consumer or the store is closed. Then call `cairn_consumer_poll` with a timeout of 0 until
+// it finds nothing, which makes the descriptor unreadable.
+//
+// Do not read or close the descriptor. It is valid until `cairn_consumer_free`.
+CAIRN_MUST_CHECK
+cairn_status cairn_consumer_descriptor(const struct cairn_consumer *consumer,
+                                       int *out_descriptor,
+                                       struct cairn_error **out_error);
 
 // Returns the topic to which a message was first appended. A message that failed before comes from
 // the topic `%RETRY%` followed by the group's name, so its own topic differs. Empty if the batch
@@ -2115,6 +2221,10 @@ struct cairn_str cairn_delivery_topic(const struct cairn_batch *batch, size_t in
 // same work twice, note it, and skip messages whose id you have noted. Empty if the batch does not
 // come from a consumer. Valid until you free the batch.
 struct cairn_str cairn_delivery_id(const struct cairn_batch *batch, size_t index);
+
+// Returns whether the group may have delivered a message before, for example to a worker that then
+// died. False means that it surely has not.
+bool cairn_delivery_is_redelivery(const struct cairn_batch *batch, size_t index);
 
 // Tells the group that a message is done. `index` is its index in the batch, which must come from
 // `consumer`.
@@ -2165,8 +2275,28 @@ cairn_status cairn_delivery_note_error(const struct cairn_batch *batch,
                                        struct cairn_str text,
                                        struct cairn_error **out_error);
 
-// Hands a message out again at once, because your program stops before the work is done. This is
-// no failed try. The arguments are those of `cairn_delivery_acknowledge`.
+// Tells the group that a message failed, and that its retry is due in `delay_ms` milliseconds.
+// Otherwise like `cairn_delivery_retry_later`. The other arguments are those of
+// `cairn_delivery_extend`.
+CAIRN_MUST_CHECK
+cairn_status cairn_delivery_retry_after(const struct cairn_batch *batch,
+                                        size_t index,
+                                        uint64_t delay_ms,
+                                        bool *out_done,
+                                        struct cairn_error **out_error);
+
+// Makes a message a dead letter at once, with the text of `cairn_delivery_note_error`. The
+// arguments are those of `cairn_delivery_extend`. If this call fails, the message stays
+// unacknowledged.
+CAIRN_MUST_CHECK
+cairn_status cairn_delivery_give_up(const struct cairn_batch *batch,
+                                    size_t index,
+                                    bool *out_done,
+                                    struct cairn_error **out_error);
+
+// Lets the group deliver a message again at once, for example because your program stops before
+// the work is done. This is no failed attempt. The arguments are those of
+// `cairn_delivery_acknowledge`. In a `cairn_consume_callback`, pass NULL as `consumer`.
 CAIRN_MUST_CHECK
 cairn_status cairn_delivery_give_back(const struct cairn_consumer *consumer,
                                       const struct cairn_batch *batch,
@@ -2322,6 +2452,77 @@ cairn_status cairn_store_commit_offset(struct cairn_store *store,
 CAIRN_MUST_CHECK
 cairn_status cairn_store_persist_offsets(struct cairn_store *store,
                                          struct cairn_error **out_error);
+
+// ---- Counts, states and control of jobs ----
+
+// Gives how many jobs of a topic a group has in each state. A retry counts for the topic to which
+// the job was first appended. A group that has had no consumer yet counts from the first message,
+// and this call does not create it.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_backlog(const struct cairn_store *store,
+                                 struct cairn_str group,
+                                 struct cairn_str topic,
+                                 struct cairn_backlog *out_backlog,
+                                 struct cairn_error **out_error);
+
+// Gives the state of a job in a group, a `cairn_job_state`. `id` comes from
+// `cairn_append_result_message_id` or `cairn_delivery_id`.
+//
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a malformed id.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_job_state(const struct cairn_store *store,
+                                   struct cairn_str group,
+                                   struct cairn_str id,
+                                   int32_t *out_state,
+                                   struct cairn_error **out_error);
+
+// Returns the name of a `cairn_job_state`, for example `"READY"`, or `"UNKNOWN"`. The text is
+// never freed.
+const char *cairn_job_state_name(int32_t state);
+
+// Cancels the jobs of a topic with this key or id that are scheduled, are ready or wait for a
+// retry, for all groups. The arguments are those of `cairn_store_cancel`.
+//
+// A running job is not counted. It finishes, but is not retried if it fails. Dead letters stay.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_cancel_ready(struct cairn_store *store,
+                                      struct cairn_str topic,
+                                      struct cairn_str key,
+                                      uint64_t *out_count,
+                                      struct cairn_error **out_error);
+
+// Lets a group try one dead letter again, with all its retries. `id` is that of
+// `cairn_store_job_state`. `*out_found` is false if the group has no such dead letter. `out_found`
+// can be NULL.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_retry_dead_letter(struct cairn_store *store,
+                                           struct cairn_str group,
+                                           struct cairn_str id,
+                                           bool *out_found,
+                                           struct cairn_error **out_error);
+
+// Deletes one dead letter. The arguments are those of `cairn_store_retry_dead_letter`.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_delete_dead_letter(struct cairn_store *store,
+                                            struct cairn_str group,
+                                            struct cairn_str id,
+                                            bool *out_found,
+                                            struct cairn_error **out_error);
+
+// Withdraws all jobs of a topic, for all groups: scheduled and ready ones, series, retries and
+// dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_purge_topic(struct cairn_store *store,
+                                     struct cairn_str topic,
+                                     struct cairn_error **out_error);
+
+// Purges a topic, and forgets it with its settings and the progress of its groups. A later append
+// creates it again. `*out_found` is false if there was no such topic. `out_found` can be NULL.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_delete_topic(struct cairn_store *store,
+                                      struct cairn_str topic,
+                                      bool *out_found,
+                                      struct cairn_error **out_error);
 
 // ---- Transactions ----
 

@@ -39,6 +39,15 @@ private:
     cairn_status status_;
 };
 
+// The end of a poll by Consumer::interrupt. The consumer stays usable.
+class Interrupted : public Error {
+public:
+    using Error::Error;
+};
+
+// Names and values of options, as in docs/options.md.
+using Options = std::initializer_list<std::pair<std::string_view, std::string_view>>;
+
 namespace detail {
 
 inline cairn_str text(std::string_view text) { return {text.data(), text.size()}; }
@@ -56,17 +65,30 @@ template <typename Call> void check(Call call) {
     cairn_error *error = nullptr;
     const cairn_status status = call(&error);
     const std::unique_ptr<cairn_error, void (*)(cairn_error *)> owner(error, cairn_error_free);
+    if (status == CAIRN_STATUS_INTERRUPTED) {
+        throw Interrupted(status, error);
+    }
     if (status != CAIRN_STATUS_OK) {
         throw Error(status, error);
     }
 }
 
-// Like check, for a function that gives an object.
-template <typename Object, typename Call> Object *make(Call call) {
-    Object *made = nullptr;
-    check([&](cairn_error **error) { return call(&made, error); });
-    return made;
+// Calls a C function with these arguments and the address of its error object.
+template <typename Function, typename... Arguments>
+void run(Function function, Arguments... arguments) {
+    check([&](cairn_error **error) { return function(arguments..., error); });
 }
+
+// Like run, for a function whose last argument before the error is its result.
+template <typename Value, typename Function, typename... Arguments>
+Value ask(Function function, Arguments... arguments) {
+    Value value = {};
+    run(function, arguments..., &value);
+    return value;
+}
+
+// Like check, for a function that gives an object.
+template <typename Object, typename Call> Object *make(Call call) { return ask<Object *>(call); }
 
 inline std::uint64_t milliseconds(std::chrono::milliseconds time) {
     return time.count() < 0 ? 0 : static_cast<std::uint64_t>(time.count());
@@ -102,7 +124,22 @@ struct Message {
     std::chrono::milliseconds expires = {};
     // How urgent the message is, in a topic with priorities. It takes the place of queue_id.
     std::uint32_t priority = 0;
+    // The message replaces the scheduled job of the topic that was appended with this key.
+    std::string_view debounce_key = {};
+    // Whether unique_key counts until the job is finished, dead or cancelled, and not for a time.
+    bool unique_until_finished = false;
+    // For Store::every: whether to skip a run while the last one is unfinished.
+    bool no_overlap = false;
 };
+
+// The id of an appended job, for Store::job_state and the other calls that take one.
+inline std::string id_of(const cairn_append_result &result) {
+    char id[64] = {};
+    if (cairn_append_result_message_id(&result, id, sizeof id) != CAIRN_STATUS_OK) {
+        throw std::invalid_argument("the result does not come from an append");
+    }
+    return id;
+}
 
 // A message that was read. Its texts are valid as long as it or a copy of it exists.
 class MessageView {
@@ -113,6 +150,10 @@ public:
             throw std::out_of_range("the batch has no such message");
         }
     }
+
+    // A message of a list of scheduled jobs.
+    MessageView(std::shared_ptr<cairn_delays> delays, const cairn_message_view &view)
+        : index_(0), delays_(std::move(delays)), view_(view) {}
 
     std::string_view topic() const { return detail::view(view_.topic); }
     std::string_view body() const { return detail::view(view_.body); }
@@ -149,62 +190,83 @@ protected:
     std::size_t index_;
 
 private:
+    std::shared_ptr<cairn_delays> delays_;
     cairn_message_view view_;
 };
 
+// A scheduled job. Its texts are valid as long as `message` or a copy of it exists.
+struct DelayedMessage {
+    std::string_view topic;
+    std::int32_t queue_id;
+    std::chrono::time_point<std::chrono::system_clock, std::chrono::milliseconds> deliver_at;
+    // The schedule of a job from Store::every. Otherwise empty.
+    std::string_view every;
+    MessageView message;
+};
+
+// The result of Store::delays.
+struct DelayedMessages {
+    // The number of all jobs that match, also of those after the limit.
+    std::uint64_t count;
+    // The jobs that are due first.
+    std::vector<DelayedMessage> first;
+};
+
 // A message that a consumer handed out. Call acknowledge or retry_later when your work is done.
+// The methods that end an attempt or extend it return false if the attempt had ended before.
 class Delivery : public MessageView {
 public:
     Delivery(std::shared_ptr<cairn_consumer> consumer, std::shared_ptr<cairn_batch> batch,
              std::size_t index)
         : MessageView(std::move(batch), index), consumer_(std::move(consumer)) {}
 
-    // Returns false if the message was not in hand any more.
-    bool acknowledge() const {
-        bool done = false;
-        detail::check([&](cairn_error **error) {
-            return cairn_delivery_acknowledge(consumer_.get(), batch_.get(), index_, &done, error);
-        });
-        return done;
-    }
-
-    // The same for each try of the message. A program that must not do its work twice can note it.
+    // The same for each attempt. A program that must not do its work twice can note it.
     std::string_view id() const { return detail::view(cairn_delivery_id(batch_.get(), index_)); }
 
-    // The message stays in hand for this time from now on. Returns false if it was not in hand any
-    // more.
+    // The topic to which the message was first appended. topic() of a retry is the retry topic.
+    std::string_view first_topic() const {
+        return detail::view(cairn_delivery_topic(batch_.get(), index_));
+    }
+
+    // How often the message failed before.
+    std::int32_t reconsume_times() const { return get().reconsume_times; }
+
+    // False only if the group has surely never delivered this message.
+    bool is_redelivery() const { return cairn_delivery_is_redelivery(batch_.get(), index_); }
+
+    // Tells the group that the message is done.
+    bool acknowledge() const {
+        return detail::ask<bool>(cairn_delivery_acknowledge, consumer_.get(), batch_.get(), index_);
+    }
+
+    // The visibility timeout ends after this time from now on.
     bool extend(std::chrono::milliseconds time) const {
-        bool done = false;
-        detail::check([&](cairn_error **error) {
-            return cairn_delivery_extend(batch_.get(), index_, detail::milliseconds(time), &done,
-                                         error);
-        });
-        return done;
+        return detail::ask<bool>(cairn_delivery_extend, batch_.get(), index_,
+                                 detail::milliseconds(time));
     }
 
-    // The group gets the message again at once, because the program stops before the work is done.
-    // This is no failed try. Returns false if the message was not in hand any more.
-    bool give_back() const {
-        bool done = false;
-        detail::check([&](cairn_error **error) {
-            return cairn_delivery_give_back(consumer_.get(), batch_.get(), index_, &done, error);
-        });
-        return done;
-    }
-
-    // Notes why this try fails. The retry or the dead letter has it as the property CAIRN_ERROR.
+    // Notes why this attempt fails. The retry or dead letter has it as the property CAIRN_ERROR.
     void note_error(std::string_view text) const {
-        detail::check([&](cairn_error **error) {
-            return cairn_delivery_note_error(batch_.get(), index_, detail::text(text), error);
-        });
+        detail::run(cairn_delivery_note_error, batch_.get(), index_, detail::text(text));
     }
 
-    // The group gets the message again later.
+    // The attempt failed. The group gets the message again after the delay of its backoff.
     void retry_later() const {
-        detail::check([&](cairn_error **error) {
-            return cairn_delivery_retry_later(consumer_.get(), batch_.get(), index_, nullptr,
-                                              error);
-        });
+        detail::run(cairn_delivery_retry_later, consumer_.get(), batch_.get(), index_, nullptr);
+    }
+
+    // The attempt failed. The group gets the message again after this delay.
+    bool retry_after(std::chrono::milliseconds delay) const {
+        return detail::ask<bool>(cairn_delivery_retry_after, batch_.get(), index_,
+                                 detail::milliseconds(delay));
+    }
+
+    // The message becomes a dead letter at once.
+    bool give_up() const { return detail::ask<bool>(cairn_delivery_give_up, batch_.get(), index_); }
+
+    // The group gets the message again at once. This is no failed attempt.
+    bool give_back() const {
+        return detail::ask<bool>(cairn_delivery_give_back, consumer_.get(), batch_.get(), index_);
     }
 
 private:
@@ -247,7 +309,7 @@ public:
     explicit Consumer(cairn_consumer *consumer) : consumer_(consumer, cairn_consumer_free) {}
 
     // Returns the next messages of one queue, and waits for the first one. None if the time runs
-    // out.
+    // out. Throws Interrupted after interrupt.
     std::vector<Delivery> poll(std::size_t most, std::chrono::milliseconds timeout) {
         const std::shared_ptr<cairn_batch> batch(
             detail::make<cairn_batch>([&](auto **made, auto **error) {
@@ -261,6 +323,16 @@ public:
         }
         return deliveries;
     }
+
+    // Ends the polls that wait on other threads, or else the next one.
+    void interrupt() const { detail::run(cairn_consumer_interrupt, get()); }
+
+    // A file descriptor for an event loop. When it is readable, poll with a timeout of 0 until
+    // there is no message. Do not read or close it.
+    int descriptor() const { return detail::ask<int>(cairn_consumer_descriptor, get()); }
+
+    // Leaves the group at once. Other consumers get the unacknowledged messages.
+    void close() const { detail::run(cairn_consumer_close, get()); }
 
     cairn_consumer *get() const { return consumer_.get(); }
 
@@ -328,17 +400,15 @@ private:
 // A store. Its destructor closes it, but only close reports a failure.
 class Store {
 public:
-    using Options = std::initializer_list<std::pair<std::string_view, std::string_view>>;
+    using Options = cairnlog::Options;
 
-    // Opens a store, or creates it. The names of the options are those of docs/options.md.
+    // Opens a store, or creates it.
     explicit Store(const std::string &path, Options options = {})
         : store_(nullptr, cairn_store_free) {
         const std::unique_ptr<cairn_options, void (*)(cairn_options *)> given(
             cairn_options_new(), cairn_options_free);
         for (const auto &[name, value] : options) {
-            detail::check([&, name = detail::text(name), value = detail::text(value)](auto **error) {
-                return cairn_options_set(given.get(), name, value, error);
-            });
+            detail::run(cairn_options_set, given.get(), detail::text(name), detail::text(value));
         }
         store_.reset(detail::make<cairn_store>([&](auto **store, auto **error) {
             return cairn_store_open(detail::text(path), given.get(), store, error);
@@ -358,8 +428,8 @@ public:
     cairn_append_result every(std::string_view schedule, std::string_view key,
                               const Message &message) {
         return give(message, [&](const cairn_message &given, auto *result, auto **error) {
-            return cairn_store_every(store_.get(), detail::text(schedule), detail::text(key), &given,
-                                     result, error);
+            return cairn_store_every(store_.get(), detail::text(schedule), detail::text(key),
+                                     &given, result, error);
         });
     }
 
@@ -384,22 +454,105 @@ public:
         }));
     }
 
-    // Joins a group. A new group gets only new messages, or with CAIRN_START_FROM_FIRST all.
-    Consumer consumer(std::string_view group, std::string_view topic,
-                      cairn_start_from from = CAIRN_START_FROM_LAST) {
-        const std::unique_ptr<cairn_consumer_options, void (*)(cairn_consumer_options *)> options(
-            cairn_consumer_options_new(), cairn_consumer_options_free);
-        detail::check([&](cairn_error **error) {
-            return cairn_consumer_options_subscribe(options.get(), detail::text(topic), nullptr,
-                                                    error);
+    // Joins a group. A new group gets only new messages, or all in a store with the preset `jobs`.
+    Consumer consumer(std::string_view group, std::string_view topic, Options options = {}) {
+        return join(group, topic, [&](cairn_consumer_options *given) {
+            for (const auto &[name, value] : options) {
+                detail::run(cairn_consumer_options_set, given, detail::text(name),
+                            detail::text(value));
+            }
         });
-        detail::check([&](cairn_error **) {
-            return cairn_consumer_options_set_start_from(options.get(), from, 0);
+    }
+
+    // Joins a group, and says where a new one begins.
+    Consumer consumer(std::string_view group, std::string_view topic, cairn_start_from from) {
+        return join(group, topic, [&](cairn_consumer_options *given) {
+            detail::check([&](cairn_error **) {
+                return cairn_consumer_options_set_start_from(given, from, 0);
+            });
         });
-        return Consumer(detail::make<cairn_consumer>([&](auto **consumer, auto **error) {
-            return cairn_consumer_open(store_.get(), detail::text(group), options.get(), consumer,
-                                       error);
-        }));
+    }
+
+    // Gives a topic a fixed number of queues.
+    void create_topic(std::string_view topic, std::uint32_t queues) {
+        detail::run(cairn_store_create_topic, get(), detail::text(topic), queues);
+    }
+
+    // Gives a topic this number of priorities. Consumers get jobs with a higher one first.
+    void create_priority_topic(std::string_view topic, std::uint32_t priorities) {
+        detail::run(cairn_store_create_priority_topic, get(), detail::text(topic), priorities);
+    }
+
+    // Lists the scheduled jobs of a topic that have a key. An empty topic or key means all of them.
+    DelayedMessages delays(std::string_view topic = {}, std::string_view key = {},
+                           std::size_t limit = 100) const {
+        const std::shared_ptr<cairn_delays> found(
+            detail::ask<cairn_delays *>(cairn_store_delays, get(), detail::text(topic),
+                                        detail::text(key), limit),
+            cairn_delays_free);
+        DelayedMessages listed = {cairn_delays_count(found.get()), {}};
+        cairn_delay delay = CAIRN_DELAY_INIT;
+        cairn_message_view view = CAIRN_MESSAGE_VIEW_INIT;
+        for (std::size_t index = 0; index < cairn_delays_len(found.get()); index++) {
+            detail::check([&](cairn_error **) {
+                return cairn_delays_get(found.get(), index, &delay, &view);
+            });
+            const std::chrono::milliseconds due(delay.deliver_at_ms);
+            listed.first.push_back({detail::view(delay.topic), delay.queue_id,
+                                    decltype(DelayedMessage::deliver_at)(due),
+                                    detail::view(delay.every), MessageView(found, view)});
+        }
+        return listed;
+    }
+
+    // Cancels the scheduled jobs of a topic with this key or id, and returns their number.
+    std::uint64_t cancel(std::string_view topic, std::string_view key) {
+        return ask<std::uint64_t>(cairn_store_cancel, topic, key);
+    }
+
+    // Like cancel, also for jobs that are ready or wait for a retry.
+    std::uint64_t cancel_ready(std::string_view topic, std::string_view key) {
+        return ask<std::uint64_t>(cairn_store_cancel_ready, topic, key);
+    }
+
+    // How many jobs of a topic a group has in each state.
+    cairn_backlog backlog(std::string_view group, std::string_view topic) const {
+        cairn_backlog counts = CAIRN_BACKLOG_INIT;
+        detail::run(cairn_store_backlog, get(), detail::text(group), detail::text(topic), &counts);
+        return counts;
+    }
+
+    // The state of a job in a group. The id comes from id_of or Delivery::id.
+    cairn_job_state job_state(std::string_view group, std::string_view id) const {
+        return static_cast<cairn_job_state>(ask<std::int32_t>(cairn_store_job_state, group, id));
+    }
+
+    // Lets a group try all its dead letters again, and returns their number.
+    std::uint64_t retry_dead_letters(std::string_view group) {
+        return ask<std::uint64_t>(cairn_store_retry_dead_letters, group);
+    }
+
+    // Lets a group try one dead letter again. Returns false if it has none with this id.
+    bool retry_dead_letter(std::string_view group, std::string_view id) {
+        return ask<bool>(cairn_store_retry_dead_letter, group, id);
+    }
+
+    // Deletes one dead letter. Returns false if the group has none with this id.
+    bool delete_dead_letter(std::string_view group, std::string_view id) {
+        return ask<bool>(cairn_store_delete_dead_letter, group, id);
+    }
+
+    // Withdraws all jobs of a topic. Running ones finish, but are not retried.
+    void purge_topic(std::string_view topic) {
+        detail::run(cairn_store_purge_topic, get(), detail::text(topic));
+    }
+
+    // Purges a topic and forgets it. Returns false if there was none.
+    bool delete_topic(std::string_view topic) { return ask<bool>(cairn_store_delete_topic, topic); }
+
+    // Forgets a group that has no consumers.
+    void delete_group(std::string_view group) {
+        detail::run(cairn_store_delete_group, get(), detail::text(group));
     }
 
     // Makes all messages durable and closes the store.
@@ -411,6 +564,23 @@ public:
     cairn_store *get() const { return store_.get(); }
 
 private:
+    // Makes a call of the store that takes texts and gives a value.
+    template <typename Value, typename Function, typename... Texts>
+    Value ask(Function function, Texts... texts) const {
+        return detail::ask<Value>(function, get(), detail::text(texts)...);
+    }
+
+    // Joins a group with the options that `choose` sets.
+    template <typename Choose>
+    Consumer join(std::string_view group, std::string_view topic, Choose choose) {
+        const std::unique_ptr<cairn_consumer_options, void (*)(cairn_consumer_options *)> options(
+            cairn_consumer_options_new(), cairn_consumer_options_free);
+        detail::run(cairn_consumer_options_subscribe, options.get(), detail::text(topic), nullptr);
+        choose(options.get());
+        return Consumer(detail::ask<cairn_consumer *>(cairn_consumer_open, get(),
+                                                      detail::text(group), options.get()));
+    }
+
     // Makes a call with the message in the form of the C API.
     template <typename Call> cairn_append_result give(const Message &message, Call call) {
         std::vector<cairn_str> keys;
@@ -440,6 +610,9 @@ private:
         given.unique_key = detail::text(message.unique_key);
         given.expires_ms = static_cast<std::uint64_t>(message.expires.count());
         given.priority = message.priority;
+        given.debounce_key = detail::text(message.debounce_key);
+        given.unique_until_finished = message.unique_until_finished;
+        given.no_overlap = message.no_overlap;
         given.wait_mode = message.wait ? CAIRN_WAIT_MODE_STORE_OK : CAIRN_WAIT_MODE_NONE;
         cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
         detail::check([&](cairn_error **error) {

@@ -1,16 +1,18 @@
 //! Members of consumer groups that poll for their messages.
 
+use std::ffi::c_int;
 use std::sync::Arc;
+use std::time::Duration;
 
 use engine::{Consumer, Delivery, Error, Result, Status};
 
-use crate::arguments::{invalid, queue_offset, wait_limit};
+use crate::arguments::{invalid, null_argument, queue_offset, wait_limit};
 use crate::boundary;
 use crate::consumer_options::cairn_consumer_options;
 use crate::error::cairn_error;
 use crate::fence::Fence;
 use crate::open_struct::OpenStruct;
-use crate::read::cairn_batch;
+use crate::read::{Recipient, cairn_batch};
 use crate::status::cairn_status;
 use crate::store::cairn_store;
 use crate::text::cairn_str;
@@ -36,10 +38,12 @@ impl cairn_consumer {
     }
 }
 
-/// A message of a batch that any consumer has delivered.
-fn delivery_of(batch: &cairn_batch, index: usize) -> Result<&Delivery> {
-    let delivery = batch.delivered(index).map(|given| &given.delivery);
-    delivery.ok_or_else(|| invalid(format!("no consumer got message {index}")))
+/// A message of a batch that any consumer has delivered, and the fence of its store.
+fn delivery_of(batch: &cairn_batch, index: usize) -> Result<(&Delivery, &Fence)> {
+    match (batch.delivered(index), batch.recipient()) {
+        (Some(given), Some(recipient)) => Ok((&given.delivery, &recipient.fence)),
+        _ => Err(invalid(format!("no consumer got message {index}"))),
+    }
 }
 
 impl Drop for cairn_consumer {
@@ -114,6 +118,8 @@ pub unsafe extern "C" fn cairn_consumer_open(
 /// When the time runs out, or another thread closes the consumer or the store, the batch is empty
 /// with `CAIRN_READ_OUTCOME_OFFSET_OVERFLOW_ONE`. Later calls do the same at once on a closed
 /// consumer, and give `CAIRN_STATUS_STORE_CLOSED` on a closed store.
+///
+/// Gives `CAIRN_STATUS_INTERRUPTED` after `cairn_consumer_interrupt`.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_consumer_poll(
@@ -135,7 +141,51 @@ pub unsafe extern "C" fn cairn_consumer_poll(
         // damage, so report the close.
         let deliveries =
             deliveries.or_else(|error| consumer.consumer.check_store().and(Err(error)))?;
-        out_batch.give(cairn_batch::of_deliveries(deliveries, Arc::downgrade(&consumer.consumer)));
+        let recipient = Recipient {
+            consumer: Some(Arc::downgrade(&consumer.consumer)),
+            fence: consumer.fence.clone(),
+        };
+        out_batch.give(cairn_batch::of_deliveries(deliveries, recipient));
+        Ok(())
+    })
+}
+
+/// Ends the calls of `cairn_consumer_poll` that wait, with `CAIRN_STATUS_INTERRUPTED`. If none
+/// waits, the next call gives this status. The consumer stays usable, and keeps its unacknowledged
+/// messages.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_consumer_interrupt(
+    consumer: *const cairn_consumer,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let consumer = require!(consumer);
+        let _inside = consumer.fence.enter();
+        consumer.consumer.check_store()?;
+        consumer.consumer.interrupt();
+        Ok(())
+    })
+}
+
+/// Gives a file descriptor for an event loop. It is readable when a poll may find messages, or when
+/// the consumer or the store is closed. Then call `cairn_consumer_poll` with a timeout of 0 until
+/// it finds nothing, which makes the descriptor unreadable.
+///
+/// Do not read or close the descriptor. It is valid until `cairn_consumer_free`.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_consumer_descriptor(
+    consumer: *const cairn_consumer,
+    out_descriptor: *mut c_int,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_descriptor = require!(out out_descriptor);
+        out_descriptor.set(-1);
+        let consumer = require!(consumer);
+        let _inside = consumer.fence.enter();
+        out_descriptor.set(consumer.consumer.descriptor()?);
         Ok(())
     })
 }
@@ -157,6 +207,16 @@ pub unsafe extern "C" fn cairn_delivery_topic(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_delivery_id(batch: *const cairn_batch, index: usize) -> cairn_str {
     value!(cairn_str::ABSENT, |batch| cairn_str::of(batch.delivered(index)?.id().as_bytes()))
+}
+
+/// Returns whether the group may have delivered a message before, for example to a worker that then
+/// died. False means that it surely has not.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_delivery_is_redelivery(
+    batch: *const cairn_batch,
+    index: usize,
+) -> bool {
+    value!(false, |batch| batch.delivered(index)?.delivery.is_redelivery())
 }
 
 /// Tells the group that a message is done. `index` is its index in the batch, which must come from
@@ -234,7 +294,9 @@ pub unsafe extern "C" fn cairn_delivery_extend(
     boundary!(out_error, {
         let out_done = optional!(out out_done);
         let batch = require!(batch);
-        let done = delivery_of(batch, index)?.extend(wait_limit(time_ms));
+        let (delivery, fence) = delivery_of(batch, index)?;
+        let _inside = fence.enter();
+        let done = delivery.extend(wait_limit(time_ms));
         out_done.inspect(|out_done| out_done.set(done));
         Ok(())
     })
@@ -254,13 +316,65 @@ pub unsafe extern "C" fn cairn_delivery_note_error(
     boundary!(out_error, {
         let batch = require!(batch);
         let text = text!(text, InvalidArgument);
-        delivery_of(batch, index)?.note_error(text);
+        let (delivery, _) = delivery_of(batch, index)?;
+        delivery.note_error(text);
         Ok(())
     })
 }
 
-/// Hands a message out again at once, because your program stops before the work is done. This is
-/// no failed try. The arguments are those of `cairn_delivery_acknowledge`.
+/// Tells the group that a message failed, and that its retry is due in `delay_ms` milliseconds.
+/// Otherwise like `cairn_delivery_retry_later`. The other arguments are those of
+/// `cairn_delivery_extend`.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_delivery_retry_after(
+    batch: *const cairn_batch,
+    index: usize,
+    delay_ms: u64,
+    out_done: *mut bool,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_done = optional!(out out_done);
+        let batch = require!(batch);
+        // C converts a negative time to a large one, with which the retry would never come.
+        if delay_ms.cast_signed() < 0 {
+            let found = delay_ms.cast_signed();
+            return Err(invalid("delay_ms is negative").expected("at least 0", found));
+        }
+        let (delivery, fence) = delivery_of(batch, index)?;
+        let _inside = fence.enter_write()?;
+        let done = delivery.retry_after(Duration::from_millis(delay_ms))?;
+        out_done.inspect(|out_done| out_done.set(done));
+        Ok(())
+    })
+}
+
+/// Makes a message a dead letter at once, with the text of `cairn_delivery_note_error`. The
+/// arguments are those of `cairn_delivery_extend`. If this call fails, the message stays
+/// unacknowledged.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_delivery_give_up(
+    batch: *const cairn_batch,
+    index: usize,
+    out_done: *mut bool,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_done = optional!(out out_done);
+        let batch = require!(batch);
+        let (delivery, fence) = delivery_of(batch, index)?;
+        let _inside = fence.enter_write()?;
+        let done = delivery.give_up()?;
+        out_done.inspect(|out_done| out_done.set(done));
+        Ok(())
+    })
+}
+
+/// Lets the group deliver a message again at once, for example because your program stops before
+/// the work is done. This is no failed attempt. The arguments are those of
+/// `cairn_delivery_acknowledge`. In a `cairn_consume_callback`, pass NULL as `consumer`.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_delivery_give_back(
@@ -272,12 +386,16 @@ pub unsafe extern "C" fn cairn_delivery_give_back(
 ) -> cairn_status {
     boundary!(out_error, {
         let out_done = optional!(out out_done);
-        let consumer = require!(consumer);
         let batch = require!(batch);
-        let delivery = consumer.delivery(batch, index)?;
-        let _inside = consumer.fence.enter();
-        consumer.consumer.check_store()?;
-        let done = consumer.consumer.give_back(delivery);
+        if let Some(consumer) = optional!(consumer) {
+            consumer.delivery(batch, index)?;
+            consumer.consumer.check_store()?;
+        } else if batch.recipient().is_none_or(|recipient| recipient.consumer.is_some()) {
+            return Err(null_argument("consumer"));
+        }
+        let (delivery, fence) = delivery_of(batch, index)?;
+        let _inside = fence.enter();
+        let done = delivery.give_back();
         out_done.inspect(|out_done| out_done.set(done));
         Ok(())
     })

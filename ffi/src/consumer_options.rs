@@ -1,6 +1,6 @@
 //! The options of a consumer: an opaque object with setters.
 
-use engine::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
+use engine::{ConsumeMode, ConsumeOrder, ConsumerOptions};
 
 use crate::arguments::{invalid, wait_limit};
 use crate::boundary;
@@ -88,8 +88,9 @@ pub unsafe extern "C" fn cairn_consumer_options_subscribe(
 }
 
 /// Sets any option except the topics by its name, from text, for example `max_per_second` to `10`.
-/// Counts and times have the units of `cairn_options_set`. `retry_delays` is a list of times with
-/// units, as in `30s,5m,1h`, and replaces all earlier delays.
+/// docs/options.md lists them. Counts and times have the units of `cairn_options_set`.
+/// `retry_delays` is a list of times with units, as in `30s,5m,1h`, and replaces all earlier
+/// delays. `group_rate` is a count and a time, as in `10/m`.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT`, and changes nothing, if the option does not exist or
 /// cannot have this value.
@@ -154,7 +155,8 @@ pub unsafe extern "C" fn cairn_consumer_options_set_order(
 }
 
 /// Sets where the group begins with a topic that it never consumed. A `cairn_start_from`; default
-/// `CAIRN_START_FROM_LAST`, which skips all messages that are already there.
+/// `CAIRN_START_FROM_LAST`, which skips all messages that are already there. With
+/// `CAIRN_PRESET_JOBS` the default is `CAIRN_START_FROM_FIRST`.
 ///
 /// `timestamp_ms` is a time in milliseconds since the Unix epoch, and counts only for
 /// `CAIRN_START_FROM_TIMESTAMP`.
@@ -167,15 +169,14 @@ pub unsafe extern "C" fn cairn_consumer_options_set_start_from(
 ) -> cairn_status {
     boundary!({
         let options = require!(mut options);
-        options.options.start_from = match start_from {
-            value if value == cairn_start_from::Last as i32 => StartFrom::Last,
-            value if value == cairn_start_from::First as i32 => StartFrom::First,
-            value if value == cairn_start_from::Timestamp as i32 => {
-                StartFrom::Timestamp(timestamp_ms)
-            }
+        let start_from = match start_from {
+            value if value == cairn_start_from::Last as i32 => "last",
+            value if value == cairn_start_from::First as i32 => "first",
+            value if value == cairn_start_from::Timestamp as i32 => &timestamp_ms.to_string(),
             other => return Err(invalid("there is no such start_from").expected("0 to 2", other)),
         };
-        Ok(())
+        // By name, because a preset replaces a default value that the program did not name.
+        options.options.set("start_from", start_from)
     })
 }
 

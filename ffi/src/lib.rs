@@ -62,6 +62,10 @@ pub mod push;
 
 pub mod groups;
 
+// Counts, states and control of jobs
+
+pub mod jobs;
+
 // Transactions
 
 pub mod transactions;

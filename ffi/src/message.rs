@@ -95,6 +95,15 @@ pub struct cairn_message {
     /// messages with a higher number first. If it is not 0, it takes the place of `queue_id`.
     /// Messages of a batch or a transaction must have 0.
     pub priority: u64,
+    /// A key with which this message replaces the scheduled job of the topic that was appended with
+    /// the same `debounce_key`. A job that is ready stays. Empty for none. It needs an empty
+    /// `unique_key`.
+    pub debounce_key: cairn_str,
+    /// 1 if `unique_key` counts until the job is finished, dead or cancelled, and not for
+    /// `dedup_window_ms`. Otherwise 0.
+    pub unique_until_finished: u32,
+    /// For `cairn_store_every`: 1 to skip a run while the last one is unfinished. Otherwise 0.
+    pub no_overlap: u32,
 }
 
 impl cairn_message {
@@ -124,6 +133,36 @@ impl cairn_message {
         }
         not_negative("expires_ms", self.expires_ms.cast_signed())?;
         Ok(Some(Duration::from_millis(self.expires_ms)))
+    }
+
+    /// The message's `sys_flag` and unique key, in which the engine expects `debounce_key`,
+    /// `unique_until_finished` and `no_overlap`.
+    #[cold]
+    fn job_rule<'a>(
+        &self,
+        unique_key: Option<&'a str>,
+        debounce_key: Option<&'a str>,
+    ) -> Result<(i32, Option<&'a str>)> {
+        let is_set = |field: &str, value: u32| match value {
+            0 | 1 => Ok(value == 1),
+            _ => Err(invalid(format!("message.{field} is no boolean")).expected("0 or 1", value)),
+        };
+        let until_finished = is_set("unique_until_finished", self.unique_until_finished)?;
+        let no_overlap = is_set("no_overlap", self.no_overlap)?;
+        let plain = Message { sys_flag: self.sys_flag, ..Message::new("", &[]) };
+        let ruled = match (unique_key, until_finished, debounce_key, no_overlap) {
+            (None, true, ..) => {
+                return Err(invalid("message.unique_until_finished needs a message.unique_key"));
+            }
+            (Some(key), true, None, false) => plain.unique_until_finished(key),
+            (None, false, Some(key), false) => plain.debounce(key),
+            (None, false, None, true) => plain.no_overlap(),
+            _ => {
+                let fields = "message.unique_key, message.debounce_key and message.no_overlap";
+                return Err(invalid(format!("only one of {fields} can be set")));
+            }
+        };
+        Ok((ruled.sys_flag, ruled.unique_key))
     }
 }
 
@@ -313,6 +352,15 @@ impl<'a> MessageParts<'a> {
         // SAFETY: the caller guarantees that this is readable for its length.
         let unique_key =
             unsafe { source.unique_key.optional("message.unique_key", Status::PropertiesIllegal) }?;
+        // SAFETY: the caller guarantees that this is readable for its length.
+        let debounce_key = unsafe {
+            source.debounce_key.optional("message.debounce_key", Status::PropertiesIllegal)
+        }?;
+        let (sys_flag, unique_key) =
+            match (debounce_key, source.unique_until_finished | source.no_overlap) {
+                (None, 0) => (source.sys_flag, unique_key),
+                _ => source.job_rule(unique_key, debounce_key)?,
+            };
         let born_host = source.born_host.socket_address("message.born_host")?;
         let (keys, properties): (&[_], &[_]) = match &self.lists {
             Some(lists) => (&lists.keys, &lists.properties),
@@ -326,7 +374,7 @@ impl<'a> MessageParts<'a> {
             keys,
             properties,
             flag: source.flag,
-            sys_flag: source.sys_flag,
+            sys_flag,
             born_timestamp_ms: (source.born_timestamp_ms != 0).then_some(source.born_timestamp_ms),
             born_host,
             reconsume_times: source.reconsume_times,

@@ -21,6 +21,16 @@ pub struct cairn_options {
     listener: Option<Arc<Listener>>,
 }
 
+/// The defaults of a store and its consumers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(i32)]
+pub enum cairn_preset {
+    /// Those of a log. The default.
+    None = 0,
+    /// Those of a job queue, which docs/workers.md lists.
+    Jobs = 1,
+}
+
 /// When an append returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
@@ -83,8 +93,8 @@ impl cairn_options {
         Ok(())
     }
 
-    /// Like [`Self::change`], by name. A shared store then keeps the value, also if it is the
-    /// default.
+    /// Like [`Self::change`], by name. A shared store and a preset then keep the value, also if it
+    /// is the default.
     fn set(&mut self, name: &str, value: &str) -> Result<()> {
         let mut changed = self.options.clone();
         changed.set(name, value)?;
@@ -103,7 +113,7 @@ macro_rules! change {
     };
 }
 
-/// The body of a function that sets an option that a shared store keeps.
+/// The body of a function that sets an option that a shared store keeps or a preset chooses.
 macro_rules! set {
     ($options:ident.$option:ident = $value:expr) => {
         boundary!({
@@ -195,6 +205,23 @@ pub unsafe extern "C" fn cairn_options_set(
     })
 }
 
+/// Chooses the defaults for all options that you do not set. A `cairn_preset`. The store remembers
+/// it, so other programs need not repeat it.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_options_set_preset(
+    options: *mut cairn_options,
+    value: i32,
+) -> cairn_status {
+    set!(
+        options.preset = match value {
+            value if value == cairn_preset::None as i32 => "none",
+            value if value == cairn_preset::Jobs as i32 => "jobs",
+            other => return Err(invalid("there is no such preset").expected("0 or 1", other)),
+        }
+    )
+}
+
 /// Sets the size of a log file in bytes for a new store. An existing store keeps its size. A
 /// multiple of 4096 from 65536 to 1073741824; default 1073741824.
 #[unsafe(no_mangle)]
@@ -203,7 +230,7 @@ pub unsafe extern "C" fn cairn_options_set_segment_size_bytes(
     options: *mut cairn_options,
     value: u64,
 ) -> cairn_status {
-    change!(options.segment_size_bytes = value)
+    set!(options.segment_size_bytes = value)
 }
 
 /// Sets when an append returns. A `cairn_flush_mode`; default `CAIRN_FLUSH_MODE_ASYNC`.
@@ -309,7 +336,7 @@ pub unsafe extern "C" fn cairn_options_set_reserve_ahead_bytes(
     options: *mut cairn_options,
     value: u64,
 ) -> cairn_status {
-    change!(options.reserve_ahead_bytes = value)
+    set!(options.reserve_ahead_bytes = value)
 }
 
 /// Sets whether appends first go to private, locked buffers. With `CAIRN_FLUSH_MODE_ASYNC`, a crash

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::ffi::c_void;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use engine::{ConsumeStatus, Delivery, MessageListener, PushConsumer, PushOptions};
 
@@ -12,7 +12,7 @@ use crate::consumer::forked;
 use crate::consumer_options::cairn_consumer_options;
 use crate::error::cairn_error;
 use crate::fence::Fence;
-use crate::read::cairn_batch;
+use crate::read::{Recipient, cairn_batch};
 use crate::status::cairn_status;
 use crate::store::cairn_store;
 use crate::text::cairn_str;
@@ -31,7 +31,9 @@ pub enum cairn_consume_status {
 }
 
 /// Processes messages of one queue, in their order. Returns one `cairn_consume_status` for all of
-/// them. Any other number means `CAIRN_CONSUME_STATUS_RETRY_LATER`.
+/// them. Any other number means `CAIRN_CONSUME_STATUS_RETRY_LATER`. The status does not count for
+/// a message after `cairn_delivery_retry_after`, `cairn_delivery_give_up` or
+/// `cairn_delivery_give_back`.
 ///
 /// It runs on threads of the push consumer, on several at once if there are several. A message can
 /// come more than once. Do not free `batch`.
@@ -51,6 +53,7 @@ thread_local! {
 struct Callback {
     function: ConsumeFunction,
     user_data: *mut c_void,
+    fence: Fence,
 }
 
 // SAFETY: the caller of `cairn_push_consumer_start` guarantees that the function may be called with
@@ -64,7 +67,8 @@ impl MessageListener for Callback {
         if deliveries.is_empty() {
             return ConsumeStatus::Success;
         }
-        let batch = cairn_batch::of_deliveries(deliveries.to_vec(), Weak::new());
+        let recipient = Recipient { consumer: None, fence: self.fence.clone() };
+        let batch = cairn_batch::of_deliveries(deliveries.to_vec(), recipient);
         INSIDE.set(true);
         // SAFETY: the caller of `cairn_push_consumer_start` guaranteed that the function may be
         // called like this. The batch lives until the function returns.
@@ -133,7 +137,7 @@ pub unsafe extern "C" fn cairn_push_consumer_start(
         if max_batch > 0 {
             push.max_batch = max_batch;
         }
-        let listener = Arc::new(Callback { function, user_data });
+        let listener = Arc::new(Callback { function, user_data, fence: store.fence.clone() });
         let _inside = store.fence.enter();
         let push =
             store.writer()?.push_consumer(group, options.engine_options(), push, listener)?;

@@ -12,6 +12,7 @@ use engine::{
 use crate::arguments::{invalid, physical_offset, wait_limit};
 use crate::boundary;
 use crate::error::cairn_error;
+use crate::fence::Fence;
 use crate::open_struct::{self, OpenStruct};
 use crate::status::{cairn_read_outcome, cairn_status};
 use crate::store::cairn_store;
@@ -39,7 +40,15 @@ enum Messages {
     One(MessageView),
     Many(Vec<MessageView>),
     /// Messages that a consumer received.
-    Delivered(Vec<Delivered>, Weak<Consumer>),
+    Delivered(Vec<Delivered>, Recipient),
+}
+
+/// The consumer that received the messages of a batch.
+pub(crate) struct Recipient {
+    /// `None` for a callback, which has no consumer object.
+    pub(crate) consumer: Option<Weak<Consumer>>,
+    /// The fence of its store.
+    pub(crate) fence: Fence,
 }
 
 /// A message that a consumer received, with the texts that C gets as pointers.
@@ -80,27 +89,32 @@ impl cairn_batch {
         Self::of_queue(outcome as i32, messages, NONE, (NONE, NONE))
     }
 
-    /// Messages that a consumer received. For a callback there is no consumer object, so `consumer`
-    /// is empty.
-    pub(crate) fn of_deliveries(deliveries: Vec<Delivery>, consumer: Weak<Consumer>) -> Self {
+    /// Messages that a consumer received.
+    pub(crate) fn of_deliveries(deliveries: Vec<Delivery>, recipient: Recipient) -> Self {
         let found = !deliveries.is_empty();
         let outcome =
             if found { cairn_read_outcome::Found } else { cairn_read_outcome::OffsetOverflowOne };
         let deliveries = deliveries.into_iter().map(Delivered::new).collect();
         Self {
-            messages: Messages::Delivered(deliveries, consumer),
+            messages: Messages::Delivered(deliveries, recipient),
             outcome: outcome as i32,
             next_offset: NONE,
             range: (NONE, NONE),
         }
     }
 
+    /// `None` if no consumer received the messages.
+    pub(crate) fn recipient(&self) -> Option<&Recipient> {
+        match &self.messages {
+            Messages::Delivered(_, recipient) => Some(recipient),
+            _ => None,
+        }
+    }
+
     /// Whether this consumer received the messages.
     pub(crate) fn is_of(&self, consumer: &Arc<Consumer>) -> bool {
-        match &self.messages {
-            Messages::Delivered(_, own) => std::ptr::eq(own.as_ptr(), Arc::as_ptr(consumer)),
-            _ => false,
-        }
+        let own = self.recipient().and_then(|recipient| recipient.consumer.as_ref());
+        own.is_some_and(|own| std::ptr::eq(own.as_ptr(), Arc::as_ptr(consumer)))
     }
 
     /// A message that a consumer received.

@@ -151,6 +151,7 @@ fn structs_are_as_long_as_the_header_says() {
         ("cairn_message_view", size_of::<cairn_message_view>()),
         ("cairn_assigned_queue", size_of::<crate::consumer::cairn_assigned_queue>()),
         ("cairn_queue_progress", size_of::<crate::groups::cairn_queue_progress>()),
+        ("cairn_backlog", size_of::<crate::jobs::cairn_backlog>()),
         ("cairn_delay", size_of::<crate::delays::cairn_delay>()),
         ("cairn_recovery_report", size_of::<cairn_recovery_report>()),
         ("cairn_recovery_progress", size_of::<cairn_recovery_progress>()),

@@ -115,6 +115,7 @@ fn the_arguments_of_consumers_in_python() {
             "u64" if option.name.ends_with("_ms") => "int | timedelta",
             "i32" | "u64" | "usize" => "int",
             "StartFrom" => "Literal[\"last\", \"first\"] | Moment",
+            "Option<Rate>" => "str | None",
             "Vec<Duration>" => "Sequence[str | Seconds]",
             _ => &python_type(&option),
         };
@@ -171,6 +172,7 @@ fn write_methods(class: &str, table: Vec<OptionInfo>) {
         let kind = match kind {
             "bool" => "boolean",
             "i32" | "u32" | "u64" | "usize" => number,
+            "Option<Rate>" => "String",
             "Vec<PathBuf>" => "Path...",
             "SocketAddr" => "InetSocketAddress",
             other => other,

@@ -252,7 +252,7 @@ fn each_open_struct_has_its_beginning() {
             found += 1;
         }
     }
-    assert_eq!(found, 16);
+    assert_eq!(found, 17);
 }
 
 #[test]

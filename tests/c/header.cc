@@ -22,6 +22,7 @@ int main(int argc, char **argv) {
     cairn_distribution distribution = CAIRN_DISTRIBUTION_INIT;
     cairn_assigned_queue assigned = CAIRN_ASSIGNED_QUEUE_INIT;
     cairn_queue_progress progress = CAIRN_QUEUE_PROGRESS_INIT;
+    cairn_backlog backlog = CAIRN_BACKLOG_INIT;
     cairn_delay delay = CAIRN_DELAY_INIT;
     cairn_recovery_progress recovery = CAIRN_RECOVERY_PROGRESS_INIT;
     if (assigned.struct_size != sizeof assigned || progress.struct_size != sizeof progress ||
@@ -29,7 +30,8 @@ int main(int argc, char **argv) {
         report.struct_size != sizeof report || totals.struct_size != sizeof totals ||
         topic.struct_size != sizeof topic || distribution.struct_size != sizeof distribution ||
         request.struct_size != sizeof request || recovery.struct_size != sizeof recovery ||
-        delay.struct_size != sizeof delay || view.body.data != nullptr) {
+        delay.struct_size != sizeof delay || backlog.struct_size != sizeof backlog ||
+        view.body.data != nullptr) {
         return 1;
     }
     cairn_store *store = nullptr;

@@ -27,6 +27,7 @@ OPTIONAL = {
     "out_end_offset",
     "out_error",
     "out_files",
+    "out_found",
     "out_moved",
     "out_result",
     "out_results",

@@ -1,9 +1,9 @@
 //! The native methods for the messages that wait for their time.
 
-use cairnlog::DelayQuery;
+use cairnlog::{DelayQuery, Store};
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
-use jni::sys::{jint, jlong};
+use jni::sys::{jboolean, jint, jlong};
 
 use crate::boundary::Outcome;
 use crate::handle::{ScratchAddress, StoreHandle};
@@ -62,7 +62,9 @@ pub(crate) fn store_cancel<'local>(
     store: StoreHandle,
     topic: JByteArray<'local>,
     key: JByteArray<'local>,
+    ready: jboolean,
 ) -> Outcome<jlong> {
     let (topic, key) = (text(env, &topic)?, text(env, &key)?);
-    Ok(store.writer()?.cancel(&topic, &key)?.cast_signed())
+    let cancel = if ready { Store::cancel_ready } else { Store::cancel };
+    Ok(cancel(store.writer()?, &topic, &key)?.cast_signed())
 }

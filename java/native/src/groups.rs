@@ -1,5 +1,6 @@
 //! The native methods of consumer groups.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairnlog::{Consumer, ConsumerOptions, Delivery, Error, QueueOffset, Result, Status};
@@ -51,7 +52,7 @@ pub(crate) fn consumer_open<'local>(
         true => store.consumer_for_listener(group, options)?,
         false => store.consumer(group, options)?,
     };
-    Ok(Handle::give(consumer))
+    Ok(Handle::give(Arc::new(consumer)))
 }
 
 fn poll(consumer: &Consumer, max_messages: jint, wait: Duration) -> Result<Vec<Delivery>> {

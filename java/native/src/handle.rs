@@ -14,8 +14,8 @@
 )]
 
 use std::marker::PhantomData;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use cairnlog::{Consumer, Error, Following, MessageView, QueueAppender, Result, Status, Store};
 use jni::sys::jlong;
@@ -50,7 +50,7 @@ pub(crate) type QueueHandle = Handle<QueueAppender>;
 /// A reader that follows a queue. One thread at a time uses it.
 pub(crate) type TailHandle = Handle<Mutex<Following>>;
 /// A member of a consumer group.
-pub(crate) type ConsumerHandle = Handle<Consumer>;
+pub(crate) type ConsumerHandle = Handle<Arc<Consumer>>;
 /// A message whose body a Java buffer shows.
 pub(crate) type PinHandle = Handle<MessageView>;
 

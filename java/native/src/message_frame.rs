@@ -12,7 +12,7 @@ use crate::values::queue_or_any;
 use crate::wire::{Reader, utf8};
 
 /// The size of the numbers at the beginning of each message.
-const HEAD_BYTES: usize = 68;
+const HEAD_BYTES: usize = 72;
 
 /// Whether to use the topic of a message. A prepared queue has its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,6 +81,9 @@ pub(crate) fn read_message<'a>(
     }
     message.tag = reader.optional_text()?;
     message.unique_key = reader.optional_text()?;
+    if i32_at(68) != 0 {
+        add_job_rule(message, i32_at(68))?;
+    }
     for _ in 0..reader.length()? {
         lists.keys.push(reader.text()?);
     }
@@ -169,6 +172,18 @@ fn due(delay_level: u32, delay_ms: i64, deliver_at_ms: i64) -> Result<Due> {
     Ok(Due::After(Duration::from_millis(delay_ms)))
 }
 
+/// Adds the rule with this position in `io.cairnlog.Message.JobRule`. Its key is the unique key.
+#[cold]
+fn add_job_rule(message: &mut Message<'_>, rule: i32) -> Result<()> {
+    *message = match (rule, message.unique_key) {
+        (1, Some(key)) => message.unique_until_finished(key),
+        (2, Some(key)) => message.debounce(key),
+        (3, None) => message.no_overlap(),
+        _ => return Err(Error::new(Status::Internal, "the Java package passed no rule of a job")),
+    };
+    Ok(())
+}
+
 /// Reads an address of 4 or 16 bytes and a port.
 fn host(address: &[u8], port: i32) -> Result<SocketAddr> {
     let ip = match *address {
@@ -194,7 +209,7 @@ mod tests {
     fn every_field_arrives() {
         let mut writer = Writer::default();
         writer.i32(3).i32(-1).i32(8).i32(2).flag(false).i64(99).i64(i64::MIN).i32(0);
-        writer.i64(0).i64(90_000).i64(3_600_000).i32(2);
+        writer.i64(0).i64(90_000).i64(3_600_000).i32(2).i32(0);
         writer.bytes(&[10, 0, 0, 1]).i32(65_535);
         writer.text("orders").optional_text(Some("new")).optional_text(Some("order-42"));
         writer.i32(2).text("k1").text("k2").i32(1).text("a").text("b");

@@ -23,12 +23,14 @@ use crate::checker::*;
 use crate::completion::await_completions;
 use crate::delays::*;
 use crate::diagnostics::{self, await_diagnostics, set_diagnostics_level};
+use crate::exit::consumer_close_at_exit;
 use crate::groups::*;
 use crate::handle::{
     ConsumerHandle, Handle, PinHandle, QueueHandle, ScratchAddress, StoreHandle, TailHandle,
     live_objects,
 };
 use crate::interrupts::answered;
+use crate::jobs::*;
 use crate::message_frame::encode_batch_items;
 use crate::outcome::write_statuses;
 use crate::queues::*;
@@ -42,7 +44,7 @@ mod generated;
 
 /// Count this up when the bytes of a request or result change, or the meaning of an argument. A new
 /// method or a changed signature changes [`ABI_VERSION`] without it.
-const FORMAT_VERSION: u32 = 13;
+const FORMAT_VERSION: u32 = 14;
 
 /// The library and the Java package fit each other only if they have the same number.
 const ABI_VERSION: jint = abi_version_of(FORMAT_VERSION, NATIVES);
@@ -204,7 +206,19 @@ const NATIVES: &[Entry] = &[
     native! { store_read(store: StoreHandle, request: jbyte[]) -> jbyte[] },
     native! { store_query_key(store: StoreHandle, request: jbyte[]) -> jbyte[] },
     native! { store_delays(store: StoreHandle, request: jbyte[]) -> jbyte[] },
-    native! { store_cancel(store: StoreHandle, topic: jbyte[], key: jbyte[]) -> jlong },
+    native! {
+        store_cancel(store: StoreHandle, topic: jbyte[], key: jbyte[], ready: jboolean) -> jlong
+    },
+    native! { store_backlog(store: StoreHandle, group: jbyte[], topic: jbyte[]) -> jbyte[] },
+    native! { store_job_state(store: StoreHandle, group: jbyte[], id: jbyte[]) -> jbyte[] },
+    native! {
+        store_retry_dead_letter(store: StoreHandle, group: jbyte[], id: jbyte[]) -> jboolean
+    },
+    native! {
+        store_delete_dead_letter(store: StoreHandle, group: jbyte[], id: jbyte[]) -> jboolean
+    },
+    native! { store_purge_topic(store: StoreHandle, topic: jbyte[]) },
+    native! { store_delete_topic(store: StoreHandle, topic: jbyte[]) -> jboolean },
     native! {
         store_find_by_message_id(store: StoreHandle, topic: jbyte[], id: jbyte[]) -> jbyte[]
     },
@@ -290,10 +304,20 @@ const NATIVES: &[Entry] = &[
         }
     },
     native! {
-        consumer_give_back(
-            consumer: ConsumerHandle, batch: BatchHandle, index: jint) -> jboolean {
-            let (consumer, delivery) = (consumer.get()?, batch.get()?.delivery(index)?);
-            answered(|| consumer.give_back(delivery))?
+        batch_retry_after(batch: BatchHandle, index: jint, delay_ms: jlong) -> jboolean {
+            let delay_ms = not_negative(delay_ms, "the delay of a retry is negative")?;
+            batch.get()?.delivery(index)?.retry_after(Duration::from_millis(delay_ms))?
+        }
+    },
+    native! {
+        batch_give_up(batch: BatchHandle, index: jint) -> jboolean {
+            batch.get()?.delivery(index)?.give_up()?
+        }
+    },
+    native! {
+        batch_give_back(batch: BatchHandle, index: jint) -> jboolean {
+            let delivery = batch.get()?.delivery(index)?;
+            answered(|| delivery.give_back())?
         }
     },
     native! {
@@ -316,6 +340,8 @@ const NATIVES: &[Entry] = &[
     },
     native! { consumer_commit(consumer: ConsumerHandle) { consumer.get()?.commit()? } },
     native! { consumer_assigned(consumer: ConsumerHandle) -> jbyte[] },
+    native! { consumer_interrupt(consumer: ConsumerHandle) { consumer.get()?.interrupt() } },
+    native! { consumer_close_at_exit(consumer: ConsumerHandle) },
     // Ends all polls. Java releases the handle when they have returned.
     native! { consumer_close(consumer: ConsumerHandle) { consumer.get()?.close() } },
     native! { consumer_release(consumer: ConsumerHandle) { consumer.release() } },

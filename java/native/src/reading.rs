@@ -99,8 +99,8 @@ impl Given {
         Self { outcome: outcome.code(), next_offset, ..Self::looked_up(messages) }
     }
 
-    /// Messages that a consumer received. Each has the topic to which it was first appended, and
-    /// the number of earlier deliveries that failed.
+    /// Messages that a consumer received. Each has the topic to which it was first appended, the
+    /// number of its failed attempts, and whether it is a redelivery.
     pub(crate) fn handed_out(deliveries: Vec<Delivery>) -> Self {
         let messages = deliveries.iter().map(|delivery| delivery.message().clone()).collect();
         Self { deliveries, ..Self::looked_up(messages) }
@@ -142,6 +142,7 @@ impl Given {
         }
         for delivery in &self.deliveries {
             writer.text(&delivery.topic()).i32(delivery.reconsume_times());
+            writer.flag(delivery.is_redelivery());
         }
         write_more(&mut writer);
         // The array is made before the batch becomes a handle. If the array cannot be made, nothing

@@ -26,6 +26,8 @@ import java.util.concurrent.Executor;
  * {@link #createPriorityTopic createPriorityTopic}, {@link #queue queue}, {@link #appendBatch
  * appendBatch}, {@link #appendInnerBatch appendInnerBatch}, {@link #beginTransaction
  * beginTransaction}, {@link #transactions transactions}
+ * <li>Withdrawing jobs: {@link #cancel(String, String, boolean) cancel}, {@link #purgeTopic
+ * purgeTopic}, {@link #deleteTopic deleteTopic}
  * <li>Waiting: {@link #flush flush}, {@link #waitDurable waitDurable}, {@link #waitDispatched
  * waitDispatched}
  * <li>Old files and copies: {@link #removeExpired removeExpired}, {@link #removeConsumed
@@ -373,9 +375,43 @@ public final class CairnStore extends ReadableStore {
    * @throws CairnException as {@link #append}
    */
   public long cancel(String topic, String key) {
+    return cancel(topic, key, false);
+  }
+
+  /**
+   * Cancels the jobs of a topic with this key or id, like {@link #cancel(String, String)}.
+   *
+   * @param ready whether to cancel also the jobs that are ready or wait for a retry, for all
+   *     groups. A running job is not counted: it finishes, but is not retried. Dead letters stay
+   * @return how many jobs there were
+   */
+  public long cancel(String topic, String key, boolean ready) {
     byte[] topicBytes = Wire.utf8(topic);
     byte[] keyBytes = Wire.utf8(key);
-    return call(store -> Native.storeCancel(store, topicBytes, keyBytes));
+    return call(store -> Native.storeCancel(store, topicBytes, keyBytes, ready));
+  }
+
+  /**
+   * Withdraws all jobs of a topic, for all groups: scheduled and ready ones, series, retries and
+   * dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
+   *
+   * @throws CairnException as {@link #append}
+   */
+  public void purgeTopic(String topic) {
+    byte[] topicBytes = Wire.utf8(topic);
+    run(store -> Native.storePurgeTopic(store, topicBytes));
+  }
+
+  /**
+   * Purges a topic, and forgets it with its settings and the progress of its groups. A later append
+   * creates it again.
+   *
+   * @return false if there was no such topic
+   * @throws CairnException as {@link #append}
+   */
+  public boolean deleteTopic(String topic) {
+    byte[] topicBytes = Wire.utf8(topic);
+    return call(store -> Native.storeDeleteTopic(store, topicBytes));
   }
 
   /** Returns the consumer groups of this store. */

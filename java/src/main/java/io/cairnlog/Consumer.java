@@ -19,8 +19,15 @@ public final class Consumer extends NativeHandle {
 
   private final ConsumerOptions options;
 
+  /** Guards {@link #interrupts}, so that it changes together with the engine's state. */
+  private final Object interrupting = new Object();
+
+  /** The number of calls of {@link #interrupt}. */
+  private long interrupts;
+
   Consumer(long consumer, CairnStore store, ConsumerOptions options) {
-    super(new State(consumer, Native::consumerRelease, "consumer"));
+    super(new State(consumer, ExitHook::release, "consumer"));
+    ExitHook.add(consumer);
     this.store = store;
     this.options = options;
   }
@@ -47,8 +54,8 @@ public final class Consumer extends NativeHandle {
    * @param max the largest number of messages, at least 1
    * @param limit the longest time to wait; zero does not wait
    * @return the messages in the order of the queue, unmodifiable; none if the time ran out
-   * @throws CancellationException if the thread was interrupted before the call, there is no
-   *     message, and {@code limit} is more than zero
+   * @throws CancellationException after {@link #interrupt}; or if the thread was interrupted before
+   *     the call, there is no message, and {@code limit} is more than zero
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if {@code max} is less than 1; otherwise
    *     as {@link CairnStore#read}
    */
@@ -63,23 +70,54 @@ public final class Consumer extends NativeHandle {
 
   /** Like {@link #poll}, but returns nothing if the thread is interrupted. */
   List<Delivery> pollQuietly(int max, Duration limit) {
-    List<Delivery> found = Waiting.inSlices(limit, milliseconds -> pollOnce(max, milliseconds));
-    return found == null ? List.of() : found;
-  }
-
-  private List<Delivery> pollOnce(int max, long milliseconds) {
-    byte[] given = callBoth(consumer -> Native.consumerPoll(consumer, max, milliseconds));
+    long before = interrupts();
+    byte[] given = Waiting.inSlices(limit, milliseconds -> pollOnce(max, milliseconds, before));
     if (given == null) {
-      return null;
+      return List.of();
     }
     ByteBuffer described = Wire.reader(given);
     MessageBatch batch = MessageBatch.take(described);
     List<Delivery> deliveries = new ArrayList<>(batch.size());
     for (int index = 0; index < batch.size(); index++) {
-      String topic = Wire.readText(described);
-      deliveries.add(new Delivery(this, batch, index, topic, described.getInt()));
+      deliveries.add(new Delivery(this, batch, index, described));
     }
     return Collections.unmodifiableList(deliveries);
+  }
+
+  /** Waits for one slice of a poll. Returns null if there is no message. */
+  private byte[] pollOnce(int max, long milliseconds, long interruptsBefore) {
+    // Between two slices this thread misses an interrupt that ends the poll of another thread.
+    boolean missed = interrupts() != interruptsBefore;
+    try {
+      byte[] given =
+          callBoth(consumer -> Native.consumerPoll(consumer, max, missed ? 0 : milliseconds));
+      if (given != null || !missed) {
+        return given;
+      }
+    } catch (CairnException failure) {
+      if (failure.status() != Status.INTERRUPTED) {
+        throw failure;
+      }
+    }
+    throw new CancellationException("the poll was interrupted");
+  }
+
+  private long interrupts() {
+    synchronized (interrupting) {
+      return interrupts;
+    }
+  }
+
+  /**
+   * Ends the calls of {@link #poll} that wait, with a {@link CancellationException}. If none waits,
+   * the next call throws it. The consumer stays usable and keeps its unacknowledged messages. No
+   * thread is interrupted, so a running job is not disturbed.
+   */
+  public void interrupt() {
+    synchronized (interrupting) {
+      store.run(opened -> run(Native::consumerInterrupt));
+      interrupts++;
+    }
   }
 
   /**
@@ -120,7 +158,7 @@ public final class Consumer extends NativeHandle {
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if another consumer got the message
    */
   public boolean giveBack(Delivery delivery) {
-    return callWith(delivery, Native::consumerGiveBack);
+    return callWith(delivery, (consumer, batch, index) -> Native.batchGiveBack(batch, index));
   }
 
   boolean extend(Delivery delivery, long timeMs) {
@@ -139,11 +177,11 @@ public final class Consumer extends NativeHandle {
         });
   }
 
-  private interface Answer {
+  interface Answer {
     boolean of(long consumer, long batch, int index);
   }
 
-  private boolean callWith(Delivery delivery, Answer answer) {
+  boolean callWith(Delivery delivery, Answer answer) {
     if (delivery.consumer() != this) {
       throw new CairnException.Failure(
               Status.INVALID_ARGUMENT, "another consumer handed this message out")

@@ -1,5 +1,7 @@
 package io.cairnlog;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -70,6 +72,34 @@ public final class ConsumerGroups {
   }
 
   /**
+   * Returns how many jobs of a topic a group has in each state. A retry counts for the topic to
+   * which the job was first appended. A group that has had no consumer yet counts from the first
+   * message, and this call does not create it.
+   *
+   * @throws CairnException as {@link #names}; another status if a name is not allowed
+   */
+  public Backlog backlog(String group, String topic) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] topicBytes = Wire.utf8(topic);
+    return new Backlog(
+        Wire.reader(store.call(handle -> Native.storeBacklog(handle, groupBytes, topicBytes))));
+  }
+
+  /**
+   * Returns the state of a job in a group.
+   *
+   * @param id {@link AppendResult#offsetMessageId} or {@link Delivery#id}
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} for a malformed id; otherwise as {@link
+   *     #backlog}
+   */
+  public JobState jobState(String group, String id) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] idBytes = Wire.utf8(id);
+    byte[] name = store.call(handle -> Native.storeJobState(handle, groupBytes, idBytes));
+    return JobState.valueOf(new String(name, UTF_8));
+  }
+
+  /**
    * Returns the progress of a group in each queue for which it has an offset. An unknown group has
    * none.
    *
@@ -125,6 +155,32 @@ public final class ConsumerGroups {
   public long retryDeadLetters(String group) {
     byte[] groupBytes = Wire.utf8(group);
     return store.call(handle -> Native.storeRetryDeadLetters(handle, groupBytes));
+  }
+
+  /**
+   * Lets a group try one dead letter again, with all its retries.
+   *
+   * @param id the id of the job, as for {@link #jobState}
+   * @return false if the group has no such dead letter
+   * @throws CairnException as {@link #retryDeadLetters}
+   */
+  public boolean retryDeadLetter(String group, String id) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] idBytes = Wire.utf8(id);
+    return store.call(handle -> Native.storeRetryDeadLetter(handle, groupBytes, idBytes));
+  }
+
+  /**
+   * Deletes one dead letter.
+   *
+   * @param id the id of the job, as for {@link #jobState}
+   * @return false if the group has no such dead letter
+   * @throws CairnException as {@link #retryDeadLetters}
+   */
+  public boolean deleteDeadLetter(String group, String id) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] idBytes = Wire.utf8(id);
+    return store.call(handle -> Native.storeDeleteDeadLetter(handle, groupBytes, idBytes));
   }
 
   /**

@@ -11,7 +11,7 @@ import java.util.stream.Collectors;
 
 /**
  * The options of a consumer: its group, its topics, and how to consume. The defaults are
- * RocketMQ's. Joining the group checks the limits.
+ * RocketMQ's, except in a store with {@link Preset#JOBS}. Joining the group checks the limits.
  */
 public final class ConsumerOptions {
   private final String group;
@@ -116,8 +116,8 @@ public final class ConsumerOptions {
 
     /**
      * Begins with the first message that is appended after the consumer has joined, if the group
-     * has no offset for a queue yet. This is the default. It skips all messages that are already
-     * there.
+     * has no offset for a queue yet. It skips all messages that are already there. This is the
+     * default, except with {@link Preset#JOBS}.
      */
     public Builder startFromLast() {
       return set("start_from", "last");
@@ -221,6 +221,23 @@ public final class ConsumerOptions {
     }
 
     /**
+     * Lets the consumer read all queues of its topics, so that it never idles while a message is
+     * ready. Otherwise the consumers of a group divide the queues. The preset {@code jobs} turns it
+     * on. Default false.
+     */
+    public Builder competing(boolean value) {
+      return set("competing", value);
+    }
+
+    /**
+     * How many messages one poll returns at most, whatever the program asks for. 0 means no limit.
+     * The preset {@code jobs} chooses 1, except for listeners. Default 0.
+     */
+    public Builder maxPerPoll(int value) {
+      return set("max_per_poll", value);
+    }
+
+    /**
      * How many unacknowledged messages of one queue the consumer can have. At least 1; default
      * 1000.
      */
@@ -245,6 +262,23 @@ public final class ConsumerOptions {
     }
 
     /**
+     * How many unacknowledged messages all consumers of the group can have together, in all
+     * processes. The lowest limit of the present consumers counts. 0 means no limit. Default 0.
+     */
+    public Builder groupMaxInFlight(int value) {
+      return set("group_max_in_flight", value);
+    }
+
+    /**
+     * How many messages all consumers of the group get in any period of a length, as in {@code
+     * 10/m} or {@code 5/30s}. The lowest rate of the present consumers counts. Empty means no
+     * limit. At least 1 in 1 ms to 100 years; default none.
+     */
+    public Builder groupRate(String value) {
+      return set("group_rate", value);
+    }
+
+    /**
      * The visibility timeout: after it, the group gets an unacknowledged message again, and the
      * queues of a consumer that does nothing. For a listener this is a failed attempt; {@code
      * orderly} listeners are exempt. 0 means no limit. Default 900000 ms.
@@ -254,12 +288,37 @@ public final class ConsumerOptions {
     }
 
     /**
+     * Extends the visibility timeout of the consumer's messages for as long as its process runs.
+     * Default false.
+     */
+    public Builder autoExtend(boolean value) {
+      return set("auto_extend", value);
+    }
+
+    /**
+     * After how many crashes a message becomes a dead letter. A crash is the death of the process
+     * that has it, or the end of its visibility timeout. 0 means no limit. The preset {@code jobs}
+     * chooses 5. 0, or 2 to 10000; default 0.
+     */
+    public Builder maxCrashes(int value) {
+      return set("max_crashes", value);
+    }
+
+    /**
      * How many retries a message gets before it goes to the dead-letter topic, {@code %DLQ%}
      * followed by the group's name. -1 means 16, and with {@code orderly} no limit. -1 or more;
      * default 16.
      */
     public Builder maxReconsumeTimes(int value) {
       return set("max_reconsume_times", value);
+    }
+
+    /**
+     * Makes each delay of the backoff longer by a random part of at most so many per cent. At most
+     * 100; default 0.
+     */
+    public Builder retryJitterPerCent(int value) {
+      return set("retry_jitter_per_cent", value);
     }
 
     /**

@@ -2,6 +2,7 @@ package io.cairnlog;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.nio.ByteBuffer;
 import java.time.Duration;
 
 /**
@@ -13,14 +14,16 @@ public final class Delivery {
   private final int index;
   private final String topic;
   private final int reconsumeTimes;
+  private final boolean isRedelivery;
 
-  Delivery(
-      Consumer consumer, MessageBatch batch, int index, String topic, int reconsumeTimes) {
+  /** Reads the fields in the order in which reading.rs writes them. */
+  Delivery(Consumer consumer, MessageBatch batch, int index, ByteBuffer from) {
     this.consumer = consumer;
     this.batch = batch;
     this.index = index;
-    this.topic = topic;
-    this.reconsumeTimes = reconsumeTimes;
+    this.topic = Wire.readText(from);
+    this.reconsumeTimes = from.getInt();
+    this.isRedelivery = Wire.readFlag(from);
   }
 
   Consumer consumer() {
@@ -56,6 +59,50 @@ public final class Delivery {
   /** Returns how often the message failed before. */
   public int reconsumeTimes() {
     return reconsumeTimes;
+  }
+
+  /**
+   * Returns whether the group may have delivered the message before, for example to a worker that
+   * then died. False means that it surely has not.
+   */
+  public boolean isRedelivery() {
+    return isRedelivery;
+  }
+
+  /**
+   * Tells the group that the message failed, and when its retry is due. Otherwise like {@link
+   * Consumer#retryLater}. It works in a listener, too.
+   *
+   * @param delay the time until the retry, in milliseconds; at least zero
+   * @return false if the attempt had ended before
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if {@code delay} is negative; otherwise
+   *     as {@link Consumer#retryLater}
+   */
+  public boolean retryLater(Duration delay) {
+    long delayMs = delay.toMillis();
+    return consumer.callWith(
+        this, (member, given, at) -> Native.batchRetryAfter(given, at, delayMs));
+  }
+
+  /**
+   * Makes the message a dead letter at once, with the text of {@link #noteError}. It works in a
+   * listener, too.
+   *
+   * @return false if the attempt had ended before
+   * @throws CairnException as {@link Consumer#retryLater}
+   */
+  public boolean giveUp() {
+    return consumer.callWith(this, (member, given, at) -> Native.batchGiveUp(given, at));
+  }
+
+  /**
+   * Lets the group deliver the message again at once. This is no failed attempt. It works in a
+   * listener, too.
+   *
+   * @return false if the attempt had ended before
+   */
+  public boolean giveBack() {
+    return consumer.giveBack(this);
   }
 
   /**

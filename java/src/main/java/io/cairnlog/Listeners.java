@@ -9,12 +9,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Predicate;
 import java.util.stream.Collectors;
 
-/**
- * The open {@link PushConsumer}s, and the waits for running calls of their listeners.
- *
- * <p>When the virtual machine ends, a shutdown hook waits up to 10 seconds for them, and writes the
- * offsets of their groups to disk. Stores stay open, because other shutdown hooks may need them.
- */
+/** The open {@link PushConsumer}s, and the waits for running calls of their listeners. */
 final class Listeners {
   private static final long LIMIT_NANOS = TimeUnit.SECONDS.toNanos(10);
   private static final long SLICE_MS = 20;
@@ -23,36 +18,18 @@ final class Listeners {
   /** The threads that close a store. A listener that does so is not waited for. */
   private static final Map<Thread, CairnStore> CLOSERS = new ConcurrentHashMap<>();
 
-  /** The shutdown hook. It exists only with a consumer, because it keeps the class loader. */
-  private static Thread hook;
-
   private Listeners() {}
 
-  static synchronized void add(PushConsumer consumer) {
+  static void add(PushConsumer consumer) {
     OPEN.add(consumer);
-    if (hook == null) {
-      hook = new Thread(Listeners::atExit, "cairnlog-exit");
-      try {
-        Runtime.getRuntime().addShutdownHook(hook);
-      } catch (IllegalStateException ending) {
-        // The virtual machine is already ending, so nothing waits for the listener.
-      }
-    }
   }
 
-  static synchronized void remove(PushConsumer consumer) {
+  static void remove(PushConsumer consumer) {
     OPEN.remove(consumer);
-    if (OPEN.isEmpty() && hook != null) {
-      try {
-        Runtime.getRuntime().removeShutdownHook(hook);
-      } catch (IllegalStateException ending) {
-        // The hook is running.
-      }
-      hook = null;
-    }
   }
 
-  private static void atExit() {
+  /** Waits up to 10 seconds for all listeners, and writes the offsets of their groups to disk. */
+  static void atExit() {
     List<PushConsumer> consumers = List.copyOf(OPEN);
     await(stop(consumers), LIMIT_NANOS, thread -> false);
     // An interrupted thread does not wait for the stalled leader of a shared store.

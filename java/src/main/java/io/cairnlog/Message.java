@@ -143,6 +143,14 @@ public final class Message {
     return "Message[topic=" + topic + ", bodySizeBytes=" + body.remaining() + "]";
   }
 
+  /** How a job relates to earlier ones. message_frame.rs knows the order of the constants. */
+  private enum JobRule {
+    PLAIN,
+    UNTIL_FINISHED,
+    DEBOUNCE,
+    NO_OVERLAP
+  }
+
   /** Builds a {@link Message}. For one thread at a time. */
   public static final class Builder {
     private final String topic;
@@ -161,6 +169,7 @@ public final class Message {
     private long delayMs;
     private long deliverAtMs = Long.MIN_VALUE;
     private String uniqueKey;
+    private JobRule rule = JobRule.PLAIN;
     private long expiresMs = Long.MIN_VALUE;
     private int priority;
     private boolean waitStoreOk = true;
@@ -347,7 +356,48 @@ public final class Message {
      * @param key the key, not empty
      */
     public Builder uniqueKey(String key) {
-      this.uniqueKey = Objects.requireNonNull(key, "key");
+      return rule(JobRule.PLAIN, Objects.requireNonNull(key, "key"));
+    }
+
+    /**
+     * Sets a key against duplicates that counts until the job is finished, dead or cancelled.
+     * Otherwise like {@link #uniqueKey}.
+     *
+     * @param key the key, not empty
+     */
+    public Builder uniqueUntilFinished(String key) {
+      return rule(JobRule.UNTIL_FINISHED, Objects.requireNonNull(key, "key"));
+    }
+
+    /**
+     * Lets the message replace the scheduled job of the topic that was appended with the same
+     * debounce key. A job that is ready stays. The message cannot also have a unique key.
+     *
+     * @param key the key, not empty
+     */
+    public Builder debounceKey(String key) {
+      return rule(JobRule.DEBOUNCE, Objects.requireNonNull(key, "key"));
+    }
+
+    /**
+     * Lets {@link CairnStore#every(String, String, Message)} skip a run while the last one is
+     * unfinished.
+     */
+    public Builder noOverlap() {
+      return rule(JobRule.NO_OVERLAP, null);
+    }
+
+    private Builder rule(JobRule chosen, String key) {
+      boolean hasOne = rule != JobRule.PLAIN || uniqueKey != null;
+      if (hasOne && rule != chosen) {
+        throw new CairnException.Failure(
+                Status.INVALID_ARGUMENT,
+                "a message can have only one of uniqueKey, uniqueUntilFinished, debounceKey and"
+                    + " noOverlap")
+            .toException();
+      }
+      rule = chosen;
+      uniqueKey = key;
       return this;
     }
 
@@ -413,6 +463,7 @@ public final class Message {
       writer.putInt(waitStoreOk ? 1 : 0).putLong(preparedTransactionOffset);
       writer.putLong(bornTimestampMs).putInt(delayLevel);
       writer.putLong(delayMs).putLong(deliverAtMs).putLong(expiresMs).putInt(priority);
+      writer.putInt(rule.ordinal());
       if (bornHost == null) {
         writer.putInt(0);
       } else {

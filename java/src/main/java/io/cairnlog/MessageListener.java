@@ -9,7 +9,8 @@ public interface MessageListener {
    * Processes messages of one queue. It can use the store, and close the consumer that calls it.
    *
    * @param deliveries the messages in the order of the queue, at least one; unmodifiable
-   * @return one status for all of them
+   * @return one status for all of them. It does not count for a message after {@link
+   *     Delivery#retryLater}, {@link Delivery#giveUp} or {@link Delivery#giveBack}
    * @throws Exception is logged, and means {@link ConsumeStatus#RETRY_LATER}. But an {@link
    *     InterruptedException} or a {@link java.util.concurrent.CancellationException}, also as a
    *     cause, means {@link ConsumeStatus#GIVE_BACK}

@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 950296488;
+  static final int ABI_VERSION = 673816978;
 
   private Native() {}
 
@@ -73,7 +73,19 @@ final class Native {
 
   static native byte[] storeDelays(long store, byte[] request);
 
-  static native long storeCancel(long store, byte[] topic, byte[] key);
+  static native long storeCancel(long store, byte[] topic, byte[] key, boolean ready);
+
+  static native byte[] storeBacklog(long store, byte[] group, byte[] topic);
+
+  static native byte[] storeJobState(long store, byte[] group, byte[] id);
+
+  static native boolean storeRetryDeadLetter(long store, byte[] group, byte[] id);
+
+  static native boolean storeDeleteDeadLetter(long store, byte[] group, byte[] id);
+
+  static native void storePurgeTopic(long store, byte[] topic);
+
+  static native boolean storeDeleteTopic(long store, byte[] topic);
 
   static native byte[] storeFindByMessageId(long store, byte[] topic, byte[] id);
 
@@ -148,7 +160,11 @@ final class Native {
 
   static native boolean consumerRetryLater(long consumer, long batch, int index);
 
-  static native boolean consumerGiveBack(long consumer, long batch, int index);
+  static native boolean batchRetryAfter(long batch, int index, long delayMs);
+
+  static native boolean batchGiveUp(long batch, int index);
+
+  static native boolean batchGiveBack(long batch, int index);
 
   static native boolean consumerExtend(long consumer, long batch, int index, long timeMs);
 
@@ -159,6 +175,10 @@ final class Native {
   static native void consumerCommit(long consumer);
 
   static native byte[] consumerAssigned(long consumer);
+
+  static native void consumerInterrupt(long consumer);
+
+  static native void consumerCloseAtExit(long consumer);
 
   static native void consumerClose(long consumer);
 

@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -144,6 +145,8 @@ public final class PushConsumer implements AutoCloseable {
       }
     } catch (StoreClosedException closed) {
       throw closed;
+    } catch (CancellationException interrupted) {
+      // Consumer.interrupt has no meaning for a listener, so this thread polls again.
     } catch (Throwable failure) {
       // Log the same failure only once, because the store tries again every second.
       if (!failure.toString().equals(lastError.getAndSet(failure.toString()))) {

@@ -103,6 +103,8 @@ public enum Status {
   REPLICA_TIMEOUT(112),
   /** Too few slaves are connected, or they lack too much of the log. Nothing was stored. */
   NOT_ENOUGH_REPLICAS(113),
+  /** The program has interrupted the poll. The consumer can poll again. */
+  INTERRUPTED(114),
   /** A system call failed. The error has the operating system's error number. */
   IO(200),
   /** The disk or the quota is full. Nothing was stored. Appends work again when there is room. */

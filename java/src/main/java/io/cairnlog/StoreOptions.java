@@ -170,6 +170,14 @@ public final class StoreOptions {
     }
 
     /**
+     * With {@code jobs}, the store and its consumers have the defaults of a job queue. None or
+     * jobs; default none.
+     */
+    public Builder preset(Preset value) {
+      return set("preset", value);
+    }
+
+    /**
      * Lets other processes write to the store and consume from it, too. Each of them must open it
      * with this option. Default false.
      */
