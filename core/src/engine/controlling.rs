@@ -1,21 +1,218 @@
-//! Finds and withdraws jobs in any state.
+//! Finds and cancels jobs in any state. `purging.rs` withdraws all jobs of a topic.
+//!
+//! The locks are taken in this order: delay levels, job table, clock, groups.
+
+use std::collections::BTreeSet;
 
 use super::Engine;
 use crate::backend::Controlling;
-use crate::runtime::error::Result;
+use crate::delivery::delay::{self, HeldLevels};
+use crate::delivery::group::{Groups, MessageState};
+use crate::files::codec::RecordView;
+use crate::files::state::consumer_offsets::check_group;
+use crate::indexes::consume_queue::without_queues;
+use crate::log::commit_log::{check_topic, find_at};
+use crate::log::jobs::{
+    GroupStates, Identity, JobProperties, RecordState, Table, WITHDRAWAL_NOTE, Withdrawal,
+};
+use crate::runtime::error::{Error, Result};
 use crate::types::jobs::JobState;
+use crate::types::message::Message;
+use crate::types::names::{RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC};
+use crate::types::offset::decode_offset_message_id;
+use crate::types::status::Status;
+
+impl GroupStates for Groups {
+    fn groups_of(&self, topic: &str) -> Vec<String> {
+        self.consumers_of(topic)
+    }
+
+    fn state_of(&self, group: &str, record: &RecordView<'_>) -> JobState {
+        let offset = record.queue_offset().get();
+        match self.with_queue(group, &record.topic(), record.queue_id(), |it| it.state(offset)) {
+            MessageState::Ready => JobState::Ready,
+            MessageState::Running => JobState::Running,
+            MessageState::Done => JobState::Finished,
+        }
+    }
+}
 
 impl Controlling for Engine {
-    fn job_state(&self, _group: &str, _id: &str) -> Result<JobState> {
-        todo!()
+    fn job_state(&self, group: &str, id: &str) -> Result<JobState> {
+        let levels = self.hold_levels()?;
+        check_group(group)?;
+        if decode_offset_message_id(id).is_none() {
+            return Err(Error::new(Status::InvalidArgument, "this is no id of a job")
+                .expected("32 or 56 hexadecimal digits", format!("{id:?}")));
+        }
+        self.commit_log();
+        let jobs = self.writer.jobs()?;
+        jobs.with(|table| match find_id(table, id)? {
+            Some(id) => jobs.state_in_group(table, id, group, &|record| levels.waits(record)),
+            None => Ok(JobState::Unknown),
+        })
     }
-    fn cancel_ready(&self, _topic: &str, _key: &str) -> Result<u64> {
-        todo!()
+
+    fn cancel_ready(&self, topic: &str, key: &str) -> Result<u64> {
+        self.cancel_ready_for(None, topic, key)
     }
-    fn purge_topic(&self, _topic: &str) -> Result<()> {
-        todo!()
+
+    fn purge_topic(&self, topic: &str) -> Result<()> {
+        self.purge(topic).map(drop)
     }
-    fn delete_topic(&self, _topic: &str) -> Result<bool> {
-        todo!()
+
+    fn delete_topic(&self, topic: &str) -> Result<bool> {
+        self.delete(topic)
     }
+}
+
+/// The physical offset in the id of the job that has a record with this message id.
+fn find_id(table: &Table, id: &str) -> Result<Option<u64>> {
+    let Some((host, offset)) = decode_offset_message_id(id) else { return Ok(None) };
+    let records = table.records_of(offset.get())?;
+    Ok(records.first().and_then(|oldest| {
+        let identity = Identity::of(&oldest.record());
+        [identity.host, oldest.store_host()].contains(&host).then_some(identity.id)
+    }))
+}
+
+impl Engine {
+    pub(super) fn hold_levels(&self) -> Result<HeldLevels<'_>> {
+        self.writer.check_readable()?;
+        self.delays.as_ref().ok_or_else(without_queues)?.hold_levels()
+    }
+
+    /// Fails if the store cannot append the note that withdraws jobs of a topic.
+    pub(super) fn check_withdrawal(&self, topic: &str) -> Result<()> {
+        self.writer.check_appendable(&Message::new(TIMER_TOPIC, b"0"))?;
+        self.writer.log.check_open()?;
+        self.check_has_jobs()?;
+        check_topic(topic)
+    }
+
+    /// Brings all messages that were appended so far into their queues and into the key index.
+    pub(super) fn dispatch_appended(&self) -> Result<()> {
+        let end = self.commit_log();
+        self.sync_for_readers(end)?;
+        self.dispatching()?.dispatcher.dispatch_to(end)
+    }
+
+    /// Like [`Controlling::cancel_ready`]. One record of each job that counts gets the mark of
+    /// `sender` and the flag 0.
+    pub(crate) fn cancel_ready_for(
+        &self,
+        sender: Option<&str>,
+        topic: &str,
+        key: &str,
+    ) -> Result<u64> {
+        self.check_withdrawal(topic)?;
+        let (jobs, ids) = (self.writer.jobs()?, self.ids_with_key(topic, key)?);
+        let (mut levels, end) = (self.hold_levels()?, self.writer.log.queue().published());
+        let mut count = 0;
+        self.writer.with_jobs(|table, now_ms| {
+            count += delay::cancel(&self.writer, table, (topic, key), sender)?;
+            jobs.begin_withdrawal();
+            for id in ids.iter().copied().chain(find_id(table, key)?) {
+                jobs.read_new_records(table)?;
+                let states = jobs.states_in_topic(table, id, topic, &|it| levels.waits(it))?;
+                if let Some(withdrawal) = withdrawal_of(table, topic, &states)? {
+                    let sender = sender.filter(|_| !is_running(&states));
+                    self.write_withdrawal(sender, &withdrawal, now_ms)?;
+                    count += u64::from(self.end_records(table, &mut levels, &states)?);
+                }
+            }
+            Ok(())
+        })?;
+        drop(levels);
+        if self.writer.log.queue().published() > end {
+            self.flush()?;
+        }
+        Ok(count)
+    }
+
+    /// The ids of the jobs of a topic that have a key. Some of them may be finished.
+    fn ids_with_key(&self, topic: &str, key: &str) -> Result<BTreeSet<u64>> {
+        let has_index = self.dispatching()?.index().is_some();
+        if !has_index && decode_offset_message_id(key).is_none() {
+            let what = "ready jobs cannot be found by key, because message_index_enable is off";
+            return Err(Error::new(Status::InvalidArgument, what).advise("name the id of the job"));
+        }
+        // The table comes first. A job that leaves it meanwhile is then in the index.
+        let timed = self.writer.jobs()?.with(|table| table.with_key(None, key))?;
+        let log = self.writer.log.queue();
+        let mut found: Vec<_> = timed.iter().filter_map(|job| find_at(log, job.offset)).collect();
+        self.dispatch_appended()?;
+        let groups = self.all_groups()?.consumers_of(topic).into_iter();
+        let retries = groups.map(|group| format!("{RETRY_TOPIC_PREFIX}{group}"));
+        for place in retries.chain([topic, SCHEDULE_TOPIC].map(String::from)).filter(|_| has_index)
+        {
+            found.extend(self.readable.query_key(&place, key, 0, i64::MAX, usize::MAX)?);
+        }
+        let found = found.iter().map(|message| Identity::of(&message.record()));
+        Ok(found.filter(|job| job.topic == topic).map(|job| job.id).collect())
+    }
+
+    pub(super) fn write_withdrawal(
+        &self,
+        sender: Option<&str>,
+        withdrawal: &Withdrawal,
+        now_ms: i64,
+    ) -> Result<()> {
+        let body = withdrawal.encode(self.writer.log.queue().file_size_bytes());
+        self.writer.write_note_for(sender, WITHDRAWAL_NOTE, &body, now_ms)
+    }
+
+    /// Ends the records of a withdrawn job that are ready or wait, so that offsets, brokers and
+    /// retention know it. Returns false if a consumer has taken the job.
+    fn end_records(
+        &self,
+        table: &Table,
+        levels: &mut HeldLevels<'_>,
+        states: &[RecordState],
+    ) -> Result<bool> {
+        let (groups, mut is_taken) = (self.all_groups()?, is_running(states));
+        for one in states.iter().filter(|one| one.is_unfinished()) {
+            let (record, offsets) = (one.message.record(), one.queue_offsets());
+            match (&*record.topic(), &one.group) {
+                (TIMER_TOPIC, _) => {
+                    let row = table.at(record.physical_offset().get())?;
+                    row.map_or(Ok(()), |job| self.writer.write_markers(table, job, None))?;
+                }
+                (SCHEDULE_TOPIC, _) => levels.remove(&record)?,
+                (topic, Some(group)) => groups.with_queue(group, topic, record.queue_id(), |it| {
+                    is_taken |= it.state(offsets.start) != MessageState::Ready;
+                    it.finish(offsets);
+                }),
+                (_, None) => {}
+            }
+        }
+        Ok(!is_taken)
+    }
+}
+
+fn is_running(states: &[RecordState]) -> bool {
+    states.iter().any(|one| one.state == JobState::Running)
+}
+
+/// The note that cancels a job. `None` if the job is finished, withdrawn, or of another topic.
+fn withdrawal_of(table: &Table, topic: &str, states: &[RecordState]) -> Result<Option<Withdrawal>> {
+    let mut withdrawal = Withdrawal::new(topic);
+    for one in states {
+        let (record, offsets) = (one.message.record(), one.queue_offsets());
+        let identity = Identity::of(&record);
+        if let (JobState::Finished | JobState::Running, Some(group)) = (one.state, &one.group) {
+            withdrawal.spare(group, (&record.topic(), record.queue_id()), offsets.clone());
+        }
+        if identity.group.is_none() && !one.is_delayed() {
+            withdrawal.queued.push((record.queue_id(), offsets.start, offsets.end));
+        }
+        if one.is_unfinished() && identity.topic == topic && !table.is_withdrawn(&record)? {
+            withdrawal.ids.push(identity.id);
+            let key = JobProperties::of(&record).unique_key().filter(|_| !is_running(states));
+            withdrawal.key = key.map(|key| String::from_utf8_lossy(key).into_owned());
+        }
+    }
+    withdrawal.ids.dedup();
+    withdrawal.queued.dedup();
+    Ok((!withdrawal.ids.is_empty()).then_some(withdrawal))
 }

@@ -51,14 +51,18 @@ impl Engine {
     pub(crate) fn cancel_for(&self, sender: Option<&str>, topic: &str, key: &str) -> Result<u64> {
         self.writer.check_appendable(&Message::new(TIMER_TOPIC, b"0"))?;
         self.check_has_jobs()?;
-        let count = delay::cancel(&self.writer, topic, key, sender)?;
+        let jobs = self.writer.jobs()?;
+        if !jobs.may_have_jobs() {
+            return Ok(0);
+        }
+        let count = jobs.with(|table| delay::cancel(&self.writer, table, (topic, key), sender))?;
         if count > 0 {
             self.flush()?;
         }
         Ok(count)
     }
 
-    fn check_has_jobs(&self) -> Result<()> {
+    pub(super) fn check_has_jobs(&self) -> Result<()> {
         let what = "the store was opened without queues, so no message can wait";
         self.delays.as_ref().map(|_| ()).ok_or_else(|| Error::new(Status::InvalidArgument, what))
     }

@@ -113,6 +113,7 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
     let transactions = Arc::new(Transactions::new(&writer));
     let mut delays = None;
     if let (Some(QueueServices { dispatching, config }), Some(jobs)) = (&queues, &writer.jobs) {
+        jobs.set_groups(config.groups());
         transactions.load(log, dispatching.queues(), config.groups())?;
         delays = Some(Arc::new(Delays::new(&writer, dispatching.queues(), jobs)));
     }

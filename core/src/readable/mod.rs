@@ -20,6 +20,7 @@ use crate::delivery::read::{
 };
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
+use crate::files::state::Topics;
 use crate::indexes::consume_queue::{ConsumeQueues, without_queues};
 use crate::indexes::index::KeyQuery;
 use crate::log::commit_log::{
@@ -28,6 +29,7 @@ use crate::log::commit_log::{
 use crate::log::writer::Writer;
 use crate::opening::Dispatching;
 use crate::runtime::error::{Error, Result};
+use crate::types::names::TIMER_TOPIC;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::status::Status;
 
@@ -283,13 +285,36 @@ impl ReadableStore {
         self.or_closed(found, |_| true).map(|at| Some(QueueOffset::new(at)))
     }
 
-    /// The topics that have had messages, sorted.
+    /// The topics that have had messages, sorted. A topic that was
+    /// [deleted](crate::Store::delete_topic) is left out until its next message.
     ///
     /// # Errors
     ///
     /// - [`Status::Io`]: a directory cannot be listed.
     pub fn topics(&self) -> Result<Vec<String>> {
-        Ok(self.queues_now()?.topics())
+        let queues = self.queues_now()?;
+        let mut topics = queues.topics();
+        if let Some(settings) = self.settings_with_deletions(queues) {
+            topics.retain(|topic| {
+                queues.ranges_of(topic).iter().any(|(queue_id, range)| {
+                    !settings.is_deleted(topic, *queue_id, range.end.get())
+                })
+            });
+        }
+        Ok(topics)
+    }
+
+    /// The settings of the topics. `None` if no topic was ever deleted, because that leaves a note
+    /// in the timer's topic. A damaged file hides no topic either.
+    fn settings_with_deletions(&self, queues: &ConsumeQueues) -> Option<Arc<Topics>> {
+        queues.find(TIMER_TOPIC, 0)?;
+        match &self.written_by {
+            WrittenBy::ThisProcess(writer) => Some(Arc::clone(&writer.registry.as_ref()?.topics)),
+            WrittenBy::OtherProcess(_) => {
+                let (disk, path) = queues.place();
+                Topics::load(Arc::clone(disk), path).ok().map(Arc::new)
+            }
+        }
     }
 
     /// The ids of a topic's queues that have had messages, ascending.

@@ -3,40 +3,95 @@
 use super::Store;
 use crate::runtime::error::Result;
 use crate::types::jobs::JobState;
+#[cfg(doc)]
+use crate::types::status::Status;
 
 impl Store {
-    /// The state of the job with an id in a group.
+    /// The state of a job in a group.
+    ///
+    /// `id` is the message id that the append returned, or that of a delivery. A job has the same
+    /// id in all its attempts. The group need not have a consumer yet: a job in its queue is then
+    /// ready. A job that waits for a retry is scheduled. A job that was running when it was
+    /// cancelled or purged ends as finished, also if it fails.
+    ///
+    /// The state is unknown once retention has deleted all records of the job. A message with a
+    /// delay level gets a new id when it is due, and its first id can become unknown before that.
+    ///
+    /// ```
+    /// use cairnlog::{JobState, Message, Store, StoreOptions};
+    ///
+    /// # let directory = tempfile::tempdir()?;
+    /// # let mut options = StoreOptions::default();
+    /// # options.segment_size_bytes = 1 << 20;
+    /// let store = Store::open(directory.path(), &options)?;
+    /// let id = store.append(&Message::new("mails", b"remind Ada"))?.offset_message_id();
+    /// assert_eq!(store.job_state("senders", &id)?, JobState::Ready);
+    /// assert_eq!(store.cancel_ready("mails", &id)?, 1);
+    /// assert_eq!(store.job_state("senders", &id)?, JobState::Cancelled);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
-    /// Only those of every method of [`Store`].
+    /// - [`Status::InvalidArgument`]: `id` is no message id, or the store was opened with
+    ///   `consume_queue_enable` off.
+    /// - [`Status::GroupIllegal`]: there can be no group with this name.
     pub fn job_state(&self, group: &str, id: &str) -> Result<JobState> {
         self.backend().job_state(group, id)
     }
 
-    /// Like [`Store::cancel`], also for jobs that are ready or wait for a retry.
+    /// Cancels the jobs of a topic that have a key or an id and are not running: those that wait
+    /// for their time, for a delay level or for a retry, and those that are ready. Returns their
+    /// number. [`Store::cancel`] takes only those that wait for their time.
+    ///
+    /// No group gets a cancelled job from then on, and neither does a group that begins later. Its
+    /// unique key is free again. A job that is running in any group does not count. It finishes
+    /// there, but is not retried if it fails. Dead letters stay, and can be retried. Reads that
+    /// belong to no group still return the message.
+    ///
+    /// With a key, the call reads all messages of the topic that have this key.
     ///
     /// # Errors
     ///
-    /// Only those of every method of [`Store`].
+    /// - Those of [`Store::append`], because each cancellation is a record in the log.
+    /// - [`Status::InvalidArgument`]: `key` is no id, and the store was opened with
+    ///   `message_index_enable` off; or it was opened with `consume_queue_enable` off.
+    /// - [`Status::DispatchBlocked`]: the store cannot write messages to their queues at present.
     pub fn cancel_ready(&self, topic: &str, key: &str) -> Result<u64> {
         self.backend().cancel_ready(topic, key)
     }
 
-    /// Withdraws all jobs of a topic.
+    /// Withdraws all jobs that were appended to a topic before this call, for all groups: scheduled
+    /// jobs, series, ready jobs, retries and dead letters. Their unique keys are free again. A
+    /// running job finishes, but is not retried if it fails. The purge is durable when this
+    /// returns.
+    ///
+    /// The messages stay in the log until retention deletes their files. Until then, reads that
+    /// belong to no group still return them. Open transactions are not affected.
     ///
     /// # Errors
     ///
-    /// Only those of every method of [`Store`].
+    /// - Those of [`Store::append`], because the purge is a record in the log.
+    /// - [`Status::TopicIllegal`]: the topic belongs to the store, as those of retries and dead
+    ///   letters do.
+    /// - [`Status::InvalidArgument`]: the store was opened with `consume_queue_enable` off.
+    /// - [`Status::DispatchBlocked`]: the store cannot write messages to their queues at present.
+    ///   The jobs are withdrawn all the same.
     pub fn purge_topic(&self, topic: &str) -> Result<()> {
         self.backend().purge_topic(topic)
     }
 
-    /// Purges a topic and forgets it. Returns whether there was one.
+    /// [Purges](Store::purge_topic) a topic, and forgets it. Returns whether there was one.
+    ///
+    /// The topic leaves [`topics`](crate::ReadableStore::topics), and loses its number of queues
+    /// and its priorities. It also leaves the progress of each group, unless a consumer of the
+    /// group subscribes to it. A later append creates the topic anew. Its queue offsets continue
+    /// where they ended.
     ///
     /// # Errors
     ///
-    /// Only those of every method of [`Store`].
+    /// - Those of [`Store::purge_topic`].
+    /// - [`Status::Io`]: a file in `config/` cannot be written.
     pub fn delete_topic(&self, topic: &str) -> Result<bool> {
         self.backend().delete_topic(topic)
     }

@@ -217,21 +217,36 @@ impl<'a> Message<'a> {
         Self { due: Due::Now, expires: None, priority: 0, unique_key: None, ..self }
     }
 
-    /// Like [`Self::unique_key`], but the key counts until the job is finished or dead.
+    /// Sets a key against duplicates that counts for as long as its job is unfinished.
+    ///
+    /// The append is repeated while an earlier job of the topic with this key is scheduled, ready
+    /// or running in any group, or while the topic has no group. A job that is finished, dead or
+    /// cancelled frees the key. The message cannot have a delay level.
+    ///
+    /// This sets a bit in `sys_flag`, which is not stored. So set `sys_flag` first.
     #[must_use]
     pub const fn unique_until_finished(mut self, key: &'a str) -> Self {
         self.sys_flag = self.sys_flag & !DEBOUNCE | UNTIL_FINISHED;
         self.unique_key(key)
     }
 
-    /// Replaces the scheduled job of the topic that was appended with the same key.
+    /// Lets the message replace the job of its topic that has this debounce key and still waits
+    /// for its time.
+    ///
+    /// A job that is ready already stays. The new job has its own id and its own time. It cannot
+    /// have a delay level or a unique key.
+    ///
+    /// This sets a bit in `sys_flag`, which is not stored. So set `sys_flag` first.
     #[must_use]
     pub const fn debounce(mut self, key: &'a str) -> Self {
         self.sys_flag = self.sys_flag & !UNTIL_FINISHED | DEBOUNCE;
         self.unique_key(key)
     }
 
-    /// For [`Store::every`](crate::Store::every): skips a run while the last one is unfinished.
+    /// For [`Store::every`](crate::Store::every): skips a run while the last one is ready,
+    /// running or waits for a retry in any group, or while the topic has no group that takes it.
+    ///
+    /// This sets a bit in `sys_flag`, which is not stored. So set `sys_flag` first.
     #[must_use]
     pub const fn no_overlap(mut self) -> Self {
         self.sys_flag |= UNTIL_FINISHED;

@@ -191,6 +191,10 @@ fn ask_the_rest(store: &Store, end: PhysicalOffset, answers: &mut Answers) {
     answers.result("create_topic", store.create_topic("t", 2));
     answers.result("delays", store.delays(&DelayQuery::default()).map(|found| found.count));
     answers.result("cancel", store.cancel("t", "none"));
+    answers.result("cancel_ready", store.cancel_ready("t", "none"));
+    answers.result("job_state", store.job_state("g", &"0".repeat(32)));
+    answers.result("purge_topic", store.purge_topic("%DLQ%g"));
+    answers.result("delete_topic", store.delete_topic("%DLQ%g"));
     answers.result("open_transactions", store.open_transactions());
     answers.result("commit_offset", store.commit_offset("g", "t", 0, first));
     answers.result("persist_offsets", store.persist_offsets());

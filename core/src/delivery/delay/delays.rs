@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use super::query::{DelayQuery, DelayedList};
 use super::service::ScheduleMessageService;
 use super::waiting::WaitingRetries;
-use super::{LiveBytes, ScheduleParts, timer};
+use super::{HeldLevels, LiveBytes, ScheduleParts, timer};
 use crate::files::state::delay_offsets::DelayOffsets;
 use crate::indexes::consume_queue::ConsumeQueues;
 use crate::log::jobs::Jobs;
@@ -118,6 +118,11 @@ impl Delays {
     pub(crate) fn keep_before(&self, end: u64) -> Result<()> {
         timer::keep_before(&self.writer, end)?;
         self.service()?.map_or(Ok(()), |service| service.keep_before(end, &self.writer))
+    }
+
+    /// Stops the delivery of delay levels until the result is dropped.
+    pub(crate) fn hold_levels(&self) -> Result<HeldLevels<'_>> {
+        Ok(HeldLevels::of(self.service()?.map(|service| &**service)))
     }
 
     /// The messages that wait. Everything in the log must be dispatched.

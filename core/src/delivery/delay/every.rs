@@ -20,9 +20,10 @@ use self::zone::{UTC, local_zone, zone_named};
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
     PROPERTY_DELIVER_MS, PROPERTY_EVERY, PROPERTY_EXPIRES, PROPERTY_KEYS, PROPERTY_PRIORITY,
-    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_TAGS,
+    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_RULE, PROPERTY_TAGS,
     PROPERTY_UNIQUE_KEY, PROPERTY_WAIT, TIMER_PROPERTIES,
 };
+use crate::log::jobs::Rule;
 use crate::options::parse_duration;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Message, milliseconds};
@@ -32,7 +33,7 @@ use crate::types::status::Status;
 const LEAST_INTERVAL_MS: i64 = 1000;
 const MAX_SCHEDULE_BYTES: usize = 4096;
 /// Besides those of the timer, the properties that a message has from its fields.
-const OF_FIELDS: [&str; 9] = [
+const OF_FIELDS: [&str; 10] = [
     PROPERTY_TAGS,
     PROPERTY_KEYS,
     PROPERTY_UNIQUE_KEY,
@@ -42,6 +43,7 @@ const OF_FIELDS: [&str; 9] = [
     PROPERTY_REAL_TOPIC,
     PROPERTY_REAL_QUEUE_ID,
     PROPERTY_RECORD_CRC,
+    PROPERTY_RULE,
 ];
 
 /// When a recurring message comes. [`Store::every`](crate::Store::every) takes one of these:
@@ -176,6 +178,7 @@ impl Recurrence {
             && record.property(PROPERTY_EVERY).is_some_and(|found| found == self.text)
             && record.body() == message.body
             && record.flag() == message.flag
+            && record.property(PROPERTY_RULE).as_deref() == Rule::of_series(message).map(Rule::name)
             && record.keys() == message.keys
             && record.property(PROPERTY_TAGS).as_deref() == message.tag
             && number(PROPERTY_PRIORITY).unwrap_or(0) == i64::from(message.priority)

@@ -65,7 +65,9 @@ impl ScheduleMessageService {
                     break;
                 }
                 // A damaged message is removed with its file. It could not be delivered either.
-                if let Ok(Some(message)) = self.message_of(queue, unit) {
+                if let Ok(Some(message)) = self.message_of(queue, unit)
+                    && !self.parts.jobs.is_withdrawn(&message.record())?
+                {
                     let delay = self.wait_of(unit).unwrap_or_default();
                     let clock = writer.jumps.hold();
                     let begin_ms = writer.begin_of_delay(clock.now_ms);

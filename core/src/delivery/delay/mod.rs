@@ -26,6 +26,7 @@ mod runs;
 mod service;
 mod timer;
 mod waiting;
+mod withdrawn;
 
 pub(crate) use append::real_queue;
 pub(crate) use delays::Delays;
@@ -36,6 +37,7 @@ pub use query::{DelayQuery, DelayedMessage, DelayedMessages};
 pub(crate) use service::ScheduleMessageService;
 pub(crate) use timer::{cancel, every, take_timer_state, timer_state};
 pub(crate) use waiting::WaitingRetries;
+pub(crate) use withdrawn::HeldLevels;
 
 use std::sync::Arc;
 

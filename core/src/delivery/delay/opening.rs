@@ -54,6 +54,12 @@ impl ScheduleMessageService {
         if let Some(from) = from_levels {
             delivered::search(log, queues, from, &mut rounds.progress)?;
         }
+        // If this fails, the messages are listed until they are due. They are not delivered.
+        if let Some(from) = from_levels
+            && let Err(error) = self.remove_withdrawn_since(&mut rounds, from)
+        {
+            tracing::warn!(%error, "withdrawn messages may still be listed as delayed");
+        }
         for progress in rounds.progress.values_mut() {
             progress.runs.tidy();
         }

@@ -81,6 +81,12 @@ impl Runs {
         waiting
     }
 
+    /// Whether a message is in a run, or has not been added yet.
+    pub(super) fn waits(&self, index: u64) -> bool {
+        let at = self.runs.partition_point(|run| run.end <= index);
+        self.runs.get(at).is_none_or(|run| run.contains(&index))
+    }
+
     /// Removes a message that is done. This may divide its run.
     pub(super) fn remove(&mut self, index: u64) {
         let at = self.runs.partition_point(|run| run.end <= index);

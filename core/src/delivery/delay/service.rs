@@ -230,9 +230,12 @@ impl ScheduleMessageService {
         }
         let delivered = match self.message_of(queue, unit) {
             Ok(None) => Err(None),
+            Ok(Some(message)) if self.parts.jobs.is_withdrawn(&message.record())? => {
+                return Ok(None);
+            }
             Ok(Some(message)) => {
                 let properties = without_sender(without_own_delay(&message.record()));
-                let placed = deliver(writer, &message, &properties);
+                let placed = writer.for_later_record(|| deliver(writer, &message, &properties));
                 placed.and_then(|_| writer.after_async_append()).map_err(Some)
             }
             Err(error) => Err(Some(error)),

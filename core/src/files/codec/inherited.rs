@@ -5,7 +5,7 @@
 
 use super::properties::{
     PROPERTY_BEGIN, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_EXPIRES, PROPERTY_JOB, PROPERTY_MOVED,
-    PROPERTY_NOTE, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE,
+    PROPERTY_NOTE, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RULE, PROPERTY_UNIQUE,
     PROPERTY_UNIQUE_KEY, TIMER_PROPERTIES,
 };
 use crate::types::message::Message;
@@ -28,10 +28,11 @@ pub(crate) fn own_properties<'m>(message: &Message<'m>) -> Vec<(&'m str, &'m str
     let is_record = message.born_timestamp_ms.is_some() && message.born_host.is_some()
         || [TIMER_TOPIC, SCHEDULE_TOPIC, HALF_TOPIC].contains(&message.topic);
     let has = |wanted| message.properties.iter().any(|(name, _)| *name == wanted);
-    let is_of_job = has(PROPERTY_DUE) || has(PROPERTY_UNIQUE) || has(PROPERTY_JOB);
+    let is_of_job =
+        [PROPERTY_DUE, PROPERTY_UNIQUE, PROPERTY_JOB, PROPERTY_RULE].into_iter().any(has);
     let is_own = |name: &str| match name {
         PROPERTY_JOB | PROPERTY_ENDS | PROPERTY_NOTE | PROPERTY_BEGIN | PROPERTY_MOVED => false,
-        PROPERTY_UNIQUE => message.topic == TIMER_TOPIC,
+        PROPERTY_UNIQUE | PROPERTY_RULE => message.topic == TIMER_TOPIC,
         _ if is_record => true,
         PROPERTY_EXPIRES => false,
         PROPERTY_UNIQUE_KEY | PROPERTY_REAL_TOPIC | PROPERTY_REAL_QUEUE_ID => !is_of_job,

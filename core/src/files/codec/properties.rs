@@ -75,6 +75,12 @@ pub(crate) const PROPERTY_UNIQUE: &str = "CAIRN_UNIQUE";
 pub(crate) const PROPERTY_ENDS: &str = "CAIRN_ENDS";
 /// The property of a copy that retention has appended, with the physical offset of the original.
 pub(crate) const PROPERTY_MOVED: &str = "CAIRN_MOVED";
+/// The property that says how a job treats earlier ones with its key. Its retries have it, too.
+pub(crate) const PROPERTY_RULE: &str = "CAIRN_RULE";
+/// The property of a retry or a dead letter with the topic to which it was first appended.
+pub(crate) const PROPERTY_RETRY_TOPIC: &str = "RETRY_TOPIC";
+/// The property of a retry or a dead letter with the `offsetMsgId` that it had first.
+pub(crate) const PROPERTY_ORIGIN_MESSAGE_ID: &str = "ORIGIN_MESSAGE_ID";
 /// The property with the kind of a note for the job table.
 pub(crate) const PROPERTY_NOTE: &str = "CAIRN_NOTE";
 /// The properties with which the timer works. A new message has none from an earlier wait.

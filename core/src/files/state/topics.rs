@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use serde_json::{Map, Value};
 
-use super::{Content, State, file_functions, json};
+use super::{Content, NOTES, State, file_functions, json};
 use crate::files::codec::QueueKind;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::{
@@ -14,6 +14,8 @@ use crate::types::names::{
 use crate::types::status::Status;
 
 const TOPIC_CONFIG_TABLE: &str = "topicConfigTable";
+/// In cairnlog's own field: the ends of the queues of deleted topics.
+const DELETED: &str = "deleted";
 const QUEUE_TYPE: &str = "queue.type";
 const BATCH_QUEUE: &str = "BatchCQ";
 /// The number of queues that RocketMQ assumes if the field is missing.
@@ -154,14 +156,25 @@ fn new_queue_nums(topic: &str) -> i32 {
 #[derive(Debug)]
 pub struct Topics(State<TopicConfigTable>);
 
-/// The settings by topic.
 #[derive(Debug, Clone, Default)]
-pub(super) struct TopicConfigTable(HashMap<String, TopicConfig>);
+pub(super) struct TopicConfigTable {
+    configs: HashMap<String, TopicConfig>,
+    /// For each deleted topic, the queue offset at which each of its queues ended.
+    deleted: HashMap<String, BTreeMap<i32, u64>>,
+}
+
+impl TopicConfigTable {
+    fn with(configs: impl IntoIterator<Item = (String, TopicConfig)>) -> Self {
+        Self { configs: configs.into_iter().collect(), deleted: HashMap::new() }
+    }
+}
 
 impl Content for TopicConfigTable {
     const FILE: &'static str = "topics.json";
 
     fn decode(fields: &mut Map<String, Value>) -> std::result::Result<Self, String> {
+        let notes = fields.remove(NOTES).unwrap_or_default();
+        let deleted = notes.get(DELETED).cloned().and_then(|it| serde_json::from_value(it).ok());
         json::take_object(fields, TOPIC_CONFIG_TABLE)?
             .into_iter()
             .map(|(topic, fields)| {
@@ -170,19 +183,22 @@ impl Content for TopicConfigTable {
                 Ok((topic, config))
             })
             .collect::<std::result::Result<_, String>>()
-            .map(Self)
+            .map(|configs| Self { configs, deleted: deleted.unwrap_or_default() })
     }
 
     fn encode(&self, fields: &mut Map<String, Value>) {
-        let table = self.0.iter().map(|(topic, config)| (topic, config.encode()));
+        if !self.deleted.is_empty() {
+            fields.insert(NOTES.to_owned(), serde_json::json!({ DELETED: self.deleted }));
+        }
+        let table = self.configs.iter().map(|(topic, config)| (topic, config.encode()));
         fields.insert(TOPIC_CONFIG_TABLE.to_owned(), table.collect());
     }
 
     /// Takes in topics that the program has created. The file may have newer settings of them.
     fn add(&mut self, addition: Self) {
-        for (topic, created) in addition.0 {
-            let Some(known) = self.0.get_mut(&topic) else {
-                self.0.insert(topic, created);
+        for (topic, created) in addition.configs {
+            let Some(known) = self.configs.get_mut(&topic) else {
+                self.configs.insert(topic, created);
                 continue;
             };
             known.read_queue_nums = known.read_queue_nums.max(created.read_queue_nums);
@@ -206,13 +222,13 @@ impl Topics {
     /// The settings of a topic. `None` if the file does not have it.
     #[must_use]
     pub fn get(&self, topic: &str) -> Option<TopicConfig> {
-        self.0.read(|table| table.0.get(topic).cloned())
+        self.0.read(|table| table.configs.get(topic).cloned())
     }
 
     /// The topics, sorted.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
-        let mut names: Vec<_> = self.0.read(|table| table.0.keys().cloned().collect());
+        let mut names: Vec<_> = self.0.read(|table| table.configs.keys().cloned().collect());
         names.sort_unstable();
         names
     }
@@ -220,12 +236,12 @@ impl Topics {
     /// The kind of a topic's queues. `None` if the file does not have the topic.
     #[must_use]
     pub fn kind_of(&self, topic: &str) -> Option<QueueKind> {
-        self.0.read(|table| table.0.get(topic).map(TopicConfig::queue_kind))
+        self.0.read(|table| table.configs.get(topic).map(TopicConfig::queue_kind))
     }
 
     /// How many priorities a topic has. `None` for a topic without them.
     pub(crate) fn priorities(&self, topic: &str) -> Option<u32> {
-        self.0.read(|table| table.0.get(topic).and_then(TopicConfig::priorities))
+        self.0.read(|table| table.configs.get(topic).and_then(TopicConfig::priorities))
     }
 
     /// The topics over whose queues the store spreads messages, with the number of queues that the
@@ -236,7 +252,7 @@ impl Topics {
                 None => config.attributes.get(FIXED_QUEUE_COUNT)?.parse().ok(),
                 Some(_) => None,
             };
-            let topics = table.0.iter();
+            let topics = table.configs.iter();
             topics.filter_map(|(topic, config)| Some((topic.clone(), of(config)?))).collect()
         })
     }
@@ -247,13 +263,30 @@ impl Topics {
         if !self.0.is_dirty() {
             return Ok(());
         }
-        if self.0.read(|table| table.0.len()) <= MAX_WRITTEN_AT_ONCE {
+        if self.0.read(|table| table.configs.len()) <= MAX_WRITTEN_AT_ONCE {
             return self.persist().map(|_| ());
         }
         self.0.save_addition(|table| {
-            let config = table.0.get(topic).cloned();
-            TopicConfigTable(config.into_iter().map(|config| (topic.to_owned(), config)).collect())
+            let config = table.configs.get(topic).cloned();
+            TopicConfigTable::with(config.map(|config| (topic.to_owned(), config)))
         })
+    }
+
+    /// Removes the settings of a topic, and notes where its queues end.
+    pub(crate) fn delete(&self, topic: &str, ends: BTreeMap<i32, u64>) {
+        self.0.change(|table| {
+            let has_queues = !ends.is_empty();
+            table.deleted.extend(has_queues.then(|| (topic.to_owned(), ends)));
+            table.configs.remove(topic).is_some() || has_queues
+        });
+    }
+
+    /// Whether a queue that ends at this queue offset has had no message since its topic was
+    /// deleted.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_deleted(&self, topic: &str, queue_id: i32, end: u64) -> bool {
+        self.0.read(|table| table.deleted.get(topic).and_then(|it| it.get(&queue_id)) == Some(&end))
     }
 
     /// Sets the number of queues to which the store spreads the messages of a topic.
@@ -262,7 +295,7 @@ impl Topics {
         self.ensure(topic, queue_count.cast_signed() - 1, kind)?;
         self.0.change(|table| {
             let number = queue_count.to_string();
-            let config = table.0.get_mut(topic);
+            let config = table.configs.get_mut(topic);
             config.is_some_and(|config| {
                 let before = config.attributes.insert(FIXED_QUEUE_COUNT.to_owned(), number.clone());
                 before != Some(number)
@@ -276,7 +309,7 @@ impl Topics {
         let is_new = self.kind_of(topic).is_none();
         self.fix_queue_count(topic, count)?;
         self.0.change(|table| {
-            let Some(config) = table.0.get_mut(topic) else { return false };
+            let Some(config) = table.configs.get_mut(topic) else { return false };
             if is_new {
                 // A broker gives the last queue to all higher priorities.
                 config.read_queue_nums = count.cast_signed();
@@ -303,16 +336,18 @@ impl Topics {
                 .expected("0 to 2147483646", queue_id)
         })?;
         let known = self.0.read(|table| {
-            table.0.get(topic).map(|config| (config.queue_kind(), config.has_queue(queue_id)))
+            table.configs.get(topic).map(|config| (config.queue_kind(), config.has_queue(queue_id)))
         });
         if known == Some((kind, true)) {
             return Ok(false);
         }
         let mut found = kind;
         let changed = self.0.change(|table| {
-            let made = !table.0.contains_key(topic);
-            let config =
-                table.0.entry(topic.to_owned()).or_insert_with(|| TopicConfig::new(topic, kind));
+            let made = !table.configs.contains_key(topic);
+            let config = table
+                .configs
+                .entry(topic.to_owned())
+                .or_insert_with(|| TopicConfig::new(topic, kind));
             found = config.queue_kind();
             if found != kind || (!made && config.has_queue(queue_id)) {
                 return false;
@@ -341,7 +376,7 @@ mod tests {
         let topic = "a/topic/for/each/device/of/a/customer";
         let config = TopicConfig::new(topic, QueueKind::Simple);
         let mut fields = Map::new();
-        TopicConfigTable(HashMap::from([(topic.to_owned(), config)])).encode(&mut fields);
+        TopicConfigTable::with([(topic.to_owned(), config)]).encode(&mut fields);
         let text = String::from_utf8(json::encode(fields).unwrap()).unwrap();
         assert!(json::count_values(&text) * 500_000 <= json::MAX_VALUES, "{text}");
         assert!(text.len() * 500_000 <= MAX_STATE_FILE_BYTES, "{text}");

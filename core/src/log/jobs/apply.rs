@@ -8,10 +8,10 @@ use std::sync::LazyLock;
 
 use memchr::memmem::Finder;
 
-use super::record::{CLOCK_NOTE, JobProperties, KEYS_NOTE, SECOND_MARKER};
+use super::record::{CLOCK_NOTE, JobProperties, KEYS_NOTE, Rule, SECOND_MARKER, WITHDRAWAL_NOTE};
 use super::table::{Job, QueuedRecord, Table, broker_hash, kind, word_of};
 use crate::files::clock::Jump;
-use crate::files::codec::properties::{PROPERTY_DUE, PROPERTY_UNIQUE};
+use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_DUE, PROPERTY_RETRY_TOPIC};
 use crate::files::codec::{QueueKind, RecordView, fnv_1a};
 use crate::files::state::Delivered;
 use crate::indexes::sorted_set::Entry;
@@ -46,22 +46,26 @@ impl Table {
             }
             return self.flush_if_full();
         }
-        static NAMES: LazyLock<[Finder<'_>; 2]> =
-            LazyLock::new(|| [PROPERTY_DUE, PROPERTY_UNIQUE].map(Finder::new));
-        let is_plain = NAMES.iter().all(|name| name.find(raw).is_none());
+        static NAMES: LazyLock<[Finder<'_>; 4]> = LazyLock::new(|| {
+            ["CAIRN_", PROPERTY_DUE, PROPERTY_RETRY_TOPIC, PROPERTY_DELAY].map(Finder::new)
+        });
+        let is_plain = raw.is_empty() || NAMES.iter().all(|name| name.find(raw).is_none());
         if is_plain && record.prepared_transaction_offset() >= 0 || topic == HALF_TOPIC.as_bytes() {
             return Ok(());
         }
-        let properties = JobProperties::of(record);
+        let (properties, mut first) = (JobProperties::of(record), None);
         if topic == SCHEDULE_TOPIC.as_bytes() {
             if record.prepared_transaction_offset() >= 0 {
                 self.take_key(record, &properties, properties.real_topic.unwrap_or_default())?;
             }
         } else if let Some(job) = self.ended_by(record, &properties, &record.topic())? {
-            self.end(job, record)?;
+            first = Some(self.end(job, record)?);
+        } else if properties.rule == Some(Rule::Debounce) {
+            self.end_named(record, &properties)?;
         } else if properties.real_topic.is_none() && properties.out_ms.is_none() {
             self.take_key(record, &properties, topic)?;
         }
+        self.track(record, &properties, first)?;
         self.flush_if_full()
     }
 
@@ -78,15 +82,14 @@ impl Table {
         match properties.note.map(str::from_utf8) {
             Some(Ok(CLOCK_NOTE)) => return self.apply_clock_note(record),
             Some(Ok(KEYS_NOTE)) => return self.apply_keys_note(record),
+            Some(Ok(WITHDRAWAL_NOTE)) => return self.apply_withdrawal(record),
             Some(_) => return Ok(()),
             None => {}
         }
         let Some((out_ms, due_ms)) = properties.out_ms.zip(properties.due_ms()) else {
             return Ok(());
         };
-        if let Some(ended) = properties.ends.map(|offset| self.at(offset)).transpose()?.flatten() {
-            self.end(ended, record)?;
-        }
+        self.end_named(record, &properties)?;
         if properties.cancels.is_some() {
             return self.apply_marker(record, &properties, out_ms);
         }
@@ -102,16 +105,25 @@ impl Table {
             // A broker rolls a cancelled job, and its marker after it.
             return Ok(());
         }
-        if !delivered.is_some_and(|delivered| delivered.has(queue_offset, out_ms)) {
+        if self.track(record, &properties, first)? {
+            // The job was withdrawn while its consumer appended this retry.
+            self.summary.last_change = offset;
+        } else if !delivered.is_some_and(|delivered| delivered.has(queue_offset, out_ms)) {
             self.insert(record, &properties, due_ms, first.unwrap_or(offset));
         }
         Ok(())
     }
 
     /// Removes a row because of a record. Returns the physical offset in the id of its job.
-    fn end(&mut self, job: Job, record: &RecordView<'_>) -> Result<u64> {
+    pub(super) fn end(&mut self, job: Job, record: &RecordView<'_>) -> Result<u64> {
         self.summary.last_change = record.physical_offset().get();
         self.remove(job)
+    }
+
+    /// Removes the row that a record cancels or replaces.
+    fn end_named(&mut self, record: &RecordView<'_>, properties: &JobProperties<'_>) -> Result<()> {
+        let ended = properties.ends.map(|offset| self.at(offset)).transpose()?.flatten();
+        ended.map_or(Ok(()), |job| self.end(job, record).map(drop))
     }
 
     /// The row of which a record is the delivery or a copy. It goes to `topic`.
@@ -160,7 +172,7 @@ impl Table {
         Ok(jobs)
     }
 
-    fn has_marker(&self, hash: u64, out_ms: i64) -> Result<bool> {
+    pub(super) fn has_marker(&self, hash: u64, out_ms: i64) -> Result<bool> {
         let markers = self.entries(kind::CANCELLED, &[hash, word_of(out_ms)])?;
         Ok(markers.iter().any(|marker| marker.1[2] >= self.log.min_offset()))
     }
@@ -174,7 +186,9 @@ impl Table {
         let (topic, key) = (properties.topic(), properties.cancelled_key().unwrap_or_default());
         let hash = hash_in(topic.as_bytes(), key);
         if properties.ends.is_some() {
-            self.free_key(properties)?;
+            if let Some((key, id)) = properties.caller_key.zip(properties.first_offset()) {
+                self.free_key(hash_in(topic.as_bytes(), key), id)?;
+            }
         } else if properties.rolls.is_none() || !self.has_marker(hash, out_ms)? {
             for job in self.known_to_broker(&topic, fnv_1a(&[key]), out_ms)? {
                 self.end(job, record)?;
@@ -237,7 +251,7 @@ impl Table {
         Ok(())
     }
 
-    fn for_each_row(
+    pub(super) fn for_each_row(
         &mut self,
         mut offsets: Range<u64>,
         mut change: impl FnMut(&mut Self, Job) -> Result<()>,

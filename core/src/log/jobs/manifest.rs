@@ -18,7 +18,7 @@ const LETTERS: &[u8] = b"CAIRNJT1";
 const COMPARED_BYTES: u64 = 4096;
 
 /// Position, CRC of the log before it, last change, end for the clock, the newest record of the
-/// timer, the topics and the runs.
+/// timer, the topics, the runs and the last withdrawal.
 type Fields = (
     u64,
     u32,
@@ -27,6 +27,7 @@ type Fields = (
     Option<(u64, u32, u64)>,
     Vec<(u32, String, u64)>,
     Vec<(u64, u64, u64, u32)>,
+    u64,
 );
 
 pub(super) fn path_in(directory: &Path) -> PathBuf {
@@ -54,7 +55,7 @@ pub(super) fn read(
     let fields = bytes.strip_prefix(LETTERS).and_then(<[u8]>::split_first_chunk);
     let fields = fields.filter(|(sum, json)| u32::from_be_bytes(**sum) == crc::sum(json));
     let fields = fields.and_then(|(_, json)| serde_json::from_slice::<Fields>(json).ok());
-    let (position, sum, last_change, clock_end, newest, counts, runs) =
+    let (position, sum, last_change, clock_end, newest, counts, runs, last_withdrawal) =
         fields.ok_or_else(|| wrong("the file is damaged"))?;
     if position <= log.min_offset() {
         return Ok(None);
@@ -71,7 +72,7 @@ pub(super) fn read(
     });
     let run =
         |(number, changes, removals, index_crc)| RunId { number, changes, removals, index_crc };
-    let summary = Summary { position, last_change, clock_end, newest, topics };
+    let summary = Summary { position, last_change, last_withdrawal, clock_end, newest, topics };
     Ok(Some((summary, runs.into_iter().map(run).collect())))
 }
 
@@ -92,6 +93,7 @@ pub(super) fn write(
         summary.newest.map(|newest| (newest.offset, newest.size_bytes, newest.queue_offset)),
         counts.map(|(number, (topic, count))| (*number, topic.to_string(), *count)).collect(),
         runs.map(|run| (run.number, run.changes, run.removals, run.index_crc)).collect(),
+        summary.last_withdrawal,
     );
     let (path, new) = (path_in(directory), directory.join(format!("{FILE}.new")));
     let replace = || {

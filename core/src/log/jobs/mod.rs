@@ -1,4 +1,5 @@
-//! The job table: which jobs wait for their time, and which unique keys are taken.
+//! The job table: which jobs wait for their time, which unique keys are taken, where the records of
+//! a job are, and which jobs are withdrawn.
 //!
 //! 1. *The table follows from the log.* It changes by applying records in their order (`apply.rs`),
 //!    in a writer, a slave, a reader and after a crash alike. The only exception is a job whose
@@ -18,18 +19,25 @@ mod apply;
 mod manifest;
 mod record;
 mod replay;
+mod states;
 mod table;
+mod tracking;
 mod unique_keys;
 mod withdrawn;
 
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
-pub(crate) use record::{CLOCK_NOTE, JobProperties, KEYS_NOTE, SECOND_MARKER};
+pub(crate) use record::{
+    CLOCK_NOTE, FILE_NOTE, Identity, JobProperties, KEYS_NOTE, Rule, SECOND_MARKER, WITHDRAWAL_NOTE,
+};
+pub(crate) use states::{GroupStates, RecordState};
 use table::Summary;
 pub(crate) use table::{Job, Table, TableSnapshot};
+pub(crate) use withdrawn::Withdrawal;
 
 use crate::files::clock::ClockSteps;
 use crate::files::mapped::MappedFileQueue;
@@ -77,6 +85,10 @@ pub(crate) struct Jobs {
     had_files: bool,
     state: Mutex<State>,
     unread: Mutex<Unread>,
+    groups: OnceLock<Weak<dyn GroupStates>>,
+    /// No job with this or a later physical offset in its id is withdrawn. It changes only under
+    /// the lock of `state`, and is `u64::MAX` while only the table knows.
+    withdrawn_before: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -108,6 +120,18 @@ struct Unread {
     newest_ms: i64,
     /// Where later records can concern jobs.
     ranges: Vec<Range<u64>>,
+    /// Whether a table has read the log since the store was opened.
+    has_table: bool,
+}
+
+impl Unread {
+    fn add(&mut self, placed: &AppendResult) {
+        let (start, end) = (placed.physical_offset.get(), placed.end_offset().get());
+        match self.ranges.last_mut() {
+            Some(last) if start <= last.end + GAP_BYTES => last.end = end,
+            _ => self.ranges.push(start..end),
+        }
+    }
 }
 
 impl Jobs {
@@ -117,8 +141,17 @@ impl Jobs {
         let (disk, store) = parts.queues.place();
         let directory = store.join(JOB_TABLE_DIRECTORY);
         let had_files = !disk.find(&manifest::path_in(&directory)).is_ok_and(|it| it.is_none());
-        let unread = Mutex::new(Unread { all_before: end, newest_ms, ranges: Vec::new() });
-        Self { parts, directory, had_files, state: Mutex::default(), unread }
+        let unread = Unread { all_before: end, newest_ms, ranges: Vec::new(), has_table: false };
+        let may_have_notes = had_files || end == u64::MAX || parts.timer_queue().is_some();
+        Self {
+            parts,
+            directory,
+            had_files,
+            state: Mutex::default(),
+            unread: Mutex::new(unread),
+            groups: OnceLock::new(),
+            withdrawn_before: AtomicU64::new(if may_have_notes { u64::MAX } else { 0 }),
+        }
     }
 
     /// Says that a slave has copied its last record, which has the time `newest_ms`.
@@ -133,13 +166,20 @@ impl Jobs {
         write: impl FnOnce() -> Result<AppendResult>,
     ) -> Result<AppendResult> {
         let mut unread = self.unread.lock();
-        let placed = write()?;
-        let (start, end) = (placed.physical_offset.get(), placed.end_offset().get());
-        match unread.ranges.last_mut() {
-            Some(last) if start <= last.end + GAP_BYTES => last.end = end,
-            _ => unread.ranges.push(start..end),
-        }
-        Ok(placed)
+        write().inspect(|placed| unread.add(placed))
+    }
+
+    /// Calls `write`, which appends a later record of a job, such as a retry. Unlike
+    /// [`Self::note`], this is no reason to build a table.
+    pub(crate) fn note_later(
+        &self,
+        write: impl FnOnce() -> Result<AppendResult>,
+    ) -> Result<AppendResult> {
+        let mut unread = self.unread.lock();
+        write().inspect(|placed| match unread.has_table {
+            true => unread.add(placed),
+            false => unread.all_before = unread.all_before.max(placed.end_offset().get()),
+        })
     }
 
     /// Whether a job may wait. If not, there is no need to open the table.
@@ -270,6 +310,7 @@ impl Jobs {
         let (all_before, ranges, end) = {
             let mut unread = self.unread.lock();
             let end = log.published();
+            unread.has_table = true;
             (unread.all_before.min(end), std::mem::take(&mut unread.ranges), end)
         };
         if table.summary.position < all_before || !ranges.is_empty() {

@@ -1,14 +1,20 @@
 //! What the properties of a record say about a job.
 
 use std::borrow::Cow;
+use std::net::SocketAddr;
 
 use crate::files::codec::properties::{
-    PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_ENDS,
-    PROPERTY_EVERY, PROPERTY_JOB, PROPERTY_KEYS, PROPERTY_NOTE, PROPERTY_OWN_DELAY,
-    PROPERTY_REAL_TOPIC, PROPERTY_ROLLED, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY,
+    PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_DELAY, PROPERTY_DELIVER_MS, PROPERTY_DUE,
+    PROPERTY_ENDS, PROPERTY_EVERY, PROPERTY_JOB, PROPERTY_KEYS, PROPERTY_MOVED, PROPERTY_NOTE,
+    PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_OWN_DELAY, PROPERTY_REAL_TOPIC, PROPERTY_RETRY_TOPIC,
+    PROPERTY_ROLLED, PROPERTY_RULE, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY,
 };
 use crate::files::codec::{PropertyIter, RecordView};
 use crate::options::delay_levels::TIMER_PRECISION_MS;
+use crate::types::message::{DEBOUNCE, Message, UNTIL_FINISHED};
+use crate::types::names::{
+    DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC,
+};
 use crate::types::offset::decode_offset_message_id;
 
 /// The flag of the second of the two markers that cancel a job.
@@ -17,6 +23,66 @@ pub(crate) const SECOND_MARKER: i32 = 1;
 pub(crate) const CLOCK_NOTE: &str = "clock";
 /// The same in a record with unique keys whose log files are deleted.
 pub(crate) const KEYS_NOTE: &str = "keys";
+/// The same in a record that withdraws a job, or all jobs of a topic.
+pub(crate) const WITHDRAWAL_NOTE: &str = "withdrawal";
+/// The same in a record that only makes a rebuild read its log file.
+pub(crate) const FILE_NOTE: &str = "file";
+
+/// How a job treats earlier jobs with its key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rule {
+    Debounce,
+    UntilFinished,
+    NoOverlap,
+}
+
+impl Rule {
+    /// The rule that a message has with its unique key.
+    pub(crate) fn of_key(message: &Message<'_>) -> Option<Self> {
+        let rules = [(DEBOUNCE, Self::Debounce), (UNTIL_FINISHED, Self::UntilFinished)];
+        let (_, rule) = rules.into_iter().find(|(bit, _)| message.sys_flag & bit != 0)?;
+        message.unique_key.map(|_| rule)
+    }
+
+    /// The rule that a message has in a series.
+    pub(crate) fn of_series(message: &Message<'_>) -> Option<Self> {
+        (message.sys_flag & UNTIL_FINISHED != 0).then_some(Self::NoOverlap)
+    }
+
+    /// The value of [`PROPERTY_RULE`].
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Debounce => "debounce",
+            Self::UntilFinished => "until-finished",
+            Self::NoOverlap => "no-overlap",
+        }
+    }
+
+    fn named(name: &[u8]) -> Option<Self> {
+        let all = [Self::Debounce, Self::UntilFinished, Self::NoOverlap];
+        all.into_iter().find(|rule| rule.name().as_bytes() == name)
+    }
+}
+
+/// The job to which a record belongs, and the groups for which it is meant.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Identity<'a> {
+    /// The physical offset in the id of the job.
+    pub(crate) id: u64,
+    /// The store host in that id.
+    pub(crate) host: SocketAddr,
+    /// The topic to which the job was first appended.
+    pub(crate) topic: &'a str,
+    /// The group of a retry or a dead letter. `None` if the record is for all groups.
+    pub(crate) group: Option<&'a str>,
+    pub(crate) is_dead_letter: bool,
+}
+
+impl<'a> Identity<'a> {
+    pub(crate) fn of(record: &RecordView<'a>) -> Self {
+        JobProperties::of(record).identity(record)
+    }
+}
 
 /// The properties that concern jobs. They are read in one pass.
 #[derive(Debug, Default)]
@@ -39,6 +105,11 @@ pub(crate) struct JobProperties<'a> {
     pub(super) note: Option<&'a [u8]>,
     pub(crate) rolls: Option<u64>,
     has_delay: bool,
+    pub(crate) rule: Option<Rule>,
+    retry_topic: Option<&'a [u8]>,
+    origin_id: Option<&'a [u8]>,
+    pub(crate) is_moved: bool,
+    pub(super) has_level: bool,
 }
 
 fn number<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
@@ -67,10 +138,46 @@ impl<'a> JobProperties<'a> {
                 PROPERTY_NOTE => found.note = Some(value),
                 PROPERTY_ROLLED => found.rolls = Some(number(value).unwrap_or(0)),
                 PROPERTY_OWN_DELAY => found.has_delay = true,
+                PROPERTY_RULE => found.rule = Rule::named(value),
+                PROPERTY_RETRY_TOPIC => found.retry_topic = Some(value),
+                PROPERTY_ORIGIN_MESSAGE_ID => found.origin_id = Some(value),
+                PROPERTY_MOVED => found.is_moved = true,
+                PROPERTY_DELAY => found.has_level = true,
                 _ => {}
             }
         }
         found
+    }
+
+    /// The identity of the record that has these properties.
+    pub(super) fn identity(&self, record: &RecordView<'a>) -> Identity<'a> {
+        let text = |bytes| str::from_utf8(bytes).unwrap_or_default();
+        let goes_to = match text(record.topic_bytes()) {
+            TIMER_TOPIC | SCHEDULE_TOPIC => text(self.real_topic.unwrap_or_default()),
+            topic => topic,
+        };
+        let dead_in = goes_to.strip_prefix(DEAD_LETTER_TOPIC_PREFIX);
+        let group = dead_in.or(goes_to.strip_prefix(RETRY_TOPIC_PREFIX));
+        let own = record.physical_offset();
+        let id = self.id.or(group.and(self.origin_id)).map(text).and_then(decode_offset_message_id);
+        // A record from another store can name any offset.
+        let id = id.filter(|(_, offset)| *offset < own);
+        let (host, id) = id.unwrap_or_else(|| (record.store_host(), own));
+        let topic = group.and(self.retry_topic).map_or(goes_to, text);
+        Identity { id: id.get(), host, topic, group, is_dead_letter: dead_in.is_some() }
+    }
+
+    /// The key that the job holds until it is finished. A run of a series holds the key of the
+    /// series from its delivery on.
+    pub(super) fn held_key(&self, record: &RecordView<'_>) -> Option<(Rule, &'a [u8])> {
+        match (self.rule, self.every) {
+            (_, Some(_)) if record.topic_bytes() == TIMER_TOPIC.as_bytes() => None,
+            (_, Some(_)) | (Some(Rule::NoOverlap), _) => {
+                Some((Rule::NoOverlap, self.keys().next()?))
+            }
+            (Some(Rule::UntilFinished), _) => Some((Rule::UntilFinished, self.unique_key()?)),
+            (Some(Rule::Debounce) | None, None) => None,
+        }
     }
 
     /// When the job is due, by the clock as it was when the record was appended.
@@ -91,7 +198,7 @@ impl<'a> JobProperties<'a> {
     }
 
     /// The unique key as the program knows it.
-    pub(super) fn unique_key(&self) -> Option<&'a [u8]> {
+    pub(crate) fn unique_key(&self) -> Option<&'a [u8]> {
         self.caller_key.or(self.broker_key)
     }
 

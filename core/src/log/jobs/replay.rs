@@ -3,13 +3,16 @@
 use std::ops::Range;
 
 use super::JobsParts;
+use super::record::JobProperties;
 use super::table::Table;
+use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
 use crate::files::state::Delivered;
 use crate::indexes::consume_queue::ConsumeQueue;
 use crate::log::commit_log::{LogItem, Walk, find_at, find_record};
 use crate::runtime::error::Result;
 use crate::sys::disk::Access;
+use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC};
 use crate::types::status::Status;
 
 /// A broker may have delivered jobs this long before it wrote that in `timercheck`.
@@ -51,32 +54,63 @@ impl JobsParts {
 
     /// Fills an empty table from the log before `end`.
     ///
-    /// The log is read from the first record of the timer on, and as far as unique keys count. If a
-    /// broker says what it has delivered, only the timer's queue is read up to that time.
+    /// The log is read from the first file with a record of the timer on, and as far as unique keys
+    /// count. If a broker says what it has delivered, only the timer's queue is read up to that
+    /// time.
     pub(super) fn build(
         &self,
         table: &mut Table,
         end: u64,
         delivered: Option<Delivered>,
     ) -> Result<()> {
-        let start = self.window_start().min(self.dispatched.get());
-        let Some(queue) = self.timer_queue() else { return self.replay(table, start..end, None) };
-        let mut told_until = offset_of(&queue, 0)?;
+        let start = self.window_start().min(self.dispatched.get()).min(end);
+        let Some(queue) = self.timer_queue() else {
+            self.track_retries(table, start)?;
+            return self.replay(table, start..end, None);
+        };
+        let file_bytes = self.log.file_size_bytes();
+        let mut told_until = offset_of(&queue, 0)? / file_bytes * file_bytes;
         if let Some(Delivered { before_ms, below }) = delivered {
             let is_before = |_, stored_ms| stored_ms < before_ms - BROKER_AHEAD_MS;
             told_until = self.file_start(is_before).min(offset_of(&queue, below)?).max(told_until);
         }
-        let start = start.min(told_until).min(end);
+        let start = start.min(told_until);
+        self.track_retries(table, start)?;
+        self.visit_before(&queue, start, |record| table.apply(record, delivered))?;
+        self.replay(table, start..end, delivered)
+    }
+
+    /// Tracks the retries and dead letters before a physical offset. A reader needs none.
+    fn track_retries(&self, table: &mut Table, end: u64) -> Result<()> {
+        if self.access == Access::Read {
+            return Ok(());
+        }
+        let places = [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX, SCHEDULE_TOPIC];
+        let mut queues = self.queues.all();
+        queues.retain(|queue| places.iter().any(|place| queue.topic().starts_with(place)));
+        queues.iter().try_for_each(|queue| {
+            self.visit_before(queue, end, |record| {
+                table.track(record, &JobProperties::of(record), None)?;
+                table.flush_if_full()
+            })
+        })
+    }
+
+    /// Visits the records of a queue that begin before a physical offset.
+    fn visit_before(
+        &self,
+        queue: &ConsumeQueue,
+        end: u64,
+        mut visit: impl FnMut(&RecordView<'_>) -> Result<()>,
+    ) -> Result<()> {
         for unit in queue.units(queue.range()) {
             let offset = unit?.physical_offset;
-            if offset >= start {
+            if offset >= end {
                 break;
             }
-            if let Some(message) = find_at(&self.log, offset) {
-                table.apply(&message.record(), delivered)?;
-            }
+            find_at(&self.log, offset).map_or(Ok(()), |message| visit(&message.record()))?;
         }
-        self.replay(table, start..end, delivered)
+        Ok(())
     }
 
     /// A physical offset before which no unique key counts any more.

@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::record::JobProperties;
+use super::record::{JobProperties, Rule};
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::sorted_set::{Entry, Snapshot, SortedSet};
 use crate::log::commit_log::find_at;
 use crate::runtime::error::Result;
+use crate::types::offset::{PhysicalOffset, offset_message_id};
 use crate::types::status::Status;
 
 /// The kinds of entries, and their three numbers.
@@ -36,6 +37,24 @@ pub(super) mod kind {
     pub(in super::super) const KEY: u8 = 8;
     /// Physical offset, the same hash, the end of the key and its size.
     pub(in super::super) const KEY_AT: u8 = 9;
+
+    // The entries from here on last as long as the record whose physical offset is their last
+    // number. An id is the physical offset in it.
+
+    /// Id of a job, 0, a later record of it.
+    pub(in super::super) const LATER: u8 = 10;
+    /// Hash of topic, rule and key; id of a job that holds the key until it is finished; a record
+    /// of this job.
+    pub(in super::super) const HOLDER: u8 = 11;
+    /// Id of a cancelled job, its note, and that note or a later record of the job.
+    pub(in super::super) const WITHDRAWN: u8 = 12;
+    /// Hash of a purged topic, the first id that stays, and the note or a later record of a purged
+    /// job.
+    pub(in super::super) const PURGED: u8 = 13;
+    /// Hash of topic and queue id, queue offset of a cancelled job, its note.
+    pub(in super::super) const WITHDRAWN_UNIT: u8 = 14;
+    /// The same hash, the first queue offset that a purge has left, its note.
+    pub(in super::super) const PURGED_UNITS: u8 = 15;
 }
 
 /// The details of a row have its size in the upper half, then these flags, then its topic.
@@ -162,6 +181,8 @@ pub(crate) struct Summary {
     pub(crate) position: u64,
     /// No later record has ended a row, or moved its time.
     pub(crate) last_change: u64,
+    /// The newest record that withdraws jobs, or that belongs to a withdrawn job. 0 for none.
+    pub(crate) last_withdrawal: u64,
     /// The table has the changes of the clock that were noticed until the log ended here.
     pub(super) clock_end: u64,
     /// The newest record in the queue of the timer.
@@ -221,7 +242,7 @@ fn name_entries(job: Job, record: &RecordView<'_>, properties: &JobProperties<'_
 
 /// Whether an entry only concerns a record before a physical offset, and nothing else removes it.
 pub(super) fn is_garbage(Entry(kind, [_, _, offset]): Entry, log_min: u64) -> bool {
-    [kind::NAME, kind::SERIES, kind::CANCELLED].contains(&kind) && offset < log_min
+    matches!(kind, kind::NAME | kind::SERIES | kind::CANCELLED | kind::LATER..) && offset < log_min
 }
 
 #[derive(Debug)]
@@ -258,9 +279,10 @@ impl Table {
         }
     }
 
-    /// Whether the log has neither records of the timer nor unique keys.
+    /// Whether the log has no records of the timer, no unique keys and no retries.
     pub(super) fn is_blank(&self) -> Result<bool> {
-        Ok(self.summary.newest.is_none() && !self.has_keys(0..u64::MAX)?)
+        let later = within(self.set.content(), kind::LATER, 0..u64::MAX).next().transpose()?;
+        Ok(self.summary.newest.is_none() && later.is_none() && !self.has_keys(0..u64::MAX)?)
     }
 
     pub(crate) fn snapshot(&self) -> TableSnapshot {
@@ -270,6 +292,13 @@ impl Table {
     /// The entries of a kind that begin with these numbers.
     pub(super) fn entries(&self, kind: u8, prefix: &[u64]) -> Result<Vec<Entry>> {
         self.set.content().range(Entry::with_prefix(kind, prefix)).collect()
+    }
+
+    /// Like [`Self::entries`], without those that are [garbage](is_garbage).
+    pub(super) fn live_entries(&self, kind: u8, prefix: &[u64]) -> Result<Vec<Entry>> {
+        let (mut entries, log_min) = (self.entries(kind, prefix)?, self.log.min_offset());
+        entries.retain(|entry| !is_garbage(*entry, log_min));
+        Ok(entries)
     }
 
     /// The job whose record is at a physical offset, if it waits.
@@ -312,6 +341,14 @@ impl Table {
         Ok(jobs)
     }
 
+    /// The jobs of a topic that have a debounce key.
+    pub(crate) fn with_debounce_key(&self, topic: &str, key: &str) -> Result<Vec<Job>> {
+        let mut jobs = self.with_hash(kind::NAME, fnv_1a(&[key.as_bytes()]), Some(topic))?;
+        let wanted = (Some(Rule::Debounce), Some(key.as_bytes()));
+        jobs.retain(|job| self.has(job, |found| (found.rule, found.caller_key) == wanted));
+        Ok(jobs)
+    }
+
     /// The waiting runs of a series. There are two while the first one is delivered.
     pub(crate) fn of_series(&self, topic: &str, key: &[u8]) -> Result<Vec<Job>> {
         let mut jobs = self.with_hash(kind::SERIES, fnv_1a(&[key]), Some(topic))?;
@@ -331,12 +368,25 @@ impl Table {
     }
 
     /// The physical offset in the id of a job.
-    pub(crate) fn first_offset(&self, job: &Job) -> Result<u64> {
+    fn first_offset(&self, job: &Job) -> Result<u64> {
         if !job.is_copy {
             return Ok(job.offset);
         }
         let origin = self.entries(kind::ORIGIN, &[job.offset])?;
         Ok(origin.first().map_or(job.offset, |entry| entry.1[1]))
+    }
+
+    /// The id of a job that waits in this record: the message id of its first record.
+    pub(crate) fn id_of(
+        &self,
+        job: Job,
+        record: &RecordView<'_>,
+        properties: &JobProperties<'_>,
+    ) -> Result<String> {
+        if let Some(id) = properties.id {
+            return Ok(String::from_utf8_lossy(id).into_owned());
+        }
+        Ok(offset_message_id(record.store_host(), PhysicalOffset::new(self.first_offset(&job)?)))
     }
 
     /// Adds the row of a record. `first` is the physical offset in the id of its job.

@@ -8,7 +8,7 @@ use std::ops::Range;
 use super::apply::{ROWS_AT_ONCE, hash_in};
 use super::record::JobProperties;
 use super::table::{Table, kind, time_of, within, word_of};
-use crate::files::codec::RecordView;
+use crate::files::codec::{RecordView, fnv_1a};
 use crate::indexes::sorted_set::Entry;
 use crate::log::commit_log::find_at;
 use crate::runtime::error::Result;
@@ -79,11 +79,14 @@ impl Table {
         }))
     }
 
-    /// The physical offset of the newest marker that has cancelled a job with this `UNIQ_KEY`.
+    /// The physical offset of the newest record that has cancelled or purged a job with this
+    /// `UNIQ_KEY`.
     pub(crate) fn last_marker(&self, topic: &str, key: &str) -> Result<Option<u64>> {
         let markers =
             self.entries(kind::CANCELLED, &[hash_in(topic.as_bytes(), key.as_bytes())])?;
-        Ok(markers.iter().map(|marker| marker.1[2]).max())
+        let purges = self.entries(kind::PURGED, &[fnv_1a(&[topic.as_bytes()])])?;
+        let purges = purges.iter().map(|purge| purge.1[1].saturating_sub(1));
+        Ok(markers.iter().map(|marker| marker.1[2]).chain(purges).max())
     }
 
     /// Reads the key with a hash from the record that holds it.
@@ -156,13 +159,21 @@ impl Table {
     }
 
     /// Lets the key of a cancelled job be used again, unless another job has it by now.
-    pub(super) fn free_key(&mut self, marker: &JobProperties<'_>) -> Result<()> {
-        let Some(key) = marker.caller_key else { return Ok(()) };
-        let hash = hash_in(marker.real_topic.unwrap_or_default(), key);
-        if self.item(hash)?.is_some_and(|(.., first)| Some(first.0) == marker.first_offset()) {
+    pub(super) fn free_key(&mut self, hash: u64, id: u64) -> Result<()> {
+        if self.item(hash)?.is_some_and(|(.., first)| first.0 == id) {
             self.release(hash)?;
         }
         Ok(())
+    }
+
+    /// Lets all keys of a topic be used again.
+    pub(super) fn free_keys_of(&mut self, topic: &str) -> Result<()> {
+        self.for_each_key(0..u64::MAX, |table, held| {
+            if table.item(held.hash)?.is_some_and(|item| item.0 == topic) {
+                table.release(held.hash)?;
+            }
+            Ok(())
+        })
     }
 
     fn held(&self, offsets: Range<u64>) -> impl Iterator<Item = Result<Held>> {

@@ -1,24 +1,270 @@
 //! The jobs that were cancelled or purged, and that are still in a queue.
+//!
+//! A note withdraws a job by its id, or all jobs of a topic whose ids are before a physical offset.
+//! It is newer than their records, so it outlasts them. If a consumer appends a retry at the same
+//! moment, that record is newer. The withdrawal then lasts as long as this record.
 
 use std::ops::Range;
+use std::sync::atomic::Ordering;
 
 use super::Jobs;
-use crate::files::codec::RecordView;
+use super::apply::hash_in;
+use super::record::{Identity, JobProperties};
+use super::table::{Table, kind};
+use crate::files::codec::{RecordView, fnv_1a};
+use crate::indexes::consume_queue::MAX_BATCH_MESSAGES;
+use crate::indexes::sorted_set::Entry;
+use crate::log::commit_log::find_at;
 use crate::runtime::error::Result;
+use crate::types::names::RETRY_TOPIC_PREFIX;
+
+/// What one item of [`Withdrawal::spared`] takes in a note, at most.
+const SPARED_BYTES: u64 = 64;
+
+/// The content of a note that withdraws jobs.
+#[derive(Debug, Default)]
+pub(crate) struct Withdrawal {
+    pub(crate) topic: String,
+    /// For a purge, the physical offset before which all jobs are withdrawn. Otherwise 0.
+    pub(crate) before: u64,
+    /// The ids that the records of a cancelled job have.
+    pub(crate) ids: Vec<u64>,
+    /// The unique key that this job frees.
+    pub(crate) key: Option<String>,
+    /// The withdrawn messages in the queues of the topic: queue id, first queue offset and end.
+    pub(crate) queued: Vec<(i32, u64, u64)>,
+    /// The messages that a group had finished or was running: hash of group, topic and queue id,
+    /// first queue offset and end. They only tell a finished job from a cancelled one.
+    spared: Vec<(u64, u64, u64)>,
+}
+
+fn queue_hash(topic: &str, queue_id: i32) -> u64 {
+    hash_in(topic.as_bytes(), &queue_id.to_be_bytes())
+}
+
+fn group_queue_hash(group: &str, topic: &str, queue_id: i32) -> u64 {
+    fnv_1a(&[group.as_bytes(), b"+", topic.as_bytes(), b"+", &queue_id.to_be_bytes()])
+}
+
+impl Withdrawal {
+    pub(crate) fn new(topic: &str) -> Self {
+        Self { topic: topic.to_owned(), ..Self::default() }
+    }
+
+    /// Notes that a group has finished these messages of a queue, or is running them.
+    pub(crate) fn spare(&mut self, group: &str, queue: (&str, i32), offsets: Range<u64>) {
+        let item = (group_queue_hash(group, queue.0, queue.1), offsets.start, offsets.end);
+        self.spared.extend((!offsets.is_empty()).then_some(item));
+    }
+
+    /// The body of the note. The spared messages take at most half of a log file of this size.
+    pub(crate) fn encode(&self, file_bytes: u64) -> Vec<u8> {
+        let Self { topic, before, ids, key, queued, spared } = self;
+        let spared = spared.get(..(file_bytes / 2 / SPARED_BYTES) as usize).unwrap_or(spared);
+        serde_json::to_vec(&(topic, before, ids, key, queued, spared)).unwrap_or_default()
+    }
+
+    /// `None` if the record is no such note.
+    fn decode(note: &RecordView<'_>) -> Option<Self> {
+        JobProperties::of(note).note?;
+        let (topic, before, ids, key, queued, spared) = serde_json::from_slice(note.body()).ok()?;
+        Some(Self { topic, before, ids, key, queued, spared })
+    }
+}
 
 impl Jobs {
     /// Removes the items whose records are withdrawn, and returns them. This is quick in a store
     /// without any. The caller has no lock of a group.
     pub(crate) fn take_withdrawn<T>(
         &self,
-        _items: &mut Vec<T>,
-        _record: impl Fn(&T) -> RecordView<'_>,
+        items: &mut Vec<T>,
+        record: impl Fn(&T) -> RecordView<'_>,
     ) -> Result<Vec<T>> {
-        Ok(Vec::new()) // TODO
+        let before = self.withdrawn_before.load(Ordering::SeqCst);
+        if before == 0 || items.iter().all(|item| Identity::of(&record(item)).id >= before) {
+            return Ok(Vec::new());
+        }
+        let are_withdrawn: Vec<bool> = self.with_withdrawals(|table| {
+            items.iter().map(|item| table.is_withdrawn(&record(item))).collect()
+        })?;
+        let mut are_withdrawn = are_withdrawn.into_iter();
+        Ok(items.extract_if(.., |_| are_withdrawn.next() == Some(true)).collect())
+    }
+
+    /// Like [`Self::take_withdrawn`], for one record.
+    pub(crate) fn is_withdrawn(&self, record: &RecordView<'_>) -> Result<bool> {
+        let before = self.withdrawn_before.load(Ordering::SeqCst);
+        Ok(before > 0
+            && Identity::of(record).id < before
+            && self.with_withdrawals(|table| table.is_withdrawn(record))?)
     }
 
     /// The queue offsets of the withdrawn jobs in a queue of a program's topic, sorted.
-    pub(crate) fn withdrawn_in(&self, _topic: &str, _queue_id: i32) -> Result<Vec<Range<u64>>> {
-        Ok(Vec::new()) // TODO
+    pub(crate) fn withdrawn_in(&self, topic: &str, queue_id: i32) -> Result<Vec<Range<u64>>> {
+        let hash = queue_hash(topic, queue_id);
+        self.with_withdrawals(|table| {
+            let purged = table.live_entries(kind::PURGED_UNITS, &[hash])?.pop();
+            let mut ranges: Vec<_> = purged.map(|entry| 0..entry.1[1]).into_iter().collect();
+            for Entry(_, [_, offset, _]) in table.live_entries(kind::WITHDRAWN_UNIT, &[hash])? {
+                match ranges.last_mut() {
+                    Some(last) if offset <= last.end => last.end = last.end.max(offset + 1),
+                    _ => ranges.push(offset..offset + 1),
+                }
+            }
+            Ok(ranges)
+        })
+    }
+
+    /// Whether a job may have been withdrawn at or after a physical offset.
+    pub(crate) fn has_withdrawn_since(&self, offset: u64) -> Result<bool> {
+        self.with_withdrawals(|table| Ok(table.summary.last_withdrawal >= offset.max(1)))
+    }
+
+    /// Makes consumers wait for the lock of the table, so that they see the notes which the caller
+    /// is about to write. The caller has this lock.
+    pub(crate) fn begin_withdrawal(&self) {
+        self.withdrawn_before.store(u64::MAX, Ordering::SeqCst);
+    }
+
+    /// Calls `look` with the table, unless the store cannot have withdrawn jobs.
+    fn with_withdrawals<T: Default>(&self, look: impl Fn(&Table) -> Result<T>) -> Result<T> {
+        if self.withdrawn_before.load(Ordering::SeqCst) == 0 || !self.may_have_jobs() {
+            return Ok(T::default());
+        }
+        self.with(|table| {
+            // The log of a slave or a reader can get a note at any time.
+            if self.unread.lock().all_before != u64::MAX {
+                let last = table.summary.last_withdrawal;
+                let before = if last < table.log.min_offset() { 0 } else { last };
+                self.withdrawn_before.store(before, Ordering::SeqCst);
+            }
+            look(table)
+        })
+    }
+}
+
+impl Table {
+    pub(crate) fn is_withdrawn(&self, record: &RecordView<'_>) -> Result<bool> {
+        Ok(self.withdrawal_of(record, &Identity::of(record))?.is_some())
+    }
+
+    /// The entry of the first note that withdraws a record.
+    pub(super) fn withdrawal_of(
+        &self,
+        record: &RecordView<'_>,
+        identity: &Identity<'_>,
+    ) -> Result<Option<Entry>> {
+        if identity.id >= self.summary.last_withdrawal {
+            return Ok(None);
+        }
+        if !identity.is_dead_letter {
+            for entry in self.live_entries(kind::WITHDRAWN, &[identity.id])? {
+                if !self.is_revived(identity, entry.1[1]..record.end_offset().get())? {
+                    return Ok(Some(entry));
+                }
+            }
+        }
+        let (hash, log_min) = (fnv_1a(&[identity.topic.as_bytes()]), self.log.min_offset());
+        let later = Entry(kind::PURGED, [hash, identity.id + 1, 0]);
+        let mut purges = self.set.content().range(later..=Entry(kind::PURGED, [hash, !0, !0]));
+        purges.find(|purge| !purge.as_ref().is_ok_and(|purge| purge.1[2] < log_min)).transpose()
+    }
+
+    /// Whether the group has retried the job's dead letter in a range of the log. That is a new
+    /// order, which an earlier cancellation does not affect.
+    fn is_revived(&self, identity: &Identity<'_>, offsets: Range<u64>) -> Result<bool> {
+        if identity.group.is_none() || offsets.is_empty() {
+            return Ok(false);
+        }
+        Ok(self.records_of(identity.id)?.iter().any(|message| {
+            let (record, properties) = (message.record(), JobProperties::of(&message.record()));
+            offsets.contains(&record.physical_offset().get())
+                && record.topic().strip_prefix(RETRY_TOPIC_PREFIX) == identity.group
+                && record.reconsume_times() == 0
+                && !properties.is_moved
+        }))
+    }
+
+    /// Whether a group had finished a record, or was running it, when this withdrawal was noted.
+    pub(super) fn spares(
+        &self,
+        withdrawal: Entry,
+        group: &Option<String>,
+        record: &RecordView<'_>,
+    ) -> bool {
+        let note = find_at(&self.log, withdrawal.1[2]);
+        let note = note.and_then(|note| Withdrawal::decode(&note.record())).unwrap_or_default();
+        let group = group.as_deref().unwrap_or_default();
+        let wanted = group_queue_hash(group, &record.topic(), record.queue_id());
+        let offset = record.queue_offset().get();
+        note.spared
+            .iter()
+            .any(|&(hash, start, end)| hash == wanted && (start..end).contains(&offset))
+    }
+
+    /// Lets the withdrawal of a job last as long as a new record of it. Returns whether there is
+    /// one.
+    pub(super) fn extend_withdrawal(
+        &mut self,
+        record: &RecordView<'_>,
+        identity: &Identity<'_>,
+    ) -> Result<bool> {
+        let Some(Entry(kind, [first, second, _])) = self.withdrawal_of(record, identity)? else {
+            return Ok(false);
+        };
+        self.summary.last_withdrawal = record.physical_offset().get();
+        self.set.insert(Entry(kind, [first, second, self.summary.last_withdrawal]));
+        Ok(true)
+    }
+
+    pub(super) fn apply_withdrawal(&mut self, note: &RecordView<'_>) -> Result<()> {
+        let Some(withdrawal) = Withdrawal::decode(note) else { return Ok(()) };
+        self.summary.last_withdrawal = note.physical_offset().get();
+        match withdrawal.before {
+            0 => self.apply_cancellation(note, withdrawal),
+            _ => self.apply_purge(note, withdrawal),
+        }
+    }
+
+    fn apply_cancellation(&mut self, note: &RecordView<'_>, withdrawal: Withdrawal) -> Result<()> {
+        let (Withdrawal { topic, ids, key, queued, .. }, at) =
+            (withdrawal, note.physical_offset().get());
+        let key_hash = key.map(|key| hash_in(topic.as_bytes(), key.as_bytes()));
+        for id in ids {
+            self.set.insert(Entry(kind::WITHDRAWN, [id, at, at]));
+            self.with_id(id)?.into_iter().try_for_each(|job| self.end(job, note).map(drop))?;
+            key_hash.map_or(Ok(()), |hash| self.free_key(hash, id))?;
+        }
+        if let Some(hash) = key_hash {
+            self.set.insert(Entry(kind::CANCELLED, [hash, 0, at]));
+        }
+        for (queue_id, start, end) in queued {
+            let hash = queue_hash(&topic, queue_id);
+            // An inner batch has at most this many messages.
+            for offset in (start..end).take(MAX_BATCH_MESSAGES as usize) {
+                self.set.insert(Entry(kind::WITHDRAWN_UNIT, [hash, offset, at]));
+            }
+        }
+        Ok(())
+    }
+
+    fn apply_purge(&mut self, note: &RecordView<'_>, withdrawal: Withdrawal) -> Result<()> {
+        let (Withdrawal { topic, before, queued, .. }, at) =
+            (withdrawal, note.physical_offset().get());
+        self.set.insert(Entry(kind::PURGED, [fnv_1a(&[topic.as_bytes()]), before, at]));
+        for (queue_id, _, end) in queued {
+            self.set.insert(Entry(kind::PURGED_UNITS, [queue_hash(&topic, queue_id), end, at]));
+        }
+        self.for_each_row(0..at, |table, job| {
+            let goes_to = table.summary.topics.name(job.topic);
+            if (goes_to == topic || goes_to.starts_with(RETRY_TOPIC_PREFIX))
+                && let Some(waiting) = find_at(&table.log, job.offset)
+                && table.is_withdrawn(&waiting.record())?
+            {
+                table.end(job, note)?;
+            }
+            Ok(())
+        })?;
+        self.free_keys_of(&topic)
     }
 }

@@ -67,5 +67,7 @@ fn has_foreign_key(record: &RecordView<'_>, topic: &str, key: &str) -> bool {
     goes_to == topic
         && properties.broker_key == Some(key.as_bytes())
         && properties.unique.is_none()
+        && properties.rule.is_none()
+        && !properties.is_moved
         && properties.cancels.is_none()
 }

@@ -3,10 +3,13 @@
 
 use super::Writer;
 use crate::files::codec::properties::{
-    PROPERTY_CANCELS, PROPERTY_DUE, PROPERTY_NOTE, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
+    PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_JOB,
+    PROPERTY_NOTE, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_SENDER,
+    PROPERTY_UNIQUE_KEY,
 };
 use crate::indexes::consume_queue::without_queues;
-use crate::log::jobs::{CLOCK_NOTE, Jobs, Table};
+use crate::log::commit_log::find_at;
+use crate::log::jobs::{CLOCK_NOTE, FILE_NOTE, Job, JobProperties, Jobs, SECOND_MARKER, Table};
 use crate::options::delay_levels::timer_interval;
 use crate::runtime::error::Result;
 use crate::types::message::Message;
@@ -50,21 +53,98 @@ impl Writer {
         }
     }
 
+    /// Calls `write`, which appends a retry, a dead letter, or a copy of a message with a delay
+    /// level.
+    pub(crate) fn for_later_record(
+        &self,
+        write: impl FnOnce() -> Result<AppendResult>,
+    ) -> Result<AppendResult> {
+        match &self.jobs {
+            Some(jobs) => jobs.note_later(write),
+            None => write(),
+        }
+    }
+
+    /// Makes sure that a rebuild of the table reads a record in a topic of the program, however old
+    /// it is by then. A rebuild reads all files with a record of the timer.
+    pub(crate) fn keep_file_in_rebuilds(
+        &self,
+        table: &mut Table,
+        placed: AppendResult,
+        now_ms: i64,
+    ) -> Result<()> {
+        self.jobs()?.read_new_records(table)?;
+        let file_of = |offset| offset / self.log.queue().file_size_bytes();
+        match table.summary.newest.map(|newest| file_of(newest.offset)) {
+            Some(file) if file >= file_of(placed.physical_offset.get()) => Ok(()),
+            _ => self.write_note(FILE_NOTE, b"[]", now_ms),
+        }
+    }
+
     /// Writes a note for the job table. To a broker it is a marker that cancels nothing.
     pub(crate) fn write_note(&self, kind: &str, body: &[u8], now_ms: i64) -> Result<()> {
+        self.write_note_for(None, kind, body, now_ms)
+    }
+
+    /// Writes a note with the mark of `sender`.
+    pub(crate) fn write_note_for(
+        &self,
+        sender: Option<&str>,
+        kind: &str,
+        body: &[u8],
+        now_ms: i64,
+    ) -> Result<()> {
         let due = timer_interval(now_ms).to_string();
-        let properties = [
+        let mut properties = vec![
             (PROPERTY_NOTE, kind),
             (PROPERTY_DUE, &*due),
             (PROPERTY_CANCELS, PROPERTY_NOTE),
             (PROPERTY_REAL_TOPIC, TIMER_TOPIC),
             (PROPERTY_REAL_QUEUE_ID, "0"),
         ];
+        properties.extend(sender.map(|sender| (PROPERTY_SENDER, sender)));
         self.write_to_timer(&Message::new(TIMER_TOPIC, body).properties(&properties))
     }
 
+    /// Cancels a job that waits. It gets two markers, because brokers 5.3 and 5.4 look for
+    /// different ones. They get the mark of `sender`.
+    pub(crate) fn write_markers(
+        &self,
+        table: &Table,
+        job: Job,
+        sender: Option<&str>,
+    ) -> Result<()> {
+        let Some(message) = find_at(self.log.queue(), job.offset) else { return Ok(()) };
+        let record = message.record();
+        let waiting = JobProperties::of(&record);
+        let (topic, id) = (waiting.topic(), table.id_of(job, &record, &waiting)?);
+        let key = waiting.broker_key.map_or_else(|| id.as_str().into(), String::from_utf8_lossy);
+        let unique_key = waiting.unique.and(waiting.caller_key).map(String::from_utf8_lossy);
+        let (due, ends) = (waiting.out_ms.unwrap_or(0).to_string(), job.offset.to_string());
+        let queue_id = record.property(PROPERTY_REAL_QUEUE_ID).unwrap_or("0".into());
+        // RocketMQ 5.3 looks for topic and key, later versions for the key.
+        for (flag, cancelled) in [(0, &*key), (SECOND_MARKER, &*format!("{topic}+{key}"))] {
+            let mut properties = vec![
+                (PROPERTY_DUE, &*due),
+                (PROPERTY_CANCELS, cancelled),
+                (PROPERTY_UNIQUE_KEY, &*key),
+                (PROPERTY_REAL_TOPIC, &*topic),
+                (PROPERTY_REAL_QUEUE_ID, &*queue_id),
+                (PROPERTY_ENDS, &*ends),
+            ];
+            if let Some(unique_key) = unique_key.as_deref().filter(|_| flag == 0) {
+                properties.extend([(PROPERTY_CALLER_KEY, unique_key), (PROPERTY_JOB, &*id)]);
+            }
+            properties.extend(sender.map(|sender| (PROPERTY_SENDER, sender)));
+            properties.retain(|(_, value)| !value.is_empty());
+            let marker = Message::new(TIMER_TOPIC, b"0").properties(&properties);
+            self.write_to_timer(&Message { flag, ..marker })?;
+        }
+        Ok(())
+    }
+
     /// Writes a marker or a note. Does not wait for its sync.
-    pub(crate) fn write_to_timer(&self, message: &Message<'_>) -> Result<()> {
+    fn write_to_timer(&self, message: &Message<'_>) -> Result<()> {
         self.check()?;
         let builder = self.builder.for_taken();
         self.write_now(&builder, message, TIMER_TOPIC, 0)?;

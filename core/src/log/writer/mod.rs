@@ -21,6 +21,7 @@ mod many;
 mod partitioner;
 mod pending;
 mod quick;
+mod rules;
 mod special;
 mod unique_key;
 
@@ -36,7 +37,7 @@ pub(crate) use partitioner::Partitioner;
 pub(crate) use pending::Caller;
 pub use pending::{AppendFuture, Pending};
 pub(crate) use quick::has_quick_way;
-pub(crate) use special::FirstRun;
+pub(crate) use special::Extras;
 pub(crate) use unique_key::KeyGenerator;
 
 use crate::files::clock::{Clock, ClockSteps};
@@ -151,8 +152,11 @@ impl Writer {
     /// Appends a message that was in the store before, for example one that a consumer sends back.
     /// Unlike [`Writer::append`], it does not apply the limits for new messages.
     pub(crate) fn append_taken(&self, message: &Message<'_>) -> Result<AppendResult> {
-        let builder = self.builder.for_taken();
-        self.timed(|| self.acknowledge_now(self.write_message(&builder, message)?, message))
+        self.timed(|| {
+            let (topic, queue_id) = self.queue_of(message)?;
+            let placed = self.write_special(&self.builder.for_taken(), message, topic, queue_id)?;
+            self.acknowledge_now(placed, message)
+        })
     }
 
     /// Appends a message, and reports its acknowledgement to a sink.

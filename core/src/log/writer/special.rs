@@ -6,28 +6,31 @@ use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_EVERY,
     PROPERTY_EXPIRES, PROPERTY_JOB, PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
-    PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY, TIMER_PROPERTIES,
+    PROPERTY_RULE, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY, TIMER_PROPERTIES,
 };
 use crate::files::codec::record::sys_flag;
 use crate::log::commit_log::RecordBuilder;
+use crate::log::jobs::Rule;
 use crate::options::delay_levels::{encode_own_delay, timer_interval};
 use crate::runtime::error::{Error, Result};
-use crate::types::message::{Due, Message, milliseconds};
+use crate::types::message::{DEBOUNCE, Due, Message, UNTIL_FINISHED, milliseconds};
 use crate::types::names::TIMER_TOPIC;
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
-/// What the first run of a series has beside its message.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct FirstRun<'s> {
-    pub(crate) schedule: &'s str,
-    /// The physical offset of the waiting run that this one replaces.
+/// What the first record of a job has beside its message.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Extras<'s> {
+    /// The schedule, if the job is the first run of a series.
+    pub(crate) schedule: Option<&'s str>,
+    pub(crate) rule: Option<Rule>,
+    /// The physical offset of the waiting job that this one replaces.
     pub(crate) replaces: Option<u64>,
 }
 
 impl Writer {
-    /// Writes a message whose delay level is [`SPECIAL`](crate::log::commit_log::SPECIAL). `topic`
-    /// and `queue_id` are checked.
+    /// Writes a message whose delay level is [`SPECIAL`](crate::log::commit_log::SPECIAL), or that
+    /// was in the store before. `topic` and `queue_id` are checked.
     #[cold]
     pub(super) fn write_special(
         &self,
@@ -45,21 +48,45 @@ impl Writer {
             // The copy of a record can be the delivery of a job that was copied before it.
             let is_delivery = properties.iter().any(|(name, _)| *name == PROPERTY_DUE);
             return match builder.level(&message, topic)? {
-                0 if is_delivery && topic != TIMER_TOPIC => {
-                    self.for_jobs(|| self.write_now(builder, &message, topic, queue_id))
+                0 => self.noting(builder, topic, is_delivery, || {
+                    self.write_now(builder, &message, topic, queue_id)
+                }),
+                level => {
+                    let clock = self.jumps.hold();
+                    self.noting(builder, topic, false, || {
+                        self.write_level(builder, &message, (topic, queue_id), level, clock.now_ms)
+                    })
                 }
-                0 => self.write_now(builder, &message, topic, queue_id),
-                level => self.write_delayed(builder, &message, topic, queue_id, level),
             };
         }
         let message = self.checked_special(builder, &message)?;
-        match message.unique_key {
-            Some(key) => self.with_jobs(|table, now_ms| {
-                let first =
-                    self.deduplicator.find(table, self.log.queue(), (topic, key), now_ms)?;
-                first.map_or_else(|| self.write_at(builder, &message, now_ms, None), Ok)
-            }),
-            None => self.write_at(builder, &message, self.jumps.hold().now_ms, None),
+        let Some(key) = message.unique_key else {
+            return self.write_at(builder, &message, self.jumps.hold().now_ms, Extras::default());
+        };
+        self.with_jobs(|table, now_ms| match Rule::of_key(&message) {
+            Some(Rule::Debounce) => self.debounce(table, &message, key, now_ms),
+            Some(_) => self.write_unless_held(table, &message, key, now_ms),
+            None => match self.deduplicator.find(table, self.log.queue(), (topic, key), now_ms)? {
+                Some(first) => Ok(first),
+                None => self.write_at(builder, &message, now_ms, Extras::default()),
+            },
+        })
+    }
+
+    /// Calls `write` for a message to `topic`, and notes its record if the job table must read it.
+    fn noting(
+        &self,
+        builder: &RecordBuilder,
+        topic: &str,
+        concerns_table: bool,
+        write: impl FnOnce() -> Result<AppendResult>,
+    ) -> Result<AppendResult> {
+        match topic {
+            // Each record of this topic is noted anyway.
+            TIMER_TOPIC => write(),
+            _ if concerns_table => self.for_jobs(write),
+            _ if builder.are_new() => write(),
+            _ => self.for_later_record(write),
         }
     }
 
@@ -68,13 +95,13 @@ impl Writer {
     pub(crate) fn write_first_run(
         &self,
         message: &Message<'_>,
-        run: FirstRun<'_>,
+        extras: Extras<'_>,
         now_ms: i64,
     ) -> Result<AppendResult> {
         let (topic, queue_id) = self.queue_of(message)?;
         let message =
             self.checked_special(&self.builder, &Message { topic, queue_id, ..*message })?;
-        self.write_at(&self.builder, &message, now_ms, Some(run))
+        self.write_at(&self.builder, &message, now_ms, extras)
     }
 
     /// Checks the special settings of a message, and gives it the queue of its priority.
@@ -98,6 +125,11 @@ impl Writer {
             let what = "a message with a delay level cannot have delay, deliver_at or expires";
             return Err(Error::new(Status::InvalidArgument, what));
         }
+        if has_level && Rule::of_key(message).is_some() {
+            let what = "a message with a delay level cannot have a debounce key, or a key that is \
+                        unique until it is finished";
+            return Err(Error::new(Status::InvalidArgument, what).advise("give it a delay instead"));
+        }
         if let Due::At(_) = message.due {
             self.clock.check_not_seconds(message.due.at_ms(0), "deliver_at")?;
         }
@@ -110,25 +142,25 @@ impl Writer {
 
     /// Writes a checked message. The caller [holds](crate::files::clock::ClockSteps::hold) the
     /// clock, which shows `now_ms`.
-    fn write_at(
+    pub(super) fn write_at(
         &self,
         builder: &RecordBuilder,
         message: &Message<'_>,
         now_ms: i64,
-        run: Option<FirstRun<'_>>,
+        Extras { schedule, rule, replaces }: Extras<'_>,
     ) -> Result<AppendResult> {
+        let rule_bits = if rule.is_some() { DEBOUNCE | UNTIL_FINISHED } else { 0 };
+        let message = &Message { sys_flag: message.sys_flag & !rule_bits, ..*message };
         let Message { topic, queue_id, due, expires, priority, unique_key, .. } = *message;
         let due_ms = due.at_ms(now_ms);
         // The end is counted from the time at which consumers can get the message.
         let end = expires.map(|after| due_ms.max(now_ms).saturating_add(milliseconds(after)));
+        let window_ms = unique_key.filter(|_| rule.is_none()).map(|_| self.deduplicator.window_ms);
         let added = [
             (PROPERTY_EXPIRES, end.map(|end| end.to_string())),
             (PROPERTY_PRIORITY, (priority > 0).then(|| priority.to_string())),
-            (
-                PROPERTY_UNIQUE,
-                unique_key.map(|_| format!("{now_ms}+{}", self.deduplicator.window_ms)),
-            ),
-            (PROPERTY_ENDS, run.and_then(|run| run.replaces).map(|offset| offset.to_string())),
+            (PROPERTY_UNIQUE, window_ms.map(|window_ms| format!("{now_ms}+{window_ms}"))),
+            (PROPERTY_ENDS, replaces.map(|offset| offset.to_string())),
         ];
         let is_kept = |name: &str| match name {
             // A retry keeps the id of its job.
@@ -144,7 +176,8 @@ impl Writer {
         properties.extend(message.properties.iter().filter(|(name, _)| is_kept(name)));
         properties
             .extend(added.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?))));
-        properties.extend(run.map(|run| (PROPERTY_EVERY, run.schedule)));
+        properties.extend(schedule.map(|schedule| (PROPERTY_EVERY, schedule)));
+        properties.extend(rule.map(|rule| (PROPERTY_RULE, rule.name())));
         properties.extend(unique_key.map(|key| (PROPERTY_UNIQUE_KEY, key)));
         if due_ms > now_ms {
             return self.write_timed(builder, message, properties, now_ms);
@@ -154,7 +187,7 @@ impl Writer {
             0 => self.write_now(builder, &plain, topic, queue_id),
             level => self.write_level(builder, &plain, (topic, queue_id), level, now_ms),
         };
-        if unique_key.is_some() && topic != TIMER_TOPIC { self.for_jobs(write) } else { write() }
+        self.noting(builder, topic, unique_key.is_some(), write)
     }
 
     /// Writes a message that waits in RocketMQ's timer, with these properties.

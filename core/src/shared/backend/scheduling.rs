@@ -16,23 +16,9 @@ impl Scheduling for Shared {
         listed(count, &first, |offset| self.view.read_named(PhysicalOffset::new(offset)))
     }
 
-    /// After a failover, the records with the mark of this call tell what it has cancelled.
     fn cancel(&self, topic: &str, key: &str) -> Result<u64> {
-        let (ask, sender) = (self.ask()?, self.election().session.marks(1));
-        let (mut since, mut found) = (self.view.end_before(Limit::NONE)?, 0);
-        let count = loop {
-            if let Outcome::Answered(count) = ask.cancel(sender, topic, key)? {
-                break count;
-            }
-            // Each message gets two records, and the first one has the flag 0.
-            since = self.view.look_up(since, Limit::NONE, |record| {
-                found += u64::from(record.flag() == 0 && sender.index_of(record, 1).is_some());
-            })?;
-        };
-        if found > 0 {
-            self.view.flush_with(&[], Limit::NONE)?;
-        }
-        Ok(found + count)
+        let ask = self.ask()?;
+        self.count_cancelled(|sender| ask.cancel(sender, topic, key))
     }
 
     /// After a failover, a series that began during the call is no repetition.

@@ -8,13 +8,13 @@
 
 use super::members::{Joined, Joining, MemberEpoch};
 use super::service::{DelayedOffsets, Service};
-use crate::backend::{Appending, Consuming, Maintaining, Positions, Transacting};
+use crate::backend::{Appending, Consuming, Controlling, Maintaining, Positions, Transacting};
 use crate::delivery::group::{Failure, GroupProgress, Receipt};
 use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::shared::transport::{Fields, Frame, MessageBytes, Sender, Wire, malformed};
-use crate::types::jobs::GroupBacklog;
+use crate::types::jobs::{GroupBacklog, JobState};
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
 
@@ -137,6 +137,11 @@ calls! {
         -> DelayedOffsets;
     looked_up 41 service.cancel(sender: Sender, topic: &str, key: &str) -> u64;
     looked_up 42 service.every(schedule: &str, key: &str, message: MessageBytes) -> AppendResult;
+    repeated 43 engine.job_state(group: &str, id: &str) -> JobState;
+    looked_up 44 service.cancel_ready(sender: Sender, topic: &str, key: &str) -> u64;
+    repeated 45 engine.purge_topic(topic: &str) -> ();
+    repeated 46 engine.has_topic(topic: &str) -> bool;
+    looked_up 47 engine.delete_topic(topic: &str) -> bool;
 
     repeated 50 engine.open_transactions() -> Vec<PhysicalOffset>;
     looked_up 51 engine.commit_transaction(half: PhysicalOffset) -> AppendResult;

@@ -210,6 +210,10 @@ impl Service {
         self.engine.cancel_for(Some(&sender.value()), topic, key)
     }
 
+    pub(crate) fn cancel_ready(&self, sender: Sender, topic: &str, key: &str) -> Result<u64> {
+        self.engine.cancel_ready_for(Some(&sender.value()), topic, key)
+    }
+
     pub(crate) fn every(
         &self,
         schedule: &str,

@@ -96,6 +96,46 @@ fn cancel_counts_what_the_lost_leader_cancelled() {
 }
 
 #[test]
+fn cancel_ready_counts_what_the_lost_leader_cancelled() {
+    let prepare = |store: &Store| {
+        let ready = job("b").keys(&["later"]);
+        store.append_many(&[in_an_hour("a"), ready, ready, ready], &mut Vec::new()).unwrap();
+        let consumer = strict_consumer(store);
+        assert!(consumer.poll(1, PATIENCE).unwrap()[0].retry_after(HOUR).unwrap());
+        let running = consumer.poll(1, PATIENCE).unwrap();
+        (consumer, running)
+    };
+    with_failover(Call::cancel_ready as u8, prepare, |store, (consumer, _running)| {
+        assert_eq!(store.cancel_ready("jobs", "later").unwrap(), 3);
+        assert!(waiting(store) == 0 && consumer.poll(1, Duration::ZERO).unwrap().is_empty());
+    });
+}
+
+#[test]
+fn a_debounced_job_is_stored_once() {
+    let prepare = |store: &Store| store.append(&in_an_hour("a").debounce("key")).unwrap();
+    with_failover(APPEND, prepare, |store, _| {
+        assert!(!store.append(&job("b").debounce("key")).unwrap().is_repeated);
+        assert_eq!((bodies(store, "jobs"), waiting(store)), (vec!["b".to_owned()], 0));
+    });
+}
+
+#[test]
+fn a_topic_is_purged_or_deleted() {
+    let prepare = |store: &Store| store.append(&in_an_hour("a")).unwrap();
+    with_failover(Call::purge_topic as u8, prepare, |store, _| {
+        store.purge_topic("jobs").unwrap();
+        assert_eq!(waiting(store), 0);
+    });
+    for (topic, was_there) in [("jobs", true), ("none", false)] {
+        with_failover(Call::delete_topic as u8, prepare, |store, _| {
+            assert_eq!(store.delete_topic(topic).unwrap(), was_there);
+            assert_eq!(waiting(store), u64::from(!was_there));
+        });
+    }
+}
+
+#[test]
 fn a_recurring_job_begins_once() {
     with_failover(Call::every as u8, nothing, |store, ()| {
         assert!(!store.every(HOUR, "report", &job("a")).unwrap().is_repeated);

@@ -1,6 +1,6 @@
 //! Appends waiting jobs and unique keys again before retention deletes their log files.
 
-use super::{JOBS_PER_TURN, id_of, moved_times, with_room};
+use super::{JOBS_PER_TURN, moved_times, with_room};
 use crate::delivery::delay::LiveBytes;
 use crate::delivery::delay::append::append_again;
 use crate::files::codec::properties::{PROPERTY_ENDS, PROPERTY_JOB, PROPERTY_ROLLED};
@@ -65,7 +65,7 @@ fn copy(writer: &Writer, table: &Table, job: Job) -> Result<()> {
     };
     let record = message.record();
     let properties = JobProperties::of(&record);
-    let id = id_of(table, job, &record, &properties)?;
+    let id = table.id_of(job, &record, &properties)?;
     let rolls = properties.rolls.unwrap_or(0).saturating_add(1).to_string();
     let times = moved_times(&record, &properties, job.due_ms);
     let mut changes: Vec<_> = times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))).collect();

@@ -33,7 +33,7 @@ use crate::log::jobs::{Job, JobProperties, Table};
 use crate::log::writer::Writer;
 use crate::options::delay_levels::timer_interval;
 use crate::runtime::error::Result;
-use crate::types::offset::{PhysicalOffset, offset_message_id};
+use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
 /// The number of jobs that are appended before others get the lock of the table.
@@ -95,7 +95,9 @@ impl Timer {
         let due = table.by_due().take_while(|job| !job.as_ref().is_ok_and(|it| it.due_ms > now_ms));
         for job in due.take(JOBS_PER_TURN).collect::<Result<Vec<_>>>()? {
             match deliver_job(writer, table, job, now_ms) {
-                Ok(()) => self.delivered.fetch_add(1, Ordering::Relaxed),
+                Ok(is_delivered) => {
+                    self.delivered.fetch_add(is_delivered.into(), Ordering::Relaxed)
+                }
                 Err(error) if can_be_cured(&error) || writer.jobs()?.is_damage(&error) => {
                     return Err(error);
                 }
@@ -125,13 +127,19 @@ pub(super) fn close(writer: &Writer) -> Result<()> {
     })
 }
 
-/// Appends a job to its queue. A series gets its next run first.
-fn deliver_job(writer: &Writer, table: &Table, job: Job, now_ms: i64) -> Result<()> {
+/// Appends a job to its queue. A series gets its next run first. Returns false for a run that is
+/// skipped instead.
+fn deliver_job(writer: &Writer, table: &mut Table, job: Job, now_ms: i64) -> Result<bool> {
     let message = read_at(writer.log.queue(), PhysicalOffset::new(job.offset))?;
     let record = message.record();
     let properties = JobProperties::of(&record);
     series::append_next_run(writer, table, job, &record, now_ms)?;
-    let id = id_of(table, job, &record, &properties)?;
+    if series::would_overlap(writer, table, &properties)? {
+        let topic = &*properties.topic();
+        tracing::info!(topic, "a run of a series is skipped, because the last one is unfinished");
+        return writer.write_markers(table, job, None).map(|()| false);
+    }
+    let id = table.id_of(job, &record, &properties)?;
     let times = moved_times(&record, &properties, job.due_ms);
     let mut changes: Vec<_> = times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))).collect();
     let dropped = [PROPERTY_OWN_DELAY, PROPERTY_SENDER, PROPERTY_ENDS, PROPERTY_CALLER_KEY];
@@ -141,7 +149,7 @@ fn deliver_job(writer: &Writer, table: &Table, job: Job, now_ms: i64) -> Result<
     with_room(&record, &changes, |properties| {
         writer.for_jobs(|| deliver(writer, &message, properties))
     })?;
-    writer.after_async_append()
+    writer.after_async_append().map(|()| true)
 }
 
 /// Calls `append` with the changed properties of a record. If they leave no room for the last
@@ -158,19 +166,6 @@ fn with_room<T>(
             (appended, _) => return appended,
         }
     }
-}
-
-/// The id of a job: the message id of its first record.
-fn id_of(
-    table: &Table,
-    job: Job,
-    record: &RecordView<'_>,
-    properties: &JobProperties<'_>,
-) -> Result<String> {
-    if let Some(id) = properties.id {
-        return Ok(String::from_utf8_lossy(id).into_owned());
-    }
-    Ok(offset_message_id(record.store_host(), PhysicalOffset::new(table.first_offset(&job)?)))
 }
 
 /// The properties with the times of a job that is due at `due_ms`. Empty if its record has them.

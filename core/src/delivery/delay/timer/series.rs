@@ -5,7 +5,6 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use super::cancel::write_markers;
 use super::{deliver_job, moved_times, with_room};
 use crate::delivery::delay::every::Recurrence;
 use crate::files::codec::RecordView;
@@ -15,8 +14,8 @@ use crate::files::codec::properties::{
 };
 use crate::files::codec::record::{NewRecord, RecordFields};
 use crate::log::commit_log::find_at;
-use crate::log::jobs::{Job, JobProperties, Table};
-use crate::log::writer::{FirstRun, Writer, repeated};
+use crate::log::jobs::{Job, JobProperties, Rule, Table};
+use crate::log::writer::{Extras, Writer, repeated};
 use crate::runtime::error::Result;
 use crate::types::message::{Due, Message};
 use crate::types::names::TIMER_TOPIC;
@@ -46,10 +45,11 @@ pub(crate) fn every(
         let placed = same.map(Ok).unwrap_or_else(|| {
             let due = Due::At(UNIX_EPOCH + Duration::from_millis(next_ms.unsigned_abs()));
             let replaces = others.last().map(|job| job.offset);
-            let run = FirstRun { schedule: &recurrence.text, replaces };
-            writer.write_first_run(&Message { due, ..message }, run, now_ms)
+            let (schedule, rule) = (Some(&*recurrence.text), Rule::of_series(&message));
+            let extras = Extras { schedule, rule, replaces };
+            writer.write_first_run(&Message { due, ..message }, extras, now_ms)
         })?;
-        others.into_iter().try_for_each(|job| write_markers(writer, table, job, None))?;
+        others.into_iter().try_for_each(|job| writer.write_markers(table, job, None))?;
         Ok(placed)
     })
 }
@@ -71,6 +71,18 @@ fn runs_of(
         found.map(|found| same = Some(repeated(&found.record()))).is_none()
     });
     Ok((same, runs))
+}
+
+/// Whether a run that is due must be skipped, because the last one is unfinished.
+pub(super) fn would_overlap(
+    writer: &Writer,
+    table: &mut Table,
+    run: &JobProperties<'_>,
+) -> Result<bool> {
+    let Some(key) = run.series().filter(|_| run.rule == Some(Rule::NoOverlap)) else {
+        return Ok(false);
+    };
+    Ok(writer.jobs()?.holder(table, &run.topic(), Rule::NoOverlap, key)?.is_some())
 }
 
 /// Appends the run after one that is due, unless that is no run, or the next one waits already.

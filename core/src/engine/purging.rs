@@ -1,0 +1,124 @@
+//! Purges and deletes topics.
+//!
+//! One note withdraws all jobs of a topic. They are then marked as done, so that offsets, brokers
+//! and retention know it. If a crash comes in between, consumers still skip them.
+
+use std::collections::BTreeMap;
+use std::iter::once;
+
+use super::Engine;
+use crate::delivery::group::Groups;
+use crate::log::commit_log::find_at;
+use crate::log::jobs::Withdrawal;
+use crate::runtime::error::{Error, Result};
+use crate::types::names::{
+    CHECK_MAX_TIME_TOPIC, DEAD_LETTER_TOPIC_PREFIX, HALF_TOPIC, LIGHT_QUEUE_PREFIX, OP_TOPIC,
+    RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, SYSTEM_TOPIC_PREFIX,
+};
+use crate::types::status::Status;
+
+/// The beginnings of the names of topics that belong to the store.
+const OF_THE_STORE: [&str; 8] = [
+    RETRY_TOPIC_PREFIX,
+    DEAD_LETTER_TOPIC_PREFIX,
+    LIGHT_QUEUE_PREFIX,
+    SYSTEM_TOPIC_PREFIX,
+    SCHEDULE_TOPIC,
+    HALF_TOPIC,
+    OP_TOPIC,
+    CHECK_MAX_TIME_TOPIC,
+];
+
+/// The retry topic and the dead-letter topic of a group.
+fn topics_of_failed(group: &str) -> [String; 2] {
+    [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX].map(|prefix| format!("{prefix}{group}"))
+}
+
+impl Engine {
+    /// Withdraws all jobs of a topic. Returns the queue offset at which each of its queues ended.
+    pub(super) fn purge(&self, topic: &str) -> Result<BTreeMap<i32, u64>> {
+        self.check_withdrawal(topic)?;
+        if OF_THE_STORE.iter().any(|beginning| topic.starts_with(beginning)) {
+            let what = format!("topic {topic:?} belongs to the store, and cannot be purged");
+            return Err(Error::new(Status::TopicIllegal, what)
+                .advise("name the topic to which the jobs were appended"));
+        }
+        let (groups, mut levels) = (self.all_groups()?, self.hold_levels()?);
+        let ends = self.writer.with_jobs(|_, now_ms| self.write_purge(groups, topic, now_ms))?;
+        self.flush()?;
+        self.dispatch_appended()?;
+        levels.remove_withdrawn()?;
+        drop(levels);
+        for group in groups.consumers_of(topic) {
+            for (queue_id, end) in &ends {
+                groups.with_queue(&group, topic, *queue_id, |queue| queue.finish(0..*end));
+            }
+        }
+        groups.names().iter().try_for_each(|group| self.finish_withdrawn_failed(groups, group))?;
+        Ok(ends)
+    }
+
+    /// Writes the note of a purge. The caller has the job table.
+    fn write_purge(&self, groups: &Groups, topic: &str, now_ms: i64) -> Result<BTreeMap<i32, u64>> {
+        let (writer, mut withdrawal) = (&self.writer, Withdrawal::new(topic));
+        writer.jobs()?.begin_withdrawal();
+        // Under the append lock, the ends of the queues fit the end of the log.
+        let locked = writer.log.lock()?;
+        let mut ends = BTreeMap::from_iter(writer.topics.next_offsets(topic));
+        withdrawal.before = writer.log.queue().published();
+        drop(locked);
+        ends.retain(|_, end| *end > 0);
+        withdrawal.queued = ends.iter().map(|(queue_id, end)| (*queue_id, 0, *end)).collect();
+        for group in groups.consumers_of(topic) {
+            for place in once(topic.to_owned()).chain(topics_of_failed(&group)) {
+                for (queue_id, _) in groups.ranges_of(writer, &place) {
+                    groups.with_queue(&group, &place, queue_id, |queue| {
+                        let spared =
+                            once(0..queue.next()).chain(queue.done()).chain(queue.running());
+                        spared.for_each(|it| withdrawal.spare(&group, (&place, queue_id), it));
+                    });
+                }
+            }
+        }
+        self.write_withdrawal(None, &withdrawal, now_ms).map(|()| ends)
+    }
+
+    /// Marks the withdrawn retries and dead letters of a group as done.
+    fn finish_withdrawn_failed(&self, groups: &Groups, group: &str) -> Result<()> {
+        let (jobs, queues) = (self.writer.jobs()?, self.dispatching()?.queues());
+        for queue in topics_of_failed(group).iter().flat_map(|topic| queues.of_topic(topic)) {
+            let (topic, queue_id, range) = (queue.topic(), queue.queue_id(), queue.range());
+            let next = groups.with_queue(group, topic, queue_id, |queue| queue.next());
+            for unit in queue.units(next.max(range.start)..range.end) {
+                let unit = unit?;
+                if let Some(message) = find_at(self.writer.log.queue(), unit.physical_offset)
+                    && jobs.is_withdrawn(&message.record())?
+                {
+                    let offsets = unit.index..unit.index + 1;
+                    groups.with_queue(group, topic, queue_id, |queue| queue.finish(offsets));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a topic has settings, messages or scheduled jobs, and was not deleted since.
+    pub(crate) fn has_topic(&self, topic: &str) -> Result<bool> {
+        let (settings, jobs) = (self.all_groups()?.topics(), self.writer.jobs()?);
+        let is_used = |(queue_id, end)| end > 0 && !settings.is_deleted(topic, queue_id, end);
+        let has_scheduled = || jobs.with(|table| Ok(table.summary.topics.count(Some(topic)) > 0));
+        Ok(settings.get(topic).is_some()
+            || self.writer.topics.next_offsets(topic).into_iter().any(is_used)
+            || jobs.may_have_jobs() && has_scheduled()?)
+    }
+
+    /// Purges a topic and forgets it. Returns whether there was one.
+    pub(super) fn delete(&self, topic: &str) -> Result<bool> {
+        let was_there = self.has_topic(topic)?;
+        let (ends, groups) = (self.purge(topic)?, self.all_groups()?);
+        groups.forget_topic(topic);
+        groups.topics().delete(topic, ends);
+        self.writer.partitioner.end(topic);
+        groups.persist().map(|()| was_there)
+    }
+}

@@ -1,0 +1,204 @@
+//! The state of a job in each group. The table has its records, and the groups know which of them
+//! are done.
+
+use std::ops::Range;
+use std::slice;
+use std::sync::{Arc, Weak};
+
+use super::Jobs;
+use super::apply::hash_in;
+use super::record::{Identity, JobProperties, Rule};
+use super::table::Table;
+use crate::files::codec::RecordView;
+use crate::log::commit_log::MessageView;
+use crate::runtime::error::{Error, Result};
+use crate::types::jobs::JobState;
+use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
+use crate::types::offset::{AppendResult, PhysicalOffset};
+use crate::types::status::Status;
+
+/// The states in which a job is unfinished. If its records differ, the first of these counts.
+const UNFINISHED: [JobState; 3] = [JobState::Running, JobState::Ready, JobState::Scheduled];
+
+/// What the consumer groups know about the messages in queues.
+pub(crate) trait GroupStates: Send + Sync {
+    /// The groups that consume a topic.
+    fn groups_of(&self, topic: &str) -> Vec<String>;
+    /// Whether a record is ready, running or finished in a group.
+    fn state_of(&self, group: &str, record: &RecordView<'_>) -> JobState;
+}
+
+/// The state of one record of a job in one group.
+#[derive(Debug)]
+pub(crate) struct RecordState {
+    pub(crate) message: MessageView,
+    /// `None` stands for the first group of a topic that has none yet.
+    pub(crate) group: Option<String>,
+    pub(crate) state: JobState,
+}
+
+impl RecordState {
+    pub(crate) fn is_unfinished(&self) -> bool {
+        UNFINISHED.contains(&self.state)
+    }
+
+    /// Whether the record waits for a time or a delay level, or has waited.
+    pub(crate) fn is_delayed(&self) -> bool {
+        [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&&*self.message.topic())
+    }
+
+    pub(crate) fn queue_offsets(&self) -> Range<u64> {
+        let start = self.message.queue_offset().get();
+        start..start + u64::from(self.message.record().message_count())
+    }
+}
+
+/// Tells whether the record of a delay level is still to be delivered. The table alone does not see
+/// what a broker has delivered.
+type LevelWaits<'l> = &'l dyn Fn(&RecordView<'_>) -> bool;
+
+impl Jobs {
+    /// Call this before jobs are appended or delivered.
+    pub(crate) fn set_groups(&self, groups: &Arc<impl GroupStates + 'static>) {
+        self.groups.get_or_init(|| Arc::downgrade(groups) as _);
+    }
+
+    fn groups(&self) -> Result<Arc<dyn GroupStates>> {
+        let groups = self.groups.get().and_then(Weak::upgrade);
+        groups.ok_or_else(|| Error::new(Status::StoreClosed, "the store was closed"))
+    }
+
+    /// The state of a job in a group.
+    pub(crate) fn state_in_group(
+        &self,
+        table: &mut Table,
+        id: u64,
+        group: &str,
+        level_waits: LevelWaits<'_>,
+    ) -> Result<JobState> {
+        let group = Some(group.to_owned());
+        let found = self.states(table, id, slice::from_ref(&group), level_waits)?;
+        let has = |state: &JobState| found.iter().any(|one| one.state == *state);
+        let open = UNFINISHED.into_iter().chain([JobState::Dead]).find(has);
+        Ok(open.or(found.last().map(|last| last.state)).unwrap_or(JobState::Unknown))
+    }
+
+    /// The states of the records of a job in all groups of its topic.
+    pub(crate) fn states_in_topic(
+        &self,
+        table: &mut Table,
+        id: u64,
+        topic: &str,
+        level_waits: LevelWaits<'_>,
+    ) -> Result<Vec<RecordState>> {
+        let mut groups: Vec<_> = self.groups()?.groups_of(topic).into_iter().map(Some).collect();
+        if groups.is_empty() {
+            groups.push(None);
+        }
+        self.states(table, id, &groups, level_waits)
+    }
+
+    /// The result of the append whose job is unfinished and holds a key.
+    pub(crate) fn holder(
+        &self,
+        table: &mut Table,
+        topic: &str,
+        rule: Rule,
+        key: &[u8],
+    ) -> Result<Option<AppendResult>> {
+        self.read_new_records(table)?;
+        for id in table.holders(topic, rule, key)? {
+            let found = self.states_in_topic(table, id, topic, &|_| true)?;
+            let oldest = found.first().filter(|_| found.iter().any(RecordState::is_unfinished));
+            if let Some(oldest) = oldest.map(|oldest| oldest.message.record()) {
+                // If retention has deleted the first record, the result still has the job's id.
+                return Ok(Some(AppendResult {
+                    physical_offset: PhysicalOffset::new(id),
+                    store_host: Identity::of(&oldest).host,
+                    is_repeated: true,
+                    ..oldest.append_result()
+                }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The states of the records of a job in these groups, the oldest record first.
+    fn states(
+        &self,
+        table: &mut Table,
+        id: u64,
+        groups: &[Option<String>],
+        level_waits: LevelWaits<'_>,
+    ) -> Result<Vec<RecordState>> {
+        let newest = |records: &[MessageView]| records.last().map(MessageView::physical_offset);
+        let mut records = table.records_of(id)?;
+        loop {
+            let found = self.states_of(table, &records, groups, level_waits)?;
+            // A retry or a copy is appended before the record is done that it continues.
+            self.read_new_records(table)?;
+            let seen = std::mem::replace(&mut records, table.records_of(id)?);
+            if newest(&seen) == newest(&records) {
+                return Ok(found);
+            }
+        }
+    }
+
+    fn states_of(
+        &self,
+        table: &Table,
+        records: &[MessageView],
+        groups: &[Option<String>],
+        level_waits: LevelWaits<'_>,
+    ) -> Result<Vec<RecordState>> {
+        let (known, mut found) = (self.groups()?, Vec::new());
+        let mut seen_for = Vec::new();
+        for message in records.iter().rev() {
+            let (record, identity) = (message.record(), Identity::of(&message.record()));
+            let is_newest = !seen_for.contains(&identity.group);
+            seen_for.extend(is_newest.then_some(identity.group));
+            let is_for = |group: &&Option<String>| {
+                identity.group.is_none() || identity.group == group.as_deref()
+            };
+            for group in groups.iter().filter(is_for) {
+                let state = match (&*record.topic(), group) {
+                    (TIMER_TOPIC, _) => table.state_in_timer(&record)?,
+                    (SCHEDULE_TOPIC, _) if is_newest && level_waits(&record) => JobState::Scheduled,
+                    (SCHEDULE_TOPIC, _) => JobState::Unknown,
+                    (_, Some(group)) => known.state_of(group, &record),
+                    (_, None) => JobState::Ready,
+                };
+                let state = match (state, table.withdrawal_of(&record, &identity)?) {
+                    (JobState::Ready | JobState::Running, None) if identity.is_dead_letter => {
+                        JobState::Dead
+                    }
+                    (state, None) | (state @ JobState::Running, _) => state,
+                    (JobState::Finished, Some(entry)) if table.spares(entry, group, &record) => {
+                        JobState::Finished
+                    }
+                    (_, Some(_)) => JobState::Cancelled,
+                };
+                found.push(RecordState { message: message.clone(), group: group.clone(), state });
+            }
+        }
+        found.reverse();
+        Ok(found)
+    }
+}
+
+impl Table {
+    /// The state of the job whose newest record is this one of the timer.
+    fn state_in_timer(&self, record: &RecordView<'_>) -> Result<JobState> {
+        if self.at(record.physical_offset().get())?.is_some() {
+            return Ok(JobState::Scheduled);
+        }
+        let properties = JobProperties::of(record);
+        let hash =
+            hash_in(properties.topic().as_bytes(), properties.broker_key.unwrap_or_default());
+        // A crash can lose the markers of a job that was replaced.
+        let is_cancelled = properties.rule == Some(Rule::Debounce)
+            || properties.every.is_some()
+            || self.has_marker(hash, properties.out_ms.unwrap_or(0))?;
+        Ok(if is_cancelled { JobState::Cancelled } else { JobState::Unknown })
+    }
+}
