@@ -1,1 +1,233 @@
-//! TODO
+//! Jobs that kill their worker or outlast their timeout, and the limits of time of a whole group.
+
+use std::time::Duration;
+
+use super::PATIENCE;
+use super::scene::{Scene, eventually, wait_for_queues};
+use crate::{
+    Consumer, ConsumerOptions, Delivery, Filter, FlushMode, Message, PROPERTY_ERROR, ReadRequest,
+    StartFrom, Store,
+};
+
+fn scene() -> Scene {
+    let mut scene = Scene::new(FlushMode::Async);
+    scene.options.flush_consumer_offset_interval_ms = 3_600_000;
+    scene
+}
+
+fn fill(store: &Store, topic: &str, bodies: &[&str]) {
+    for body in bodies {
+        store.append(&Message::new(topic, body.as_bytes()).tag(body)).unwrap();
+    }
+    wait_for_queues(store);
+}
+
+/// Joins the group that has the name of its topic.
+fn join(store: &Store, topic: &str, named: &[(&str, &str)]) -> Consumer {
+    let mut options = ConsumerOptions::of_topic(topic);
+    (options.start_from, options.competing, options.max_crashes) = (StartFrom::First, true, 3);
+    options.consume_timeout_ms = 1000;
+    named.iter().for_each(|(name, value)| options.set(name, value).unwrap());
+    store.consumer(topic, options).unwrap()
+}
+
+fn ready(consumer: &Consumer) -> Vec<Delivery> {
+    let polls = std::iter::repeat_with(|| consumer.poll(100, Duration::ZERO).unwrap());
+    polls.take_while(|found| !found.is_empty()).flatten().collect()
+}
+
+fn bodies(jobs: &[Delivery]) -> Vec<String> {
+    jobs.iter().map(|job| job.message().text().unwrap().into_owned()).collect()
+}
+
+fn pass(scene: &Scene, time_ms: u64) {
+    scene.clock.advance_wall_and_steady(time_ms.cast_signed());
+    scene.clock.advance_monotonic(time_ms);
+}
+
+fn reasons(store: &Store, group: &str) -> Vec<String> {
+    wait_for_queues(store);
+    let letters = store.read(&ReadRequest::new(&format!("%DLQ%{group}"), 0, 0)).unwrap();
+    letters.messages().iter().map(|it| it.property(PROPERTY_ERROR).unwrap().into()).collect()
+}
+
+/// Opens the store, calls `work` with it, and kills the process.
+fn killed_after<T>(scene: Scene, work: impl FnOnce(&Store) -> T) -> Scene {
+    let store = scene.open().unwrap();
+    let _unfinished = work(&store);
+    scene.copy()
+}
+
+/// Takes the ready jobs, which must be these.
+#[track_caller]
+fn take(store: &Store, topic: &str, expected: &[&str]) -> (Consumer, Vec<Delivery>) {
+    let consumer = join(store, topic, &[]);
+    let jobs = ready(&consumer);
+    assert_eq!(bodies(&jobs), expected);
+    (consumer, jobs)
+}
+
+#[test]
+fn a_job_of_another_group_in_the_same_process_is_not_blamed() {
+    let mut scene = killed_after(scene(), |store| {
+        fill(store, "bad", &["killer"]);
+        fill(store, "good", &["slow"]);
+    });
+    for _ in 0..2 {
+        let both =
+            |store: &Store| (take(store, "bad", &["killer"]), take(store, "good", &["slow"]));
+        scene = killed_after(scene, both);
+    }
+    let alone = |store: &Store| (take(store, "bad", &["killer"]), take(store, "good", &[]));
+    let scene = killed_after(scene, alone);
+    let store = scene.open().unwrap();
+    let _alone = (take(&store, "bad", &[]), take(&store, "good", &["slow"]));
+    let reason = "the worker died while it ran the job; max_crashes was reached after 3 crashes \
+                  and timeouts";
+    assert_eq!((reasons(&store, "bad"), reasons(&store, "good").len()), (vec![reason.into()], 0));
+}
+
+#[test]
+fn a_busy_process_drains_for_a_suspect() {
+    let mut scene = killed_after(scene(), |store| fill(store, "bad", &["suspect"]));
+    for _ in 0..2 {
+        scene = killed_after(scene, |store| take(store, "bad", &["suspect"]));
+    }
+    let store = scene.open().unwrap();
+    fill(&store, "good", &["running"]);
+    let (good, running) = take(&store, "good", &["running"]);
+    let (bad, _) = take(&store, "bad", &[]);
+    fill(&store, "good", &["next"]);
+    assert!(good.acknowledge(&running[0]) && ready(&good).is_empty());
+    let suspect = ready(&bad);
+    assert!(ready(&good).is_empty() && bad.acknowledge(&suspect[0]));
+    assert_eq!(bodies(&ready(&good)), ["next"]);
+}
+
+#[test]
+fn a_normal_stop_is_no_crash_and_forgets_none() {
+    let mut scene = killed_after(scene(), |store| fill(store, "t", &["job"]));
+    for _ in 0..3 {
+        for _ in 0..3 {
+            let store = scene.open().unwrap();
+            let _unfinished = take(&store, "t", &["job"]);
+            store.close().unwrap();
+        }
+        scene = killed_after(scene, |store| assert!(take(store, "t", &["job"]).1[0].give_back()));
+        scene = killed_after(scene, |store| take(store, "t", &["job"]));
+        // Neither a producer nor a worker that dies before its first poll changes the count.
+        scene.open().unwrap().close().unwrap();
+        scene = killed_after(scene, |store| join(store, "t", &[]));
+    }
+    let store = scene.open().unwrap();
+    take(&store, "t", &[]);
+    assert_eq!(reasons(&store, "t").len(), 1);
+}
+
+#[test]
+fn without_a_limit_no_crash_counts() {
+    let mut scene = killed_after(scene(), |store| fill(store, "t", &["a", "b"]));
+    for round in 0..6 {
+        scene = killed_after(scene, |store| {
+            let consumer = join(store, "t", &[("max_crashes", "0")]);
+            let job = consumer.poll(1, PATIENCE).unwrap().remove(0);
+            assert_eq!((job.is_redelivery(), job.reconsume_times()), (round > 0, 0));
+            consumer
+        });
+    }
+    let (store, flags) = (scene.open().unwrap(), [true, false]);
+    assert!(take(&store, "t", &["a", "b"]).1.iter().map(Delivery::is_redelivery).eq(flags));
+}
+
+#[test]
+fn after_a_power_failure_each_old_message_can_be_a_redelivery() {
+    let mut scene = killed_after(scene(), |store| {
+        fill(store, "t", &["old"]);
+        store.flush().unwrap();
+        take(store, "t", &["old"])
+    });
+    scene.boot_id += 1;
+    scene.open().unwrap().close().unwrap();
+    let store = scene.open().unwrap();
+    fill(&store, "t", &["new"]);
+    let (_, jobs) = take(&store, "t", &["old", "new"]);
+    assert!(jobs.iter().map(Delivery::is_redelivery).eq([true, false]));
+}
+
+#[test]
+fn a_message_that_another_filter_has_passed_is_no_redelivery() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let [one, other] = ["a", "b"].map(|tag| {
+        let options = ConsumerOptions::default().subscribe("t", Filter::tags(tag).unwrap());
+        store.consumer("g", options).unwrap()
+    });
+    fill(&store, "t", &["b", "a"]);
+    let jobs = [ready(&one), ready(&other)].concat();
+    assert!(jobs.iter().map(Delivery::is_redelivery).eq([false, false]));
+}
+
+#[test]
+fn a_job_that_outlasts_its_timeout_becomes_a_dead_letter() {
+    let scene = scene();
+    let [leader, client] = [(); 2].map(|()| scene.open_shared());
+    fill(&leader, "t", &["hangs", "beside"]);
+    let consumer = join(&client, "t", &[]);
+    for expected in [&["hangs", "beside"][..], &["hangs", "beside"], &["hangs"], &["beside"]] {
+        assert_eq!(bodies(&ready(&consumer)), expected);
+        pass(&scene, 1000);
+    }
+    let reasons = reasons(&leader, "t");
+    assert!(matches!(&reasons[..], [one] if one.starts_with("the job outlasted")), "{reasons:?}");
+}
+
+#[test]
+fn auto_extend_keeps_a_job_for_as_long_as_it_takes() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    fill(&store, "t", &["long"]);
+    let consumer = join(&store, "t", &[("auto_extend", "true")]);
+    let jobs = ready(&consumer);
+    pass(&scene, 3_600_000);
+    take(&store, "t", &[]);
+    assert!(consumer.acknowledge(&jobs[0]));
+    store.close().unwrap();
+
+    let [leader, client] = [(); 2].map(|()| scene.open_shared());
+    fill(&leader, "t", &["long"]);
+    let consumer = join(&client, "t", &[("auto_extend", "true")]);
+    let jobs = ready(&consumer);
+    for _ in 0..3 {
+        let due = leader.next_timeout("t");
+        pass(&scene, 900);
+        eventually("the timeout is extended", || leader.next_timeout("t") > due);
+        take(&leader, "t", &[]);
+    }
+    assert!(consumer.acknowledge(&jobs[0]));
+}
+
+#[test]
+fn the_rate_of_a_group_survives_a_kill_and_a_clock_that_is_set_back() {
+    let rate = [("group_rate", "2/m"), ("consume_timeout_ms", "0")];
+    let work = |consumer: &Consumer| {
+        ready(consumer).iter().filter(|job| consumer.acknowledge(job)).count()
+    };
+    let scene = killed_after(scene(), |store| {
+        fill(store, "t", &["a"; 10]);
+        assert_eq!(work(&join(store, "t", &rate)), 2);
+    });
+    pass(&scene, 59_999);
+    let clock = scene.clock.clone();
+    let scene = killed_after(scene, |store| {
+        let consumer = join(store, "t", &rate);
+        assert_eq!(work(&consumer), 0);
+        clock.advance_monotonic(1);
+        assert_eq!(work(&consumer), 2);
+    });
+    scene.clock.advance_wall(-86_400_000);
+    let store = scene.open().unwrap();
+    let consumer = join(&store, "t", &rate);
+    assert_eq!(work(&consumer), 0);
+    pass(&scene, 60_000);
+    assert_eq!(work(&consumer), 2);
+}

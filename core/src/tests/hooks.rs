@@ -1,7 +1,7 @@
 //! What tests ask a store beyond its API. This is a module of `engine`, because it uses private
 //! fields.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::Store;
 use crate::delivery::delay::ScheduleMessageService;
@@ -12,6 +12,11 @@ use crate::retention::Cleaner;
 use crate::runtime::error::Result;
 
 impl Store {
+    /// When the next unacknowledged message of a group times out.
+    pub(crate) fn next_timeout(&self, group: &str) -> Option<Instant> {
+        self.engine().all_groups().ok()?.next_timeout(group, self.engine().writer.clock.now())
+    }
+
     /// Whether another thread asked for the append lock while it was held.
     pub(crate) fn lock_is_asked_for(&self) -> bool {
         self.engine().writer.log.is_asked_for()

@@ -535,6 +535,11 @@ impl Groups {
         topics.and(offsets).map(|_| ())
     }
 
+    #[cfg(test)]
+    pub(crate) fn next_timeout(&self, group: &str, now: Instant) -> Option<Instant> {
+        self.active.lock().get(group)?.state.lock().next_due(now)
+    }
+
     /// Whether the store is about to close, so that no message is handed out any more.
     pub(super) fn is_ending(&self) -> bool {
         self.is_ending.load(Ordering::Acquire)

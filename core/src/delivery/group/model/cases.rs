@@ -118,3 +118,17 @@ fn a_claim_takes_the_larger_count_of_attempts() {
         assert_eq!(world.group.take_moved()[0].ahead.attempts, [(1, expected)]);
     }
 }
+
+#[test]
+fn the_death_of_the_leader_is_a_crash_only_of_the_messages_that_no_consumer_claims() {
+    let ahead = Ahead { crashes: vec![(0, 1), (1, 1)], delivered: 2, ..Ahead::default() };
+    let mut position = Position::resume(0, &ahead, None);
+    let thread = std::thread::current().id();
+    let holder =
+        Holder { member: 0, thread, due: None, is_listener: false, in_flight: None, lease: None };
+    position.claim(&(0..1), |_| holder.clone(), 0, 0).unwrap();
+    position.give_back(0, 0, 0);
+    let read = Read { epoch: 0, range: 0..2, found: vec![(0..1, true), (1..2, true)] };
+    let taken = position.take(&read, &holder, 0, &[0]).into_iter();
+    assert!(taken.map(|taken| taken.unwrap().crashes.unwrap().count).eq([0, 1]));
+}
