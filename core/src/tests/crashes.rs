@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::PATIENCE;
 use super::scene::{Scene, eventually, wait_for_queues};
+use crate::files::clock::Clock;
 use crate::{
     Consumer, ConsumerOptions, Delivery, Filter, FlushMode, Message, PROPERTY_ERROR, ReadRequest,
     StartFrom, Store,
@@ -198,9 +199,9 @@ fn auto_extend_keeps_a_job_for_as_long_as_it_takes() {
     let consumer = join(&client, "t", &[("auto_extend", "true")]);
     let jobs = ready(&consumer);
     for _ in 0..3 {
-        let due = leader.next_timeout("t");
+        let due = scene.clock.now() + Duration::from_secs(1);
         pass(&scene, 900);
-        eventually("the timeout is extended", || leader.next_timeout("t") > due);
+        eventually("the timeout is extended", || leader.next_timeout("t", due).is_some());
         take(&leader, "t", &[]);
     }
     assert!(consumer.acknowledge(&jobs[0]));
@@ -216,7 +217,7 @@ fn the_rate_of_a_group_survives_a_kill_and_a_clock_that_is_set_back() {
         fill(store, "t", &["a"; 10]);
         assert_eq!(work(&join(store, "t", &rate)), 2);
     });
-    pass(&scene, 59_999);
+    pass(&scene, 60_000);
     let clock = scene.clock.clone();
     let scene = killed_after(scene, |store| {
         let consumer = join(store, "t", &rate);
@@ -224,10 +225,10 @@ fn the_rate_of_a_group_survives_a_kill_and_a_clock_that_is_set_back() {
         clock.advance_monotonic(1);
         assert_eq!(work(&consumer), 2);
     });
-    scene.clock.advance_wall(-86_400_000);
+    scene.clock.set_wall_by(-86_400_000);
     let store = scene.open().unwrap();
     let consumer = join(&store, "t", &rate);
     assert_eq!(work(&consumer), 0);
-    pass(&scene, 60_000);
+    pass(&scene, 60_001);
     assert_eq!(work(&consumer), 2);
 }

@@ -12,9 +12,9 @@ use crate::retention::Cleaner;
 use crate::runtime::error::Result;
 
 impl Store {
-    /// When the next unacknowledged message of a group times out.
-    pub(crate) fn next_timeout(&self, group: &str) -> Option<Instant> {
-        self.engine().all_groups().ok()?.next_timeout(group, self.engine().writer.clock.now())
+    /// When the first unacknowledged message of a group times out that does so after a time.
+    pub(crate) fn next_timeout(&self, group: &str, after: Instant) -> Option<Instant> {
+        self.engine().all_groups().ok()?.next_timeout(group, after)
     }
 
     /// Whether another thread asked for the append lock while it was held.

@@ -536,8 +536,8 @@ impl Groups {
     }
 
     #[cfg(test)]
-    pub(crate) fn next_timeout(&self, group: &str, now: Instant) -> Option<Instant> {
-        self.active.lock().get(group)?.state.lock().next_due(now)
+    pub(crate) fn next_timeout(&self, group: &str, after: Instant) -> Option<Instant> {
+        self.active.lock().get(group)?.state.lock().next_due(after)
     }
 
     /// Whether the store is about to close, so that no message is handed out any more.

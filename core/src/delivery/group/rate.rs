@@ -38,6 +38,11 @@ impl Rate {
         }
     }
 
+    /// When a message no longer counts. A period includes both of its ends.
+    fn end_of(self, delivered_at: Instant) -> Instant {
+        delivered_at + self.period + Duration::from_millis(1)
+    }
+
     pub(super) fn per_second(self) -> f64 {
         self.count as f64 / self.period.as_secs_f64()
     }
@@ -61,7 +66,7 @@ pub(super) struct Window {
 impl Window {
     /// How many more messages the rate allows now.
     pub(super) fn allowed(&mut self, rate: Rate, now: Instant) -> usize {
-        while let Some((_, count)) = self.entries.pop_front_if(|(at, _)| *at + rate.period <= now) {
+        while let Some((_, count)) = self.entries.pop_front_if(|(at, _)| rate.end_of(*at) <= now) {
             self.count -= count;
         }
         rate.count.saturating_sub(self.count)
@@ -69,7 +74,7 @@ impl Window {
 
     /// When the next messages leave the window, if it is full.
     pub(super) fn allowed_at(&self, rate: Rate) -> Option<Instant> {
-        self.entries.front().filter(|_| self.count >= rate.count).map(|(at, _)| *at + rate.period)
+        self.entries.front().filter(|_| self.count >= rate.count).map(|(at, _)| rate.end_of(*at))
     }
 
     pub(super) fn add(&mut self, rate: Rate, count: usize, now: Instant) {
