@@ -106,10 +106,7 @@ impl Groups {
 
     /// The groups that have begun with a topic, or have an offset in it. Sorted.
     pub(crate) fn consumers_of(&self, topic: &str) -> Vec<String> {
-        let mut groups = self.offsets.groups();
-        groups
-            .retain(|group| self.offsets.has_begun(group, topic) || self.offsets.has(group, topic));
-        groups
+        self.offsets.consumers_of(topic)
     }
 
     /// Moves all groups past the dispatched messages of a topic. Groups whose members do not

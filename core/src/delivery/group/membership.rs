@@ -127,9 +127,10 @@ impl Membership {
         loop {
             let wanted = max_messages.min(turn.room);
             let batch = self.read_batch(&turn.key, turn.free.start, wanted, &turn.filter);
+            let found = batch.and_then(|batch| self.candidates(&turn, batch));
             let now = self.now();
-            let batch = match batch {
-                Ok(batch) => batch,
+            let (messages, end) = match found {
+                Ok(found) => found,
                 Err(error) => {
                     let until = now + PAUSE_AFTER_ERROR;
                     self.group.state.lock().fail_turn(self.id, &turn, error.clone(), until);
@@ -138,17 +139,6 @@ impl Membership {
                 }
             };
             let start = turn.free.start;
-            let end = end_of(&batch, start).min(turn.free.end);
-            debug_assert!(
-                end == start
-                    || !self.reading.end(&turn.key.0, turn.key.1).is_ok_and(|last| last < end),
-                "a group reads only messages that are there"
-            );
-            self.warn_of_missed(&turn, &batch);
-            let mut messages = batch.into_messages();
-            if turn.lease.is_some() {
-                messages.retain(|message| offset_in(&turn.key, message) < turn.free.end);
-            }
             let mut state = self.group.state.lock();
             let found = messages.iter().map(|message| {
                 let offset = offset_in(&turn.key, message);
@@ -200,6 +190,27 @@ impl Membership {
         }
     }
 
+    /// The messages of a read that the member may take, and the queue offset up to which it has
+    /// examined the queue.
+    ///
+    /// Cancelled jobs are left out before they count as running. So a cancellation that finds a
+    /// job running knows that it does run.
+    fn candidates(&self, turn: &Turn, batch: QueueBatch) -> Result<(Vec<MessageView>, u64)> {
+        let end = end_of(&batch, turn.free.start).min(turn.free.end);
+        debug_assert!(
+            end == turn.free.start
+                || !self.reading.end(&turn.key.0, turn.key.1).is_ok_and(|last| last < end),
+            "a group reads only messages that are there"
+        );
+        self.warn_of_missed(turn, &batch);
+        let mut messages = batch.into_messages();
+        if turn.lease.is_some() {
+            messages.retain(|message| offset_in(&turn.key, message) < turn.free.end);
+        }
+        self.writer.jobs()?.take_withdrawn(&mut messages, MessageView::record)?;
+        Ok((messages, end))
+    }
+
     /// Ends the messages that must not run, and removes them from `found`. The `exhausted` ones
     /// have reached `max_crashes`. After an error, the group gets all messages again.
     fn screen(&self, found: &mut Vec<Delivery>, exhausted: &[(Delivery, Crashes)]) -> Result<()> {
@@ -209,13 +220,9 @@ impl Membership {
             one.note_error(&reason);
             self.send_back(one, Outcome::DeadLetter).map(drop)
         };
-        let withdrawn = exhausted
-            .iter()
-            .try_for_each(bury)
-            .and_then(|()| self.writer.jobs()?.take_withdrawn(found, |one| one.message.record()))
-            .inspect_err(|_| self.postpone(exhausted.iter().map(|(one, _)| one).chain(&*found)))?;
-        let unwanted = found.extract_if(.., |one| self.is_expired(one) || self.is_refused(one));
-        for one in withdrawn.into_iter().chain(unwanted) {
+        let all = exhausted.iter().map(|(one, _)| one).chain(&*found);
+        exhausted.iter().try_for_each(bury).inspect_err(|_| self.postpone(all))?;
+        for one in found.extract_if(.., |one| self.is_expired(one) || self.is_refused(one)) {
             self.finish(one.queue_index, one.offset, one.epoch);
         }
         Ok(())

@@ -446,6 +446,18 @@ impl ConsumerOffsets {
         self.0.change(|table| table.log_end.replace(log_end) != Some(log_end));
     }
 
+    /// The groups that have begun with a topic, or have an offset in it. Sorted.
+    pub(crate) fn consumers_of(&self, topic: &str) -> Vec<String> {
+        let first = key_of("", topic);
+        self.0.read(|table| {
+            let keys = table.offsets.range(first.clone()..).map(|(key, _)| key);
+            let committed = keys.map_while(|key| key.strip_prefix(&first));
+            let begun = table.begun.iter().filter(|(_, topics)| topics.contains(topic));
+            let groups: BTreeSet<_> = committed.chain(begun.map(|(group, _)| &**group)).collect();
+            groups.into_iter().map(str::to_owned).collect()
+        })
+    }
+
     /// Whether a group has committed an offset for a topic.
     pub(crate) fn has(&self, group: &str, topic: &str) -> bool {
         self.0.read(|table| table.offsets.contains_key(&key_of(group, topic)))
