@@ -80,11 +80,13 @@ impl JobsParts {
         self.replay(table, start..end, delivered)
     }
 
-    /// Tracks the retries and dead letters before a physical offset. A reader needs none.
+    /// Tracks the retries and dead letters before a physical offset, from which the table then
+    /// reads the log. A reader needs none.
     fn track_retries(&self, table: &mut Table, end: u64) -> Result<()> {
         if self.access == Access::Read {
             return Ok(());
         }
+        table.summary.position = table.summary.position.max(end);
         let places = [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX, SCHEDULE_TOPIC];
         let mut queues = self.queues.all();
         queues.retain(|queue| places.iter().any(|place| queue.topic().starts_with(place)));

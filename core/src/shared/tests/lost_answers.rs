@@ -98,9 +98,9 @@ fn cancel_counts_what_the_lost_leader_cancelled() {
 #[test]
 fn cancel_ready_counts_what_the_lost_leader_cancelled() {
     let prepare = |store: &Store| {
+        let consumer = store.consumer("workers", ConsumerOptions::of_topic("jobs")).unwrap();
         let ready = job("b").keys(&["later"]);
         store.append_many(&[in_an_hour("a"), ready, ready, ready], &mut Vec::new()).unwrap();
-        let consumer = strict_consumer(store);
         assert!(consumer.poll(1, PATIENCE).unwrap()[0].retry_after(HOUR).unwrap());
         let running = consumer.poll(1, PATIENCE).unwrap();
         (consumer, running)
