@@ -215,6 +215,7 @@ impl Groups {
         for queue in queues {
             if queue.exists()
                 && !queue.topic().starts_with(LIGHT_QUEUE_PREFIX)
+                && !self.topics.is_deleted(queue.topic(), queue.queue_id(), queue.range().end)
                 && let Err(error) =
                     self.topics.ensure(queue.topic(), queue.queue_id(), queue.kind())
             {

@@ -14,9 +14,10 @@ use crate::files::codec::batch::{BatchItem, BatchItems};
 use crate::files::codec::pop::pop_origin;
 use crate::files::codec::properties::{
     PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_EXPIRES, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM,
-    PROPERTY_JOB, PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_MOVED, PROPERTY_PRIORITY,
-    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_SENDER,
-    PROPERTY_TRANSACTION_PREPARED, PROPERTY_UNIQUE, PROPERTY_WAIT, PropertyIter, TIMER_PROPERTIES,
+    PROPERTY_JOB, PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_MOVED, PROPERTY_ORIGIN_MESSAGE_ID,
+    PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC,
+    PROPERTY_RETRY_TOPIC, PROPERTY_SENDER, PROPERTY_TRANSACTION_PREPARED, PROPERTY_UNIQUE,
+    PROPERTY_WAIT, PropertyIter, TIMER_PROPERTIES,
 };
 use crate::files::codec::record::sys_flag;
 use crate::files::codec::{QueueKind, RecordView};
@@ -28,10 +29,6 @@ use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
-/// The topic the message was first appended to.
-const PROPERTY_RETRY_TOPIC: &str = "RETRY_TOPIC";
-/// The `offsetMsgId` the message had first.
-const PROPERTY_ORIGIN_MESSAGE_ID: &str = "ORIGIN_MESSAGE_ID";
 /// Says of a moved message that the group had delivered it.
 const PROPERTY_DELIVERED: &str = "CAIRN_DELIVERED";
 /// The bits of the system flag that do not describe the message, but how this record of it was
