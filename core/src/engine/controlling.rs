@@ -115,10 +115,13 @@ impl Engine {
             for id in ids.iter().copied().chain(find_id(table, key)?) {
                 jobs.read_new_records(table)?;
                 let states = jobs.states_in_topic(table, id, topic, &|it| levels.waits(it))?;
-                if let Some(withdrawal) = withdrawal_of(table, topic, &states)? {
-                    let sender = sender.filter(|_| !is_running(&states));
-                    self.write_withdrawal(sender, &withdrawal, now_ms)?;
-                    count += u64::from(self.end_records(table, &mut levels, &states)?);
+                let Some(mut withdrawal) = withdrawal_of(table, topic, &states)? else { continue };
+                let counts = !is_running(&states);
+                self.write_withdrawal(sender.filter(|_| counts), &withdrawal, now_ms)?;
+                if self.end_records(table, &mut levels, &states, &mut withdrawal)? {
+                    count += u64::from(counts);
+                } else {
+                    self.write_withdrawal(None, &withdrawal, now_ms)?;
                 }
             }
             Ok(())
@@ -163,14 +166,16 @@ impl Engine {
     }
 
     /// Ends the records of a withdrawn job that are ready or wait, so that offsets, brokers and
-    /// retention know it. Returns false if a consumer has taken the job.
+    /// retention know it. Returns false if a consumer has taken one meanwhile, which the withdrawal
+    /// then spares.
     fn end_records(
         &self,
         table: &Table,
         levels: &mut HeldLevels<'_>,
         states: &[RecordState],
+        withdrawal: &mut Withdrawal,
     ) -> Result<bool> {
-        let (groups, mut is_taken) = (self.all_groups()?, is_running(states));
+        let (groups, mut is_taken) = (self.all_groups()?, false);
         for one in states.iter().filter(|one| one.is_unfinished()) {
             let (record, offsets) = (one.message.record(), one.queue_offsets());
             match (&*record.topic(), &one.group) {
@@ -180,7 +185,12 @@ impl Engine {
                 }
                 (SCHEDULE_TOPIC, _) => levels.remove(&record)?,
                 (topic, Some(group)) => groups.with_queue(group, topic, record.queue_id(), |it| {
-                    is_taken |= it.state(offsets.start) != MessageState::Ready;
+                    if one.state == JobState::Ready
+                        && it.state(offsets.start) != MessageState::Ready
+                    {
+                        withdrawal.spare(group, (topic, record.queue_id()), offsets.clone());
+                        is_taken = true;
+                    }
                     it.finish(offsets);
                 }),
                 (_, None) => {}

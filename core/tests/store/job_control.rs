@@ -24,7 +24,7 @@ in_each_role!(
     cancel_ready_takes_jobs_in_each_state,
     a_running_job_finishes_but_is_not_retried,
     a_dead_letter_outlives_a_cancellation,
-    a_counted_job_never_runs,
+    a_job_either_runs_or_is_counted,
     a_purge_withdraws_the_jobs_before_it,
     a_deleted_topic_is_gone_until_its_next_message,
     wrong_arguments_are_refused,
@@ -282,7 +282,7 @@ fn a_dead_letter_outlives_a_cancellation() {
     assert_eq!(state(&store, "g", &id), Cancelled);
 }
 
-fn a_counted_job_never_runs() {
+fn a_job_either_runs_or_is_counted() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     let (consumer, shared) = (join(&store, "g"), &*store);
@@ -294,11 +294,14 @@ fn a_counted_job_never_runs() {
             jobs.map(|one| one.id()).collect::<BTreeSet<_>>()
         });
         let ids = (0..200).map(|_| add(shared, job("a")));
-        let counted = ids.filter(|id| shared.cancel_ready("jobs", id).unwrap() == 1).collect();
+        let counted: BTreeSet<_> =
+            ids.filter(|id| shared.cancel_ready("jobs", id).unwrap() == 1).collect();
         add(shared, job("last"));
         (worker.join().unwrap(), counted)
     });
-    assert_eq!(ran.intersection(&counted).count(), 0);
+    assert_eq!((ran.len() + counted.len(), ran.union(&counted).count()), (200, 200));
+    assert!(ran.iter().all(|id| state(&store, "g", id) == Finished));
+    assert!(counted.iter().all(|id| state(&store, "g", id) == Cancelled));
 }
 
 fn a_purge_withdraws_the_jobs_before_it() {

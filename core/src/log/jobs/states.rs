@@ -168,12 +168,13 @@ impl Jobs {
                     (_, Some(group)) => known.state_of(group, &record),
                     (_, None) => JobState::Ready,
                 };
+                let name = group.as_deref().unwrap_or_default();
                 let state = match (state, table.withdrawal_of(&record, &identity)?) {
                     (JobState::Ready | JobState::Running, None) if identity.is_dead_letter => {
                         JobState::Dead
                     }
                     (state, None) | (state @ JobState::Running, _) => state,
-                    (JobState::Finished, Some(entry)) if table.spares(entry, group, &record) => {
+                    (JobState::Finished, Some(entry)) if table.spares(entry, name, &record)? => {
                         JobState::Finished
                     }
                     (_, Some(_)) => JobState::Cancelled,

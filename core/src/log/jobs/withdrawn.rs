@@ -185,21 +185,24 @@ impl Table {
         }))
     }
 
-    /// Whether a group had finished a record, or was running it, when this withdrawal was noted.
+    /// Whether a group had finished a record, or was running it, when it was withdrawn. There is a
+    /// second note if a consumer took the record while the first was written.
     pub(super) fn spares(
         &self,
-        withdrawal: Entry,
-        group: &Option<String>,
+        Entry(kind, [first, _, at]): Entry,
+        group: &str,
         record: &RecordView<'_>,
-    ) -> bool {
-        let note = find_at(&self.log, withdrawal.1[2]);
-        let note = note.and_then(|note| Withdrawal::decode(&note.record())).unwrap_or_default();
-        let group = group.as_deref().unwrap_or_default();
+    ) -> Result<bool> {
+        let notes = match kind {
+            kind::WITHDRAWN => self.entries(kind, &[first])?.iter().map(|it| it.1[1]).collect(),
+            _ => vec![at],
+        };
+        let notes = notes.into_iter().filter_map(|at| find_at(&self.log, at));
+        let notes = notes.filter_map(|note| Withdrawal::decode(&note.record()));
         let wanted = group_queue_hash(group, &record.topic(), record.queue_id());
         let offset = record.queue_offset().get();
-        note.spared
-            .iter()
-            .any(|&(hash, start, end)| hash == wanted && (start..end).contains(&offset))
+        let mut spared = notes.flat_map(|note| note.spared);
+        Ok(spared.any(|(hash, start, end)| hash == wanted && (start..end).contains(&offset)))
     }
 
     /// Lets the withdrawal of a job last as long as a new record of it. Returns whether there is

@@ -153,9 +153,10 @@ impl<'a> Contents<'a> {
 
     /// The messages that wait for their delay level.
     pub(super) fn in_levels(&self) -> impl Iterator<Item = Result<MessageView>> {
-        let units = self.levels.iter().flat_map(|(queue, runs)| {
-            runs.iter().flat_map(move |run| queue.units(run.clone()))
-        });
+        let units = self
+            .levels
+            .iter()
+            .flat_map(|(queue, runs)| runs.iter().flat_map(move |run| queue.units(run.clone())));
         let offsets = units.map(|unit| unit.map(|unit| unit.physical_offset));
         let waiting = |offset| {
             let found = find_at(self.source.log, offset);

@@ -83,7 +83,8 @@ pub(super) fn read(
     let of_group = |name: &str| {
         let with_offsets = offsets.queues_of(name).into_iter().map(|(topic, ..)| topic);
         let mut topics: BTreeSet<_> = with_offsets.chain(offsets.begun(name)).collect();
-        topics.retain(|one| topic.is_none_or(|topic| topic == one) || has_failed_jobs_of(name, one));
+        topics
+            .retain(|one| topic.is_none_or(|topic| topic == one) || has_failed_jobs_of(name, one));
         topics.extend(own_topics(name));
         topics.extend(group.and(topic).map(str::to_owned));
         let with_queues = |topic: String| {
