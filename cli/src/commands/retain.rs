@@ -2,7 +2,7 @@
 
 mod missed;
 
-use cairnlog::{PhysicalOffset, RemovedFiles, Store, StoreOptions};
+use cairnlog::{PhysicalOffset, RemovedFiles, RetentionRule, Store, StoreOptions};
 use serde::Serialize;
 
 use crate::arguments::{MAX_HOURS, Retain};
@@ -12,15 +12,16 @@ use crate::{open, question};
 use missed::{Losses, Positions};
 
 pub(crate) fn run(command: &Retain, options: &StoreOptions) -> Outcome {
-    let has_rule = command.max_age.is_some()
-        || command.max_bytes.is_some()
-        || command.before.is_some()
-        || command.consumed;
+    let has_rule = has_limit(command) || command.before.is_some() || command.consumed;
     let mut rules = Store::options_in_effect(&command.dir, options)?;
     set_rules(command, has_rule, &mut rules)?;
+    let keeps_jobs = rules.retention_rule == RetentionRule::Jobs;
+    if keeps_jobs && has_limit(command) {
+        failure::report("this store keeps unfinished jobs, whatever their age and size");
+    }
     let report = if command.dry_run {
         plan(command, &rules)?
-    } else if has_rule || command.yes {
+    } else if has_rule || command.yes || keeps_jobs {
         remove(command, &rules)?
     } else {
         remove_by_default(command, &rules)?
@@ -28,6 +29,16 @@ pub(crate) fn run(command: &Retain, options: &StoreOptions) -> Outcome {
     let mut output = Output::new();
     output.summary(command.json, &report, report.text())?;
     output.flush()
+}
+
+fn has_limit(command: &Retain) -> bool {
+    command.max_age.is_some() || command.max_bytes.is_some()
+}
+
+/// Whether the command deletes the files whose jobs are finished.
+fn deletes_finished(command: &Retain, options: &StoreOptions) -> bool {
+    options.retention_rule == RetentionRule::Jobs
+        && (has_limit(command) || command.before.is_none() && !command.consumed)
 }
 
 /// The log files that were or would be deleted.
@@ -119,15 +130,21 @@ fn remove(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
         let first = remove_some()?;
         open::wait_dispatched(&store)?;
         let rest = remove_some()?;
+        // Jobs that move are not lost, so this comes first.
+        let losses = positions.losses(|topic, queue_id| {
+            let range = store.queue_range(topic, queue_id)?;
+            Ok(range.map_or(0, |range| range.start.get()))
+        })?;
+        let finished = match deletes_finished(command, options) {
+            true => store.remove_expired()?,
+            false => RemovedFiles::default(),
+        };
         Ok(Report {
             dry_run: false,
-            files: first.files + rest.files,
-            bytes: first.bytes + rest.bytes,
+            files: first.files + rest.files + finished.files,
+            bytes: first.bytes + rest.bytes + finished.bytes,
             min_offset: store.min_offset().get(),
-            losses: positions.losses(|topic, queue_id| {
-                let range = store.queue_range(topic, queue_id)?;
-                Ok(range.map_or(0, |range| range.start.get()))
-            })?,
+            losses,
         })
     };
     let removed = remove_all();
@@ -144,6 +161,9 @@ fn remove_expired(
     store: &Store,
     options: &StoreOptions,
 ) -> cairnlog::Result<RemovedFiles> {
+    if options.retention_rule == RetentionRule::Jobs {
+        return Ok(RemovedFiles::default());
+    }
     let expired =
         open::queues(&command.dir, options)?.removable_files(PhysicalOffset::new(0), options)?;
     let end = expired.last().map(|last| last.start_offset.get() + last.size_bytes);
@@ -154,7 +174,10 @@ fn remove_expired(
 fn plan(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
     let reader = open::queues(&command.dir, options)?;
     let before = PhysicalOffset::new(command.before.unwrap_or(0));
-    let files = reader.removable_files(before, options)?;
+    let mut files = reader.removable_files(before, options)?;
+    if options.retention_rule == RetentionRule::Jobs && !deletes_finished(command, options) {
+        files.retain(|file| file.start_offset.get() + file.size_bytes <= before.get());
+    }
     let end = files.last().map(|last| last.start_offset.get() + last.size_bytes);
     let losses = match end {
         Some(end) if options.consume_queue_enable => missed::plan(&command.dir, &reader, end)?,

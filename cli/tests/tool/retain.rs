@@ -300,3 +300,17 @@ fn deleted_dead_letters_are_counted_unless_they_were_tried_again() {
     let done = run(&["retain", &store, "--max-bytes", "1"]);
     assert_eq!(dead(&(stdout_of(&done) + &stderr(&done))), lines("has lost"));
 }
+
+#[test]
+fn a_job_queue_keeps_its_unfinished_jobs() {
+    let (_directory, store) = full();
+    let mut options = StoreOptions::default();
+    options.set("preset", "jobs").unwrap();
+    Store::open(&store, &options).unwrap();
+    for rule in [&[][..], &["--max-bytes", "1"], &["--max-age", "0"]] {
+        assert_eq!(retained(&store, rule), 0);
+    }
+    stdout_of(&run(&["groups", &store, "--group", "g", "-t", "t", "--reset-to", "40"]));
+    assert_eq!(retained(&store, &["--before", "65536"]), 1);
+    assert_eq!(retained(&store, &[]), 1);
+}

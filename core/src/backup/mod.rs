@@ -31,7 +31,7 @@ use crate::log::checkpoint::{
 };
 use crate::log::commit_log::{open_listed, paths_of};
 use crate::opening::Environment;
-use crate::options::{DamagePolicy, FlushMode, Preset, StoreOptions};
+use crate::options::{DamagePolicy, FlushMode, Preset, RetentionRule, StoreOptions};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::paths;
 use crate::store::Store;
@@ -215,6 +215,8 @@ fn options_of_copy(store: &Path, options: &StoreOptions, has_queues: bool) -> St
         consume_queue_enable: has_queues,
         schedule_enable: false,
         retention_enable: false,
+        preset: Preset::None,
+        retention_rule: RetentionRule::Age,
         ..options.clone()
     }
 }

@@ -11,9 +11,7 @@ use crate::options::{Preset, Role};
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::Result;
-use crate::types::names::{
-    HALF_TOPIC, OP_TOPIC, SCHEDULE_TOPIC, SYSTEM_GROUP_PREFIX, SYSTEM_TOPIC_PREFIX,
-};
+use crate::types::names::{SYSTEM_GROUP_PREFIX, is_store_topic};
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 
 impl Maintaining for Engine {
@@ -77,14 +75,10 @@ impl Engine {
     /// A message is consumed if its topic has groups, and all of them have had it. A group has had
     /// nothing of a queue in which it has no offset.
     fn first_needed(&self) -> Result<Vec<(String, i32, QueueOffset)>> {
-        let is_own = |topic: &str| {
-            [SCHEDULE_TOPIC, HALF_TOPIC, OP_TOPIC].contains(&topic)
-                || topic.starts_with(SYSTEM_TOPIC_PREFIX)
-        };
         // The offsets of each topic, by group and queue id.
         let mut topics: BTreeMap<String, BTreeMap<&str, BTreeMap<i32, QueueOffset>>> =
             BTreeMap::new();
-        for topic in self.readable.topics()?.into_iter().filter(|topic| !is_own(topic)) {
+        for topic in self.readable.topics()?.into_iter().filter(|topic| !is_store_topic(topic)) {
             topics.entry(topic).or_default();
         }
         let groups = self.groups()?;

@@ -575,6 +575,12 @@ impl StoreOptions {
             check((1..=limit).contains(&slots), "max_hash_slot_num", "1 to 2147483647", slots)?;
             check((2..=limit).contains(&entries), "max_index_num", "2 to 2147483647", entries)?;
         }
+        if (self.retention_rule == RetentionRule::Jobs || self.preset == Preset::Jobs)
+            && !self.consume_queue_enable
+        {
+            let what = "the retention rule and the preset `jobs` need consume_queue_enable";
+            return Err(Error::new(Status::InvalidArgument, what));
+        }
         self.delays()?;
         delete_hours(&self.delete_when)?;
         self.listen_address()?;

@@ -3,6 +3,7 @@
 
 mod backlog;
 mod delayed;
+mod finished;
 mod reader;
 
 use std::ops::Range;

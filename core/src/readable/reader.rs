@@ -15,7 +15,7 @@ use crate::indexes::index::{Index, IndexSettings};
 use crate::log::checkpoint;
 use crate::log::commit_log::presence::{has_store, not_found};
 use crate::log::commit_log::{LogFile, MessageView, open_log, paths_of};
-use crate::options::StoreOptions;
+use crate::options::{RetentionRule, StoreOptions};
 use crate::replication::ReplicationStatus;
 use crate::retention::removable_files;
 use crate::runtime::error::{Error, Result};
@@ -169,7 +169,9 @@ impl StoreReader {
     /// [`Store::remove_expired`](crate::Store::remove_expired) would remove now from a store with
     /// these options. Changes nothing.
     ///
-    /// Messages that still wait for their delivery can keep a file longer.
+    /// Messages that still wait for their delivery can keep a file longer. With the retention rule
+    /// `jobs`, the list ends before the first file with an unfinished job. The store can remove
+    /// more, because it moves such jobs.
     ///
     /// # Errors
     ///
@@ -185,6 +187,10 @@ impl StoreReader {
             let what = format!("the log ends at {end}: there is nothing");
             return Err(Error::new(Status::OffsetOutOfRange, what).at_offset(before.get()));
         }
+        let before = match options.retention_rule {
+            RetentionRule::Age => before,
+            RetentionRule::Jobs => before.max(self.first_unfinished()?),
+        };
         let paths = paths_of(self.path(), options);
         let clock = checkpoint::read(&OsDisk, self.path())?.unwrap_or_default().clock;
         let files = removable_files(log, &paths, options, before.get(), &clock)?;

@@ -1,7 +1,10 @@
-//! The options that a slave takes over from its master.
+//! The options that a slave takes over from its master, and how far the master has deleted its log.
+
+use std::ops::Range;
 
 use serde_json::Value;
 
+use super::own_log::ask_log;
 use super::remoting::{Request, ask, host_and_port, info_address};
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
@@ -31,6 +34,14 @@ pub(crate) fn adopt_options(
     for name in ["mappedFileSizeCommitLog", "messageDelayLevel"] {
         find(name).map_or(Ok(()), |value| options.set(name, &value))?;
     }
+    // Otherwise the slave could delete jobs by their age, which its master still needs.
+    if let Some(rule) = find("retention_rule") {
+        options.set("retention_rule", &rule)?;
+    }
+    if let Some(preset) = find("preset").filter(|_| options.chosen_preset().is_none()) {
+        options.set("preset", &preset)?;
+        options.apply_preset();
+    }
     options.any_segment_size = true;
     if let Some(own) =
         own_file_bytes.filter(|own| !answer.is_empty() && *own != options.segment_size_bytes)
@@ -46,4 +57,9 @@ pub(crate) fn adopt_options(
         options.ha_master_address = format!("{host}:{port}");
     }
     Ok(options)
+}
+
+/// Where the log of the master of a slave with these options begins and ends.
+pub(crate) fn ask_log_of_master(options: &StoreOptions) -> Result<Range<u64>> {
+    ask_log(&info_address(options)?)
 }

@@ -31,7 +31,7 @@ mod stock_slave;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use adopt::adopt_options;
+pub(crate) use adopt::{adopt_options, ask_log_of_master};
 #[cfg(feature = "fuzzing")]
 pub use fuzzing::copied;
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::delivery::group::Groups;
 use crate::files::state::{self, ConsumerOffsets, DelayOffsets};
 use crate::indexes::consume_queue::without_queues;
 use crate::log::writer::Writer;
-use crate::options::{FlushMode, StoreOptions};
+use crate::options::{FlushMode, Preset, RetentionRule, StoreOptions};
 use crate::runtime::error::Result;
 use crate::sys::disk::Disk;
 
@@ -142,8 +142,14 @@ impl ReplicationParts {
     fn configuration(&self) -> String {
         let StoreOptions { message_delay_level, ha_listen_port, append_record_crc, .. } =
             &self.writer.options;
+        let of_jobs = match (self.writer.options.preset, self.writer.options.retention_rule) {
+            (Preset::Jobs, RetentionRule::Jobs) => "preset=jobs\nretention_rule=jobs\n",
+            (Preset::Jobs, RetentionRule::Age) => "preset=jobs\nretention_rule=age\n",
+            (Preset::None, RetentionRule::Jobs) => "retention_rule=jobs\n",
+            (Preset::None, RetentionRule::Age) => "",
+        };
         format!(
-            "brokerRole=ASYNC_MASTER\nhaListenPort={ha_listen_port}\nmappedFileSizeCommitLog={}\n\
+            "{of_jobs}brokerRole=ASYNC_MASTER\nhaListenPort={ha_listen_port}\nmappedFileSizeCommitLog={}\n\
              messageDelayLevel={message_delay_level}\nenabledAppendPropCRC={append_record_crc}\n",
             self.writer.log.queue().file_size_bytes()
         )

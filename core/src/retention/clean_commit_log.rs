@@ -1,13 +1,18 @@
 //! `CleanCommitLogService`: the thread that removes old files.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use super::Cleaner;
-use crate::options::StoreOptions;
+use super::{Cleaner, RemovedFiles};
+use crate::options::{RetentionRule, StoreOptions};
 use crate::runtime::error::Result;
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::types::status::Status;
+
+/// After a round without a removed file, the service pauses this many times as long as the
+/// round took. With the rule `jobs`, each round looks at all queues.
+const REST_PER_WORK: u32 = 20;
+const LONGEST_REST: Duration = Duration::from_secs(10);
 
 /// Measures how full the disk is, and starts the service. After it was told to stop, a round ends
 /// with its current file.
@@ -19,13 +24,20 @@ pub(crate) fn start_clean_commit_log(
 ) -> Result<ServiceThread> {
     let period = Duration::from_millis(options.clean_resource_interval_ms);
     let pause = Duration::from_millis(options.delete_commit_log_files_interval_ms);
+    let keeps_jobs = options.retention_rule == RetentionRule::Jobs;
     cleaner.measure();
     // The rounds need no wakeup but this one.
     let signal = Arc::new(Signal::default());
     signal.wakeup();
     let failure = "old files cannot be removed";
     ServiceThread::start_periodic("cairn-clean", signal, period, failure, move |signal| {
+        let begin = Instant::now();
         match cleaner.round(|| signal.rest(pause)) {
+            Ok(RemovedFiles { files: 0, .. }) if keeps_jobs => {
+                let rest = (begin.elapsed() * REST_PER_WORK).min(LONGEST_REST);
+                signal.rest(rest.saturating_sub(period));
+                Ok(true)
+            }
             Err(error) if ![Status::StoreClosed, Status::Fenced].contains(&error.status()) => {
                 Err(error)
             }

@@ -1,6 +1,7 @@
 //! Removes log files, and then the parts of queues and index that point to them.
 
 use std::cell::Cell;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,14 +9,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 
 use super::age::NewestTime;
-use super::copy_forward::copy_forward;
+use super::claims::Queued;
+use super::copy_forward::{copy_forward, copy_waiting};
+use super::finished::{Outlook, Verdict};
 use super::missed::warn_of_missed;
+use super::moving::{Move, complete_last_move};
 use super::room::{self, HeldFiles};
 use super::{CleanerParts, Pressure, RemovedFiles};
 use crate::files::codec::QueueKind;
 use crate::files::mapped::MappedFile;
+use crate::replication::ask_log_of_master;
 use crate::runtime::error::{Error, Result};
+use crate::sys::disk::DiskUsage;
 use crate::types::status::Status;
+
+/// With the rule `jobs`, a disk with this much free space is not too full, however large it is.
+const AMPLE_BYTES: u64 = 1 << 30;
 
 /// The state of the cleaner. Only the thread that holds its lock removes files.
 #[derive(Debug, Default)]
@@ -24,8 +33,22 @@ struct CleanerState {
     /// The first offset of the log when the queues were last cut.
     followed: u64,
     held: HeldFiles,
+    outlook: Outlook,
+    /// In a slave: the log of its master, until the slave has copied all of that.
+    master_log: Option<Range<u64>>,
     /// The beginning of the file of which it was last said why it stays.
     stays: Option<u64>,
+}
+
+impl CleanerState {
+    /// Logs once why a file stays. Returns false.
+    fn keep(&mut self, file: &MappedFile, reason: &str) -> bool {
+        if self.stays.replace(file.start()) != Some(file.start()) {
+            let what = "a log file that is due stays, with all after it";
+            tracing::warn!(path = %file.path().display(), "{what}: {reason}");
+        }
+        false
+    }
 }
 
 /// Removes old log files of one store.
@@ -39,7 +62,12 @@ pub(crate) struct Cleaner {
 type Oldest = [Arc<MappedFile>; 2];
 
 impl Cleaner {
+    /// Call this before a group can begin.
     pub(crate) fn new(parts: CleanerParts) -> Self {
+        let moves = parts.rules.keeps_jobs && !parts.writer.log.is_copy();
+        if let Some(queued) = parts.queued().filter(|_| moves) {
+            complete_last_move(queued);
+        }
         Self { parts, state: Mutex::default(), closed: AtomicBool::new(false) }
     }
 
@@ -56,8 +84,13 @@ impl Cleaner {
         self.parts.writer.fence.check()
     }
 
-    /// Removes all files that have expired or exceed `max_total_bytes`, at any hour.
+    /// Removes all files that have expired or exceed `max_total_bytes`, at any hour. With the rule
+    /// `jobs`, removes those whose jobs are finished.
     pub(crate) fn remove_expired(&self) -> Result<RemovedFiles> {
+        if self.parts.rules.keeps_jobs {
+            self.state.lock().outlook.forget();
+            return self.remove_finished(|_| false);
+        }
         self.remove_while(|state, oldest| self.is_due(state, oldest), |_| false)
     }
 
@@ -73,14 +106,103 @@ impl Cleaner {
         wanted: impl Fn(&mut CleanerState, &Oldest) -> bool,
         is_enough: impl Fn(RemovedFiles) -> bool,
     ) -> Result<RemovedFiles> {
+        let release = |state: &mut CleanerState, oldest: &Oldest, end| {
+            let wanted =
+                |state: &mut _, oldest: &Oldest| oldest[0].end() <= end && wanted(state, oldest);
+            if !wanted(state, oldest) {
+                return Ok(false);
+            }
+            let stays = match self.prepare(&oldest[0])? {
+                None => copy_forward(&self.parts, &oldest[0], |later| wanted(state, later))?,
+                stays => stays,
+            };
+            Ok(stays.is_none_or(|reason| state.keep(&oldest[0], &reason)))
+        };
+        self.remove_released(release, is_enough)
+    }
+
+    /// Removes the files that the rule `jobs` releases.
+    fn remove_finished(&self, is_enough: impl Fn(RemovedFiles) -> bool) -> Result<RemovedFiles> {
+        if self.parts.writer.log.is_copy() {
+            let released = self.released_by_master();
+            return self.remove_while(|_, [oldest, _]| oldest.end() <= released, is_enough);
+        }
+        let release = |state: &mut _, [oldest, _]: &Oldest, end| match self.parts.queued() {
+            Some(queued) if oldest.end() <= end => self.release_finished(state, queued, oldest),
+            _ => Ok(false),
+        };
+        self.remove_released(release, is_enough)
+    }
+
+    /// The physical offset before which the master has removed its files, if this slave has the
+    /// copies that the master made for that. Otherwise 0.
+    fn released_by_master(&self) -> u64 {
+        let (writer, log) = (&self.parts.writer, self.parts.writer.log.queue());
+        if log.first_two().is_none() {
+            return 0;
+        }
+        let earlier = self.state.lock().master_log.take();
+        let has = |told: &Range<u64>| told.end <= log.durable().get();
+        // Without its master, the slave keeps everything. Replication logs why.
+        let told = match &earlier {
+            Some(earlier) if !has(earlier) => Some(earlier.clone()),
+            _ => ask_log_of_master(&writer.options).ok(),
+        };
+        let released = [&earlier, &told].into_iter().flatten().filter(|told| has(told));
+        let released = released.map(|told| told.start).max().unwrap_or(0);
+        self.state.lock().master_log = told.filter(|told| told.start > released);
+        released
+    }
+
+    /// Makes the oldest file ready for its removal under the rule `jobs`. Returns whether it goes.
+    fn release_finished(
+        &self,
+        state: &mut CleanerState,
+        queued: Queued<'_>,
+        file: &MappedFile,
+    ) -> Result<bool> {
+        let (parts, log) = (&self.parts, self.parts.writer.log.queue());
+        let dispatched = parts.queues.as_ref().map_or(0, |it| it.dispatcher.dispatched().get());
+        if file.end() > dispatched.min(log.durable().get()) {
+            return Ok(false);
+        }
+        match state.outlook.decide(parts, queued, (file, dispatched))? {
+            Verdict::Goes => {}
+            Verdict::IsPinned(reason) => return Ok(state.keep(file, &reason)),
+            Verdict::IsNeeded if parts.rules.is_too_much(log, file.start()) => {
+                let reason = "the log is larger than max_total_bytes, but its jobs are unfinished";
+                return Ok(state.keep(file, reason));
+            }
+            Verdict::IsNeeded => return Ok(false),
+        }
+        let mut moving = Move::new(queued, file);
+        let mut stays = self.prepare(file)?;
+        if stays.is_none() {
+            stays = moving.copy()?;
+        }
+        if stays.is_none() {
+            stays = copy_waiting(parts, file)?;
+        }
+        if stays.is_none() && moving.hide()? {
+            return Ok(true);
+        }
+        state.outlook.forget();
+        Ok(stays.is_some_and(|reason| state.keep(file, &reason)))
+    }
+
+    /// Removes the oldest files, until `release` returns false for the next one or `is_enough`
+    /// returns true after one. `release` also gets the end of the log when this call began.
+    fn remove_released(
+        &self,
+        release: impl Fn(&mut CleanerState, &Oldest, u64) -> Result<bool>,
+        is_enough: impl Fn(RemovedFiles) -> bool,
+    ) -> Result<RemovedFiles> {
         self.check_open()?;
         let mut removed = RemovedFiles::default();
         // Copies can make further files due. They are left to the next call, so that this one ends.
         let end = self.parts.writer.log.queue().published();
-        let wanted =
-            |state: &mut _, oldest: &Oldest| oldest[0].end() <= end && wanted(state, oldest);
         let outcome = loop {
-            match self.remove_oldest(wanted) {
+            match self.remove_oldest(|state, oldest| release(state, oldest, end)) {
                 Ok(0) => break Ok(()),
                 Ok(bytes) => {
                     removed.files += 1;
@@ -99,11 +221,14 @@ impl Cleaner {
     /// up to the limit in the rules. `pause` waits between two files, and returns whether to stop.
     pub(crate) fn round(&self, pause: impl Fn() -> bool) -> Result<RemovedFiles> {
         let pressure = Cell::new(self.measure());
-        let wanted = |state: &mut _, oldest: &_| self.is_due_now(pressure.get(), state, oldest);
-        self.remove_while(wanted, |removed| {
+        let is_enough = |removed: RemovedFiles| {
             pressure.set(self.measure());
             removed.files >= self.parts.rules.batch_max || pause()
-        })
+        };
+        if self.parts.rules.keeps_jobs {
+            return self.remove_finished(is_enough);
+        }
+        self.remove_while(|state, oldest| self.is_due_now(pressure.get(), state, oldest), is_enough)
     }
 
     /// Like `is_due`, but files that have only expired wait for the hour of removal. On a disk that
@@ -134,38 +259,27 @@ impl Cleaner {
         self.parts.rules.is_due(log, &writer.jumps, newest, [oldest, next], stop)
     }
 
-    /// Removes the oldest file if `wanted` says so and if it may be removed. Returns its size, or
-    /// 0.
-    fn remove_oldest(&self, wanted: impl Fn(&mut CleanerState, &Oldest) -> bool) -> Result<u64> {
+    /// Removes the oldest file if `release` returns true. Returns its size, or 0.
+    fn remove_oldest(
+        &self,
+        release: impl Fn(&mut CleanerState, &Oldest) -> Result<bool>,
+    ) -> Result<u64> {
         let mut state = self.state.lock();
         self.check_open()?;
         let Some(oldest) = self.parts.writer.log.queue().first_two() else {
             return Ok(0);
         };
-        if !wanted(&mut state, &oldest) {
+        if !release(&mut state, &oldest)? {
             return Ok(0);
         }
-        let file = &oldest[0];
-        if let Some(reason) = self.prepare(file, |later| wanted(&mut state, later))? {
-            if state.stays.replace(file.start()) != Some(file.start()) {
-                let what = "a log file that is due stays, with all after it";
-                tracing::warn!(path = %file.path().display(), "{what}: {reason}");
-            }
-            return Ok(0);
-        }
-        let log = self.parts.writer.log.queue();
+        let (file, log) = (&oldest[0], self.parts.writer.log.queue());
         state.held.note(log.disk(), file, || log.remove_first())?;
         tracing::info!(path = %file.path().display(), "a commit log file was removed");
         Ok(file.size_bytes())
     }
 
-    /// Makes the oldest file ready for its removal, or returns why it must stay. `is_due` is asked
-    /// about later files.
-    fn prepare(
-        &self,
-        file: &MappedFile,
-        is_due: impl FnMut(&Oldest) -> bool,
-    ) -> Result<Option<String>> {
+    /// Syncs the queues of the oldest file's messages, or returns why the file must stay.
+    fn prepare(&self, file: &MappedFile) -> Result<Option<String>> {
         let CleanerParts { writer, paths, queues, .. } = &self.parts;
         if !paths.is_writable(file.path()) {
             return Ok(Some("its directory is read-only".to_owned()));
@@ -182,7 +296,7 @@ impl Cleaner {
                 return Ok(Some("its messages are not in their queues yet".to_owned()));
             }
         }
-        copy_forward(&self.parts, file, is_due)
+        Ok(None)
     }
 
     /// Removes the units that point to messages before the first one of the log.
@@ -207,10 +321,14 @@ impl Cleaner {
     pub(super) fn measure(&self) -> Pressure {
         let parts = &self.parts;
         let disk = parts.writer.log.queue().disk();
-        let used = |path: &PathBuf| disk.usage(path).map(|usage| usage.used_per_cent()).ok();
+        let per_cent_of = |usage: DiskUsage| match usage.available_bytes {
+            AMPLE_BYTES.. if parts.rules.keeps_jobs => 0,
+            _ => usage.used_per_cent(),
+        };
+        let used = |path: &PathBuf| disk.usage(path).map(per_cent_of).ok();
         let log_per_cent = parts.paths.writable().iter().filter_map(used).min();
         let queues = QueueKind::ALL.into_iter().filter_map(|kind| parts.usage_of_queues(kind));
-        let queues_per_cent = queues.map(|(usage, _)| usage.used_per_cent()).max();
+        let queues_per_cent = queues.map(|(usage, _)| per_cent_of(usage)).max();
         let pressure = Pressure { log_per_cent, queues_per_cent };
         let full = pressure.is_above(parts.rules.warning_per_cent);
         let per_cent = log_per_cent.max(queues_per_cent).filter(|_| full).unwrap_or(0);

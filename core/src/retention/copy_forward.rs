@@ -20,11 +20,10 @@ pub(super) fn copy_forward(
     file: &MappedFile,
     mut is_due: impl FnMut(&[Arc<MappedFile>; 2]) -> bool,
 ) -> Result<Option<String>> {
-    let CleanerParts { writer, transactions, delays, .. } = parts;
+    let writer = &parts.writer;
     if writer.log.is_copy() {
         return wait_for_master(parts, file);
     }
-    let is_ending = || Ok(Some("a transaction in it is being ended".to_owned()));
     let Some(mut live) = live_bytes(parts, file, 1)? else { return is_ending() };
     if !live.is_worth_copying() {
         let files = writer.log.queue().files();
@@ -37,6 +36,16 @@ pub(super) fn copy_forward(
             )));
         }
     }
+    copy_waiting(parts, file)
+}
+
+fn is_ending() -> Result<Option<String>> {
+    Ok(Some("a transaction in it is being ended".to_owned()))
+}
+
+/// Like [`copy_forward`], however much is live.
+pub(super) fn copy_waiting(parts: &CleanerParts, file: &MappedFile) -> Result<Option<String>> {
+    let CleanerParts { writer, transactions, delays, .. } = parts;
     let Some((halves, too_old)) = transactions.halves_before(file.end()) else {
         return is_ending();
     };
@@ -69,7 +78,7 @@ pub(super) fn copy_forward(
 
 /// The live bytes of `count` files from the oldest on. `None` while a call ends a transaction in
 /// them.
-fn live_bytes(
+pub(super) fn live_bytes(
     parts: &CleanerParts,
     oldest: &MappedFile,
     count: usize,

@@ -3,6 +3,10 @@
 //! removes such a file at the hour of removal. `docs/architecture.md` lists who else deletes a log
 //! file.
 //!
+//! With `retention_rule = jobs`, age and size do not count. `claims.rs` finds the messages that
+//! groups still need, `finished.rs` decides whether the oldest file goes, and `moving.rs` moves
+//! these messages out of it.
+//!
 //! Only whole files are removed, always the oldest first, and never the newest. A file is removed
 //! only when it is durable and its messages are in durable consume queues. So the files on the disk
 //! are always a complete log that begins later, which any store can open.
@@ -12,10 +16,14 @@
 //! the next one does this.
 
 mod age;
+mod claims;
 mod clean_commit_log;
 mod cleaner;
 mod copy_forward;
+mod finished;
 mod missed;
+mod moving;
+mod own_queue;
 mod plan;
 mod room;
 
@@ -27,6 +35,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use age::{Ages, NewestTime};
+use claims::Queued;
 
 use crate::delivery::delay::Delays;
 use crate::delivery::dispatch::QueueFlusher;
@@ -38,7 +47,7 @@ use crate::files::mapped::{
     MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES, MappedFile, MappedFileQueue, QueuePaths,
 };
 use crate::log::writer::Writer;
-use crate::options::{Preset, StoreOptions, delete_hours};
+use crate::options::{Preset, RetentionRule, StoreOptions, delete_hours};
 use crate::runtime::error::Result;
 use crate::sys::disk::DiskUsage;
 
@@ -67,6 +76,12 @@ pub(crate) struct CleanerParts {
 }
 
 impl CleanerParts {
+    /// `None` in a store without consume queues.
+    fn queued(&self) -> Option<Queued<'_>> {
+        let (queues, groups) = (&self.queues.as_ref()?.queues, self.groups.as_ref()?);
+        Some(Queued { writer: &self.writer, queues, groups, rules: &self.rules })
+    }
+
     /// How full the disk with the queues of a kind is, and a directory on that disk.
     fn usage_of_queues(&self, kind: QueueKind) -> Option<(DiskUsage, PathBuf)> {
         let usage =
@@ -91,6 +106,10 @@ const JOB_FILE_BYTES: u64 = 16 << 20;
 /// When log files are removed, and which ones.
 #[derive(Debug, Clone)]
 pub(crate) struct RetentionRules {
+    /// Whether the rule is `jobs`.
+    keeps_jobs: bool,
+    unconsumed_ms: i64,
+    dead_letters_ms: i64,
     reserved_ms: i64,
     /// One bit for each hour of the day.
     delete_hours: u32,
@@ -105,9 +124,12 @@ pub(crate) struct RetentionRules {
 impl RetentionRules {
     /// The caller has validated the options.
     pub(crate) fn new(options: &StoreOptions) -> Result<Self> {
-        let hours = i64::try_from(options.file_reserved_time_hours).unwrap_or(i64::MAX);
+        let ms = |hours| i64::try_from(hours).unwrap_or(i64::MAX).saturating_mul(3_600_000);
         Ok(Self {
-            reserved_ms: hours.saturating_mul(3_600_000),
+            keeps_jobs: options.retention_rule == RetentionRule::Jobs,
+            unconsumed_ms: ms(options.keep_unconsumed_hours),
+            dead_letters_ms: ms(options.keep_dead_letters_hours),
+            reserved_ms: ms(options.file_reserved_time_hours),
             delete_hours: delete_hours(&options.delete_when)?,
             max_total_bytes: options.max_total_bytes,
             batch_max: options.delete_file_batch_max,

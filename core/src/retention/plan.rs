@@ -11,7 +11,8 @@ use crate::runtime::error::Result;
 use crate::sys::boot_id;
 
 /// The oldest files of a log, as far as they have expired, exceed `max_total_bytes`, or end at or
-/// before a physical offset. `known` is from the checkpoint of the store.
+/// before a physical offset. `known` is from the checkpoint of the store. With the rule `jobs`,
+/// only this offset counts.
 pub(crate) fn removable_files(
     log: &Arc<MappedFileQueue>,
     paths: &QueuePaths,
@@ -30,7 +31,8 @@ pub(crate) fn removable_files(
         if next.start() >= end
             || !paths.is_writable(file.path())
             || file.end() > before
-                && !rules.is_due(log, &jumps, &mut newest, [file, next], || false)
+                && (rules.keeps_jobs
+                    || !rules.is_due(log, &jumps, &mut newest, [file, next], || false))
         {
             break;
         }

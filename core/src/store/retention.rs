@@ -15,6 +15,9 @@ impl Store {
     /// It does so at any hour, and also when `retention_enable` is off. With the default options,
     /// all files go whose newest message is older than 72 hours.
     ///
+    /// With [`RetentionRule::Jobs`](crate::RetentionRule::Jobs), age and size do not count. The
+    /// call then removes the files whose jobs are finished, and moves single unfinished ones.
+    ///
     /// First syncs the log, because only durable files can go. Only whole files are removed, the
     /// oldest first. These files stay, and so do all after them: the newest file, and files that
     /// are not dispatched or in a read-only directory. A [`MessageView`](crate::MessageView) into a
@@ -43,7 +46,8 @@ impl Store {
     }
 
     /// Removes the commit log files that end at or before a physical offset. The same files stay as
-    /// with [`Store::remove_expired`].
+    /// with [`Store::remove_expired`]. This call also removes unfinished jobs, whatever the
+    /// retention rule is.
     ///
     /// # Errors
     ///

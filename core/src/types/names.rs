@@ -28,3 +28,9 @@ pub(crate) const SYSTEM_GROUP_PREFIX: &str = "CID_RMQ_SYS_";
 pub(crate) const SYSTEM_TOPIC_PREFIX: &str = "rmq_sys_";
 /// The checkpoint's name in the store's directory.
 pub(crate) const CHECKPOINT_FILE: &str = "checkpoint";
+
+/// Whether the store itself, and no group, knows which records of a topic are still needed.
+pub(crate) fn is_store_topic(topic: &str) -> bool {
+    [SCHEDULE_TOPIC, HALF_TOPIC, OP_TOPIC].contains(&topic)
+        || topic.starts_with(SYSTEM_TOPIC_PREFIX)
+}

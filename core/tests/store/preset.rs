@@ -1,1 +1,225 @@
-//! TODO
+//! The preset `jobs`: what it chooses, that the store remembers it, and that the disk frees itself.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::Duration;
+
+use cairnlog::{
+    Backlog, ConsumerOptions, Message, PhysicalOffset, Preset, RetentionRule, Role, Status, Store,
+    StoreOptions, backup,
+};
+
+use crate::common::{LONG, patient_options, wait_until};
+use crate::replication::{open_master, slave_of};
+use crate::roles::TestStore;
+
+in_each_role!(
+    a_new_store_is_small,
+    the_directory_stops_growing,
+    waiting_jobs_survive_every_limit,
+    old_messages_move_while_a_worker_finishes_jobs,
+    the_store_remembers_its_preset_and_its_settings,
+    an_existing_store_gets_the_preset_and_loses_it,
+);
+
+const SEGMENT: u64 = 64 * 1024;
+
+fn with(named: &[(&str, &str)]) -> StoreOptions {
+    let mut options = patient_options();
+    named.iter().for_each(|(name, value)| options.set(name, value).unwrap());
+    options
+}
+
+/// The preset, with small log files and quick rounds.
+fn small() -> StoreOptions {
+    with(&[
+        ("preset", "jobs"),
+        ("segment_size_bytes", "64K"),
+        ("clean_resource_interval_ms", "5"),
+        ("flush_interval_ms", "5"),
+    ])
+}
+
+fn append(store: &Store, count: usize) {
+    for number in 0..count {
+        let key = number.to_string();
+        store.append(&Message::new("t", &[7; 1000]).keys(&[&key])).unwrap();
+    }
+}
+
+/// Finishes this many jobs.
+fn work(store: &Store, count: usize) {
+    let consumer = store.consumer("g", ConsumerOptions::of_topic("t")).unwrap();
+    for _ in 0..count {
+        assert!(consumer.acknowledge(&consumer.poll(1, LONG).unwrap()[0]));
+    }
+}
+
+/// Whether a new group gets the messages that are there, as it does only with the preset.
+fn begins_with_first(store: &Store, group: &str) -> bool {
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
+    let consumer = store.consumer(group, ConsumerOptions::of_topic("t")).unwrap();
+    !consumer.poll(1, Duration::ZERO).unwrap().is_empty()
+}
+
+/// The disk space of a directory, in bytes.
+fn space(path: &Path) -> u64 {
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries.flatten().map(|entry| space(&entry.path())).sum(),
+        Err(_) => std::fs::symlink_metadata(path).map_or(0, |found| found.blocks() * 512),
+    }
+}
+
+fn a_new_store_is_small() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = TestStore::open(directory.path(), &with(&[("preset", "jobs")])).unwrap();
+    append(&store, 10);
+    store.append(&Message::new("t", b"later").delay(Duration::from_hours(1))).unwrap();
+    work(&store, 10);
+    assert_eq!(store.segment_size_bytes(), 16 << 20);
+    assert!(space(directory.path()) < 3 << 20, "{}", space(directory.path()));
+    store.close().unwrap();
+    assert!(space(directory.path()) < 3 << 20, "{}", space(directory.path()));
+    let store = TestStore::open(directory.path(), &with(&[])).unwrap();
+    store.append(&Message::new("t", &vec![7; 4 << 20])).unwrap();
+}
+
+fn the_directory_stops_growing() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = small();
+    (options.consume_queue_file_size_bytes, options.max_index_num) = (2000, 100);
+    let store = TestStore::open(directory.path(), &options).unwrap();
+    let names = |name: &str| std::fs::read_dir(directory.path().join(name)).unwrap().count();
+    for _ in 0..3 {
+        append(&store, 400);
+        work(&store, 400);
+        wait_until(|| ["commitlog", "index", "consumequeue/t/0"].iter().all(|it| names(it) <= 2));
+    }
+}
+
+fn waiting_jobs_survive_every_limit() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = small();
+    (options.max_total_bytes, options.file_reserved_time_hours) = (2 * SEGMENT, 0);
+    let store = TestStore::open(directory.path(), &options).unwrap();
+    append(&store, 600);
+    assert_eq!(store.remove_expired().unwrap().files, 0);
+    let reader = Store::open_reader(directory.path(), &options).unwrap();
+    let in_effect = Store::options_in_effect(directory.path(), &with(&[])).unwrap();
+    assert!(reader.removable_files(PhysicalOffset::new(0), &in_effect).unwrap().is_empty());
+    store.close().unwrap();
+    let store = TestStore::open(directory.path(), &with(&[("retention_enable", "true")])).unwrap();
+    assert_eq!(store.remove_expired().unwrap().files, 0);
+    work(&store, 600);
+    store.remove_expired().unwrap();
+    wait_until(|| store.max_offset().get() - store.min_offset().get() <= SEGMENT);
+}
+
+fn old_messages_move_while_a_worker_finishes_jobs() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = TestStore::open(directory.path(), &small()).unwrap();
+    let add = |topic| store.append(&Message::new(topic, b"old")).unwrap().offset_message_id();
+    let join = |group, topic| store.consumer(group, ConsumerOptions::of_topic(topic)).unwrap();
+    let dead = add("slow");
+    assert!(join("slow", "slow").poll(1, LONG).unwrap()[0].give_up().unwrap());
+    let (ready, result, worker) = (add("slow"), add("results"), join("g", "t"));
+    for _ in 0..300 {
+        store.append(&Message::new("t", &[7; 20_000])).unwrap();
+        assert!(worker.acknowledge(&worker.poll(1, LONG).unwrap()[0]));
+    }
+    wait_until(|| store.max_offset().get() - store.min_offset().get() <= 2 * SEGMENT);
+    assert!(store.retry_dead_letter("slow", &dead).unwrap());
+    for (topic, ids) in [("slow", vec![ready, dead]), ("results", vec![result])] {
+        let consumer = join(topic, topic);
+        for id in ids {
+            let job = consumer.poll(1, LONG).unwrap().remove(0);
+            assert!(job.id() == id && consumer.acknowledge(&job));
+        }
+        assert_eq!(store.backlog(topic, topic).unwrap(), Backlog::default());
+    }
+}
+
+fn the_store_remembers_its_preset_and_its_settings() {
+    let directory = tempfile::tempdir().unwrap();
+    let (data, copy) = (directory.path().join("data"), directory.path().join("copy"));
+    let options = with(&[("preset", "jobs"), ("keep_unconsumed_hours", "5")]);
+    let store = TestStore::open(&data, &options).unwrap();
+    backup(&data, &copy, &StoreOptions::default()).unwrap();
+    append(&store, 1);
+    backup(&data, &copy, &StoreOptions::default()).unwrap();
+    store.close().unwrap();
+    for path in [data, copy] {
+        let found = Store::options_in_effect(&path, &StoreOptions::default()).unwrap();
+        assert_eq!((found.preset, found.retention_rule), (Preset::Jobs, RetentionRule::Jobs));
+        assert_eq!((found.retention_enable, found.keep_unconsumed_hours), (true, 5));
+        assert!(begins_with_first(&TestStore::open(&path, &with(&[])).unwrap(), "a"));
+        let [_first, second] = [(); 2].map(|()| Store::open(&path, &with(&[])).unwrap());
+        assert!(!second.is_written_here() && begins_with_first(&second, "b"));
+    }
+}
+
+fn an_existing_store_gets_the_preset_and_loses_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let open = |named: &[_]| TestStore::open(directory.path(), &with(named)).unwrap();
+    append(&open(&[("segment_size_bytes", "64K")]), 1);
+    for (preset, has_it) in [("jobs", true), ("none", false)] {
+        assert_eq!(begins_with_first(&open(&[("preset", preset)]), preset), has_it);
+        assert_eq!(begins_with_first(&open(&[]), &format!("after_{preset}")), has_it);
+    }
+    let found = Store::options_in_effect(directory.path(), &with(&[])).unwrap();
+    assert_eq!((found.retention_enable, found.retention_rule), (false, RetentionRule::Age));
+    let _first = Store::open(directory.path(), &with(&[])).unwrap();
+    let refused = Store::open(directory.path(), &with(&[])).unwrap_err();
+    assert_eq!(refused.status(), Status::StoreLocked);
+}
+
+#[test]
+fn processes_that_have_the_store_open_get_a_new_preset() {
+    let directory = tempfile::tempdir().unwrap();
+    let open = |named: &[_]| Store::open(directory.path(), &with(named)).unwrap();
+    let old = open(&[("shared", "true"), ("segment_size_bytes", "64K")]);
+    append(&old, 1);
+    let _new = open(&[("preset", "jobs")]);
+    assert!(begins_with_first(&old, "g"));
+}
+
+#[test]
+fn a_named_option_overrides_the_preset() {
+    let directory = tempfile::tempdir().unwrap();
+    let named = [("preset", "jobs"), ("retention_enable", "false"), ("retention_rule", "age")];
+    Store::open(directory.path(), &with(&named)).unwrap();
+    let found = Store::options_in_effect(directory.path(), &with(&[])).unwrap();
+    assert_eq!((found.retention_enable, found.retention_rule), (false, RetentionRule::Age));
+    let without_queues = with(&[("consume_queue_enable", "false")]);
+    let refused = Store::open(directory.path(), &without_queues).unwrap_err();
+    assert!(refused.to_string().contains("consume_queue_enable"), "{refused}");
+}
+
+#[test]
+fn damaged_settings_do_not_turn_a_job_queue_into_a_log() {
+    let directory = tempfile::tempdir().unwrap();
+    Store::open(directory.path(), &small()).unwrap();
+    std::fs::write(directory.path().join("config/settings.json"), "{\"preset\": \"jo").unwrap();
+    let refused = Store::open(directory.path(), &with(&[])).unwrap_err();
+    assert_eq!(refused.status(), Status::Corruption);
+}
+
+#[test]
+fn a_slave_gets_the_preset_and_deletes_only_what_its_master_has_deleted() {
+    let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (master, address) = open_master(&one, small());
+    let mut options = slave_of(&address);
+    (options.retention_enable, options.file_reserved_time_hours) = (true, 0);
+    let slave = Store::open(other.path(), &options).unwrap();
+    append(&master, 300);
+    wait_until(|| slave.max_offset() == master.max_offset());
+    assert_eq!(slave.remove_expired().unwrap().files, 0);
+    work(&master, 200);
+    master.remove_expired().unwrap();
+    assert!(master.min_offset().get() > 0);
+    wait_until(|| slave.remove_expired().is_ok() && slave.min_offset() == master.min_offset());
+    master.close().unwrap();
+    slave.close().unwrap();
+    options.role = Role::None;
+    assert_eq!(Store::open(other.path(), &options).unwrap().remove_expired().unwrap().files, 0);
+}

@@ -11,6 +11,7 @@
 //! | four in `replication.rs` | a shared store is neither master nor slave |
 //! | `descriptors.rs` | it expects a fence, which in a shared store causes a failover |
 //! | three in `reader.rs`, one in `fixtures.rs` | they are about readers alone |
+//! | four in `preset.rs` | they are about how a store is opened |
 //! | one in `retention.rs` | it checks options, and opens no store |
 
 use std::cell::Cell;

@@ -8,11 +8,13 @@ pub(crate) struct Live {
     delayed: u64,
     keys: u64,
     transactions: u64,
+    /// Messages in their queues, which only the retention rule `jobs` counts.
+    queued: u64,
 }
 
 impl Live {
     pub(crate) fn bytes(self) -> u64 {
-        self.delayed + self.keys + self.transactions
+        self.delayed + self.keys + self.transactions + self.queued
     }
 }
 
@@ -22,6 +24,7 @@ impl fmt::Display for Live {
             (self.delayed, "delayed messages that wait"),
             (self.keys, "unique keys that still count"),
             (self.transactions, "open transactions"),
+            (self.queued, "unfinished messages"),
         ];
         let kinds = kinds.iter().filter(|(bytes, _)| *bytes > 0);
         let kinds: Vec<_> = kinds.map(|(bytes, kind)| format!("{bytes} bytes of {kind}")).collect();
@@ -65,12 +68,17 @@ impl LiveBytes {
         self.add(offset, |live| live.transactions += u64::from(bytes));
     }
 
+    pub(crate) fn add_queued(&mut self, offset: u64, bytes: u32) {
+        self.add(offset, |live| live.queued += u64::from(bytes));
+    }
+
     /// The sums for the first file, the first two files, and so on.
     fn sums(&self) -> impl Iterator<Item = Live> {
         self.files.iter().scan(Live::default(), |sum, file| {
             sum.delayed += file.delayed;
             sum.keys += file.keys;
             sum.transactions += file.transactions;
+            sum.queued += file.queued;
             Some(*sum)
         })
     }
@@ -82,6 +90,14 @@ impl LiveBytes {
     /// Whether some number of the first files is at most half live. Deleting them frees a byte for
     /// each byte that is copied.
     pub(crate) fn is_worth_copying(&self) -> bool {
-        self.sums().zip(1..).any(|(sum, files)| sum.bytes() <= files * self.file_bytes / 2)
+        self.worth_copying_before().is_some()
+    }
+
+    /// Where the fewest such files end. If they have queued messages, one file does not count.
+    pub(crate) fn worth_copying_before(&self) -> Option<u64> {
+        let is_sparse = |(sum, files): &(Live, u64)| {
+            sum.bytes() <= (files - u64::from(sum.queued > 0)) * self.file_bytes / 2
+        };
+        self.sums().zip(1..).find(is_sparse).map(|(_, files)| self.start + files * self.file_bytes)
     }
 }

@@ -313,8 +313,9 @@ impl Retry<'_> {
             again.born_host = Some(message.born_host());
             again.reconsume_times = to.attempts;
             again.due = due;
-            again.wait_store_ok = to.moved.is_none();
-            match writer.append_taken(&again) {
+            let append =
+                if to.moved.is_some() { Writer::write_moved } else { Writer::append_taken };
+            match append(writer, &again) {
                 Err(error) if is_too_long(&error) => {
                     let has_note = properties.last().is_some_and(|(name, _)| is_note(name));
                     if due != Due::Now && !has_note {

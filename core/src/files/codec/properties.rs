@@ -81,6 +81,9 @@ pub(crate) const PROPERTY_RULE: &str = "CAIRN_RULE";
 pub(crate) const PROPERTY_RETRY_TOPIC: &str = "RETRY_TOPIC";
 /// The property of a retry or a dead letter with the `offsetMsgId` that it had first.
 pub(crate) const PROPERTY_ORIGIN_MESSAGE_ID: &str = "ORIGIN_MESSAGE_ID";
+/// The property of a copy that retention has appended to the same queue, with the time at which
+/// the message was first stored, in milliseconds since 1970.
+pub(crate) const PROPERTY_STORED: &str = "CAIRN_STORED_MS";
 /// The property with the kind of a note for the job table.
 pub(crate) const PROPERTY_NOTE: &str = "CAIRN_NOTE";
 /// The properties with which the timer works. A new message has none from an earlier wait.

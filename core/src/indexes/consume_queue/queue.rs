@@ -388,13 +388,18 @@ impl ConsumeQueue {
     }
 
     /// Raises the first index to that of the first message at or above `log_min`.
-    pub(super) fn find_min(&self, log_min: u64) -> Result<()> {
+    pub(crate) fn find_min(&self, log_min: u64) -> Result<()> {
         let end = self.end.load(Ordering::Acquire);
         let is_removed = |unit: Unit| unit.physical_offset < log_min;
         let first = self.files.first_not(end, |decoded| decoded.passes(is_removed))?;
         let min = self.index_of(first.min(end))?;
         self.min.fetch_max(min, Ordering::AcqRel);
         Ok(())
+    }
+
+    /// Raises the first index, until the store is closed.
+    pub(crate) fn begin_at(&self, index: u64) {
+        self.min.fetch_max(index, Ordering::AcqRel);
     }
 
     /// Durably removes everything after the queue's end.

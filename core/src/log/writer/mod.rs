@@ -159,6 +159,16 @@ impl Writer {
         })
     }
 
+    /// Writes a copy that retention makes, and does not wait for its sync. A disk that is too full
+    /// for appends takes it, because the copy frees space.
+    pub(crate) fn write_moved(&self, message: &Message<'_>) -> Result<AppendResult> {
+        self.check()?;
+        check_topic(message.topic)?;
+        let (builder, queue_id) = (self.builder.for_taken(), self.queue_id_of(message)?);
+        let placed = self.write_special(&builder, message, message.topic, queue_id)?;
+        self.after_async_append().map(|()| placed)
+    }
+
     /// Appends a message, and reports its acknowledgement to a sink.
     pub(crate) fn append_to_sink(
         &self,
@@ -402,7 +412,17 @@ impl Writer {
     ) -> Result<AppendResult> {
         let (topic, queue_id) = self.queue_of(&batch.shared)?;
         let shared = Message { properties: &own_properties(&batch.shared), ..batch.shared };
-        let batch = &EncodedBatch { shared, ..*batch };
+        self.write_as_inner_batch(builder, &EncodedBatch { shared, ..*batch }, topic, queue_id)
+    }
+
+    /// Writes a batch as one record, with all its properties. The caller has checked the queue.
+    pub(crate) fn write_as_inner_batch(
+        &self,
+        builder: &RecordBuilder,
+        batch: &EncodedBatch<'_>,
+        topic: &str,
+        queue_id: i32,
+    ) -> Result<AppendResult> {
         let count = builder.inner_batch_count(batch)?;
         let queue = self.topics.queue(topic, queue_id);
         let mut locked = self.log.lock()?;

@@ -1,0 +1,200 @@
+//! Which messages in the queues are still needed under the rule `jobs`, and for whom.
+//!
+//! This follows from the offsets of groups and the units of queues. It reads no record.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::RetentionRules;
+use crate::delivery::group::Groups;
+use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
+use crate::log::writer::Writer;
+use crate::runtime::error::Result;
+use crate::types::names::{
+    DEAD_LETTER_TOPIC_PREFIX, LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX, is_store_topic,
+};
+
+/// For whom the store keeps messages.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Holder {
+    /// A group that has not finished them.
+    Group(String),
+    /// The group that has given them up, and has neither retried nor deleted them.
+    DeadLetters(String),
+    /// A group that may begin later. The topic has none.
+    FutureGroup,
+}
+
+impl Holder {
+    pub(super) fn group(&self) -> Option<&str> {
+        match self {
+            Self::Group(group) | Self::DeadLetters(group) => Some(group),
+            Self::FutureGroup => None,
+        }
+    }
+}
+
+/// The messages of one queue that one holder needs.
+#[derive(Debug)]
+pub(super) struct Claim {
+    pub(super) queue: Arc<ConsumeQueue>,
+    pub(super) holder: Holder,
+    /// Their queue offsets, sorted.
+    ranges: Vec<Range<u64>>,
+    /// The queue offset of the first message that a consumer has.
+    running: Option<u64>,
+    /// For how long they are kept. `None` if time does not matter.
+    pub(super) keep_ms: Option<i64>,
+}
+
+impl Claim {
+    /// The units of the messages that begin before a physical offset.
+    pub(super) fn units(&self, end: u64) -> impl Iterator<Item = Result<Unit>> {
+        let units = self.ranges.iter().flat_map(|range| self.queue.units(range.clone()));
+        // Several ranges can be in one inner batch.
+        let mut last = None;
+        units
+            .take_while(move |unit| !unit.as_ref().is_ok_and(|it| it.physical_offset >= end))
+            .filter(move |unit| {
+                !unit.as_ref().is_ok_and(|it| last.replace(it.index) == Some(it.index))
+            })
+    }
+}
+
+/// A queue with messages in the files in question.
+#[derive(Debug)]
+pub(super) struct ClaimedQueue {
+    pub(super) queue: Arc<ConsumeQueue>,
+    pub(super) claims: Vec<Claim>,
+}
+
+/// The queues of a store, and the groups that consume them.
+#[derive(Clone, Copy)]
+pub(super) struct Queued<'a> {
+    pub(super) writer: &'a Writer,
+    pub(super) queues: &'a ConsumeQueues,
+    pub(super) groups: &'a Groups,
+    pub(super) rules: &'a RetentionRules,
+}
+
+impl Queued<'_> {
+    /// The queues that have messages before a physical offset, with their claims.
+    pub(super) fn claims_before(&self, end: u64) -> Result<Vec<ClaimedQueue>> {
+        let (known, mut found) = (self.groups.names(), Vec::new());
+        for queue in self.queues.all() {
+            let range = queue.range();
+            if is_store_topic(queue.topic())
+                || range.is_empty()
+                || physical_offset(&queue, range.start)?.is_some_and(|first| first >= end)
+            {
+                continue;
+            }
+            let consumers = self.groups.consumers_of(queue.topic());
+            let holders = holders(queue.topic(), &consumers, &known).into_iter();
+            let claims = holders.map(|holder| self.claim(&queue, holder)).collect::<Result<_>>()?;
+            found.push(ClaimedQueue { queue, claims });
+        }
+        Ok(found)
+    }
+
+    fn claim(&self, queue: &Arc<ConsumeQueue>, holder: Holder) -> Result<Claim> {
+        let (topic, queue_id) = (queue.topic(), queue.queue_id());
+        let mut unneeded = self.writer.jobs()?.withdrawn_in(topic, queue_id)?;
+        let (all, mut running) = (queue.range(), None);
+        if let Some(group) = holder.group() {
+            self.groups.with_queue(group, topic, queue_id, |position| {
+                unneeded.push(0..position.next());
+                unneeded.extend(position.done());
+                let mut runs = position.running().into_iter();
+                running = runs.find(|run| run.end > all.start).map(|run| run.start.max(all.start));
+            });
+        }
+        let keep_ms = match holder {
+            Holder::Group(_) => None,
+            _ if topic.starts_with(DEAD_LETTER_TOPIC_PREFIX) => Some(self.rules.dead_letters_ms),
+            _ => Some(self.rules.unconsumed_ms),
+        };
+        let ranges = without(all, unneeded);
+        Ok(Claim { queue: Arc::clone(queue), holder, ranges, running, keep_ms })
+    }
+
+    /// Why a message of a claim cannot move, if there is such a message before a physical offset.
+    pub(super) fn pin_before(&self, claim: &Claim, end: u64) -> Result<Option<String>> {
+        let (topic, Some(group)) = (claim.queue.topic(), claim.holder.group()) else {
+            return Ok(None);
+        };
+        let running = claim.running.map(|index| physical_offset(&claim.queue, index));
+        if running.transpose()?.flatten().is_some_and(|offset| offset < end) {
+            return Ok(Some(is_running(group, topic)));
+        }
+        let Some(reason) = self.fixed_order(claim) else { return Ok(None) };
+        Ok(claim.units(end).next().transpose()?.map(|_| reason))
+    }
+
+    /// Why the holder of a claim must find its messages where they are. Takes no lock of a group.
+    pub(super) fn fixed_order(&self, claim: &Claim) -> Option<String> {
+        let (topic, Holder::Group(group)) = (claim.queue.topic(), &claim.holder) else {
+            return None;
+        };
+        let offsets = &self.groups.offsets;
+        let is_own = topic.strip_prefix(RETRY_TOPIC_PREFIX) == Some(group);
+        let kind = if offsets.is_orderly(group) {
+            "is orderly"
+        } else if !is_own && !offsets.has_begun(group, topic) {
+            // Such a program commits offsets, and does not read a retry topic.
+            "has had no consumer"
+        } else {
+            return None;
+        };
+        Some(format!("group {group} {kind}, and has not finished a job of topic {topic}"))
+    }
+}
+
+pub(super) fn is_running(group: &str, topic: &str) -> String {
+    format!("a job of topic {topic} is running in group {group}")
+}
+
+/// For whom the messages of a topic are kept. `known` are all groups of the store.
+fn holders(topic: &str, consumers: &[String], known: &[String]) -> Vec<Holder> {
+    let owner = |prefix| known.iter().find(|group| topic.strip_prefix(prefix) == Some(group));
+    let own = owner(RETRY_TOPIC_PREFIX).cloned().map(Holder::Group);
+    let own = own.or_else(|| owner(DEAD_LETTER_TOPIC_PREFIX).cloned().map(Holder::DeadLetters));
+    let is_other = |group: &&String| own.as_ref().and_then(Holder::group) != Some(group);
+    let mut holders: Vec<_> =
+        consumers.iter().filter(is_other).cloned().map(Holder::Group).collect();
+    holders.extend(own);
+    // The messages of a light queue belong to another topic, and are kept for that.
+    if holders.is_empty() && !topic.starts_with(LIGHT_QUEUE_PREFIX) {
+        holders.push(Holder::FutureGroup);
+    }
+    holders
+}
+
+/// The physical offset of the message at a queue offset. `None` if the queue has a gap there.
+fn physical_offset(queue: &ConsumeQueue, index: u64) -> Result<Option<u64>> {
+    Ok(queue.units(index..index + 1).next().transpose()?.map(|unit| unit.physical_offset))
+}
+
+/// The parts of a range that are in none of the gaps.
+fn without(mut rest: Range<u64>, mut gaps: Vec<Range<u64>>) -> Vec<Range<u64>> {
+    gaps.sort_unstable_by_key(|gap| gap.start);
+    let mut parts = Vec::new();
+    for gap in gaps {
+        parts.push(rest.start..gap.start.min(rest.end));
+        rest.start = rest.start.max(gap.end);
+    }
+    parts.push(rest);
+    parts.retain(|part| !part.is_empty());
+    parts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gaps_can_overlap_and_reach_beyond_the_range() {
+        let gaps = vec![12..14, 0..6, 8..10, 9..10, 19..30, 40..50];
+        assert_eq!(without(5..20, gaps), [6..8, 10..12, 14..19]);
+    }
+}

@@ -1,0 +1,140 @@
+//! The rule `jobs`: decides whether the oldest log file goes.
+//!
+//! A file without unfinished messages goes at once. Moving a message changes its place among the
+//! others, so that must free more: the first files must be at most half live without counting one
+//! of them. So a group that works through its backlog finds its jobs where they were.
+//!
+//! Each round looks at the oldest file. A look at the later files costs time for each waiting job,
+//! so the cleaner's thread repeats it less often the more jobs wait.
+
+use super::CleanerParts;
+use super::claims::{Claim, ClaimedQueue, Queued};
+use super::copy_forward::live_bytes;
+use super::moving::has_expired;
+use crate::delivery::delay::LiveBytes;
+use crate::files::mapped::MappedFile;
+use crate::log::commit_log::find_at;
+use crate::runtime::error::Result;
+
+/// For each whole file of live bytes, the next look at the later files waits this long.
+const PAUSE_PER_LIVE_FILE_MS: u64 = 5000;
+/// It comes earlier when the log has grown by one part in this many of the live bytes.
+const GROWTH_PARTS: u64 = 4;
+
+/// What the cleaner does with the oldest file.
+#[derive(Debug)]
+pub(super) enum Verdict {
+    /// It moves what is live, and removes the file.
+    Goes,
+    /// The file stays, because moving would not free enough.
+    IsNeeded,
+    /// The file keeps finished files after it, for this reason.
+    IsPinned(String),
+}
+
+/// What earlier looks at the later files have found.
+#[derive(Debug, Default)]
+pub(super) struct Outlook {
+    /// It is worth moving what is live before this physical offset.
+    worth_before: u64,
+    /// The next look is due at this time of the monotonic clock, or at this end of the log.
+    next: (u64, u64),
+}
+
+impl Outlook {
+    /// Lets the next decision look at all files.
+    pub(super) fn forget(&mut self) {
+        *self = Self::default();
+    }
+
+    /// Decides about the oldest file. All records before `dispatched` are in their queues.
+    pub(super) fn decide(
+        &mut self,
+        parts: &CleanerParts,
+        queued: Queued<'_>,
+        (file, dispatched): (&MappedFile, u64),
+    ) -> Result<Verdict> {
+        if file.end() <= self.worth_before
+            || !has_live(queued, file.end())?
+                && live_bytes(parts, file, 1)?.is_some_and(|live| live.is_worth_copying())
+        {
+            return Ok(Verdict::Goes);
+        }
+        let (log, now_ms) = (parts.writer.log.queue(), parts.writer.clock.monotonic_ms());
+        // The newest file is never removed.
+        let end = dispatched.min(log.published().saturating_sub(1));
+        let most = usize::try_from((end - file.start()) / file.size_bytes()).unwrap_or(usize::MAX);
+        if most < 2 || now_ms < self.next.0 && log.published() < self.next.1 {
+            return Ok(Verdict::IsNeeded);
+        }
+        let mut count = 1;
+        loop {
+            count = most.min(count * 2);
+            let Some(mut live) = live_bytes(parts, file, count)? else {
+                return Ok(Verdict::IsNeeded);
+            };
+            let queues = queued.claims_before(live.end())?;
+            claims(&queues).try_for_each(|claim| add_live(queued, claim, &mut live))?;
+            let worth = live.worth_copying_before();
+            if worth.is_none() && count < most {
+                continue;
+            }
+            let pin = worth.map(|end| first_pin(queued, &queues, end)).transpose()?.flatten();
+            if let (Some(end), None) = (worth, &pin) {
+                self.worth_before = end;
+                return Ok(Verdict::Goes);
+            }
+            let bytes = live.total().bytes();
+            let pause_ms = bytes / file.size_bytes() * PAUSE_PER_LIVE_FILE_MS;
+            self.next = (now_ms + pause_ms, log.published() + bytes / GROWTH_PARTS);
+            return Ok(pin.map_or(Verdict::IsNeeded, Verdict::IsPinned));
+        }
+    }
+}
+
+fn claims(queues: &[ClaimedQueue]) -> impl Iterator<Item = &Claim> {
+    queues.iter().flat_map(|queue| &queue.claims)
+}
+
+/// Why a message before a physical offset cannot move, if there is such a message.
+pub(super) fn first_pin(
+    queued: Queued<'_>,
+    queues: &[ClaimedQueue],
+    end: u64,
+) -> Result<Option<String>> {
+    claims(queues).find_map(|claim| queued.pin_before(claim, end).transpose()).transpose()
+}
+
+/// Whether a message before a physical offset is still needed.
+fn has_live(queued: Queued<'_>, end: u64) -> Result<bool> {
+    let (log, jumps) = (queued.writer.log.queue(), &queued.writer.jumps);
+    for claim in claims(&queued.claims_before(end)?) {
+        for unit in claim.units(end) {
+            let offset = unit?.physical_offset;
+            let message = claim.keep_ms.and_then(|_| find_at(log, offset));
+            if !message.is_some_and(|message| has_expired(jumps, claim, &message)) {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
+/// Adds the messages of a claim, without reading them. So a message counts until its whole file
+/// has expired.
+fn add_live(queued: Queued<'_>, claim: &Claim, live: &mut LiveBytes) -> Result<()> {
+    let (log, jumps) = (queued.writer.log.queue(), &queued.writer.jumps);
+    let (mut file_end, mut is_old) = (0, false);
+    for unit in claim.units(live.end()) {
+        let unit = unit?;
+        if let Some(keep_ms) = claim.keep_ms.filter(|_| unit.physical_offset >= file_end) {
+            file_end = (unit.physical_offset + 1).next_multiple_of(log.file_size_bytes());
+            is_old = find_at(log, file_end)
+                .is_some_and(|next| jumps.age_ms(file_end, next.store_timestamp_ms()) >= keep_ms);
+        }
+        if !is_old {
+            live.add_queued(unit.physical_offset, unit.size_bytes);
+        }
+    }
+    Ok(())
+}

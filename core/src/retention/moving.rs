@@ -1,0 +1,319 @@
+//! Moves the messages that are still needed out of the oldest log file, under the rule `jobs`.
+//!
+//! | Message | Its copy goes to | The original |
+//! |---|---|---|
+//! | a ready job | the retry topic of each group that needs it | is done for that group |
+//! | a dead letter | the end of its queue | is done for its group |
+//! | one of a topic without a group | the end of its queue | is before the start of the queue |
+//!
+//! Copy and original change under the locks of the groups, so no consumer gets both. If the process
+//! dies in between, the next opening finds the copies, and ends their originals. For that,
+//! `config/retention.json` says where the copies of a file begin.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::claims::{Claim, ClaimedQueue, Holder, Queued, is_running};
+use super::finished::first_pin;
+use super::own_queue::{append_to_own_queue, first_stored_ms, is_copy_in_own_queue};
+use crate::delivery::group::{MessageState, Retry, first_id};
+use crate::files::clock::{ClockSteps, HeldClock};
+use crate::files::codec::properties::PROPERTY_MOVED;
+use crate::files::codec::record::CrcCheck;
+use crate::files::mapped::MappedFile;
+use crate::files::state;
+use crate::indexes::consume_queue::Unit;
+use crate::log::commit_log::{LogItem, MessageView, Walk, find_at, read_at};
+use crate::log::writer::Caller;
+use crate::runtime::error::Result;
+use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX};
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
+
+const FILE: &str = "retention.json";
+/// In this file: the physical offset at which the log file ends whose messages are being moved.
+const MOVED_BEFORE: &str = "movedBefore";
+/// In this file: the physical offset from which on their copies are.
+const COPIES_FROM: &str = "copiesFrom";
+/// The most messages that move while the groups are locked.
+const MESSAGES_PER_TURN: usize = if cfg!(test) { 3 } else { 128 };
+/// A turn also ends after this many bytes.
+const BYTES_PER_TURN: u64 = 1 << 20;
+
+/// Whether a message of a claim was kept for long enough.
+pub(super) fn has_expired(jumps: &ClockSteps, claim: &Claim, message: &MessageView) -> bool {
+    let age_ms = || jumps.age_ms(message.physical_offset().get(), first_stored_ms(message));
+    claim.keep_ms.is_some_and(|keep_ms| age_ms() >= keep_ms)
+}
+
+/// A message of a claim. The record is absent if it needs no copy.
+type Item = (Unit, Option<MessageView>);
+
+/// The move of the messages of one file.
+pub(super) struct Move<'a> {
+    queued: Queued<'a>,
+    /// Where the file ends.
+    end: u64,
+    /// Whether [`FILE`] names this move.
+    is_noted: bool,
+    queues: Vec<ClaimedQueue>,
+    /// The number of messages that have expired, by topic.
+    expired: BTreeMap<String, u64>,
+}
+
+impl<'a> Move<'a> {
+    pub(super) fn new(queued: Queued<'a>, file: &MappedFile) -> Self {
+        let (queues, expired) = Default::default();
+        Self { queued, end: file.end(), is_noted: false, queues, expired }
+    }
+
+    /// Moves all that is needed, and makes that durable. Otherwise returns why the file must stay.
+    pub(super) fn copy(&mut self) -> Result<Option<String>> {
+        let Queued { writer, groups, .. } = self.queued;
+        let queues = self.queued.claims_before(self.end)?;
+        if let Some(reason) = first_pin(self.queued, &queues, self.end)? {
+            return Ok(Some(reason));
+        }
+        for queue in &queues {
+            for claim in &queue.claims {
+                if let Some(reason) = self.copy_claim(queue, claim)? {
+                    return Ok(Some(reason));
+                }
+            }
+        }
+        self.queues = queues;
+        // A job also counts as done because its retry or its dead letter is in the log.
+        writer.pending_flush(Caller::WaitsHere)?.wait()?;
+        match groups.persist() {
+            // Only removing files can make room. Groups continue after a removed file in any case.
+            Err(error) if error.status() == Status::DiskFull => Ok(None),
+            saved => saved.map(|()| None),
+        }
+    }
+
+    /// Lets the queues begin after the file, so that a new group gets none of its messages. Returns
+    /// false if a group has begun since [`Self::copy`], and may need some.
+    pub(super) fn hide(&self) -> Result<bool> {
+        for queue in &self.queues {
+            let hide = || queue.queue.find_min(self.end);
+            if self.while_unchanged(queue, hide).transpose()?.is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Calls `work` while no group can begin, unless one has begun since the claims were found.
+    fn while_unchanged<T>(&self, queue: &ClaimedQueue, work: impl FnOnce() -> T) -> Option<T> {
+        let (groups, topic) = (self.queued.groups, queue.queue.topic());
+        let holders = || queue.claims.iter().filter_map(|claim| claim.holder.group());
+        let is_unchanged =
+            || groups.consumers_of(topic).iter().all(|group| holders().any(|it| it == group));
+        // This names no group, because only the lock is needed.
+        groups.with_queue("", topic, 0, |_| is_unchanged().then(work))
+    }
+
+    fn copy_claim(&mut self, queue: &ClaimedQueue, claim: &Claim) -> Result<Option<String>> {
+        let mut units = claim.units(self.end).peekable();
+        while units.peek().is_some() {
+            let (mut items, mut bytes, mut expired) = (Vec::new(), 0, 0);
+            while items.len() < MESSAGES_PER_TURN
+                && bytes < BYTES_PER_TURN
+                && let Some(unit) = units.next().transpose()?
+            {
+                let mut message = self.read(unit)?;
+                let jumps = &self.queued.writer.jumps;
+                if message.take_if(|message| has_expired(jumps, claim, message)).is_some() {
+                    expired += u64::from(unit.messages);
+                }
+                bytes += u64::from(unit.size_bytes);
+                items.push((unit, message));
+            }
+            if items.iter().any(|(_, message)| message.is_some()) {
+                self.note()?;
+            }
+            match self.copy_turn(queue, claim, items) {
+                Ok(None) => {}
+                Err(error) if is_too_large(error.status()) => {
+                    let topic = claim.queue.topic();
+                    return Ok(Some(format!("a message of topic {topic} cannot move: {error}")));
+                }
+                stays => return stays,
+            }
+            if expired > 0 {
+                *self.expired.entry(claim.queue.topic().to_owned()).or_default() += expired;
+            }
+        }
+        Ok(None)
+    }
+
+    /// The message of a unit. `None` if it is damaged.
+    fn read(&self, unit: Unit) -> Result<Option<MessageView>> {
+        match read_at(self.queued.writer.log.queue(), PhysicalOffset::new(unit.physical_offset)) {
+            Err(error) if [Status::Corruption, Status::NotARecord].contains(&error.status()) => {
+                // No consumer could get it either.
+                tracing::error!(%error, "a damaged message is removed with its file");
+                Ok(None)
+            }
+            read => read.map(Some),
+        }
+    }
+
+    /// Copies some messages and ends their originals. Otherwise returns why the file must stay.
+    fn copy_turn(
+        &self,
+        queue: &ClaimedQueue,
+        claim: &Claim,
+        mut items: Vec<Item>,
+    ) -> Result<Option<String>> {
+        let writer = self.queued.writer;
+        // The job table stays locked, so that no job is cancelled between this test and its copy.
+        writer.jobs()?.with(|table| {
+            for (_, message) in &mut items {
+                if message.as_ref().map_or(Ok(false), |it| table.is_withdrawn(&it.record()))? {
+                    *message = None;
+                }
+            }
+            let clock = writer.jumps.hold();
+            if let Some(group) = claim.holder.group() {
+                return self.copy_for_group(group, claim, &items, &clock);
+            }
+            let copy = || {
+                items.iter().try_fold(None, |last, (unit, message)| -> Result<_> {
+                    let copy = message.as_ref().map(|it| append_to_own_queue(writer, &clock, it));
+                    let placed = copy.transpose()?;
+                    claim.queue.begin_at(unit.index_end());
+                    Ok(placed.or(last))
+                })
+            };
+            match self.while_unchanged(queue, copy).transpose()? {
+                None => Ok(Some(format!("a group has begun with topic {}", claim.queue.topic()))),
+                Some(None) => Ok(None),
+                Some(Some(last)) => {
+                    writer.keep_file_in_rebuilds(table, last, clock.now_ms).map(|()| None)
+                }
+            }
+        })
+    }
+
+    /// Copies the messages that are still ready, and marks them as done.
+    fn copy_for_group(
+        &self,
+        group: &str,
+        claim: &Claim,
+        items: &[Item],
+        clock: &HeldClock<'_>,
+    ) -> Result<Option<String>> {
+        let (Queued { writer, groups, .. }, topic) = (self.queued, claim.queue.topic());
+        groups.with_queue(group, topic, claim.queue.queue_id(), |position| {
+            if let Some(reason) = self.queued.fixed_order(claim) {
+                return Ok(Some(reason));
+            }
+            for (unit, message) in items {
+                let indexes = unit.index..unit.index_end();
+                let has = |state| indexes.clone().any(|index| position.state(index) == state);
+                if has(MessageState::Running) {
+                    return Ok(Some(is_running(group, topic)));
+                }
+                match (message.as_ref().filter(|_| has(MessageState::Ready)), &claim.holder) {
+                    (None, _) => {}
+                    (Some(job), Holder::Group(_)) => {
+                        let was_delivered = position.was_delivered(unit.index);
+                        Retry { group }.move_forward(writer, job, was_delivered)?;
+                    }
+                    (Some(letter), _) => append_to_own_queue(writer, clock, letter).map(drop)?,
+                }
+                position.finish(indexes);
+            }
+            Ok(None)
+        })
+    }
+
+    /// Saves durably where the copies begin, before the first one is appended.
+    fn note(&mut self) -> Result<()> {
+        if self.is_noted {
+            return Ok(());
+        }
+        let (log, (disk, path)) = (self.queued.writer.log.queue(), self.queued.queues.place());
+        // A record begins there, also after a power failure has cut the log.
+        let from = log.published() / log.file_size_bytes() * log.file_size_bytes();
+        let earlier = noted(self.queued).filter(|(end, _)| *end == self.end);
+        if earlier.is_none_or(|(_, earlier)| earlier > from) {
+            let text = json!({ MOVED_BEFORE: self.end, COPIES_FROM: from }).to_string();
+            state::replace_file(disk, path, FILE, text.as_bytes())?;
+        }
+        self.is_noted = true;
+        Ok(())
+    }
+}
+
+impl Drop for Move<'_> {
+    /// Logs the messages that have expired. They are gone also if the file stays.
+    fn drop(&mut self) {
+        for (topic, count) in &self.expired {
+            let what = match topic.starts_with(DEAD_LETTER_TOPIC_PREFIX) {
+                true => "dead letters were removed after keep_dead_letters_hours",
+                false => "messages without a group were removed after keep_unconsumed_hours",
+            };
+            tracing::warn!(topic, count, "{what}");
+        }
+    }
+}
+
+fn is_too_large(status: Status) -> bool {
+    matches!(status, Status::PropertiesTooLarge | Status::MessageTooLarge | Status::TopicTooLong)
+}
+
+/// The last move: where its file ends, and where its copies begin.
+fn noted(queued: Queued<'_>) -> Option<(u64, u64)> {
+    let (disk, path) = queued.queues.place();
+    let fields = state::read_file(disk, path, FILE).inspect_err(|error| {
+        tracing::warn!(%error, "messages that retention was moving may be delivered twice");
+    });
+    let fields = fields.ok()?;
+    let offset = |name| fields.get(name).and_then(Value::as_u64);
+    offset(MOVED_BEFORE).zip(offset(COPIES_FROM))
+}
+
+/// Ends the originals of the copies that the last move has appended, if their file is still there.
+/// Call this at opening, before a group can begin.
+pub(super) fn complete_last_move(queued: Queued<'_>) {
+    let log = queued.writer.log.queue();
+    let Some((end, from)) = noted(queued).filter(|(end, _)| *end > log.min_offset()) else {
+        return;
+    };
+    for file in log.files().iter().filter(|file| file.start() >= from) {
+        let mut walk = Walk::new(log, file.start(), CrcCheck::Skip);
+        while let LogItem::Record(copy) = walk.step() {
+            let named = copy.property(PROPERTY_MOVED).and_then(|offset| offset.parse().ok());
+            let named = named.filter(|offset| (log.min_offset()..end).contains(offset));
+            if let Some(original) = named.and_then(|offset| find_at(log, offset)) {
+                end_original(queued, &copy, &original);
+            }
+        }
+    }
+}
+
+fn end_original(Queued { queues, groups, .. }: Queued<'_>, copy: &MessageView, of: &MessageView) {
+    let (topic, queue_id, copy_topic) = (of.topic(), of.queue_id(), copy.topic());
+    let Some(queue) = queues.find(&topic, queue_id) else { return };
+    let index = of.queue_offset().get();
+    let Some(Ok(unit)) = queue.units(index..index + 1).next() else { return };
+    let indexes = index..unit.index_end();
+    let group = if is_copy_in_own_queue(copy) {
+        let owner = topic.strip_prefix(DEAD_LETTER_TOPIC_PREFIX);
+        let Some(owner) = owner.filter(|owner| groups.names().iter().any(|it| it == owner)) else {
+            return queue.begin_at(indexes.end);
+        };
+        Some(owner)
+    } else {
+        // A program can pass on the property with a message of its own.
+        let is_same_job = first_id(&copy_topic, copy) == first_id(&topic, of);
+        copy_topic.strip_prefix(RETRY_TOPIC_PREFIX).filter(|_| is_same_job)
+    };
+    // A group that was deleted since then must not come back.
+    if let Some(group) = group.filter(|group| groups.names().iter().any(|it| it == group)) {
+        groups.with_queue(group, &topic, queue_id, |position| position.finish(indexes));
+    }
+}

@@ -1,0 +1,81 @@
+//! Appends a message again to its own queue, with its id and the time of its first record.
+
+use crate::delivery::group::first_id;
+use crate::files::clock::HeldClock;
+use crate::files::codec::properties::{
+    PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_JOB, PROPERTY_LIGHT_QUEUE_OFFSETS,
+    PROPERTY_MOVED, PROPERTY_SENDER, PROPERTY_STORED, TIMER_PROPERTIES, with_values,
+};
+use crate::files::codec::record::{NewRecord, RecordFields, sys_flag};
+use crate::files::codec::{PropertyIter, QueueKind};
+use crate::log::commit_log::MessageView;
+use crate::log::writer::Writer;
+use crate::runtime::error::Result;
+use crate::types::message::{EncodedBatch, Message};
+use crate::types::offset::AppendResult;
+
+/// Properties that describe the place of a record, and not its message.
+const OF_THE_RECORD: [&str; 4] =
+    [PROPERTY_SENDER, PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_INNER_NUM, PROPERTY_INNER_BASE];
+
+/// Whether [`append_to_own_queue`] has appended a record. Its properties alone do not tell, because
+/// programs pass them on.
+pub(super) fn is_copy_in_own_queue(message: &MessageView) -> bool {
+    let named = message.prepared_transaction_offset();
+    named < 0 && message.property(PROPERTY_MOVED).and_then(|it| it.parse().ok()) == Some(!named)
+}
+
+/// When a message was first stored, by the clock as it was when this record was appended.
+pub(super) fn first_stored_ms(message: &MessageView) -> i64 {
+    let noted = is_copy_in_own_queue(message).then(|| message.property(PROPERTY_STORED)).flatten();
+    noted.and_then(|time| time.parse().ok()).unwrap_or_else(|| message.store_timestamp_ms())
+}
+
+/// Appends a copy of a message to the end of its queue. Does not wait for its sync.
+pub(super) fn append_to_own_queue(
+    writer: &Writer,
+    clock: &HeldClock<'_>,
+    message: &MessageView,
+) -> Result<AppendResult> {
+    writer.check()?;
+    let (record, offset) = (message.record(), message.physical_offset());
+    let (topic, queue_id) = (record.topic(), record.queue_id());
+    // The copy is younger than these changes of the clock, so its time must include them.
+    let jumps = clock.jumps().iter().filter(|jump| jump.records.contains(&offset.get()));
+    let set_by_ms = jumps.map(|jump| jump.by_ms).fold(0, i64::saturating_add);
+    let added = [
+        (PROPERTY_JOB, first_id(&topic, message)),
+        (PROPERTY_MOVED, offset.get().to_string()),
+        (PROPERTY_STORED, first_stored_ms(message).saturating_add(set_by_ms.max(0)).to_string()),
+    ];
+    let removed = TIMER_PROPERTIES.iter().chain(&OF_THE_RECORD).map(|name| (*name, None));
+    let added = added.iter().map(|(name, value)| (*name, Some(value.as_bytes())));
+    let changes: Vec<_> = removed.chain(added).collect();
+    let properties = with_values(record.own_properties_raw(), &changes);
+    let sys_flag = record.sys_flag() & !sys_flag::TRANSACTION_TYPE;
+    let prepared_transaction_offset = !offset.to_i64();
+    let placed = if record.queue_kind() == QueueKind::Simple {
+        let copy = writer.builder.copy(&record, &properties, &topic, queue_id)?;
+        let fields = RecordFields { sys_flag, prepared_transaction_offset, ..*copy.fields() };
+        let copy = [NewRecord::new(fields)?];
+        writer.for_later_record(|| writer.write_records(&copy, &topic, queue_id, 1))?
+    } else {
+        let text = |bytes| str::from_utf8(bytes).ok();
+        let pairs = PropertyIter::new(&properties);
+        let pairs: Vec<_> = pairs.filter_map(|(name, value)| text(name).zip(text(value))).collect();
+        let shared = Message {
+            queue_id,
+            flag: record.flag(),
+            sys_flag: sys_flag & !(sys_flag::NEED_UNWRAP | sys_flag::INNER_BATCH),
+            born_timestamp_ms: Some(record.born_timestamp_ms()),
+            born_host: Some(record.born_host()),
+            prepared_transaction_offset,
+            ..Message::new(&topic, b"").properties(&pairs)
+        };
+        let batch = EncodedBatch { items: record.body(), shared };
+        let builder = writer.builder.for_taken();
+        writer
+            .for_later_record(|| writer.write_as_inner_batch(&builder, &batch, &topic, queue_id))?
+    };
+    writer.after_async_append().map(|()| placed)
+}
