@@ -1840,7 +1840,7 @@ cairn_status cairn_message_view_content(const struct cairn_message_view *view,
                                         struct cairn_bytes *out_content,
                                         struct cairn_error **out_error);
 
-// Frees the bytes that `cairn_message_view_content` gave.
+// Frees the bytes that `cairn_message_view_content` or `cairn_store_backlogs_text` gave.
 void cairn_bytes_free(struct cairn_bytes bytes);
 
 // Writes the message id to `out_text`, with a terminator. This is RocketMQ's `offsetMsgId`: 32 or
@@ -2457,13 +2457,22 @@ cairn_status cairn_store_persist_offsets(struct cairn_store *store,
 
 // Gives how many jobs of a topic a group has in each state. A retry counts for the topic to which
 // the job was first appended. A group that has had no consumer yet counts from the first message,
-// and this call does not create it.
+// and this call does not create it. The store can be open for reading only.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_backlog(const struct cairn_store *store,
                                  struct cairn_str group,
                                  struct cairn_str topic,
                                  struct cairn_backlog *out_backlog,
                                  struct cairn_error **out_error);
+
+// Gives the counts of `cairn_store_backlog` for all groups and topics in the text format of
+// Prometheus, as the gauge `cairnlog_jobs`. You can add the text to that of `cairn_metrics_text`.
+// `name` becomes the label `store`. Free the text with `cairn_bytes_free`.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_backlogs_text(const struct cairn_store *store,
+                                       struct cairn_str name,
+                                       struct cairn_bytes *out_lines,
+                                       struct cairn_error **out_error);
 
 // Gives the state of a job in a group, a `cairn_job_state`. `id` comes from
 // `cairn_append_result_message_id` or `cairn_delivery_id`.

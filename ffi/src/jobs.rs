@@ -8,7 +8,7 @@ use crate::error::cairn_error;
 use crate::open_struct::OpenStruct;
 use crate::status::cairn_status;
 use crate::store::cairn_store;
-use crate::text::cairn_str;
+use crate::text::{cairn_bytes, cairn_str};
 
 /// How many jobs of one topic a group has in each state.
 #[derive(Debug, Clone, Copy)]
@@ -70,7 +70,7 @@ impl From<JobState> for cairn_job_state {
 
 /// Gives how many jobs of a topic a group has in each state. A retry counts for the topic to which
 /// the job was first appended. A group that has had no consumer yet counts from the first message,
-/// and this call does not create it.
+/// and this call does not create it. The store can be open for reading only.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_backlog(
@@ -86,7 +86,7 @@ pub unsafe extern "C" fn cairn_store_backlog(
         let group = text!(group, GroupIllegal);
         let topic = text!(topic, TopicIllegal);
         let _inside = store.fence.enter();
-        let backlog = store.writer()?.backlog(group, topic)?;
+        let backlog = store.opened.backlog(group, topic)?;
         out_backlog.write(cairn_backlog {
             struct_size: size_of::<cairn_backlog>() as u32,
             reserved: 0,
@@ -95,6 +95,29 @@ pub unsafe extern "C" fn cairn_store_backlog(
             scheduled: backlog.scheduled,
             dead: backlog.dead,
         });
+        Ok(())
+    })
+}
+
+/// Gives the counts of `cairn_store_backlog` for all groups and topics in the text format of
+/// Prometheus, as the gauge `cairnlog_jobs`. You can add the text to that of `cairn_metrics_text`.
+/// `name` becomes the label `store`. Free the text with `cairn_bytes_free`.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_store_backlogs_text(
+    store: *const cairn_store,
+    name: cairn_str,
+    out_lines: *mut cairn_bytes,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_lines = require!(out out_lines);
+        out_lines.set(cairn_bytes { data: std::ptr::null(), length: 0 });
+        let store = require!(store);
+        let name = text!(name, InvalidArgument);
+        let _inside = store.fence.enter();
+        let lines = store.opened.backlogs_to_prometheus(name)?.into_bytes().into_boxed_slice();
+        out_lines.set(cairn_bytes::of(Box::leak(lines)));
         Ok(())
     })
 }

@@ -501,13 +501,13 @@ pub unsafe extern "C" fn cairn_message_view_content(
     })
 }
 
-/// Frees the bytes that `cairn_message_view_content` gave.
+/// Frees the bytes that `cairn_message_view_content` or `cairn_store_backlogs_text` gave.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_bytes_free(bytes: cairn_bytes) {
     if !bytes.data.is_null() {
         let content = std::ptr::slice_from_raw_parts_mut(bytes.data.cast_mut(), bytes.length);
-        // SAFETY: the caller guarantees that these bytes come from `cairn_message_view_content`,
-        // which leaked a box of this length.
+        // SAFETY: the caller guarantees that these bytes come from one of these functions, which
+        // leaked a box of this length.
         drop(unsafe { Box::from_raw(content) });
     }
 }

@@ -239,6 +239,22 @@ static void keys(const char *directory) {
     close_store(store);
 }
 
+static void a_reader_counts(const char *directory) {
+    cairn_store *store = open_jobs(directory, "counts");
+    append_mail(store, "mail");
+    close_store(store);
+    char text[4096];
+    snprintf(text, sizeof text, "%s/counts", directory);
+    CHECK_OK(cairn_store_open_reader(cairn_str_from(text), NULL, &store, &error));
+    CHECK(counts_are(store, 1, 0, 0, 0));
+    cairn_bytes lines = {NULL, 0};
+    CHECK_OK(cairn_store_backlogs_text(store, CAIRN_STR("shop"), &lines, &error));
+    snprintf(text, sizeof text, "%.*s", (int)lines.length, (const char *)lines.data);
+    CHECK(strstr(text, "store=\"shop\"") != NULL && strstr(text, "state=\"ready\"} 1\n") != NULL);
+    cairn_bytes_free(lines);
+    close_store(store);
+}
+
 static void withdrawals(const char *directory) {
     cairn_store *store = open_jobs(directory, "withdrawals");
     const job_id id = append_mail(store, "first");
@@ -295,6 +311,7 @@ int main(int argc, char **argv) {
     attempts_and_dead_letters(directory);
     a_callback_ends_attempts(directory);
     keys(directory);
+    a_reader_counts(directory);
     withdrawals(directory);
     interrupt_and_descriptor(directory);
     return 0;

@@ -22,6 +22,16 @@ pub(crate) fn store_backlog<'local>(
     })
 }
 
+pub(crate) fn store_backlogs_to_prometheus<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    store: StoreHandle,
+    name: JByteArray<'local>,
+) -> Outcome<JByteArray<'local>> {
+    let lines = store.get()?.backlogs_to_prometheus(&text(env, &name)?)?;
+    Ok(env.byte_array_from_slice(lines.as_bytes())?)
+}
+
 pub(crate) fn store_job_state<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,

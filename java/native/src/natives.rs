@@ -210,6 +210,7 @@ const NATIVES: &[Entry] = &[
         store_cancel(store: StoreHandle, topic: jbyte[], key: jbyte[], ready: jboolean) -> jlong
     },
     native! { store_backlog(store: StoreHandle, group: jbyte[], topic: jbyte[]) -> jbyte[] },
+    native! { store_backlogs_to_prometheus(store: StoreHandle, name: jbyte[]) -> jbyte[] },
     native! { store_job_state(store: StoreHandle, group: jbyte[], id: jbyte[]) -> jbyte[] },
     native! {
         store_retry_dead_letter(store: StoreHandle, group: jbyte[], id: jbyte[]) -> jboolean

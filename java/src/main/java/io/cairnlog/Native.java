@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 673816978;
+  static final int ABI_VERSION = 1455311498;
 
   private Native() {}
 
@@ -76,6 +76,8 @@ final class Native {
   static native long storeCancel(long store, byte[] topic, byte[] key, boolean ready);
 
   static native byte[] storeBacklog(long store, byte[] group, byte[] topic);
+
+  static native byte[] storeBacklogsToPrometheus(long store, byte[] name);
 
   static native byte[] storeJobState(long store, byte[] group, byte[] id);
 

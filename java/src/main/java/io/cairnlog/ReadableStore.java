@@ -1,5 +1,7 @@
 package io.cairnlog;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
@@ -337,6 +339,18 @@ public abstract class ReadableStore extends NativeHandle {
   public final @Nullable StoreMetrics metrics() {
     byte[] metrics = call(Native::storeMetrics);
     return metrics == null ? null : new StoreMetrics(metrics);
+  }
+
+  /**
+   * Returns the counts of {@link ConsumerGroups#backlog} for all groups and topics in the text
+   * format of Prometheus, as the gauge {@code cairnlog_jobs}. You can add the text to that of
+   * {@link StoreMetrics#toPrometheus}.
+   *
+   * @param name the label {@code store}
+   */
+  public final String backlogsToPrometheus(String name) {
+    byte[] nameBytes = Wire.utf8(name);
+    return new String(call(store -> Native.storeBacklogsToPrometheus(store, nameBytes)), UTF_8);
   }
 
   /**

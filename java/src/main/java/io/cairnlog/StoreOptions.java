@@ -170,8 +170,9 @@ public final class StoreOptions {
     }
 
     /**
-     * With {@code jobs}, the store and its consumers have the defaults of a job queue. None or
-     * jobs; default none.
+     * With {@code jobs}, the store and its consumers get the defaults of a job queue: it is shared,
+     * has small files, and deletes finished jobs. Later openings inherit it, until one names {@code
+     * none}. None or jobs; default none.
      */
     public Builder preset(Preset value) {
       return set("preset", value);
@@ -179,7 +180,7 @@ public final class StoreOptions {
 
     /**
      * Lets other processes write to the store and consume from it, too. Each of them must open it
-     * with this option. Default false.
+     * with this option, unless the store has the preset {@code jobs}. Default false.
      */
     public Builder shared(boolean value) {
       return set("shared", value);
@@ -551,6 +552,31 @@ public final class StoreOptions {
     }
 
     /**
+     * With {@code age}, log files go by their age and by the size of the log. With {@code jobs},
+     * they go when their jobs are finished, and no age, size or full disk deletes an unfinished
+     * job. A shared store keeps it. Age or jobs; default age.
+     */
+    public Builder retentionRule(RetentionRule value) {
+      return set("retention_rule", value);
+    }
+
+    /**
+     * With the rule {@code jobs}: how long the store keeps the messages of a topic that has no
+     * group. A shared store keeps it. At most 8760000 hours; default 720 hours.
+     */
+    public Builder keepUnconsumedHours(int value) {
+      return set("keep_unconsumed_hours", value);
+    }
+
+    /**
+     * With the rule {@code jobs}: how long the store keeps a dead letter that is not retried or
+     * deleted. A shared store keeps it. At most 8760000 hours; default 720 hours.
+     */
+    public Builder keepDeadLettersHours(int value) {
+      return set("keep_dead_letters_hours", value);
+    }
+
+    /**
      * The age at which a log file may go. The age is that of its newest message, so a copy of the
      * store does not become younger. A shared store keeps it. At most 8760000 hours; default 72
      * hours.
@@ -569,7 +595,8 @@ public final class StoreOptions {
 
     /**
      * The largest size of the log, or 0 for no limit. Above it the oldest files go at any hour, but
-     * never the newest. A shared store keeps it. Default 0 B.
+     * never the newest. With the rule {@code jobs}, the store only logs a warning. A shared store
+     * keeps it. Default 0 B.
      */
     public Builder maxTotalBytes(long value) {
       return set("max_total_bytes", value);
@@ -624,8 +651,8 @@ public final class StoreOptions {
 
     /**
      * If the disk is fuller than this, appends and new transactions fail with {@code
-     * DISK_USAGE_HIGH}. Open transactions can still end. A shared store keeps it. 35% to 90%;
-     * default 90%.
+     * DISK_USAGE_HIGH}. Open transactions can still end. With the rule {@code jobs}, appends work
+     * while 1 GiB is free. A shared store keeps it. 35% to 90%; default 90%.
      */
     public Builder diskSpaceWarningRatio(int value) {
       return set("disk_space_warning_ratio", value);

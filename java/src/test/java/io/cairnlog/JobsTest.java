@@ -79,6 +79,8 @@ class JobsTest extends StoreTestCase {
       Delivery first = take(worker);
       assertFalse(first.isRedelivery());
       assertEquals(List.of(0L, 1L, 0L, 0L), counts(store));
+      String lines = store.backlogsToPrometheus("shop");
+      assertTrue(lines.contains("\"shop\"") && lines.contains("state=\"running\"} 1\n"), lines);
       assertEquals(JobState.RUNNING, groups.jobState(GROUP, id));
       refused(Status.INVALID_ARGUMENT, () -> first.retryLater(Duration.ofSeconds(-1)));
       assertTrue(first.retryLater(Duration.ofMillis(1)));
