@@ -32,6 +32,9 @@ Consumer groups. All members of a group together process each message once. They
 a ``delay`` or ``deliver_at`` later, and the message of a transaction
 (:meth:`Store.begin_transaction`) after its commit.
 
+Jobs. With ``preset="jobs"`` the store is a job queue for any number of processes.
+:meth:`Store.backlog` counts its jobs.
+
 Other processes. They can read the store at the same time (:meth:`Store.open_reader`).
 :func:`backup` copies it while it is in use.
 
@@ -49,6 +52,7 @@ from typing import Any as _Any
 from . import _diagnostics, _native, push
 from ._native import (
     AppendResult,
+    Backlog,
     BackupReport,
     Batch,
     Consumer,
@@ -104,6 +108,7 @@ from .errors import (
     TransactionError,
     WaitTimeoutError,
 )
+from .job_state import JobState
 from .outcome import ReadOutcome
 from .progress import RecoveryPhase
 from .push import PushConsumer
@@ -112,6 +117,7 @@ from .transaction import TransactionAnswer
 
 __all__ = [
     "AppendResult",
+    "Backlog",
     "BackupReport",
     "Batch",
     "BusyError",
@@ -134,6 +140,7 @@ __all__ = [
     "InternalError",
     "InvalidArgumentError",
     "InvalidMessageError",
+    "JobState",
     "LockedError",
     "MappedBytes",
     "Message",

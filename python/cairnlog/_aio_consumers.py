@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Self
 
 from ._delegation import in_thread
@@ -95,6 +96,9 @@ class AsyncConsumer:
         self._turn = asyncio.Lock()
         self._ahead: list[Delivery] = []
         self._running: asyncio.Future[_Polled] | None = None
+        self._change: Wait | None = None
+        # The calls of `interrupt`, and how many of them have ended a poll.
+        self._interrupts = self._answered = 0
 
     @property
     def consumer(self) -> Consumer:
@@ -120,24 +124,45 @@ class AsyncConsumer:
         """Returns the next messages of one queue, and waits if there are none yet.
 
         The arguments are those of :meth:`cairnlog.Consumer.poll`."""
-        end = end_of(self._loop, timeout)
+        end, answered = end_of(self._loop, timeout), self._answered
         try:
             async with asyncio.timeout_at(end):
                 await self._turn.acquire()
         except TimeoutError:
             return []
         try:
-            while not self._ahead:
-                self._ahead, change, due = await self._fetch(max_messages)
-                if change is None:
+            while self._interrupts == answered:
+                if not self._ahead:
+                    self._ahead, self._change, due = await self._fetch(max_messages)
+                if self._change is None:
+                    given, self._ahead = self._ahead[:max_messages], self._ahead[max_messages:]
+                    return given
+                if self._interrupts != answered:
                     break
                 limits = [limit for limit in (end, end_of(self._loop, due)) if limit is not None]
-                if not await woken(change, min(limits, default=None)) and end == min(limits):
+                if not await woken(self._change, min(limits, default=None)) and end == min(limits):
                     return []
-            given, self._ahead = self._ahead[:max_messages], self._ahead[max_messages:]
-            return given
+            self._answered = self._interrupts
+            return []
         finally:
+            self._change = None
             self._turn.release()
+
+    def interrupt(self) -> None:
+        """Ends the polls that wait, in all tasks, or else the next poll. They return an empty list,
+        and an iteration stops. You can call this in a signal handler and on any thread."""
+        self._interrupts += 1
+        # No task waits in a loop that is closed.
+        with suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(self._wake)
+
+    def _wake(self) -> None:
+        if self._change is not None:
+            self._change.interrupt()
+
+    def fileno(self) -> int:
+        """The file descriptor of :meth:`cairnlog.Consumer.fileno`. Tasks do not need it."""
+        return self._native.fileno()
 
     async def _fetch(self, max_messages: int) -> _Polled:
         if self._running is None:

@@ -35,6 +35,8 @@ class RareFields(TypedDict, total=False):
     delay: Seconds | None
     deliver_at: Moment | None
     unique_key: str | None
+    unique: Literal["window", "until_finished"]
+    debounce_key: str | None
     expires: Seconds | None
     priority: int
 
@@ -46,10 +48,17 @@ class ConsumerOptions(TypedDict, total=False):
     mode: Literal["clustering", "broadcasting"]
     order: Literal["concurrent", "orderly"]
     start_from: Literal["last", "first"] | Moment
+    competing: bool
+    max_per_poll: int
     max_in_hand: int
     max_in_flight: int
     max_per_second: int
+    group_max_in_flight: int
+    group_rate: str | None
     consume_timeout_ms: int | timedelta
+    auto_extend: bool
+    max_crashes: int
     max_reconsume_times: int
     retry_delays: Sequence[str | Seconds]
+    retry_jitter_per_cent: int
     suspend_queue_ms: int | timedelta

@@ -24,6 +24,7 @@ from ._options import RocketMqOptions as _RocketMqOptions
 from ._options import Span as _Span
 from ._options import StoreOptions as _StoreOptions
 from .errors import Error
+from .job_state import JobState
 from .outcome import ReadOutcome
 from .progress import RecoveryPhase
 from .push import PushConsumer
@@ -35,7 +36,7 @@ _Trace: TypeAlias = TracebackType | None
 
 __all__ = [
     "OPTION_NAMES", "READ_OUTCOMES", "RECOVERY_PHASES", "RESTORED", "STATUSES", "VERSION",
-    "_restore", "AppendResult", "BackupReport", "Batch", "CompletionGroup", "Consumer",
+    "_restore", "AppendResult", "Backlog", "BackupReport", "Batch", "CompletionGroup", "Consumer",
     "DelayedMessage", "DelayedMessages", "Delivery", "Filter", "GroupProgress", "Histogram",
     "MappedBytes", "Message", "MessageView",
     "Metrics", "Positions", "QueueAppender", "QueueRange", "ReadableStore", "RecoveryProgress",
@@ -434,6 +435,9 @@ class Delivery:
     `Exception`, the group gets the message again later, as after `retry_later`. If the
     program is stopped inside the block (KeyboardInterrupt, SystemExit, a cancelled task), the
     group gets the message again at once, and this is no failed try. The exception goes on.
+
+    If the block or a listener has called `acknowledge`, `retry_later`, `give_up` or
+    `give_back`, that call decides.
     """
     @property
     def message(self) -> MessageView:
@@ -449,6 +453,12 @@ class Delivery:
     @property
     def reconsume_times(self) -> int:
         """How often the message was tried before."""
+    @property
+    def redelivered(self) -> bool:
+        """Whether the group may have delivered the message before, so that a part of its work
+        may be done. After a power failure this is True for all messages that were in the
+        store.
+        """
     def extend(self, timeout: _Seconds) -> bool:
         """Keeps the message in hand for longer, or shorter, than `consume_timeout_ms`. Call it
         again as often as you like.
@@ -471,8 +481,23 @@ class Delivery:
         """Notes the type and the text of an exception."""
     def acknowledge(self) -> bool:
         """Calls `Consumer.acknowledge` with this delivery."""
-    def retry_later(self) -> bool:
-        """Calls `Consumer.retry_later` with this delivery."""
+    def retry_later(self, *, delay: _Seconds | None = None) -> bool:
+        """Calls `Consumer.retry_later` with this delivery.
+
+        delay: the delay of this retry, in seconds, or a timedelta; default None: the backoff
+        """
+    def give_up(self, reason: str | None = None) -> bool:
+        """Makes the message a dead letter at once, without further attempts.
+
+          reason: a text, as for `note_error`; default None: the error that was noted
+
+        Returns False if the consumer does not have the message any more.
+        """
+    def give_back(self) -> bool:
+        """Gives the message back, so that the group gets it again at once. This is no attempt.
+
+        Returns False if the consumer does not have the message any more.
+        """
     def __enter__(self) -> Self: ...
     def __exit__(self, exception_type: _Type, exception: _Raised, traceback: _Trace, /) -> None: ...
 
@@ -486,7 +511,7 @@ class Consumer:
     a message again if the consumer closes with it in hand, or if `consume_timeout_ms` passes.
 
     Iterating hands out one message at a time and waits for the next one. It stops if no
-    message arrives within the `timeout` of `Store.consumer`.
+    message arrives within the `timeout` of `Store.consumer`, or after `interrupt`.
 
     >>> with cairnlog.Store.open(directory) as store:
     ...     placed = store.append("orders", b"20 pears")
@@ -502,8 +527,22 @@ class Consumer:
           timeout: how long to wait, in seconds, or a timedelta; 0 or more; default None: no
               limit
 
-        Returns an empty list if the time runs out. Raises ClosedError if the consumer or its
-        store is closed.
+        Returns an empty list if the time runs out, or after `interrupt`. Raises ClosedError
+        if the consumer or its store is closed.
+        """
+    def interrupt(self) -> None:
+        """Ends the polls that wait, in all threads, or else the next poll. They return an empty
+        list, and an iteration stops. The consumer stays usable, and keeps its unacknowledged
+        messages.
+
+        You can call this in a signal handler.
+        """
+    def fileno(self) -> int:
+        """A file descriptor for `select`, `selectors` or gevent. It is readable when a poll may
+        find messages, or the consumer or its store was closed.
+
+        Call `poll(timeout=0)` then. A poll that finds nothing makes it unreadable. Neither
+        read nor close the descriptor. It is valid as long as this object exists.
         """
     def acknowledge(self, delivery: Delivery) -> bool:
         """Reports that a message was processed, so that the group does not get it again.
@@ -511,7 +550,7 @@ class Consumer:
         Returns False if the message is not in hand any more: you acknowledged it or sent it
         back before, or `consume_timeout_ms` has passed.
         """
-    def retry_later(self, delivery: Delivery) -> bool:
+    def retry_later(self, delivery: Delivery, *, delay: _Seconds | None = None) -> bool:
         """Reports that a message could not be processed, so that the group gets it again later.
 
         With `order="concurrent"` the message returns through the group's retry topic, after a
@@ -520,6 +559,8 @@ class Consumer:
         then hands it out again. After `max_reconsume_times` retries the message goes to the
         topic "%DLQ%" + group. With `mode="broadcasting"` there is no retry: the message is
         dropped.
+
+          delay: the delay of this retry, in seconds, or a timedelta; default None: as above
 
         Returns False if the message is not in hand any more.
         """
@@ -710,6 +751,26 @@ def backup(
     Raises InvalidArgumentError if `destination` has other files, another store, or messages
     that the store does not have, and LockedError if the copy is open.
     """
+
+@final
+class Backlog:
+    """How many jobs of one topic a group has in each state, from `Store.backlog`."""
+    @property
+    def ready(self) -> int:
+        """The jobs that a consumer can get now. Jobs that the group's filters or an expiry will
+        skip count, too.
+        """
+    @property
+    def running(self) -> int:
+        """The jobs that a consumer has, and has not acknowledged."""
+    @property
+    def scheduled(self) -> int:
+        """The jobs that wait for their time or for a retry."""
+    @property
+    def dead(self) -> int:
+        """The dead letters that were neither retried nor deleted."""
+    def __eq__(self, other: object, /) -> bool: ...
+    def __hash__(self) -> int: ...
 
 @final
 class RemovedFiles:
@@ -1080,6 +1141,8 @@ class QueueAppender:
         delay: _Seconds | None = None,
         deliver_at: _Moment | None = None,
         unique_key: str | None = None,
+        unique: Literal["window", "until_finished"] = "window",
+        debounce_key: str | None = None,
         expires: _Seconds | None = None,
     ) -> AppendResult:
         """Appends one message to this queue and waits. The arguments are those of
@@ -1103,6 +1166,8 @@ class QueueAppender:
         delay: _Seconds | None = None,
         deliver_at: _Moment | None = None,
         unique_key: str | None = None,
+        unique: Literal["window", "until_finished"] = "window",
+        debounce_key: str | None = None,
         expires: _Seconds | None = None,
     ) -> Future[AppendResult]:
         """Appends one message to this queue and returns a future, as `Store.append_async` does."""
@@ -1263,6 +1328,15 @@ class ReadableStore:
         this key or unique key; default None: all limit: how many messages to return at most;
         the `count` has them all; default 100
         """
+    def backlog(self, group: str, topic: str) -> Backlog:
+        """Counts the jobs of a topic that a group has in each state. Returns a Backlog.
+
+        A group that has had no consumer counts from the first message. The call does not
+        create it. A job that changes its state during the call can count twice, but is never
+        missed.
+        """
+    def _backlogs_to_prometheus(self, store: str) -> str:
+        """The counts of all groups in the text format of Prometheus, with the label `store`."""
     def wait_message(
         self, topic: str, queue_id: int, offset: int, timeout: _Seconds | None = None
     ) -> bool:
@@ -1349,6 +1423,7 @@ class Store(ReadableStore):
         *,
         create_if_missing: bool | None = ...,
         lock_timeout_ms: _Span | None = ...,
+        preset: Literal["none", "jobs"] | None = ...,
         shared: bool | None = ...,
         commit_log_paths: _Paths | None = ...,
         read_only_commit_log_paths: _Paths | None = ...,
@@ -1395,6 +1470,9 @@ class Store(ReadableStore):
         transaction_check_max: _Size | None = ...,
         transaction_check_interval_ms: _Span | None = ...,
         retention_enable: bool | None = ...,
+        retention_rule: Literal["age", "jobs"] | None = ...,
+        keep_unconsumed_hours: _Span | None = ...,
+        keep_dead_letters_hours: _Span | None = ...,
         file_reserved_time_hours: _Span | None = ...,
         delete_when: str | None = ...,
         max_total_bytes: _Size | None = ...,
@@ -1433,6 +1511,9 @@ class Store(ReadableStore):
 
           create_if_missing: Creates the store if there is none; default True
           lock_timeout_ms: How long opening waits while the store is in use; default 0 ms
+          preset: With `jobs`, the store and its consumers get the defaults of a job queue: it
+              is shared, has small files, and deletes finished jobs; none or jobs; default
+              none
           shared: Lets other processes write to the store and consume from it, too; default
               False
           commit_log_paths: The directories of the log, which take new files in turn, as long
@@ -1541,6 +1622,12 @@ class Store(ReadableStore):
 
           retention_enable: Deletes old log files while the store is open, and refuses appends
               when the disk is too full; default False
+          retention_rule: With `age`, log files go by their age and by the size of the log;
+              age or jobs; default age
+          keep_unconsumed_hours: With the rule `jobs`: how long the store keeps the messages
+              of a topic that has no group; at most 8760000 hours; default 720 hours
+          keep_dead_letters_hours: With the rule `jobs`: how long the store keeps a dead
+              letter that is not retried or deleted; at most 8760000 hours; default 720 hours
           file_reserved_time_hours: The age at which a log file may go; at most 8760000 hours;
               default 72 hours
           delete_when: The hours of the day, in local time, in which the store deletes files
@@ -1640,6 +1727,8 @@ class Store(ReadableStore):
         delay: _Seconds | None = None,
         deliver_at: _Moment | None = None,
         unique_key: str | None = None,
+        unique: Literal["window", "until_finished"] = "window",
+        debounce_key: str | None = None,
         expires: _Seconds | None = None,
         priority: int = 0,
     ) -> AppendResult:
@@ -1664,6 +1753,10 @@ class Store(ReadableStore):
           unique_key: text against duplicates: if the topic got a message with it within
               dedup_window_ms, append nothing and return the position of that one; default
               None
+          unique: how long unique_key counts: "window", or "until_finished": until the job is
+              finished, dead or cancelled in all groups; default "window"
+          debounce_key: text, in place of unique_key: replace the scheduled job of the topic
+              that has the same one; default None
           expires: let consumers skip the message this long after it is due: a number of
               seconds or timedelta; default None: never
           priority: number of a priority of the topic, which takes the place of queue_id:
@@ -1703,6 +1796,8 @@ class Store(ReadableStore):
         delay: _Seconds | None = None,
         deliver_at: _Moment | None = None,
         unique_key: str | None = None,
+        unique: Literal["window", "until_finished"] = "window",
+        debounce_key: str | None = None,
         expires: _Seconds | None = None,
         priority: int = 0,
     ) -> Future[AppendResult]:
@@ -1763,6 +1858,7 @@ class Store(ReadableStore):
         properties: Mapping[str, str] | None = None,
         expires: _Seconds | None = None,
         priority: int = 0,
+        overlap: bool = True,
     ) -> AppendResult:
         """Appends a message again and again, at the times of a schedule. Returns the position of
         the one that waits.
@@ -1773,6 +1869,8 @@ class Store(ReadableStore):
               is the local one
           key: text without spaces, which names the series together with the topic, and is the
               first key of each message
+          overlap: with False, skip a run while the last one is unfinished in any group;
+              default True
 
         The other arguments are those of `append`. A call with the same arguments changes
         nothing, and its result is `repeated`, so make it at each start of the program. With
@@ -1781,11 +1879,13 @@ class Store(ReadableStore):
         If the store is closed at some times, one message comes for all of them after the next
         opening.
         """
-    def cancel(self, topic: str, key: str) -> int:
+    def cancel(self, topic: str, key: str, *, ready: bool = False) -> int:
         """Cancels the messages of a topic that wait for their time and have this key. Consumers
         never get them. Returns how many there were.
 
           key: one of the message's `keys`, or the `offset_message_id` of the append's result
+          ready: also cancel jobs that are ready or wait for a retry, in all groups. A running
+              job is not counted: it continues, but gets no retry; default False
 
         A message that waits for its delay level cannot be cancelled.
         """
@@ -1866,7 +1966,8 @@ class Store(ReadableStore):
 
         All other arguments are options. Names with _ms are milliseconds, or a timedelta.
         `start_from` can be a datetime. `retry_delays` is a list of texts such as "30s" or
-        "1h", seconds, or timedeltas.
+        "1h", seconds, or timedeltas. In a store with `preset="jobs"`, the preset chooses the
+        defaults.
 
           mode: Which consumers of the group get a message: one of them (`clustering`), or all
               (`broadcasting`). With `broadcasting` the store keeps no queue offsets, and does
@@ -1876,8 +1977,14 @@ class Store(ReadableStore):
               concurrent or orderly; default concurrent
           start_from: Where the group begins with a topic that it never consumed. `last` skips
               all messages that are already there. Later queues of the topic begin with their
-              first message; first, last or a time in milliseconds since the Unix epoch;
-              default last
+              first message. The preset `jobs` chooses `first`; first, last or a time in
+              milliseconds since the Unix epoch; default last
+          competing: Lets the consumer read all queues of its topics, so that it never idles
+              while a message is ready. Otherwise the consumers of a group divide the queues.
+              The preset `jobs` turns it on; default False
+          max_per_poll: How many messages one poll returns at most, whatever the program asks
+              for. 0 means no limit. The preset `jobs` chooses 1, except for listeners;
+              default 0
           max_in_hand: How many unacknowledged messages of one queue the consumer can have; at
               least 1; default 1000
           max_in_flight: How many unacknowledged messages the consumer can have in all its
@@ -1885,10 +1992,21 @@ class Store(ReadableStore):
               default 0
           max_per_second: How many messages the consumer gets in any second at most. It gets
               the others later. 0 means no limit; default 0
+          group_max_in_flight: How many unacknowledged messages all consumers of the group can
+              have together, in all processes. The lowest limit of the present consumers
+              counts. 0 means no limit; default 0
+          group_rate: How many messages all consumers of the group get in any period of a
+              length, as in `10/m` or `5/30s`. The lowest rate of the present consumers
+              counts. Empty means no limit; at least 1 in 1 ms to 100 years; default none
           consume_timeout_ms: The visibility timeout: after it, the group gets an
               unacknowledged message again, and the queues of a consumer that does nothing.
               For a listener this is a failed attempt; `orderly` listeners are exempt. 0 means
               no limit; default 900000 ms
+          auto_extend: Extends the visibility timeout of the consumer's messages for as long
+              as its process runs; default False
+          max_crashes: After how many crashes a message becomes a dead letter. A crash is the
+              death of the process that has it, or the end of its visibility timeout. 0 means
+              no limit. The preset `jobs` chooses 5; 0, or 2 to 10000; default 0
           max_reconsume_times: How many retries a message gets before it goes to the
               dead-letter topic, `%DLQ%` followed by the group's name. -1 means 16, and with
               `orderly` no limit; -1 or more; default 16
@@ -1896,6 +2014,8 @@ class Store(ReadableStore):
               also counts for all later retries. An `orderly` queue pauses for so long.
               Without any, RocketMQ's delays apply (10 seconds to 2 hours), or
               `suspend_queue_ms`; default none
+          retry_jitter_per_cent: Makes each delay of the backoff longer by a random part of at
+              most so many per cent; at most 100; default 0
           suspend_queue_ms: How long an `orderly` queue pauses before a retry, if there are no
               `retry_delays`; at most 100 years; default 1000 ms
 
@@ -1950,6 +2070,33 @@ class Store(ReadableStore):
     def retry_dead_letters(self, group: str) -> int:
         """Lets a group try its dead letters again, each with all its retries. Other groups do
         not get them. Returns how many there were since the last call.
+        """
+    def retry_dead_letter(self, group: str, id: str) -> bool:
+        """Lets a group try one dead letter again, with all its retries. Returns False if the
+        group has no dead letter with this id.
+
+          id: the id of the job, as for `job_state`
+        """
+    def delete_dead_letter(self, group: str, id: str) -> bool:
+        """Deletes one dead letter. Returns False if the group has no dead letter with this id.
+
+        id: the id of the job, as for `job_state`
+        """
+    def job_state(self, group: str, id: str) -> JobState:
+        """The JobState of one job in a group.
+
+          id: the `offset_message_id` of the append's result, or the `id` of a Delivery
+
+        Raises InvalidArgumentError if the id is malformed.
+        """
+    def purge_topic(self, topic: str) -> None:
+        """Withdraws all jobs of a topic, in all groups: scheduled and recurring ones, ready
+        ones, retries and dead letters. Frees their unique keys. Running jobs continue, but
+        get no retry.
+        """
+    def delete_topic(self, topic: str) -> bool:
+        """Purges a topic, and forgets it with its settings. A later append creates it again.
+        Returns False if there was no such topic.
         """
     def delete_group(self, group: str) -> bool:
         """Forgets a group and its positions. If a group with this name joins later, it is new.

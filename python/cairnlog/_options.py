@@ -72,6 +72,7 @@ class StoreOptions(RocketMqOptions, total=False):
     # The rest is written by `make generated`.
     create_if_missing: bool | None
     lock_timeout_ms: Span | None
+    preset: Literal["none", "jobs"] | None
     shared: bool | None
     commit_log_paths: StorePaths | None
     read_only_commit_log_paths: StorePaths | None
@@ -118,6 +119,9 @@ class StoreOptions(RocketMqOptions, total=False):
     transaction_check_max: Size | None
     transaction_check_interval_ms: Span | None
     retention_enable: bool | None
+    retention_rule: Literal["age", "jobs"] | None
+    keep_unconsumed_hours: Span | None
+    keep_dead_letters_hours: Span | None
     file_reserved_time_hours: Span | None
     delete_when: str | None
     max_total_bytes: Size | None

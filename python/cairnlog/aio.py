@@ -121,6 +121,7 @@ class AsyncReadableStore:
     query_key = in_thread(ReadableStore.query_key)
     find_by_message_id = in_thread(ReadableStore.find_by_message_id)
     delays = in_thread(ReadableStore.delays)
+    backlog = in_thread(ReadableStore.backlog)
 
     async def wait_message(
         self, topic: str, queue_id: int, offset: int, timeout: Seconds | None = None
@@ -369,7 +370,12 @@ class AsyncStore(AsyncReadableStore):
         subscribe: Any = partial(self._store.subscribe, **options)
         return AsyncPushConsumer(await asyncio.to_thread(subscribe, group, topics, call))
 
+    job_state = in_thread(Store.job_state)
     retry_dead_letters = in_thread(Store.retry_dead_letters)
+    retry_dead_letter = in_thread(Store.retry_dead_letter)
+    delete_dead_letter = in_thread(Store.delete_dead_letter)
+    purge_topic = in_thread(Store.purge_topic)
+    delete_topic = in_thread(Store.delete_topic)
     delete_group = in_thread(Store.delete_group)
     groups = in_thread(Store.groups)
     group_progress = in_thread(Store.group_progress)

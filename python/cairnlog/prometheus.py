@@ -9,7 +9,9 @@ import inspect
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from ._log import logger
 from ._native import Store, StoreReader
+from .errors import ClosedError, Error, InvalidArgumentError
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
@@ -22,6 +24,8 @@ class StoreCollector:
 
     ``name`` is the label ``store`` of all metrics. A closed store has none, and neither has a
     reader whose store no process has open. A registry can have the collectors of several stores.
+
+    The gauge ``cairnlog_jobs`` has the :meth:`~cairnlog.Store.backlog` of each group in each topic.
     """
 
     def __init__(self, store: Store | StoreReader, name: str) -> None:
@@ -60,5 +64,16 @@ class StoreCollector:
         from prometheus_client.parser import text_string_to_metric_families
 
         metrics = None if self._store.closed else self._store.metrics()
-        text = metrics.to_prometheus(self._name) if metrics else ""
+        text = metrics.to_prometheus(self._name) + self._backlogs() if metrics else ""
         return text_string_to_metric_families(text)
+
+    def _backlogs(self) -> str:
+        try:
+            return self._store._backlogs_to_prometheus(self._name)
+        except (ClosedError, InvalidArgumentError):
+            # The store was closed meanwhile, or has no queues.
+            return ""
+        except Error:
+            # The other metrics matter most when a store fails.
+            logger.exception("cannot count the jobs of store %s", self._name)
+            return ""

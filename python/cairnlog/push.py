@@ -222,6 +222,9 @@ class _Pool:
                 logger.exception("cannot read messages for group %s", self._group)
             self.stopping.wait(_PAUSE_SECONDS)
             return True
+        if not deliveries:
+            # The program has interrupted the poll.
+            return True
         try:
             processed = self._call(deliveries)
         except BaseException as error:

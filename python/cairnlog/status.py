@@ -86,6 +86,8 @@ class Status(IntEnum):
     has its position. Do not append it again."""
     NOT_ENOUGH_REPLICAS = 113
     """Too few slaves are connected, or they lack too much of the log. Nothing was stored."""
+    INTERRUPTED = 114
+    """The program has interrupted the poll. The consumer can poll again."""
     IO = 200
     """A system call failed. The error has the operating system's error number."""
     DISK_FULL = 201

@@ -1,20 +1,25 @@
-"""Reads a store in other processes while this one has it open."""
+"""Lets several processes share the jobs of a store."""
 
 import multiprocessing
 
 import cairnlog
 
 
-def count(topic: str) -> int:
-    with cairnlog.Store.open_reader("data") as reader:
-        return sum(message.topic == topic for message in reader.scan())
+def work(_worker: int) -> list[int]:
+    """Returns the orders that this worker has done, after a second without a job."""
+    done = []
+    with cairnlog.Store.open("data") as store:  # the store remembers its preset
+        for job in store.consumer("senders", "mails", timeout=1):
+            with job:
+                done.append(job.message.json()["order"])
+    return done
 
 
 if __name__ == "__main__":
-    with cairnlog.Store.open("data") as store:
-        store.append_many(cairnlog.Message("orders", b"%d pears" % n) for n in range(10))
+    with cairnlog.Store.open("data", preset="jobs") as store:
+        store.append_many(cairnlog.Message("mails", {"order": order}) for order in range(10))
         with multiprocessing.get_context("spawn").Pool(2) as workers:
-            print(workers.map(count, ["orders", "returns"]))
+            print(sorted(order for done in workers.map(work, range(2)) for order in done))
 
 # Output:
-# [10, 0]
+# [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]

@@ -16,7 +16,8 @@ macro_rules! append_method {
                 $($topic,)? body, *, $($queue_id=None,)? tag=None, keys=None, properties=None,
                 wait_store_ok=true, flag=0, sys_flag=0, born_timestamp_ms=None, born_host=None,
                 reconsume_times=0, prepared_transaction_offset=0, delay_level=0, delay=None,
-                deliver_at=None, unique_key=None, expires=None $(, $priority=0)?
+                deliver_at=None, unique_key=None, unique="window", debounce_key=None,
+                expires=None $(, $priority=0)?
             ))]
             #[expect(clippy::too_many_arguments, reason = "each is a keyword argument in Python")]
             fn $name(
@@ -39,6 +40,8 @@ macro_rules! append_method {
                 delay: Option<$crate::time::Delay>,
                 deliver_at: Option<$crate::time::Moment>,
                 unique_key: Option<Bound<'_, pyo3::types::PyString>>,
+                unique: &str,
+                debounce_key: Option<Bound<'_, pyo3::types::PyString>>,
                 expires: Option<$crate::time::Delay>,
                 $($priority: u32,)?
             ) -> PyResult<$Result> {
@@ -60,6 +63,8 @@ macro_rules! append_method {
                     delay,
                     deliver_at,
                     unique_key,
+                    until_finished: $crate::message::is_until_finished(py, unique)?,
+                    debounce_key,
                     expires,
                     priority: 0 $(| $priority)?,
                 };

@@ -1,7 +1,8 @@
 //! Members of consumer groups, and the messages that they receive.
 
+use std::os::fd::RawFd;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use cairnlog::{ConsumerOptions, Error, OptionInfo, Polled, StartFrom, Status};
@@ -15,7 +16,7 @@ use crate::blocking::{self, Limit};
 use crate::errors::{OrRaise, exception, invalid_argument, is_stop};
 use crate::read::{self, FilterArgument};
 use crate::store::Store;
-use crate::time::{self, Moment, Timeout};
+use crate::time::{self, Delay, Moment, Timeout};
 use crate::view::MessageView;
 use crate::wait::Wait;
 
@@ -27,7 +28,7 @@ use crate::wait::Wait;
 /// the consumer closes with it in hand, or if `consume_timeout_ms` passes.
 ///
 /// Iterating hands out one message at a time and waits for the next one. It stops if no message
-/// arrives within the `timeout` of `Store.consumer`.
+/// arrives within the `timeout` of `Store.consumer`, or after `interrupt`.
 ///
 /// >>> with cairnlog.Store.open(directory) as store:
 /// ...     placed = store.append("orders", b"20 pears")
@@ -41,9 +42,41 @@ pub(crate) struct Consumer {
     timeout: Option<Duration>,
     /// Set when no more polls are allowed. Messages that were delivered can still be acknowledged.
     stopped: AtomicBool,
+    interrupts: Interrupts,
     /// The process that joined the group.
     process: u32,
     store: Py<Store>,
+}
+
+/// Counts the calls of `Consumer.interrupt`. The engine's interrupt alone would miss a thread that
+/// is between two slices of its poll.
+#[derive(Default)]
+struct Interrupts {
+    requested: AtomicU64,
+    /// How many of them have ended a poll.
+    answered: AtomicU64,
+}
+
+impl Interrupts {
+    /// Begins a poll. The result says whether that poll must end: for an interrupt that had not yet
+    /// ended another poll when this one began.
+    fn watch(&self) -> impl Fn() -> bool + Sync {
+        let answered = self.answered.load(Ordering::SeqCst);
+        move || {
+            let requested = self.requested.load(Ordering::SeqCst);
+            let ends = requested > answered;
+            if ends {
+                self.answered.fetch_max(requested, Ordering::SeqCst);
+            }
+            ends
+        }
+    }
+}
+
+/// Whether the engine has ended a poll for an interrupt. That can be an old one, which
+/// [`Interrupts`] has answered already.
+fn was_interrupted<T>(outcome: &cairnlog::Result<T>) -> bool {
+    outcome.as_ref().is_err_and(|error| error.status() == Status::Interrupted)
 }
 
 /// What polls a consumer.
@@ -91,6 +124,7 @@ impl Consumer {
             engine: Arc::new(joined),
             timeout,
             stopped: AtomicBool::new(false),
+            interrupts: Interrupts::default(),
             process: std::process::id(),
             store: store.clone().unbind(),
         })
@@ -130,17 +164,25 @@ impl Consumer {
         ended.map_or(Ok(()), |error| Err(exception(py, &error)))
     }
 
-    /// Waits for messages of one queue, in slices. Returns no messages if the time runs out.
+    /// Waits for messages of one queue, in slices. Returns no messages if the time runs out, or
+    /// after an interrupt.
     fn take(slf: &Bound<'_, Self>, max_messages: usize, limit: Limit) -> PyResult<Vec<Delivery>> {
         let (py, consumer) = (slf.py(), slf.get());
         consumer.check_process(py)?;
+        let is_interrupted = consumer.interrupts.watch();
         let found = blocking::wait_until(py, limit, |slice| {
-            if let Some(error) = consumer.ended() {
-                return Some(Err(error));
-            }
-            match consumer.engine.poll(max_messages, slice) {
-                Ok(found) if found.is_empty() => consumer.ended().map(Err),
-                outcome => Some(outcome),
+            loop {
+                if let Some(error) = consumer.ended() {
+                    return Some(Err(error));
+                }
+                if is_interrupted() {
+                    return Some(Ok(Vec::new()));
+                }
+                match consumer.engine.poll(max_messages, slice) {
+                    outcome if was_interrupted(&outcome) => {}
+                    Ok(found) if found.is_empty() => return consumer.ended().map(Err),
+                    outcome => return Some(outcome),
+                }
             }
         })?;
         let found = found.unwrap_or_else(|| Ok(Vec::new())).or_raise(py)?;
@@ -166,9 +208,18 @@ impl Consumer {
         }
     }
 
-    fn send_back(&self, py: Python<'_>, delivery: &cairnlog::Delivery) -> PyResult<bool> {
+    fn send_back(
+        &self,
+        py: Python<'_>,
+        delivery: &cairnlog::Delivery,
+        delay: Option<Delay>,
+    ) -> PyResult<bool> {
         self.check_member(py)?;
-        blocking::run(py, || self.engine.retry_later(delivery)).or_raise(py)
+        let retry = || match delay {
+            Some(delay) => delivery.retry_after(delay.0),
+            None => self.engine.retry_later(delivery),
+        };
+        blocking::run(py, retry).or_raise(py)
     }
 }
 
@@ -179,8 +230,8 @@ impl Consumer {
     ///   max_messages: how many messages to return at most; at least 1; default 32
     ///   timeout: how long to wait, in seconds, or a timedelta; 0 or more; default None: no limit
     ///
-    /// Returns an empty list if the time runs out. Raises ClosedError if the consumer or its store
-    /// is closed.
+    /// Returns an empty list if the time runs out, or after `interrupt`. Raises ClosedError if the
+    /// consumer or its store is closed.
     #[pyo3(signature = (max_messages=32, timeout=None))]
     fn poll(
         slf: &Bound<'_, Self>,
@@ -192,6 +243,27 @@ impl Consumer {
             return Err(invalid_argument(slf.py(), what));
         }
         Self::take(slf, max_messages, Limit::after(time::limit(timeout)))
+    }
+
+    /// Ends the polls that wait, in all threads, or else the next poll. They return an empty list,
+    /// and an iteration stops. The consumer stays usable, and keeps its unacknowledged messages.
+    ///
+    /// You can call this in a signal handler.
+    fn interrupt(&self, py: Python<'_>) -> PyResult<()> {
+        self.check_process(py)?;
+        self.interrupts.requested.fetch_add(1, Ordering::SeqCst);
+        blocking::run_to_end(py, || self.engine.interrupt());
+        Ok(())
+    }
+
+    /// A file descriptor for `select`, `selectors` or gevent. It is readable when a poll may find
+    /// messages, or the consumer or its store was closed.
+    ///
+    /// Call `poll(timeout=0)` then. A poll that finds nothing makes it unreadable. Neither read nor
+    /// close the descriptor. It is valid as long as this object exists.
+    fn fileno(&self, py: Python<'_>) -> PyResult<RawFd> {
+        self.check_process(py)?;
+        blocking::run(py, || self.engine.descriptor()).or_raise(py)
     }
 
     /// Reports that a message was processed, so that the group does not get it again.
@@ -210,9 +282,17 @@ impl Consumer {
     /// `max_reconsume_times` retries the message goes to the topic "%DLQ%" + group. With
     /// `mode="broadcasting"` there is no retry: the message is dropped.
     ///
+    ///   delay: the delay of this retry, in seconds, or a timedelta; default None: as above
+    ///
     /// Returns False if the message is not in hand any more.
-    fn retry_later(&self, py: Python<'_>, delivery: &Delivery) -> PyResult<bool> {
-        self.send_back(py, &delivery.delivery)
+    #[pyo3(signature = (delivery, *, delay=None))]
+    fn retry_later(
+        &self,
+        py: Python<'_>,
+        delivery: &Delivery,
+        delay: Option<Delay>,
+    ) -> PyResult<bool> {
+        self.send_back(py, &delivery.delivery, delay)
     }
 
     /// Continues a queue at another queue offset, before or after the current one. Messages of this
@@ -270,7 +350,10 @@ impl Consumer {
         let (py, consumer) = (slf.py(), slf.get());
         consumer.check_process(py)?;
         let polled = blocking::run(py, || {
-            let polled = consumer.engine.poll_async(max_messages);
+            let mut polled = consumer.engine.poll_async(max_messages);
+            while was_interrupted(&polled) {
+                polled = consumer.engine.poll_async(max_messages);
+            }
             consumer.ended().map_or(polled, Err)
         });
         Ok(match polled.or_raise(py)? {
@@ -343,6 +426,9 @@ impl Consumer {
 /// `Exception`, the group gets the message again later, as after `retry_later`. If the program is
 /// stopped inside the block (KeyboardInterrupt, SystemExit, a cancelled task), the group gets the
 /// message again at once, and this is no failed try. The exception goes on.
+///
+/// If the block or a listener has called `acknowledge`, `retry_later`, `give_up` or `give_back`,
+/// that call decides.
 #[pyclass(frozen, module = "cairnlog")]
 pub(crate) struct Delivery {
     delivery: cairnlog::Delivery,
@@ -374,6 +460,13 @@ impl Delivery {
     #[getter]
     fn reconsume_times(&self) -> i32 {
         self.delivery.reconsume_times()
+    }
+
+    /// Whether the group may have delivered the message before, so that a part of its work may be
+    /// done. After a power failure this is True for all messages that were in the store.
+    #[getter]
+    fn redelivered(&self) -> bool {
+        self.delivery.is_redelivery()
     }
 
     /// Keeps the message in hand for longer, or shorter, than `consume_timeout_ms`. Call it again
@@ -408,8 +501,33 @@ impl Delivery {
     }
 
     /// Calls `Consumer.retry_later` with this delivery.
-    fn retry_later(&self, py: Python<'_>) -> PyResult<bool> {
-        self.consumer.get().send_back(py, &self.delivery)
+    ///
+    ///   delay: the delay of this retry, in seconds, or a timedelta; default None: the backoff
+    #[pyo3(signature = (*, delay=None))]
+    fn retry_later(&self, py: Python<'_>, delay: Option<Delay>) -> PyResult<bool> {
+        self.consumer.get().send_back(py, &self.delivery, delay)
+    }
+
+    /// Makes the message a dead letter at once, without further attempts.
+    ///
+    ///   reason: a text, as for `note_error`; default None: the error that was noted
+    ///
+    /// Returns False if the consumer does not have the message any more.
+    #[pyo3(signature = (reason=None))]
+    fn give_up(&self, py: Python<'_>, reason: Option<&Bound<'_, PyString>>) -> PyResult<bool> {
+        self.consumer.get().check_member(py)?;
+        if let Some(reason) = reason {
+            self.note_error(reason);
+        }
+        blocking::run(py, || self.delivery.give_up()).or_raise(py)
+    }
+
+    /// Gives the message back, so that the group gets it again at once. This is no attempt.
+    ///
+    /// Returns False if the consumer does not have the message any more.
+    fn give_back(&self, py: Python<'_>) -> PyResult<bool> {
+        self.consumer.get().check_member(py)?;
+        blocking::run(py, || self.delivery.give_back())
     }
 
     fn __enter__(slf: Py<Self>) -> Py<Self> {
@@ -429,7 +547,7 @@ impl Delivery {
         if let Some(raised) = exception.iter().nth(1).filter(|raised| !raised.is_none()) {
             self._note_exception(raised);
         }
-        self.retry_later(py).map(drop)
+        self.retry_later(py, None).map(drop)
     }
 
     fn __reduce__(&self) -> PyResult<()> {
@@ -517,6 +635,7 @@ fn text_of(option: &OptionInfo, value: &Bound<'_, PyAny>) -> PyResult<String> {
         "i32" => value.extract::<i32>()?.to_string(),
         "u64" if option.name.ends_with("_ms") => time::duration_ms(value)?.to_string(),
         "u64" | "usize" => value.extract::<u64>()?.to_string(),
+        "Option<Rate>" => value.extract::<Option<String>>()?.unwrap_or_default(),
         "StartFrom" => one_of(option.name, "last or first", value)?,
         _ => one_of(option.name, &option.limits, value)?,
     })

@@ -78,7 +78,8 @@ mod _native {
     use super::replication::{ReplicationPeer, ReplicationStatus};
     #[pymodule_export]
     use super::reports::{
-        _restore, GroupProgress, Positions, RecoveryReport, RemovedFiles, StoreStats, TopicStats,
+        _restore, Backlog, GroupProgress, Positions, RecoveryReport, RemovedFiles, StoreStats,
+        TopicStats,
     };
     #[pymodule_export]
     use super::scan::Scan;

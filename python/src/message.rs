@@ -12,7 +12,7 @@ use pyo3::types::{PyBytes, PyDict, PyList, PyMapping, PyMemoryView, PyString};
 
 use crate::append_result::host;
 use crate::argument::keyword;
-use crate::errors::{OrRaise, exception};
+use crate::errors::{OrRaise, exception, invalid_argument};
 use crate::options::address;
 use crate::time::{Delay, Moment};
 
@@ -113,6 +113,8 @@ pub(crate) struct Fields {
     delay: Option<Duration>,
     deliver_at_ms: Option<i64>,
     unique_key: Option<PyBackedStr>,
+    until_finished: bool,
+    debounce_key: Option<PyBackedStr>,
     expires: Option<Duration>,
     priority: u32,
     no_wait: bool,
@@ -142,6 +144,8 @@ pub(crate) struct RareFields<'a, 'py> {
     pub(crate) delay: Option<Delay>,
     pub(crate) deliver_at: Option<Moment>,
     pub(crate) unique_key: Option<Bound<'py, PyString>>,
+    pub(crate) until_finished: bool,
+    pub(crate) debounce_key: Option<Bound<'py, PyString>>,
     pub(crate) expires: Option<Delay>,
     pub(crate) priority: u32,
 }
@@ -155,6 +159,8 @@ impl RareFields<'_, '_> {
             || self.delay.is_some()
             || self.deliver_at.is_some()
             || self.unique_key.is_some()
+            || self.until_finished
+            || self.debounce_key.is_some()
             || self.expires.is_some()
             || self.priority != 0
             || self.born_timestamp_ms.is_some()
@@ -200,6 +206,19 @@ fn queue_or_any(py: Python<'_>, queue_id: Option<i32>) -> PyResult<i32> {
     }
 }
 
+/// Reads the argument `unique`.
+#[inline(always)]
+pub(crate) fn is_until_finished(py: Python<'_>, unique: &str) -> PyResult<bool> {
+    match unique {
+        "window" => Ok(false),
+        "until_finished" => Ok(true),
+        _ => {
+            let what = format!("unique must be \"window\" or \"until_finished\": found {unique:?}");
+            Err(invalid_argument(py, what))
+        }
+    }
+}
+
 impl CommonFields<'_> {
     /// The fields of a message from all arguments.
     #[inline(always)]
@@ -216,6 +235,8 @@ impl CommonFields<'_> {
     fn with_rare(self, py: Python<'_>, rare: RareFields<'_, '_>) -> PyResult<Box<Fields>> {
         let born_host = rare.born_host.map(|host| keyword("born_host", host, || address(py, host)));
         let unique_key = rare.unique_key.map(|key| keyword("unique_key", &key, || key.extract()));
+        let debounce_key =
+            rare.debounce_key.map(|key| keyword("debounce_key", &key, || key.extract()));
         let fields = Fields {
             flag: rare.flag,
             sys_flag: rare.sys_flag,
@@ -227,11 +248,13 @@ impl CommonFields<'_> {
             delay: rare.delay.map(|delay| delay.0),
             deliver_at_ms: rare.deliver_at.map(|time| time.0),
             unique_key: unique_key.transpose()?,
+            until_finished: rare.until_finished,
+            debounce_key: debounce_key.transpose()?,
             expires: rare.expires.map(|expires| expires.0),
             priority: rare.priority,
             ..self.fields(py)?
         };
-        fields.check_delay(py)?;
+        fields.check(py)?;
         Ok(Box::new(fields))
     }
 
@@ -253,7 +276,7 @@ impl CommonFields<'_> {
             let name: PyBackedStr = name.extract()?;
             keyword(&name, &value, || fields.set(&name, &value))?;
         }
-        fields.check_delay(py)?;
+        fields.check(py)?;
         Ok(fields)
     }
 }
@@ -288,6 +311,8 @@ impl Fields {
                 self.deliver_at_ms = time.map(|time| time.0);
             }
             "unique_key" => self.unique_key = value.extract()?,
+            "unique" => self.until_finished = is_until_finished(value.py(), value.extract()?)?,
+            "debounce_key" => self.debounce_key = value.extract()?,
             "expires" => {
                 let expires: Option<Delay> = value.extract()?;
                 self.expires = expires.map(|expires| expires.0);
@@ -300,13 +325,18 @@ impl Fields {
         Ok(())
     }
 
-    /// Refuses a message with more than one kind of delay.
-    fn check_delay(&self, py: Python<'_>) -> PyResult<()> {
-        let given = [self.delay_level > 0, self.delay.is_some(), self.deliver_at_ms.is_some()];
-        if given.into_iter().filter(|given| *given).count() < 2 {
+    /// Refuses fields that contradict each other.
+    fn check(&self, py: Python<'_>) -> PyResult<()> {
+        let delays = [self.delay_level > 0, self.delay.is_some(), self.deliver_at_ms.is_some()];
+        let what = if delays.into_iter().filter(|given| *given).count() > 1 {
+            "a message can have only one of delay, deliver_at and delay_level"
+        } else if self.unique_key.is_some() && self.debounce_key.is_some() {
+            "a message can have only one of unique_key and debounce_key"
+        } else if self.until_finished && self.unique_key.is_none() {
+            "unique=\"until_finished\" needs a unique_key"
+        } else {
             return Ok(());
-        }
-        let what = "a message can have only one of delay, deliver_at and delay_level";
+        };
         Err(exception(py, &Error::new(Status::InvalidArgument, what)))
     }
 
@@ -346,7 +376,7 @@ impl Fields {
             Some(lists) => (&lists.0, &lists.1),
             None => (&[], &[]),
         };
-        cairnlog::Message {
+        let message = cairnlog::Message {
             topic,
             queue_id: self.queue_id,
             body,
@@ -365,6 +395,11 @@ impl Fields {
             priority: self.priority,
             unique_key: self.unique_key.as_deref(),
             wait_store_ok: !self.no_wait,
+        };
+        match (&self.debounce_key, message.unique_key) {
+            (Some(key), _) => message.debounce(key),
+            (None, Some(key)) if self.until_finished => message.unique_until_finished(key),
+            _ => message,
         }
     }
 }
@@ -476,6 +511,9 @@ impl Message {
         named.set_item("delay", fields.delay.map(|delay| delay.as_secs_f64()))?;
         named.set_item("deliver_at", fields.deliver_at_ms)?;
         named.set_item("unique_key", fields.unique_key.as_deref())?;
+        named
+            .set_item("unique", if fields.until_finished { "until_finished" } else { "window" })?;
+        named.set_item("debounce_key", fields.debounce_key.as_deref())?;
         named.set_item("expires", fields.expires.map(|expires| expires.as_secs_f64()))?;
         named.set_item("priority", fields.priority)?;
         Ok(((self.topic(), self.body(py)?), named))

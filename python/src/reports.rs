@@ -216,6 +216,36 @@ impl GroupProgress {
     }
 }
 
+/// How many jobs of one topic a group has in each state, from `Store.backlog`.
+#[pyclass(frozen, get_all, eq, hash, module = "cairnlog")]
+#[derive(Clone, FromPyObject, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct Backlog {
+    /// The jobs that a consumer can get now. Jobs that the group's filters or an expiry will skip
+    /// count, too.
+    pub(crate) ready: u64,
+    /// The jobs that a consumer has, and has not acknowledged.
+    pub(crate) running: u64,
+    /// The jobs that wait for their time or for a retry.
+    pub(crate) scheduled: u64,
+    /// The dead letters that were neither retried nor deleted.
+    pub(crate) dead: u64,
+}
+
+impl From<cairnlog::Backlog> for Backlog {
+    fn from(backlog: cairnlog::Backlog) -> Self {
+        let cairnlog::Backlog { ready, running, scheduled, dead, .. } = backlog;
+        Self { ready, running, scheduled, dead }
+    }
+}
+
+#[pymethods]
+impl Backlog {
+    fn __repr__(&self) -> String {
+        let Self { ready, running, scheduled, dead } = self;
+        format!("Backlog(ready={ready}, running={running}, scheduled={scheduled}, dead={dead})")
+    }
+}
+
 /// The log files that a call removed. Their disk space is free once you keep no message that was
 /// read from them.
 #[pyclass(frozen, get_all, eq, hash, module = "cairnlog")]
@@ -267,6 +297,7 @@ macro_rules! restore {
 }
 
 restore!(
+    Backlog,
     BackupReport,
     GroupProgress,
     Histogram,

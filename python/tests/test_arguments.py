@@ -15,7 +15,6 @@ from cairnlog import Filter, Message, Store, _arguments, _native
 RIGHT: dict[str, Any] = {
     "body": b"x",
     "checker": print,
-    "delivery": None,
     "destination": "copy",
     "expression": "a",
     "from_offset": 0,
@@ -35,6 +34,8 @@ RIGHT: dict[str, Any] = {
     "schedule": "10m",
     "share": 0.5,
     "store": "orders",
+    "text": "a",
+    "timeout": 0,
     "timestamp_ms": 0,
     "topic": "orders",
     "topics": "orders",
@@ -50,8 +51,10 @@ def calls(store: Store) -> Iterator[Callable[..., object]]:
     yield from (Message, cairnlog.backup, cairnlog.encode_batch, Filter.sql, Filter.tags)
     store.append("orders", b"x")
     (message,) = store.scan()
-    with store.consumer("billing", "orders") as consumer, store.tail("orders") as tail:
-        for owner in (store, store.queue("orders", 0), consumer, tail, store.scan(), message):
+    consumer = store.consumer("billing", "orders", start_from="first")
+    with consumer, store.tail("orders") as tail:
+        delivery, queue = next(consumer), store.queue("orders", 0)
+        for owner in (store, queue, delivery, consumer, tail, store.scan(), message):
             for name in dir(owner):
                 call = getattr(owner, name)
                 if not name.startswith("_") and callable(call):
@@ -60,8 +63,11 @@ def calls(store: Store) -> Iterator[Callable[..., object]]:
 
 def arguments(store: Store) -> Iterator[tuple[Callable[..., object], dict[str, Any], str]]:
     """Each argument of these calls, after the call and right values for what it needs."""
+    right = dict(RIGHT)
     for call in calls(store):
         needed, names = {}, []
+        if isinstance(owner := getattr(call, "__self__", None), cairnlog.Delivery):
+            right["delivery"] = owner
         for name, parameter in inspect.signature(call).parameters.items():
             if parameter.kind is parameter.VAR_KEYWORD:
                 consumes = call.__name__ in ("consumer", "subscribe")
@@ -69,7 +75,7 @@ def arguments(store: Store) -> Iterator[tuple[Callable[..., object], dict[str, A
                 continue
             names.append(name)
             if parameter.default is parameter.empty:
-                needed[name] = RIGHT[name]
+                needed[name] = right[name]
         for name in names:
             yield call, needed, name
 

@@ -24,6 +24,7 @@ def every_result(store: Store) -> list[Any]:
     told: list[cairnlog.RecoveryProgress] = []
     plan = Store.plan_recovery(store.path, on_recovery_progress=told.append)
     results = [
+        store.backlog("billing", "orders"),
         cairnlog.backup(store.path, store.path.with_name("copy")),
         *store.group_progress("billing"),
         store.metrics(),

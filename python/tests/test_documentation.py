@@ -16,7 +16,7 @@ import pytest
 import cairnlog
 import cairnlog._aio_consumers
 import cairnlog.aio
-from cairnlog import _native, errors, outcome, progress, push, status, transaction
+from cairnlog import _native, errors, job_state, outcome, progress, push, status, transaction
 from conftest import LONG
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -30,6 +30,7 @@ def doctests() -> list[doctest.DocTest]:
         cairnlog.aio,
         cairnlog._aio_consumers,
         errors,
+        job_state,
         outcome,
         progress,
         push,

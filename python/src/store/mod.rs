@@ -1,8 +1,9 @@
 //! Stores: the classes, and what the other classes need of them. The methods for Python are in the
-//! modules [`appends`], [`writable`], [`readable`] and [`reader`].
+//! modules [`appends`], [`jobs`], [`writable`], [`readable`] and [`reader`].
 
 mod appends;
 mod encoded;
+mod jobs;
 mod readable;
 mod reader;
 mod writable;
@@ -12,7 +13,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use cairnlog::{CompletionSink, DelayQuery, DelayedMessages, PhysicalOffset};
+use cairnlog::{Backlog, CompletionSink, DelayQuery, DelayedMessages, PhysicalOffset};
 use pyo3::prelude::*;
 
 use crate::blocking;
@@ -29,6 +30,8 @@ pub(crate) type StoreHandle = Arc<dyn Readable>;
 /// a forked child.
 pub(crate) trait Readable: Deref<Target = cairnlog::ReadableStore> + Send + Sync {
     fn delays(&self, query: &DelayQuery<'_>) -> cairnlog::Result<DelayedMessages>;
+    fn backlog(&self, group: &str, topic: &str) -> cairnlog::Result<Backlog>;
+    fn backlogs_to_prometheus(&self, store: &str) -> cairnlog::Result<String>;
     fn path(&self) -> &Path;
     fn is_closed(&self) -> bool;
 }
@@ -36,6 +39,14 @@ pub(crate) trait Readable: Deref<Target = cairnlog::ReadableStore> + Send + Sync
 impl Readable for cairnlog::Store {
     fn delays(&self, query: &DelayQuery<'_>) -> cairnlog::Result<DelayedMessages> {
         self.delays(query)
+    }
+
+    fn backlog(&self, group: &str, topic: &str) -> cairnlog::Result<Backlog> {
+        self.backlog(group, topic)
+    }
+
+    fn backlogs_to_prometheus(&self, store: &str) -> cairnlog::Result<String> {
+        self.backlogs_to_prometheus(store)
     }
 
     fn path(&self) -> &Path {
@@ -50,6 +61,14 @@ impl Readable for cairnlog::Store {
 impl Readable for cairnlog::StoreReader {
     fn delays(&self, query: &DelayQuery<'_>) -> cairnlog::Result<DelayedMessages> {
         self.delays(query)
+    }
+
+    fn backlog(&self, group: &str, topic: &str) -> cairnlog::Result<Backlog> {
+        self.backlog(group, topic)
+    }
+
+    fn backlogs_to_prometheus(&self, store: &str) -> cairnlog::Result<String> {
+        self.backlogs_to_prometheus(store)
     }
 
     fn path(&self) -> &Path {

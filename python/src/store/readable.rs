@@ -12,6 +12,7 @@ use crate::blocking::{self, Limit};
 use crate::delays::DelayedMessages;
 use crate::errors::OrRaise;
 use crate::read::{self, FilterArgument, QueueRange};
+use crate::reports::Backlog;
 use crate::scan::{AtEnd, Scan};
 use crate::tail::Tail;
 use crate::time::{self, Moment, Timeout};
@@ -248,6 +249,19 @@ impl ReadableStore {
         let query = DelayQuery { topic, key, limit };
         let found = blocking::run(py, || self.opened.delays(&query)).or_raise(py)?;
         DelayedMessages::new(py, found)
+    }
+
+    /// Counts the jobs of a topic that a group has in each state. Returns a Backlog.
+    ///
+    /// A group that has had no consumer counts from the first message. The call does not create it.
+    /// A job that changes its state during the call can count twice, but is never missed.
+    fn backlog(&self, py: Python<'_>, group: &str, topic: &str) -> PyResult<Backlog> {
+        Ok(blocking::run(py, || self.opened.backlog(group, topic)).or_raise(py)?.into())
+    }
+
+    /// The counts of all groups in the text format of Prometheus, with the label `store`.
+    fn _backlogs_to_prometheus(&self, py: Python<'_>, store: &str) -> PyResult<String> {
+        blocking::run(py, || self.opened.backlogs_to_prometheus(store)).or_raise(py)
     }
 
     /// Waits until a queue has a message to read. The queue need not exist yet.

@@ -58,13 +58,13 @@ impl Store {
         };
         options.wait_for_lock_while(is_wanted.clone());
         options.wait_for_leader_while(move || is_wanted() && interrupts::goes_on());
-        let shared_by = options.shared.then(std::process::id);
         let opened = blocking::run_apart(py, move || {
             let _listening = listening;
             cairnlog::Store::open(path, &options)
         });
         given_up.store(opened.is_err(), Ordering::Relaxed);
         let engine = Arc::new(opened.or_raise(py)?);
+        let shared_by = engine.was_opened_shared().then(std::process::id);
         blocking::run_to_end(py, || shutdown::register(&engine, shared_by.is_some()));
         let futures = Arc::new(FutureSink::default());
         let future_sink: Arc<dyn CompletionSink> = Arc::clone(&futures) as _;
@@ -116,7 +116,7 @@ impl Store {
 
     #[doc = include_str!("every.txt")]
     #[pyo3(signature = (schedule, topic, body, *, key, queue_id=None, tag=None, keys=None,
-                        properties=None, expires=None, priority=0))]
+                        properties=None, expires=None, priority=0, overlap=true))]
     #[expect(clippy::too_many_arguments, reason = "each is a keyword argument in Python")]
     fn every(
         &self,
@@ -131,23 +131,18 @@ impl Store {
         properties: Option<Properties>,
         expires: Option<Delay>,
         priority: u32,
+        overlap: bool,
     ) -> PyResult<AppendResult> {
         let common = CommonFields { queue_id, tag, keys, properties, wait_store_ok: true };
         let rare = RareFields { expires, priority, ..RareFields::default() };
         let (given, body) = (common.given(py, rare)?, body.as_bytes());
-        let every =
-            || given.lend(topic, body, |message| self.engine.every(schedule.0, key, message));
+        let every = || {
+            given.lend(topic, body, |message| {
+                let message = if overlap { *message } else { message.no_overlap() };
+                self.engine.every(schedule.0, key, &message)
+            })
+        };
         Ok(blocking::run(py, every).or_raise(py)?.into())
-    }
-
-    /// Cancels the messages of a topic that wait for their time and have this key. Consumers never
-    /// get them. Returns how many there were.
-    ///
-    ///   key: one of the message's `keys`, or the `offset_message_id` of the append's result
-    ///
-    /// A message that waits for its delay level cannot be cancelled.
-    fn cancel(&self, py: Python<'_>, topic: &str, key: &str) -> PyResult<u64> {
-        blocking::run(py, || self.engine.cancel(topic, key)).or_raise(py)
     }
 
     /// Gives a topic a fixed number of queues, so that all consumers of a group get messages.
@@ -410,12 +405,6 @@ impl Store {
         let consumer = Consumer::join(slf, group, options, Polling::ForListener)?;
         let push = py.import("cairnlog.push")?.getattr("PushConsumer")?;
         push.call1((consumer, listener, threads, max_batch))
-    }
-
-    /// Lets a group try its dead letters again, each with all its retries. Other groups do not get
-    /// them. Returns how many there were since the last call.
-    fn retry_dead_letters(&self, py: Python<'_>, group: &str) -> PyResult<u64> {
-        blocking::run(py, || self.engine.retry_dead_letters(group)).or_raise(py)
     }
 
     /// Forgets a group and its positions. If a group with this name joins later, it is new. Returns
