@@ -185,6 +185,11 @@ deployments: python-package
 failover: python-package
 	PYTHONPATH=tests $(venv)/bin/python -m failover.run --rounds $(or $(ROUNDS),200) $(EVENTS)
 
+# Kills producers and eight workers in three languages at random for MINUTES=30. Some jobs kill
+# their worker. Compares the counts with a model, and checks that the directory stops growing.
+workers: python-package
+	PYTHONPATH=tests $(venv)/bin/python -m workers.run --minutes $(or $(MINUTES),30)
+
 # Kills writers in Rust, C, Python and Java KILLS=200 times with SIGKILL at random moments, and
 # checks their stores. A failure prints the SEED and STORE that repeat it. Writes target/crash.json.
 crash: python-package
@@ -356,6 +361,11 @@ bench-processes: peers
 		--requirement bench/peers/requirements-lmdb.txt
 	python/run-tests.sh build
 	$(venv)/bin/python bench/processes.py
+
+# Measures how evenly eight workers share jobs of uneven length, with and without the preset.
+bench-workers:
+	python/run-tests.sh build
+	$(venv)/bin/python bench/uneven_jobs.py
 
 # Measures how costs grow with the size of a store, up to 100 million messages, and draws them. Says
 # first how much disk, memory and time it needs. ONLY=messages measures one case.

@@ -57,6 +57,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
     ),
     "test-long": (
         Part("sanitize", needs="sanitize", on_disk=True),
+        Part("workers", _PACKAGE, needs="java"),
         Part("installed-long"),
         Part("replication", _STOCK, needs="stock", on_disk=True),
         Part("compat", _STOCK, needs="stock"),
@@ -86,5 +87,5 @@ TIERS: dict[str, tuple[Part, ...]] = {
 COMMANDS = (
     *("demo", "build", "install", "dist", "doc", "clean"),
     *("fmt", "generated", "header", "abi", "counts-bless", "counted", "picture"),
-    *("bench", "bench-quick", "bench-processes", "growth", "peers"),
+    *("bench", "bench-quick", "bench-processes", "bench-workers", "growth", "peers"),
 )

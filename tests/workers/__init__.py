@@ -1,0 +1,1 @@
+"""A job queue whose producers and workers are killed; see run.py."""
