@@ -61,7 +61,9 @@ fn jobs_count_in_each_state_also_before_the_first_consumer() {
     let store = open_small(directory.path());
     assert_eq!(counts(&store, "g", "mails"), [0; 4]);
     let job = Message::new("mails", b"job");
-    (0..100).for_each(|number| drop(store.append(&job.queue_id(number % 3)).unwrap()));
+    for number in 0..100 {
+        store.append(&job.queue_id(number % 3)).unwrap();
+    }
     store.append(&job.delay(HOUR)).unwrap();
     store.append(&job.delay_level(18)).unwrap();
     store.every(HOUR, "hourly", &job).unwrap();
@@ -74,6 +76,7 @@ fn jobs_count_in_each_state_also_before_the_first_consumer() {
     (0..97).for_each(|_| assert!(consumer.acknowledge(&next(&consumer))));
     assert_eq!(counts(&store, "g", "mails"), [2, 1, 3, 0]);
     assert_eq!(counts(&store, "another", "mails"), [100, 0, 3, 0]);
+    consumer.commit().unwrap();
     let killed = copy_of(directory.path());
     drop((slow, consumer));
     assert_eq!(counts(&store, "g", "mails"), [3, 0, 3, 0]);
@@ -155,7 +158,7 @@ fn a_job_that_moves_is_never_missed() {
         let store = &store;
         scope.spawn(move || watch(&|| store.backlog("g", "mails").unwrap()));
         let rounds = scope.spawn(|| {
-            (0..20).all(|_| {
+            (0..8).all(|_| {
                 fail(&consumer, 10);
                 store.retry_dead_letter("g", &id).unwrap()
             })

@@ -16,7 +16,7 @@ use super::site::{Group, GroupQueue, Site, Survey, piece, text_of};
 use crate::commands::groups::{self, GroupRow};
 use crate::commands::jobs::{self, Counts};
 use crate::commands::stats::SecondRow;
-use crate::failure::{Failure, Outcome};
+use crate::failure::Outcome;
 use crate::open;
 use crate::queues::Queues;
 use crate::rocketmq::DEAD_LETTER_TOPIC_PREFIX;
