@@ -7,6 +7,7 @@ import os
 import re
 import shutil
 import sys
+from contextlib import suppress
 from datetime import datetime
 from urllib.parse import urlencode
 from zoneinfo import ZoneInfo
@@ -78,17 +79,19 @@ def test_now_shows_speed_and_what_fills_the_disk(page, site):
 
 def test_groups_are_those_of_the_command(page, site):
     go(page, site.address, "groups")
-    expect(page.locator("tr", has_text="mail").locator("[data-label=Backlog]")).to_have_text("1")
-    found = rows(page, "Group", "Backlog", "Dead letters")
-    assert {("archive", "125", "0"), ("billing", "0", "1"), ("mail", "1", "0")} < set(found)
+    expect(page.locator("tr", has_text="mail").locator("[data-label=Scheduled]")).to_have_text("2")
+    found = set(rows(page, "Group", "Ready", "Scheduled", "Dead"))
+    assert {("archive", "125", "1", "0"), ("billing", "0", "1", "1")} < found
     for group in ("archive", "billing", "mail"):
         go(page, site.address, "group", group=group)
         printed = tool("groups", site.store, "-g", group)
         expected = shown(printed, "topic", "queue_id", "next_consumed", "next_offset", "lag")
-        assert sorted(rows(page, "Topic", "Queue", "Position", "End", "Backlog")) == sorted(
-            expected
-        )
-        assert set(rows(page, "Processes")) == {("",)}
+        found = rows(page, "Topic", "Queue", "Position", "End", "Lag", below="Queues")
+        assert sorted(found) == sorted(expected)
+        assert set(rows(page, "Processes", below="Queues")) == {("",)}
+        printed = tool("groups", site.store, "-g", group, "--backlog")
+        expected = shown(printed, "topic", "ready", "running", "scheduled", "dead")
+        assert rows(page, "Topic", "Ready", "Running", "Scheduled", "Dead") == expected
     error = [("1", f"ValueError: {site.markup}")]
     assert rows(page, "Tries", "Last error", below="Retries that wait") == error
     go(page, site.address, "group", group="billing")
@@ -97,7 +100,7 @@ def test_groups_are_those_of_the_command(page, site):
     [first] = shown(
         tool("cat", site.store, "-t", "orders", "-q", "0", "--max", "1"), "store_timestamp"
     )
-    assert ("0", *first) in rows(page, "Queue", "Oldest waiting")
+    assert ("0", *first) in rows(page, "Queue", "Oldest waiting", below="Queues")
     go(page, site.address, "group", group="statistics")
     clicks = page.locator("tr", has_text="clicks").locator("[data-label=Processes]")
     expect(clicks).to_have_text(str(site.pid))
@@ -253,7 +256,7 @@ def test_the_keyboard_reaches_each_view_and_keeps_its_place(page, site):
     page.keyboard.press("Enter")
     expect(page.locator("h1")).to_have_text("Group billing")
     settle(page)
-    assert page.get_by_role("button", name=re.compile("Retry|Set|Cancel")).count() == 0
+    assert page.get_by_role("button", name=re.compile("Retry|Delete|Set|Cancel")).count() == 0
     press(page, "Messages")
     expect(page.locator("h1")).to_have_text("Messages")
     tab_to(page, "tag")
@@ -308,6 +311,28 @@ def test_an_act_says_what_it_will_do_and_then_does_it(page, tmp_path):
         program.wait()
         press(page, "Set")
         expect(page.get_by_role("status")).to_contain_text("no program has it open with `shared`")
+
+
+def test_one_dead_letter_is_retried_or_deleted(page, tmp_path):
+    with Store.open(tmp_path, shared=True) as store:
+        store.append("calls", "alone")
+        with store.consumer("g", "mails", start_from="first", max_reconsume_times=0) as consumer:
+            for body in ("first", "second", "third"):
+                store.append("mails", body)
+                with suppress(ValueError), consumer.poll(1, 60)[0]:
+                    raise ValueError(body)
+        with web(tmp_path, "--allow-changes") as [_, address]:
+            go(page, address, "group", group="g")
+            for body, button in (("first", "Retry"), ("third", "Delete")):
+                row = page.locator("tr", has_text=body)
+                row.get_by_role("button", name=button).click()
+                page.get_by_role("button", name="Do it").click()
+                expect(row).to_have_count(0)
+            assert rows(page, "Topic", "Body", below="Dead letters") == [("mails", "second")]
+            [counts] = tool("groups", tmp_path, "-g", "g", "--backlog")
+            assert (counts["ready"], counts["dead"]) == (1, 1)
+            go(page, address, "groups")
+            assert rows(page, "Topic", "Ready", below="Topics without a group") == [("calls", "1")]
 
 
 @pytest.mark.parametrize("name", ["v498-basic", "v533-features", "v533-running", "v533-empty"])

@@ -16,6 +16,7 @@ mod handover;
 mod handover_settings;
 mod inspect;
 mod interrupted;
+mod jobs;
 mod limits;
 mod missing_parts;
 mod reading;

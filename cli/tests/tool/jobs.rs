@@ -1,0 +1,160 @@
+//! A store as a job queue: counts, keys, dead letters, and the removal of jobs.
+
+use std::io::Read;
+
+use cairnlog::{ConsumerOptions, Message, StartFrom, Store};
+
+use crate::common::*;
+
+const COLUMNS: &str = "group topic ready running scheduled dead\n";
+
+fn output(arguments: &[&str]) -> String {
+    stdout_of(&run(arguments))
+}
+
+/// The rows of `groups --backlog`.
+fn backlog(store: &str) -> String {
+    output(&["groups", store, "--backlog"]).strip_prefix(COLUMNS).unwrap().to_owned()
+}
+
+/// Appends lines to the topic `mails` of a job queue, and returns their ids.
+fn append(store: &str, lines: &str, flags: &[&str]) -> Vec<String> {
+    let arguments = [&["append", store, "-t", "mails", "--preset", "jobs", "--ids"], flags];
+    let ids = stdout_of(&run_with_input(&arguments.concat(), lines.as_bytes()));
+    ids.lines().map(str::to_owned).collect()
+}
+
+fn consume(store: &str, flags: &[&str]) -> String {
+    output(&[&["consume", store, "-g", "g", "-t", "mails"], flags].concat())
+}
+
+/// Appends jobs, and lets the group `g` give them up. Returns their ids.
+fn dead_letters(store: &Store, count: usize) -> Vec<String> {
+    let mut options = ConsumerOptions::of_topic("mails");
+    (options.start_from, options.max_reconsume_times) = (StartFrom::First, 0);
+    let consumer = store.consumer("g", options).unwrap();
+    let die = |_| {
+        store.append(&Message::new("mails", b"job")).unwrap();
+        let delivery = consumer.poll(1, PATIENCE).unwrap().remove(0);
+        delivery.note_error("no such\naddress");
+        assert!(consumer.retry_later(&delivery).unwrap());
+        delivery.id()
+    };
+    (0..count).map(die).collect()
+}
+
+#[test]
+fn jobs_are_counted_beside_a_program_that_has_the_store_alone() {
+    let (_directory, path) = new_store();
+    let store = held(&path);
+    dead_letters(&store, 1);
+    for job in [Message::new("mails", b"job"), Message::new("calls", b"job")] {
+        store.append_many(&[job, job, job, job.delay(PATIENCE * 60)], &mut Vec::new()).unwrap();
+    }
+    let consumer = store.consumer("g", ConsumerOptions::of_topic("mails")).unwrap();
+    let running = consumer.poll(2, PATIENCE).unwrap();
+    assert!(consumer.acknowledge(&running[1]));
+    assert_eq!(backlog(&path), "g mails 1 1 1 1\n- calls 3 0 1 0\n");
+    let new = run(&["groups", &path, "--backlog", "-g", "new", "-t", "calls", "--json"]);
+    let expected =
+        r#"{"group":"new","topic":"calls","ready":3,"running":0,"scheduled":1,"dead":0}"#;
+    assert_eq!(stdout_of(&new).trim_end(), expected);
+    assert!(stderr(&new).contains("group new has had no consumer"));
+    let metrics = output(&["stats", &path, "--prometheus"]);
+    assert!(metrics.contains(r#"group="g",topic="mails",state="running"} 1"#), "{metrics}");
+    store.close().unwrap();
+    assert_eq!(backlog(&path), "g mails 2 0 1 1\n- calls 3 0 1 0\n");
+}
+
+#[test]
+fn stores_of_brokers_are_counted() {
+    for name in ["v498-basic", "v533-features", "v533-running", "v533-empty"] {
+        backlog(&fixture_store(name));
+    }
+}
+
+#[test]
+fn dead_letters_are_listed_retried_and_deleted() {
+    let (_directory, path) = new_store();
+    let ids = dead_letters(&held(&path), 3);
+    let group = |flags: &[&str]| run(&[&["groups", &path, "-g", "g"], flags].concat());
+    let table = stdout_of(&group(&["--dead-letters"]));
+    let first = table.lines().nth(1).unwrap();
+    assert!(first.starts_with(&format!("{} mails ", ids[0])), "{table}");
+    assert!(first.ends_with(" 1 no such address"), "{table}");
+
+    stdout_of(&group(&["--delete-dead-letter", &ids[0]]));
+    stdout_of(&group(&["--retry-dead-letter", &ids[1]]));
+    assert_fails(&group(&["--retry-dead-letter", &ids[0]]), 1, &["has no dead letter with id"]);
+    assert_fails(&group(&["--delete-dead-letter", "7"]), 1, &["not the id of a job"]);
+    assert_fails(&group(&["--dead-letters", "--delete"]), 2, &["cannot be used with"]);
+    let left = json_lines(&group(&["--dead-letters", "--json"]).stdout);
+    assert_eq!(left.len(), 1);
+    assert_eq!([&left[0]["id"], &left[0]["body"]], [&ids[2], "job"]);
+    assert_eq!(backlog(&path), "g mails 1 0 0 1\n");
+    let states = ids.iter().map(|id| stdout_of(&group(&["--job", id])));
+    assert_eq!(states.collect::<String>(), "finished\nready\ndead\n");
+}
+
+#[test]
+fn keys_replace_a_job_or_keep_it_unique() {
+    let (_directory, store) = new_store();
+    append(&store, "draft\nfinal\n", &["--debounce-key", "k", "--delay", "1h"]);
+    assert!(output(&["delays", &store, "--list"]).ends_with(" final\n"));
+    assert_eq!(backlog(&store), "- mails 0 0 1 0\n");
+    let unique = ["--unique-key", "u", "--unique", "until-finished"];
+    append(&store, "one\ntwo\n", &unique);
+    assert_eq!(consume(&store, &[]), "one\n");
+    append(&store, "three\n", &unique);
+    assert_eq!(consume(&store, &[]), "three\n");
+    append(&store, "hourly\n", &["--every", "1h", "--no-overlap", "--keys", "h"]);
+    assert_eq!(backlog(&store), "g mails 0 0 2 0\n");
+    for (flags, needed) in [(&["--no-overlap"][..], "--every"), (&unique[2..], "--unique-key")] {
+        assert_fails(&run(&[&["append", &store, "-t", "mails"], flags].concat()), 2, &[needed]);
+    }
+}
+
+#[test]
+fn jobs_are_cancelled_and_topics_are_purged_and_deleted() {
+    let (_directory, store) = new_store();
+    let ids = append(&store, "one\ntwo\nthree\n", &[]);
+    append(&store, "later\n", &["--delay", "1h"]);
+    assert_fails(&run(&["cancel", &store, "mails", &ids[0]]), 1, &["waits for its time"]);
+    output(&["cancel", &store, "mails", &ids[0], "--ready"]);
+    assert_eq!(consume(&store, &["--max", "1"]), "two\n");
+    assert_eq!(backlog(&store), "g mails 1 0 1 0\n");
+    assert_eq!(output(&["topics", &store, "--purge", "mails"]), "topic mails is purged\n");
+    assert_eq!(backlog(&store), "g mails 0 0 0 0\n");
+    assert_eq!(output(&["topics", &store, "--delete", "mails"]), "topic mails is deleted\n");
+    assert_eq!(backlog(&store), "");
+    assert!(!output(&["topics", &store]).contains("mails"));
+    append(&store, "anew\n", &[]);
+    assert!(output(&["topics", &store]).contains("mails"));
+    assert_eq!(consume(&store, &[]), "anew\n");
+}
+
+#[test]
+fn consume_takes_options_by_name_and_can_skip_the_jobs_that_wait() {
+    let (_directory, store) = new_store();
+    append(&store, "old\n", &[]);
+    assert_eq!(consume(&store, &["--from", "last"]), "");
+    append(&store, "one\ntwo\nthree\n", &[]);
+    assert_eq!(consume(&store, &["--set", "group_rate=2/h"]), "one\ntwo\n");
+    for (wrong, part) in [("speed=1", "no option"), ("max_crashes=1", "limits"), ("x", "a name")] {
+        let arguments = ["consume", &store, "-g", "g", "-t", "mails", "--set", wrong];
+        assert_fails(&run(&arguments), 2, &[part]);
+    }
+}
+
+#[test]
+fn consume_leaves_jobs_to_other_workers_while_its_reader_is_busy() {
+    let (_directory, store) = new_store();
+    append(&store, "1\n2\n3\n4\n", &[]);
+    let mut slow = spawn_piped(&["consume", &store, "-g", "g", "-t", "mails"]);
+    wait_until("the first job runs", || backlog(&store).starts_with("g mails 3 1 "));
+    assert_eq!(consume(&store, &[]), "2\n3\n4\n");
+    let mut read = String::new();
+    slow.stdout.take().unwrap().read_to_string(&mut read).unwrap();
+    assert!(slow.wait().unwrap().success());
+    assert_eq!((&*read, &*backlog(&store)), ("1\n", "g mails 0 0 0 0\n"));
+}
