@@ -1,10 +1,12 @@
 //! `topics`: lists the topics and queues, and what they contain, or purges or deletes a topic.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
-use cairnlog::{StoreOptions, Topics};
+use cairnlog::{QueueOffset, StoreOptions, Topics};
 use serde::Serialize;
 
+use super::groups;
 use super::jobs::{self, BacklogRow};
 use crate::arguments::TopicList;
 use crate::failure::{Failure, Outcome, report};
@@ -68,7 +70,21 @@ fn list(command: &TopicList, options: &StoreOptions) -> Outcome {
 
 /// All topics, also those that have settings but no queue yet.
 pub(crate) fn names(queues: &Queues, configs: &Topics) -> Result<BTreeSet<String>, Failure> {
-    Ok(queues.topics()?.into_iter().chain(configs.names()).collect())
+    let mut names: BTreeSet<_> = configs.names().into_iter().collect();
+    for topic in queues.topics()? {
+        if !names.contains(&topic) && !is_deleted(queues, configs, &topic)? {
+            names.insert(topic);
+        }
+    }
+    Ok(names)
+}
+
+/// A deleted topic keeps the files of its queues.
+fn is_deleted(queues: &Queues, configs: &Topics, topic: &str) -> Result<bool, Failure> {
+    let ranges = groups::ranges_of(queues, topic)?;
+    let is_deleted =
+        |(id, range): &(i32, Range<QueueOffset>)| configs.is_deleted(topic, *id, range.end.get());
+    Ok(!ranges.is_empty() && ranges.iter().all(is_deleted))
 }
 
 /// One row for each queue of a topic.

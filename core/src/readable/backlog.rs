@@ -1,13 +1,18 @@
 //! Counts the jobs of groups and lists their dead letters, from the files alone.
 
+use std::sync::Arc;
+
 use super::StoreReader;
+use crate::delivery::delay::ScheduleParts;
 use crate::delivery::group::backlog::{JobSource, MAX_COUNTS, SavedPositions};
 use crate::delivery::group::dead_letters::DeadLetters;
 use crate::files::lock::is_locked;
 use crate::files::state::ConsumerOffsets;
 use crate::log::commit_log::{LogReader, MessageView};
+use crate::log::jobs::{Jobs, JobsParts};
 use crate::opening::schedule_of;
 use crate::runtime::error::Result;
+use crate::sys::disk::Access;
 use crate::types::jobs::{Backlog, GroupBacklog};
 use crate::types::status::Status;
 
@@ -15,8 +20,8 @@ impl StoreReader {
     /// How many jobs of a topic a group has in each state; see
     /// [`Store::backlog`](crate::Store::backlog). Each call opens the files of the store anew.
     ///
-    /// The files do not tell that a job was given back. So it counts as running while the group
-    /// has consumers.
+    /// The files do not tell that a delivered job is ready again, because it was given back or the
+    /// group's offset was set back. So it counts as running while the group has consumers.
     ///
     /// # Errors
     ///
@@ -95,7 +100,7 @@ impl StoreReader {
             let dispatched = reader.dispatched_offset()?.get();
             let schedule = schedule_of(&reader, |_| true)?;
             let (parts, schedule) = (&schedule.parts, Some(&schedule));
-            let (log, queues, jobs) = (&*parts.log, &*parts.queues, &*parts.jobs);
+            let (log, queues, jobs) = (&*parts.log, &*parts.queues, &jobs_of(parts, dispatched));
             found = work(JobSource { log, queues, jobs, schedule, dispatched })?;
             if self.min_offset() == log_min && self.max_offset().get() <= log.committed().get() {
                 break;
@@ -103,4 +108,19 @@ impl StoreReader {
         }
         Ok(found)
     }
+}
+
+/// The job table. That of `parts` trusts the checkpoint, so it cannot be rebuilt without the files
+/// of the queues.
+fn jobs_of(parts: &ScheduleParts, dispatched: u64) -> Jobs {
+    let jobs = JobsParts {
+        log: Arc::clone(&parts.log),
+        queues: Arc::clone(&parts.queues),
+        dispatched: Arc::default(),
+        jumps: Arc::clone(&parts.jumps),
+        window_ms: None,
+        access: Access::Read,
+    };
+    jobs.dispatched.reset(dispatched);
+    Jobs::new(jobs, u64::MAX, parts.clock.wall_ms())
 }

@@ -94,6 +94,7 @@ fn jobs_that_retention_deletes_do_not_count_and_those_that_it_keeps_count_once()
     fail(&store, 0);
     assert_eq!(counts(&store), [0, 0, 2, 2]);
     assert_eq!(store.remove_before(PhysicalOffset::new(SEGMENT)).unwrap().files, 1);
+    store.persist_offsets().unwrap();
     assert_eq!([counts(&store), counts_in_files(&scene)], [[0, 0, 2, 1]; 2]);
     assert!(!store.retry_dead_letter("g", &lost).unwrap());
     assert_eq!(store.retry_dead_letters("g").unwrap(), 1);

@@ -4,11 +4,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairnlog::{
-    Backlog, Consumer, ConsumerOptions, Delivery, Filter, Message, StartFrom, Status, Store,
-    StoreOptions,
+    Backlog, Consumer, ConsumerOptions, Delivery, Filter, Message, Preset, StartFrom, Status,
+    Store, StoreOptions,
 };
 
-use crate::common::{LONG, copy_of, patient_options};
+use crate::common::{LONG, copy_of, patient_options, wait_until};
 use crate::roles::{TestStore, open_small};
 
 in_each_role!(
@@ -17,6 +17,8 @@ in_each_role!(
     all_backlogs_have_the_topics_without_a_group,
     a_job_that_moves_is_never_missed,
     one_dead_letter_is_retried_or_deleted,
+    cancelled_and_purged_jobs_do_not_count,
+    jobs_and_dead_letters_are_found_while_retention_moves_them,
     wrong_names_and_ids_are_refused,
 );
 
@@ -204,6 +206,65 @@ fn one_dead_letter_is_retried_or_deleted() {
         assert_eq!(retried.each_ref(), [&ids[0], &ids[2], &ids[3]]);
         assert_eq!(store.consumer_offset("g", "%DLQ%g", 0).unwrap().unwrap().get(), 6);
     }
+}
+
+fn cancelled_and_purged_jobs_do_not_count() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    let consumer = join(&store, "g", &[]);
+    let ended = |topic, end: &dyn Fn(&Delivery) -> cairnlog::Result<bool>| {
+        let id = append(&store, topic);
+        assert!(end(&next(&consumer)).unwrap());
+        id
+    };
+    let dead = ["mails", "mails", "calls"].map(|topic| ended(topic, &Delivery::give_up));
+    let retries = [(); 2].map(|()| ended("mails", &|delivery| delivery.retry_after(HOUR)));
+    append(&store, "mails");
+    let running = next(&consumer);
+    let ready = [(); 2].map(|()| append(&store, "mails"));
+    store.append(&Message::new("mails", b"job").delay_level(18)).unwrap();
+    assert!(store.retry_dead_letter("g", &dead[0]).unwrap());
+    assert_eq!(counts(&store, "g", "mails"), [3, 1, 3, 1]);
+
+    for id in [&ready[0], &retries[0], &dead[0]] {
+        assert_eq!(store.cancel_ready("mails", id).unwrap(), 1);
+    }
+    assert_eq!(counts(&store, "g", "mails"), [1, 1, 2, 1]);
+    store.purge_topic("mails").unwrap();
+    assert_eq!(counts(&store, "g", "mails"), [0, 1, 0, 0]);
+    assert_eq!(counts(&store, "new", "mails"), [0; 4]);
+    assert!(!store.retry_dead_letter("g", &dead[1]).unwrap());
+    assert_eq!(store.retry_dead_letters("g").unwrap(), 1, "that of the other topic");
+    assert!(consumer.acknowledge(&running));
+    append(&store, "mails");
+    assert_eq!(["mails", "calls"].map(|topic| counts(&store, "g", topic)), [[1, 0, 0, 0]; 2]);
+}
+
+fn jobs_and_dead_letters_are_found_while_retention_moves_them() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = patient_options();
+    (options.preset, options.segment_size_bytes) = (Preset::Jobs, 64 << 10);
+    (options.clean_resource_interval_ms, options.flush_interval_ms) = (5, 5);
+    let store = TestStore::open(directory.path(), &options).unwrap();
+    let reader = Store::open_reader(directory.path(), &options).unwrap();
+    let ids = [(); 12].map(|()| append(&store, "mails"));
+    fail(&join(&store, "g", &[("max_reconsume_times", "0")]), ids.len());
+    append(&store, "mails");
+    store.append(&Message::new("mails", b"job").delay(HOUR)).unwrap();
+    let filler = store.consumer("other", ConsumerOptions::of_topic("filler")).unwrap();
+    for (retried, id) in (1..).zip(&ids) {
+        for _ in 0..6 {
+            store.append(&Message::new("filler", &[7; 20_000])).unwrap();
+            assert!(filler.acknowledge(&next(&filler)));
+            for counts in [store.backlog("g", "mails"), reader.backlog("g", "mails")] {
+                let [ready, _, scheduled, dead] = numbers(counts.unwrap());
+                assert!(ready >= retried && scheduled >= 1 && dead >= 13 - retried);
+            }
+        }
+        assert!(store.retry_dead_letter("g", id).unwrap());
+    }
+    wait_until(|| store.min_offset().get() > 0);
+    wait_until(|| numbers(store.backlog("g", "mails").unwrap()) == [13, 0, 1, 0]);
 }
 
 fn wrong_names_and_ids_are_refused() {

@@ -97,3 +97,46 @@ fn remove(was_there: bool, call: impl Fn() -> Result<Outcome<bool>>) -> Result<b
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::shared::leader::calls::Call;
+    use crate::shared::transport::losses::NEXT_LOSS;
+    use crate::tests::PATIENCE;
+    use crate::{ConsumerOptions, Message, Store, StoreOptions};
+
+    #[test]
+    fn calls_for_dead_letters_have_their_result_if_the_leader_goes_before_its_answer() {
+        let options =
+            StoreOptions { shared: true, segment_size_bytes: 1 << 20, ..StoreOptions::default() };
+        // Each call, with the ready and dead jobs after it.
+        type Case = (Call, fn(&Store, &str) -> bool, (u64, u64));
+        let cases: [Case; 3] = [
+            (
+                Call::retry_dead_letter,
+                |store, id| store.retry_dead_letter("g", id).unwrap(),
+                (1, 1),
+            ),
+            (Call::delete_dead_letter, |it, id| it.delete_dead_letter("g", id).unwrap(), (0, 1)),
+            (Call::retry_dead_letters, |it, _| it.retry_dead_letters("g").unwrap() == 2, (2, 0)),
+        ];
+        for (request, call, expected) in cases {
+            let directory = tempfile::tempdir().unwrap();
+            let [leader, client] = [(); 2].map(|()| Store::open(&directory, &options).unwrap());
+            let consumer = client.consumer("g", ConsumerOptions::of_topic("mails")).unwrap();
+            let ids = [(); 3].map(|()| {
+                client.append(&Message::new("mails", b"job")).unwrap();
+                let delivery = consumer.poll(1, PATIENCE).unwrap().remove(0);
+                assert!(delivery.give_up().unwrap());
+                delivery.id()
+            });
+            drop(consumer);
+            assert!(client.delete_dead_letter("g", &ids[1]).unwrap());
+            NEXT_LOSS.set(Some((request as u8, Box::new(move || leader.close().unwrap()))));
+            assert!(call(&client, &ids[2]));
+            assert!(NEXT_LOSS.take().is_none(), "no answer was lost");
+            let counts = client.backlog("g", "mails").unwrap();
+            assert_eq!((counts.ready, counts.dead), expected);
+        }
+    }
+}
