@@ -1,11 +1,21 @@
 //! Shows and changes the position of a group in a queue, whether or not the group has members.
 
 use std::ops::Range;
+use std::time::{Duration, Instant};
 
-use super::groups::Groups;
+use super::groups::{Group, Groups};
 use super::position::{MessageState, Position};
+use super::retry::Retry;
 use super::state::GroupState;
+use crate::log::commit_log::MessageView;
+use crate::log::writer::Writer;
+use crate::runtime::error::Result;
+use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::QueueOffset;
+
+/// A running message can move after this time. Most end before, and a consumer in another process
+/// has read its record by then.
+const MOVABLE_AFTER: Duration = Duration::from_secs(5);
 
 /// The position of a group in one queue. No member takes or ends a message while this exists.
 #[derive(Debug)]
@@ -13,6 +23,7 @@ pub(crate) struct QueueAccess<'g> {
     groups: &'g Groups,
     /// The group, the topic and the queue id.
     name: (&'g str, &'g str, i32),
+    group: Option<&'g Group>,
     /// The state of the group and the index of the queue in it, if members have the queue.
     active: Option<(&'g mut GroupState, usize)>,
     /// Otherwise the position as it was saved.
@@ -46,9 +57,38 @@ impl QueueAccess<'_> {
         self.position().running().collect()
     }
 
-    /// Whether the group may have delivered a ready message before.
-    pub(crate) fn was_delivered(&self, offset: u64) -> bool {
-        self.position().history().was_delivered(offset)
+    /// Whether a running message cannot move now.
+    pub(crate) fn is_pinned(&self, offset: u64, now: Instant) -> bool {
+        let can_move = |before| self.position().can_move(offset, before);
+        self.state(offset) == MessageState::Running
+            && !now.checked_sub(MOVABLE_AFTER).is_some_and(can_move)
+    }
+
+    /// Moves a message that is not [pinned](Self::is_pinned) to the retry topic, so that its log
+    /// file can be deleted. This is no attempt, and a member that has the message keeps it. Does
+    /// not wait for a sync.
+    pub(crate) fn move_forward(
+        &mut self,
+        writer: &Writer,
+        offsets: Range<u64>,
+        message: &MessageView,
+    ) -> Result<()> {
+        let (group, is_running) = (self.name.0, self.state(offsets.start) == MessageState::Running);
+        let was_delivered = is_running
+            || self.position().history().was_delivered(offsets.start)
+            || message.physical_offset().get() < self.groups.offsets.untracked_before(group);
+        let copy = Retry { group }.move_forward(writer, message, was_delivered)?;
+        if let (Some((state, place)), Some(group)) = (&mut self.active, self.group)
+            && let Some(copy) = copy.filter(|_| is_running)
+        {
+            let queue = (format!("{RETRY_TOPIC_PREFIX}{}", group.name), copy.queue_id);
+            if self.groups.add_queue(group, state, queue.clone()) {
+                state.assign();
+            }
+            state.move_running((*place, offsets.start), (&queue, &copy));
+        }
+        self.finish(offsets);
+        Ok(())
     }
 
     /// Marks the ready messages in a range as done. This survives the process at once.
@@ -86,6 +126,7 @@ impl Groups {
         let mut access = QueueAccess {
             groups: self,
             name: (group, topic, queue_id),
+            group: all.get(group).map(|group| &**group),
             active: state.as_deref_mut().zip(place),
             saved: next.map(resume).unwrap_or_default(),
             has_changed: false,

@@ -10,9 +10,10 @@ use parking_lot::Mutex;
 use super::backoff::Failure;
 use super::options::MAX_PAUSE_MS;
 use super::retry::{first_id, first_topic, is_copy_of_delivered};
-use super::state::QueueKey;
+use super::state::{Address, QueueKey};
 use crate::files::codec::properties::{NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR};
 use crate::log::commit_log::MessageView;
+use crate::log::jobs::Identity;
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
@@ -228,9 +229,26 @@ pub(crate) struct Receipt {
     pub(crate) tries: i32,
     pub(crate) was_delivered: bool,
     pub(crate) physical_offset: PhysicalOffset,
+    /// The physical offset in the id of the job, by which a later leader finds a copy.
+    pub(crate) job: u64,
+}
+
+impl Receipt {
+    pub(super) fn address(&self) -> Address {
+        (usize::try_from(self.queue_index).unwrap_or(usize::MAX), self.offset, self.epoch)
+    }
 }
 
 impl Delivery {
+    pub(super) fn address(&self) -> Address {
+        (self.queue_index, self.offset, self.epoch)
+    }
+
+    /// The queue from which the message was read, and its offset there.
+    pub(crate) fn queue_and_offset(&self) -> (String, i32, u64) {
+        (self.way.queue.0.clone(), self.way.queue.1, self.offset)
+    }
+
     pub(crate) fn receipt(&self) -> Receipt {
         Receipt {
             topic: self.way.queue.0.clone(),
@@ -241,6 +259,7 @@ impl Delivery {
             tries: self.tries,
             was_delivered: self.was_delivered,
             physical_offset: self.message.physical_offset(),
+            job: Identity::of(&self.message.record()).id,
         }
     }
 
@@ -249,7 +268,7 @@ impl Delivery {
         Self {
             message,
             way: Way::new(queue, receiver),
-            queue_index: usize::try_from(of.queue_index).unwrap_or(usize::MAX),
+            queue_index: of.address().0,
             offset: of.offset,
             epoch: of.epoch,
             tries: of.tries,

@@ -9,6 +9,7 @@ use super::history::TIMED_OUT;
 use super::membership::{Membership, PAUSE_AFTER_ERROR, offset_in};
 use super::options::{ConsumeMode, ConsumeOrder};
 use super::retry::Retry;
+use super::state::Address;
 use crate::delivery::filter::Filter;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Result;
@@ -17,7 +18,7 @@ impl Membership {
     /// Ends failed attempts of messages of one queue. Returns whether the member had the first.
     pub(super) fn fail_all(&self, deliveries: &[Delivery], failure: Failure) -> Result<bool> {
         if self.options.mode == ConsumeMode::Broadcasting {
-            let drop = |one: &Delivery| self.finish(one.queue_index, one.offset, one.epoch);
+            let drop = |one: &Delivery| self.finish(one.address());
             return Ok(deliveries.iter().map(drop).reduce(|first, _| first) == Some(true));
         }
         drop(self.lock_as_active());
@@ -65,9 +66,10 @@ impl Membership {
     /// Appends a message to the retry topic or to the dead-letter topic. Returns false if the
     /// member does not have it.
     pub(super) fn send_back(&self, delivery: &Delivery, outcome: Outcome) -> Result<bool> {
-        let (place, offset, epoch) = (delivery.queue_index, delivery.offset, delivery.epoch);
-        let began =
-            self.group.state.lock().change(place, |at| at.begin_return(self.id, offset, epoch));
+        let mut state = self.group.state.lock();
+        let (place, offset, epoch) = state.resolve(delivery.address());
+        let began = state.change(place, |position| position.begin_return(self.id, offset, epoch));
+        drop(state);
         if began != Some(true) {
             return Ok(false);
         }
@@ -99,16 +101,18 @@ impl Membership {
     pub(super) fn postpone<'d>(&self, deliveries: impl Iterator<Item = &'d Delivery>) {
         let mut state = self.group.state.lock();
         for one in deliveries {
-            state.change(one.queue_index, |at| at.give_back(self.id, one.offset, one.epoch));
-            state.pause(one.queue_index, self.now() + PAUSE_AFTER_ERROR);
+            let (place, offset, epoch) = state.resolve(one.address());
+            state.change(place, |position| position.give_back(self.id, offset, epoch));
+            state.pause(place, self.now() + PAUSE_AFTER_ERROR);
         }
         self.unlock(state);
         self.wake_others();
     }
 
     /// Like [`Delivery::give_back`].
-    pub(super) fn release_at(&self, place: usize, offset: u64, epoch: u32) -> bool {
+    pub(super) fn release_at(&self, address: Address) -> bool {
         let mut state = self.lock_as_active();
+        let (place, offset, epoch) = state.resolve(address);
         let was_held = state.change(place, |position| {
             let is_held = position.holds(self.id, offset, epoch);
             match self.options.order {
@@ -154,10 +158,9 @@ impl Leaseholder for Membership {
         if self.writer.check_readable().is_err() {
             return false;
         }
-        let (offset, epoch) = (message.offset, message.epoch);
-        let place = usize::try_from(message.queue_index).unwrap_or(usize::MAX);
         let due = self.now().checked_add(time);
         let mut state = self.lock_as_active();
+        let (place, offset, epoch) = state.resolve(message.address());
         let was_held = state.change(place, |position| position.extend(self.id, offset, epoch, due));
         self.unlock(state);
         // The new time can be earlier than the one for which these threads wait.
@@ -173,6 +176,6 @@ impl Leaseholder for Membership {
 
     fn release(&self, delivery: &Delivery) -> bool {
         self.writer.check_readable().is_ok()
-            && self.release_at(delivery.queue_index, delivery.offset, delivery.epoch)
+            && self.release_at(delivery.address())
     }
 }

@@ -399,18 +399,24 @@ impl Groups {
         let mut found = false;
         for topic in state.topics() {
             for queue_id in self.queues.numbers(&topic) {
-                let queue: QueueKey = (topic.clone(), queue_id);
-                if !state.knows(&queue) {
-                    let kept = self.offsets.get(&group.name, &topic, queue_id);
-                    let kept = kept.filter(|_| group.keeps_offsets).map_or(0, QueueOffset::get);
-                    state.add_queue(queue, self.position(group, &topic, queue_id, kept));
-                    found = true;
-                }
+                found |= self.add_queue(group, &mut state, (topic.clone(), queue_id));
             }
         }
         if found {
             state.assign();
         }
+    }
+
+    /// Returns false if the group knows the queue already. Call [`GroupState::assign`] after it.
+    pub(super) fn add_queue(&self, group: &Group, state: &mut GroupState, queue: QueueKey) -> bool {
+        let is_new = !state.knows(&queue);
+        if is_new {
+            let kept = self.offsets.get(&group.name, &queue.0, queue.1);
+            let kept = kept.filter(|_| group.keeps_offsets).map_or(0, QueueOffset::get);
+            let position = self.position(group, &queue.0, queue.1, kept);
+            state.add_queue(queue, position);
+        }
+        is_new
     }
 
     /// Removes a member. A group without members is dropped from memory. Its next member goes on at

@@ -125,6 +125,11 @@ impl History {
         mark.crashes
     }
 
+    /// Gives the copy of a running message the crashes of its original.
+    pub(super) fn inherit(&mut self, offset: u64, crashes: Crashes) {
+        self.marks.insert(offset, Mark { crashes, is_orphan: false });
+    }
+
     /// Notes that a message will be delivered again.
     pub(super) fn take_back(&mut self, offset: u64, cause: Cause) {
         let mark = self.marks.entry(offset).or_default();

@@ -19,13 +19,15 @@ use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::filter::Filter;
 use crate::delivery::read::{Reading, WaitFuture};
 use crate::files::state::consumer_offsets::check_group;
-use crate::log::commit_log::read_at;
+use crate::files::codec::properties::PROPERTY_MOVED;
+use crate::log::commit_log::{MessageView, read_at};
+use crate::options::RetentionRule;
 use crate::log::writer::Writer;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::runtime::watermark::Watermark;
 use crate::types::names::RETRY_TOPIC_PREFIX;
-use crate::types::offset::QueueOffset;
+use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::status::Status;
 
 /// A queue, and the queue offset of the next message that a consumer gets from it.
@@ -135,20 +137,42 @@ impl LocalConsumer {
     /// Takes messages in hand that the consumer got from an earlier writer of the store. Returns
     /// them as this writer knows them, without those that it cannot have.
     pub(crate) fn claim(&self, held: Vec<Receipt>) -> Vec<Receipt> {
-        let (member, now) = (&self.member, self.member.now());
-        let mut state = member.group.state.lock();
-        let claim = |mut one: Receipt| {
-            let key = (one.topic.clone(), one.queue_id);
-            let message = read_at(&member.reading.log, one.physical_offset).ok()?;
-            let count = u64::from(message.record().message_count_in(&one.topic));
-            let offsets = one.offset..one.offset + count;
-            let (place, epoch, tries) = state.claim(member.id, &key, &offsets, one.tries, now)?;
-            (one.queue_index, one.epoch, one.tries) = (place as u64, epoch, tries);
-            Some(one)
+        let claim = |one: Receipt| {
+            let original = read_at(&self.member.reading.log, one.physical_offset).ok();
+            let claimed = original.and_then(|message| self.claim_record(&one, &message, false));
+            claimed.or_else(|| self.claim_record(&one, &self.moved_copy(one.job)?, true))
         };
-        let claimed = held.into_iter().filter_map(claim).collect();
+        held.into_iter().filter_map(claim).collect()
+    }
+
+    /// Claims the record of a receipt, or its copy. Returns the new receipt.
+    fn claim_record(&self, one: &Receipt, message: &MessageView, is_copy: bool) -> Option<Receipt> {
+        let (member, known) = (&self.member, (one.topic.clone(), one.queue_id));
+        let (key, offset) = match is_copy {
+            true => ((message.topic().into(), message.queue_id()), message.queue_offset().get()),
+            false => (known.clone(), one.offset),
+        };
+        let offsets = offset..offset + u64::from(message.record().message_count_in(&key.0));
+        let mut state = member.group.state.lock();
+        let known_place = state.place(&known)?;
+        let known_epoch = state.position(known_place)?.epoch();
+        let (place, epoch, tries) = state.claim(member.id, &key, &offsets, one.tries, member.now())?;
+        if is_copy {
+            let copy = ((place, offset, epoch), message.physical_offset());
+            state.forward((known_place, one.offset, known_epoch), copy);
+        }
         member.unlock(state);
-        claimed
+        Some(Receipt { queue_index: known_place as u64, epoch: known_epoch, tries, ..one.clone() })
+    }
+
+    /// The newest copy of a job that retention has moved to the retry topic of the group.
+    fn moved_copy(&self, job: u64) -> Option<MessageView> {
+        let writer = &self.member.writer;
+        let jobs = writer.jobs().ok().filter(|_| writer.options.retention_rule == RetentionRule::Jobs)?;
+        jobs.with(|table| table.records_of(job)).ok()?.into_iter().rfind(|copy| {
+            copy.topic().strip_prefix(RETRY_TOPIC_PREFIX) == Some(&self.member.group.name)
+                && copy.property(PROPERTY_MOVED).is_some()
+        })
     }
 
     /// With [`ConsumeMode::Broadcasting`], skips what the consumer got from an earlier writer of
@@ -192,14 +216,17 @@ impl LocalConsumer {
 
     /// Like [`Member::acknowledge`], without the message.
     pub(crate) fn acknowledge_at(&self, message: &Receipt) -> bool {
-        let place = usize::try_from(message.queue_index).unwrap_or(usize::MAX);
-        self.member.finish(place, message.offset, message.epoch)
+        self.member.finish(message.address())
     }
 
     /// Like [`Member::give_back`], without the message.
     pub(crate) fn release_at(&self, receipt: &Receipt) -> bool {
-        let queue_index = usize::try_from(receipt.queue_index).unwrap_or(usize::MAX);
-        self.member.release_at(queue_index, receipt.offset, receipt.epoch)
+        self.member.release_at(receipt.address())
+    }
+
+    /// The record of an unacknowledged message. That of the receipt is gone if it has moved.
+    pub(crate) fn record_of(&self, receipt: &Receipt) -> PhysicalOffset {
+        self.member.group.state.lock().copy_of(receipt.address()).unwrap_or(receipt.physical_offset)
     }
 
     fn start_timeouts(&self, timeout: Duration) -> Result<ServiceThread> {
@@ -369,7 +396,7 @@ impl Member for LocalConsumer {
     }
 
     fn acknowledge(&self, delivery: &Delivery) -> bool {
-        self.member.finish(delivery.queue_index, delivery.offset, delivery.epoch)
+        self.member.finish(delivery.address())
     }
 
     fn retry_later(&self, delivery: &Delivery) -> Result<bool> {
@@ -377,7 +404,7 @@ impl Member for LocalConsumer {
     }
 
     fn give_back(&self, delivery: &Delivery) -> bool {
-        self.member.release_at(delivery.queue_index, delivery.offset, delivery.epoch)
+        self.member.release_at(delivery.address())
     }
 
     fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()> {

@@ -14,7 +14,7 @@ use super::options::ConsumerOptions;
 use super::position::{MemberId, Read, Taken};
 use super::rate::both_times;
 use super::retry::{first_topic, is_moved_unfailed, is_of_failed_messages};
-use super::state::{GroupState, Next, QueueKey, Step, Turn};
+use super::state::{Address, GroupState, Next, QueueKey, Step, Turn};
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::filter::Filter;
 use crate::delivery::read::{QueueBatch, ReadRequest, Reading};
@@ -223,7 +223,7 @@ impl Membership {
         let all = exhausted.iter().map(|(one, _)| one).chain(&*found);
         exhausted.iter().try_for_each(bury).inspect_err(|_| self.postpone(all))?;
         for one in found.extract_if(.., |one| self.is_expired(one) || self.is_refused(one)) {
-            self.finish(one.queue_index, one.offset, one.epoch);
+            self.finish(one.address());
         }
         Ok(())
     }
@@ -249,11 +249,12 @@ impl Membership {
     }
 
     /// Marks a message as done. Returns false if the member does not have it.
-    pub(super) fn finish(&self, place: usize, offset: u64, epoch: u32) -> bool {
+    pub(super) fn finish(&self, address: Address) -> bool {
         if self.writer.check_readable().is_err() {
             return false;
         }
         let mut state = self.lock_as_active();
+        let (place, offset, epoch) = state.resolve(address);
         let (is_done, frees) =
             state.finish(self.id, place, |position| position.finish(self.id, offset, epoch));
         self.unlock(state);

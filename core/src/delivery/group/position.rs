@@ -79,6 +79,7 @@ impl InHand {
 pub(super) struct Holder {
     pub(super) member: MemberId,
     pub(super) thread: ThreadId,
+    pub(super) since: Instant,
     pub(super) due: Option<Instant>,
     /// Whether a listener has the message. An overdue message of a listener goes to the retry
     /// topic.
@@ -218,6 +219,32 @@ impl Position {
     /// The unacknowledged messages.
     pub(super) fn running(&self) -> impl Iterator<Item = Range<u64>> {
         self.in_hand.iter().map(|(start, message)| start..message.end)
+    }
+
+    /// Whether a member has had a message since `before`, and nothing is ending it. A copy of an
+    /// inner batch would be several messages, so that cannot move.
+    pub(super) fn can_move(&self, offset: u64, before: Instant) -> bool {
+        let message = self.in_hand.get(offset).filter(|message| message.end == offset + 1);
+        message.is_some_and(|message| !message.goes_back && message.holder.since <= before)
+    }
+
+    /// Marks a running message as done, because its holder gets a copy of it.
+    pub(super) fn hand_over(&mut self, offset: u64) -> Option<(Holder, Crashes)> {
+        let message = self.in_hand.remove(offset)?;
+        let crashes = self.history.claim(offset);
+        self.save_done(offset..message.end);
+        Some((message.holder, crashes))
+    }
+
+    /// Gives a holder the new message at a queue offset. Returns the epoch.
+    pub(super) fn take_over(&mut self, offset: u64, (holder, crashes): (Holder, Crashes)) -> u32 {
+        let offsets = offset..offset + 1;
+        self.read_to(offsets.end);
+        self.cut_waiting(&offsets);
+        self.history.inherit(offset, crashes);
+        self.hold(&offsets, holder.clone());
+        self.save_delivery(&holder);
+        self.epoch
     }
 
     /// Marks the messages in a range as done, except those that a member has.

@@ -168,16 +168,16 @@ impl Retry<'_> {
     }
 
     /// Appends an unfinished message to the retry topic, so that its log file can be deleted. This
-    /// is no attempt. Does not wait for a sync.
-    pub(crate) fn move_forward(
+    /// is no attempt. Returns the position of the last copy. Does not wait for a sync.
+    pub(super) fn move_forward(
         &self,
         writer: &Writer,
         message: &MessageView,
         was_delivered: bool,
-    ) -> Result<()> {
+    ) -> Result<Option<AppendResult>> {
         let moved = Some(was_delivered || is_copy_of_delivered(&message.topic(), message));
         let to = Destination { moved, ..Destination::retry(message.reconsume_times()) };
-        self.put(writer, message, to)
+        self.put_into(&format!("{RETRY_TOPIC_PREFIX}{}", self.group), writer, message, to)
     }
 
     /// Appends a message to a retry topic, because the consumer that had it is gone.
@@ -188,7 +188,7 @@ impl Retry<'_> {
         retry_topic: &str,
     ) -> Result<()> {
         let to = Destination::retry(message.reconsume_times().saturating_add(1));
-        self.put_into(retry_topic, writer, message, to)
+        self.put_into(retry_topic, writer, message, to).map(drop)
     }
 
     /// Appends a message of a client to the retry topic, or to the dead-letter topic after its last
@@ -216,7 +216,7 @@ impl Retry<'_> {
 
     /// Appends a copy to a topic of the group.
     fn put(&self, writer: &Writer, message: &MessageView, to: Destination<'_>) -> Result<()> {
-        self.put_into(&format!("{}{}", to.prefix, self.group), writer, message, to)
+        self.put_into(&format!("{}{}", to.prefix, self.group), writer, message, to).map(drop)
     }
 
     /// Appends a copy to a topic. Retry and dead-letter topics take no inner batches, so the
@@ -227,7 +227,7 @@ impl Retry<'_> {
         writer: &Writer,
         message: &MessageView,
         to: Destination<'_>,
-    ) -> Result<()> {
+    ) -> Result<Option<AppendResult>> {
         let whole = BatchItem { flag: message.flag(), body: message.body(), properties: &[] };
         let items = match message.record().queue_kind() {
             QueueKind::Simple => vec![whole],
@@ -237,7 +237,7 @@ impl Retry<'_> {
                 BatchItems::new(message.body()).collect::<Result<_>>().unwrap_or(vec![whole])
             }
         };
-        items.iter().try_for_each(|item| self.put_one(writer, topic, message, item, to))
+        items.iter().try_fold(None, |_, item| self.put_one(writer, topic, message, item, to).map(Some))
     }
 
     /// Appends a copy of one message. If its own properties leave no room for the others, the copy
@@ -250,7 +250,7 @@ impl Retry<'_> {
         message: &MessageView,
         item: &BatchItem<'_>,
         to: Destination<'_>,
-    ) -> Result<()> {
+    ) -> Result<AppendResult> {
         let own_topic = message.topic();
         let first_topic = first_topic(self.group, &own_topic, message);
         let (own_id, job_id) = (message.offset_message_id(), first_id(&own_topic, message));
@@ -324,7 +324,7 @@ impl Retry<'_> {
                         return Err(error);
                     }
                 }
-                appended => return appended.map(|_| ()),
+                appended => return appended,
             }
         }
     }

@@ -10,6 +10,7 @@
 //! 4. A member that has stalled leaves its queues to the members with an equal filter.
 
 mod group_limits;
+mod moves;
 mod stall;
 mod turn;
 
@@ -21,6 +22,8 @@ use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
 use self::group_limits::GroupLimits;
+pub(super) use self::moves::Address;
+use self::moves::Forwards;
 pub(super) use self::stall::Awaited;
 use self::stall::{Activity, Reviews};
 pub(super) use self::turn::{Next, Turn};
@@ -105,6 +108,7 @@ impl Member {
         Holder {
             member: id,
             thread: std::thread::current().id(),
+            since: now,
             due: self.due(now),
             is_listener: self.wants.is_listener,
             in_flight: self.limits.as_ref().map(|limits| Arc::clone(&limits.in_flight)),
@@ -168,6 +172,7 @@ pub(super) struct GroupState {
     has_news: bool,
     reviews: Reviews,
     limits: GroupLimits,
+    forwards: Forwards,
     /// Counts the changes after which a member may get messages that it could not get before.
     generation: u64,
 }

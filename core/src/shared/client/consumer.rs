@@ -460,7 +460,7 @@ impl ClientConsumer {
     /// `failure` is `None` for the result of a listener.
     fn retry(&self, deliveries: &[Delivery], failure: Option<Failure>) -> Result<bool> {
         let view = &self.around.view;
-        let keys: Vec<_> = deliveries.iter().map(|one| key_of(&one.receipt())).collect();
+        let keys: Vec<_> = deliveries.iter().map(Delivery::queue_and_offset).collect();
         keys.iter().for_each(|key| self.doubt_later(key));
         let (mut was_held, mut lost_since) = (false, None);
         let retried = self.call(Limit::NONE, |ask, member| {
@@ -625,7 +625,7 @@ impl Member for ClientConsumer {
     }
 
     fn acknowledge(&self, delivery: &Delivery) -> bool {
-        let key = key_of(&delivery.receipt());
+        let key = delivery.queue_and_offset();
         if !self.is_usable() {
             return false;
         }
@@ -647,7 +647,7 @@ impl Member for ClientConsumer {
     }
 
     fn give_back(&self, delivery: &Delivery) -> bool {
-        let key = key_of(&delivery.receipt());
+        let key = delivery.queue_and_offset();
         self.doubt_later(&key);
         let was_held = self.finish(&key, |ask, member, all| ask.release(member, all), false);
         self.around.released.count_up();

@@ -239,7 +239,7 @@ impl ClientMembers {
         let mut deliveries = Vec::new();
         for (receipt, error) in &failed {
             // A retry is a copy of the message.
-            let message = self.engine.readable().read_at(receipt.physical_offset)?;
+            let message = self.engine.readable().read_at(member.record_of(receipt))?;
             let delivery = Delivery::new(message, member.receiver(), receipt);
             delivery.note_error(error.as_deref().unwrap_or_default());
             deliveries.push(delivery);
