@@ -175,7 +175,6 @@ impl Leaseholder for Membership {
     }
 
     fn release(&self, delivery: &Delivery) -> bool {
-        self.writer.check_readable().is_ok()
-            && self.release_at(delivery.address())
+        self.writer.check_readable().is_ok() && self.release_at(delivery.address())
     }
 }

@@ -18,11 +18,11 @@ use super::wake::{ConsumerWait, Polled};
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::filter::Filter;
 use crate::delivery::read::{Reading, WaitFuture};
-use crate::files::state::consumer_offsets::check_group;
 use crate::files::codec::properties::PROPERTY_MOVED;
+use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{MessageView, read_at};
-use crate::options::RetentionRule;
 use crate::log::writer::Writer;
+use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::runtime::watermark::Watermark;
@@ -156,7 +156,8 @@ impl LocalConsumer {
         let mut state = member.group.state.lock();
         let known_place = state.place(&known)?;
         let known_epoch = state.position(known_place)?.epoch();
-        let (place, epoch, tries) = state.claim(member.id, &key, &offsets, one.tries, member.now())?;
+        let (place, epoch, tries) =
+            state.claim(member.id, &key, &offsets, one.tries, member.now())?;
         if is_copy {
             let copy = ((place, offset, epoch), message.physical_offset());
             state.forward((known_place, one.offset, known_epoch), copy);
@@ -168,7 +169,8 @@ impl LocalConsumer {
     /// The newest copy of a job that retention has moved to the retry topic of the group.
     fn moved_copy(&self, job: u64) -> Option<MessageView> {
         let writer = &self.member.writer;
-        let jobs = writer.jobs().ok().filter(|_| writer.options.retention_rule == RetentionRule::Jobs)?;
+        let jobs =
+            writer.jobs().ok().filter(|_| writer.options.retention_rule == RetentionRule::Jobs)?;
         jobs.with(|table| table.records_of(job)).ok()?.into_iter().rfind(|copy| {
             copy.topic().strip_prefix(RETRY_TOPIC_PREFIX) == Some(&self.member.group.name)
                 && copy.property(PROPERTY_MOVED).is_some()

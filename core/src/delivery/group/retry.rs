@@ -237,7 +237,9 @@ impl Retry<'_> {
                 BatchItems::new(message.body()).collect::<Result<_>>().unwrap_or(vec![whole])
             }
         };
-        items.iter().try_fold(None, |_, item| self.put_one(writer, topic, message, item, to).map(Some))
+        items
+            .iter()
+            .try_fold(None, |_, item| self.put_one(writer, topic, message, item, to).map(Some))
     }
 
     /// Appends a copy of one message. If its own properties leave no room for the others, the copy

@@ -137,11 +137,11 @@ calls! {
         -> DelayedOffsets;
     looked_up 41 service.cancel(sender: Sender, topic: &str, key: &str) -> u64;
     looked_up 42 service.every(schedule: &str, key: &str, message: MessageBytes) -> AppendResult;
-    repeated 43 engine.job_state(group: &str, id: &str) -> JobState;
+    repeated 43 settled.job_state(group: &str, id: &str) -> JobState;
     looked_up 44 service.cancel_ready(sender: Sender, topic: &str, key: &str) -> u64;
-    repeated 45 engine.purge_topic(topic: &str) -> ();
+    repeated 45 settled.purge_topic(topic: &str) -> ();
     repeated 46 engine.has_topic(topic: &str) -> bool;
-    looked_up 47 engine.delete_topic(topic: &str) -> bool;
+    looked_up 47 settled.delete_topic(topic: &str) -> bool;
 
     repeated 50 engine.open_transactions() -> Vec<PhysicalOffset>;
     looked_up 51 engine.commit_transaction(half: PhysicalOffset) -> AppendResult;
@@ -155,7 +155,7 @@ calls! {
     looked_up 62 engine.remove_consumed() -> RemovedFiles;
     looked_up 63 engine.remove_before(offset: PhysicalOffset) -> RemovedFiles;
 
-    repeated 70 engine.backlogs(group: Option<&str>, topic: Option<&str>) -> Vec<GroupBacklog>;
+    repeated 70 settled.backlogs(group: Option<&str>, topic: Option<&str>) -> Vec<GroupBacklog>;
     looked_up 71 engine.retry_dead_letter(group: &str, id: &str) -> bool;
     looked_up 72 engine.delete_dead_letter(group: &str, id: &str) -> bool;
     repeated 73 engine.has_dead_letter(group: &str, id: &str) -> bool;

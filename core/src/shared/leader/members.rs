@@ -8,7 +8,7 @@
 //!    also if it is killed. The next poll names them again, so that the leader knows them before it
 //!    looks for new messages.
 //! 4. After a failover, the consumers join again and claim their unacknowledged messages. Until all
-//!    that live have done that, nobody gets a message.
+//!    that live have done that, no member gets a message, and no call counts or cancels jobs.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -110,6 +110,26 @@ impl ClientMembers {
         are_expected
     }
 
+    /// Waits until the living consumers of the last leader have joined, or their time is over.
+    /// Returns false if the wait ends before.
+    pub(super) fn wait_for_others(
+        &self,
+        deadline: Option<Instant>,
+        gives_up: impl Fn() -> bool,
+    ) -> bool {
+        let mut joins = self.joins.get();
+        while self.are_others_expected() {
+            let now = Instant::now();
+            if deadline.is_some_and(|end| now >= end) || gives_up() || self.joins.is_closed() {
+                return false;
+            }
+            let again = now + LOOK_AGAIN;
+            self.joins.wait_past(joins, Some(deadline.map_or(again, |end| end.min(again))));
+            joins = self.joins.get();
+        }
+        true
+    }
+
     /// Lets the consumers of a process join, until [`ClientMembers::detach`].
     pub(super) fn attach(&self, session: u64) {
         self.attached.lock().push(session);
@@ -194,14 +214,8 @@ impl ClientMembers {
         }
         self.engine.sync_for_readers(appended)?;
         let deadline = Instant::now() + Duration::from_millis(wait_ms.min(u32::MAX.into()));
-        let mut joins = self.joins.get();
-        while self.are_others_expected() {
-            let now = Instant::now();
-            if now >= deadline || member.is_closed() {
-                return Ok(Some(Vec::new()));
-            }
-            self.joins.wait_past(joins, Some(deadline.min(now + LOOK_AGAIN)));
-            joins = self.joins.get();
+        if !self.wait_for_others(Some(deadline), || member.is_closed()) {
+            return Ok(Some(Vec::new()));
         }
         let max_messages = usize::try_from(max_messages).unwrap_or(usize::MAX);
         let found =

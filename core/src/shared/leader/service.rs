@@ -54,6 +54,13 @@ impl Service {
         &self.engine
     }
 
+    /// The engine, when it knows which jobs are running. After a failover, it does so only when the
+    /// consumers have joined again.
+    pub(crate) fn settled(&self) -> &Engine {
+        self.members.wait_for_others(None, || false);
+        &self.engine
+    }
+
     pub(crate) fn members(&self) -> &ClientMembers {
         &self.members
     }
@@ -211,7 +218,7 @@ impl Service {
     }
 
     pub(crate) fn cancel_ready(&self, sender: Sender, topic: &str, key: &str) -> Result<u64> {
-        self.engine.cancel_ready_for(Some(&sender.value()), topic, key)
+        self.settled().cancel_ready_for(Some(&sender.value()), topic, key)
     }
 
     pub(crate) fn every(

@@ -55,8 +55,15 @@ fn a_message_that_is_sent_back_hides_no_later_one() {
 fn a_group_can_begin_inside_an_inner_batch() {
     let mut position = Position::new(7);
     let thread = std::thread::current().id();
-    let holder =
-        Holder { member: 0, thread, since: Instant::now(), due: None, is_listener: false, in_flight: None, lease: None };
+    let holder = Holder {
+        member: 0,
+        thread,
+        since: Instant::now(),
+        due: None,
+        is_listener: false,
+        in_flight: None,
+        lease: None,
+    };
     let read = Read { epoch: 0, range: 7..10, found: vec![(5..10, true)] };
     assert!(position.take(&read, &holder, 0, &[0, 1])[0].is_some());
     assert!(position.finish(0, 5, 0));
@@ -124,8 +131,15 @@ fn the_death_of_the_leader_is_a_crash_only_of_the_messages_that_no_consumer_clai
     let ahead = Ahead { crashes: vec![(0, 1), (1, 1)], delivered: 2, ..Ahead::default() };
     let mut position = Position::resume(0, &ahead, None);
     let thread = std::thread::current().id();
-    let holder =
-        Holder { member: 0, thread, since: Instant::now(), due: None, is_listener: false, in_flight: None, lease: None };
+    let holder = Holder {
+        member: 0,
+        thread,
+        since: Instant::now(),
+        due: None,
+        is_listener: false,
+        in_flight: None,
+        lease: None,
+    };
     position.claim(&(0..1), |_| holder.clone(), 0, 0).unwrap();
     position.give_back(0, 0, 0);
     let read = Read { epoch: 0, range: 0..2, found: vec![(0..1, true), (1..2, true)] };

@@ -1,0 +1,63 @@
+//! Lets a member keep a running message that retention moves to the retry topic.
+//!
+//! The member then has the copy, and the original is done. Its consumer still names the original,
+//! so the group forwards each of its calls.
+
+use std::collections::HashMap;
+
+use super::{GroupState, QueueKey};
+use crate::delivery::group::position::MessageState;
+use crate::types::offset::{AppendResult, PhysicalOffset};
+
+/// An unacknowledged message: the index of its queue, its queue offset, and the queue's epoch.
+pub(in crate::delivery::group) type Address = (usize, u64, u32);
+
+/// For the address that a consumer knows: the copy that it has now.
+pub(super) type Forwards = HashMap<Address, (Address, PhysicalOffset)>;
+
+impl GroupState {
+    /// The address at which a message is now.
+    #[inline]
+    pub(in crate::delivery::group) fn resolve(&self, known: Address) -> Address {
+        if self.forwards.is_empty() {
+            return known;
+        }
+        self.forwards.get(&known).map_or(known, |(copy, _)| *copy)
+    }
+
+    /// The record of the copy, if a message has moved.
+    pub(in crate::delivery::group) fn copy_of(&self, known: Address) -> Option<PhysicalOffset> {
+        self.forwards.get(&known).map(|(_, record)| *record)
+    }
+
+    /// Forwards the calls for an address to a copy.
+    pub(in crate::delivery::group) fn forward(
+        &mut self,
+        from: Address,
+        copy: (Address, PhysicalOffset),
+    ) {
+        // A message can move again and again.
+        self.forwards.values_mut().filter(|(at, _)| *at == from).for_each(|to| *to = copy);
+        self.forwards.insert(from, copy);
+        let positions = |place: usize| self.queues.get(place).map(|queue| &queue.position);
+        self.forwards.retain(|_, ((place, offset, _), _)| {
+            positions(*place).is_some_and(|at| at.state(*offset) == MessageState::Running)
+        });
+    }
+
+    /// Gives the holder of a running message its copy in a queue that the group knows.
+    pub(in crate::delivery::group) fn move_running(
+        &mut self,
+        (place, offset): (usize, u64),
+        (queue, copy): (&QueueKey, &AppendResult),
+    ) {
+        let Some(to) = self.place(queue) else { return };
+        let taken = self.change(place, |from| Some((from.epoch(), from.hand_over(offset)?)));
+        let Some((epoch, held)) = taken.flatten() else { return };
+        let copy_offset = copy.queue_offset.get();
+        if let Some(copy_epoch) = self.change(to, |to| to.take_over(copy_offset, held)) {
+            let copy = ((to, copy_offset, copy_epoch), copy.physical_offset);
+            self.forward((place, offset, epoch), copy);
+        }
+    }
+}
