@@ -41,7 +41,7 @@ pub(super) struct Claim {
     pub(super) holder: Holder,
     /// Their queue offsets, sorted.
     ranges: Vec<Range<u64>>,
-    /// The queue offset of the first message that a consumer has.
+    /// The queue offset of the first message that a consumer has, and that cannot move.
     running: Option<u64>,
     /// For how long they are kept. `None` if time does not matter.
     pub(super) keep_ms: Option<i64>,
@@ -100,13 +100,15 @@ impl Queued<'_> {
     fn claim(&self, queue: &Arc<ConsumeQueue>, holder: Holder) -> Result<Claim> {
         let (topic, queue_id) = (queue.topic(), queue.queue_id());
         let mut unneeded = self.writer.jobs()?.withdrawn_in(topic, queue_id)?;
-        let (all, mut running) = (queue.range(), None);
+        let (all, mut running, now) = (queue.range(), None, self.writer.clock.now());
         if let Some(group) = holder.group() {
             self.groups.with_queue(group, topic, queue_id, |position| {
                 unneeded.push(0..position.next());
                 unneeded.extend(position.done());
-                let mut runs = position.running().into_iter();
-                running = runs.find(|run| run.end > all.start).map(|run| run.start.max(all.start));
+                let is_pin =
+                    |run: &Range<u64>| run.end > all.start && position.is_pinned(run.start, now);
+                running =
+                    position.running().into_iter().find(is_pin).map(|run| run.start.max(all.start));
             });
         }
         let keep_ms = match holder {

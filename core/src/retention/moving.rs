@@ -2,7 +2,7 @@
 //!
 //! | Message | Its copy goes to | The original |
 //! |---|---|---|
-//! | a ready job | the retry topic of each group that needs it | is done for that group |
+//! | a ready or running job | the retry topic of each group that needs it | is done for that group |
 //! | a dead letter | the end of its queue | is done for its group |
 //! | one of a topic without a group | the end of its queue | is before the start of the queue |
 //!
@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::claims::{Claim, ClaimedQueue, Holder, Queued, is_running};
 use super::finished::first_pin;
 use super::own_queue::{append_to_own_queue, first_stored_ms, is_copy_in_own_queue};
-use crate::delivery::group::{MessageState, Retry, first_id};
+use crate::delivery::group::{MessageState, first_id};
 use crate::files::clock::{ClockSteps, HeldClock};
 use crate::files::codec::properties::PROPERTY_MOVED;
 use crate::files::codec::record::CrcCheck;
@@ -197,7 +197,7 @@ impl<'a> Move<'a> {
         })
     }
 
-    /// Copies the messages that are still ready, and marks them as done.
+    /// Copies the messages that are still unfinished, and marks them as done.
     fn copy_for_group(
         &self,
         group: &str,
@@ -206,6 +206,7 @@ impl<'a> Move<'a> {
         clock: &HeldClock<'_>,
     ) -> Result<Option<String>> {
         let (Queued { writer, groups, .. }, topic) = (self.queued, claim.queue.topic());
+        let now = writer.clock.now();
         groups.with_queue(group, topic, claim.queue.queue_id(), |position| {
             if let Some(reason) = self.queued.fixed_order(claim) {
                 return Ok(Some(reason));
@@ -213,14 +214,18 @@ impl<'a> Move<'a> {
             for (unit, message) in items {
                 let indexes = unit.index..unit.index_end();
                 let has = |state| indexes.clone().any(|index| position.state(index) == state);
-                if has(MessageState::Running) {
+                let is_job = message.is_some() && matches!(claim.holder, Holder::Group(_));
+                let is_running_job = is_job && position.state(unit.index) == MessageState::Running;
+                if has(MessageState::Running)
+                    && (!is_running_job || position.is_pinned(unit.index, now))
+                {
                     return Ok(Some(is_running(group, topic)));
                 }
-                match (message.as_ref().filter(|_| has(MessageState::Ready)), &claim.holder) {
+                let is_needed = is_running_job || has(MessageState::Ready);
+                match (message.as_ref().filter(|_| is_needed), &claim.holder) {
                     (None, _) => {}
                     (Some(job), Holder::Group(_)) => {
-                        let was_delivered = position.was_delivered(unit.index);
-                        Retry { group }.move_forward(writer, job, was_delivered)?;
+                        position.move_forward(writer, unit.index, job)?
                     }
                     (Some(letter), _) => append_to_own_queue(writer, clock, letter).map(drop)?,
                 }

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use super::PATIENCE;
+use super::retention::THIRD;
 use super::scene::{Scene, eventually, wait_for_queues};
 use crate::files::clock::Clock;
+use crate::files::lock::mark_consumer;
 use crate::{
     Consumer, ConsumerOptions, Delivery, Filter, FlushMode, Message, PROPERTY_ERROR, ReadRequest,
-    StartFrom, Store,
+    RetentionRule, StartFrom, Store,
 };
 
 fn scene() -> Scene {
@@ -231,4 +233,91 @@ fn the_rate_of_a_group_survives_a_kill_and_a_clock_that_is_set_back() {
     assert_eq!(work(&consumer), 0);
     pass(&scene, 60_001);
     assert_eq!(work(&consumer), 2);
+}
+
+/// Runs a job for so long that retention deletes its file, twice.
+fn outlast_files(scene: &Scene, store: &Store) {
+    let mut options = ConsumerOptions::of_topic("busy");
+    options.start_from = StartFrom::First;
+    let busy = store.consumer("busy", options).unwrap();
+    for _ in 0..2 {
+        let end = store.max_offset();
+        for _ in 0..15 {
+            store.append(&Message::new("busy", &[0; THIRD])).unwrap();
+            assert!(busy.acknowledge(&busy.poll(1, PATIENCE).unwrap()[0]));
+        }
+        busy.commit().unwrap();
+        pass(scene, 5000);
+        store.remove_expired().unwrap();
+        assert!(store.min_offset() > end);
+    }
+}
+
+#[test]
+fn a_running_job_stays_with_its_worker_when_its_file_is_deleted() {
+    type End = fn(&Consumer, &Delivery) -> bool;
+    let ends: [(End, &[i32]); 4] = [
+        (|consumer, job| job.extend(Duration::MAX) && consumer.acknowledge(job), &[]),
+        (|_, job| job.retry_after(Duration::ZERO).unwrap(), &[1]),
+        (|_, job| job.give_back(), &[0]),
+        (|_, job| job.give_up().unwrap(), &[]),
+    ];
+    for (has_failover, (end, attempts)) in
+        [false, true].into_iter().flat_map(|it| ends.map(|end| (it, end)))
+    {
+        let mut scene = scene();
+        scene.options.retention_rule = RetentionRule::Jobs;
+        let [leader, worker] = [(); 2].map(|()| scene.open_shared());
+        fill(&leader, "t", &["long"]);
+        let consumer = join(&worker, "t", &[("consume_timeout_ms", "1h")]);
+        let job = ready(&consumer).remove(0);
+        outlast_files(&scene, &leader);
+        if has_failover {
+            leader.close().unwrap();
+        }
+        let backlog = worker.backlog("t", "t").unwrap();
+        assert_eq!((backlog.ready, backlog.running), (0, 1));
+        take(&worker, "t", &[]);
+        assert!(end(&consumer, &job));
+        let again = ready(&consumer);
+        assert!(again.iter().map(Delivery::reconsume_times).eq(attempts.iter().copied()));
+        assert!(again.iter().all(|again| again.id() == job.id() && again.is_redelivery()));
+        assert_eq!(worker.backlog("t", "t").unwrap().running, again.len() as u64);
+    }
+}
+
+#[test]
+fn a_job_keeps_its_crashes_when_its_file_is_deleted() {
+    let mut scene = scene();
+    scene.options.retention_rule = RetentionRule::Jobs;
+    let mut scene = killed_after(scene, |store| fill(store, "t", &["killer"]));
+    for _ in 0..3 {
+        let store = scene.open().unwrap();
+        drop(join(&store, "t", &[]));
+        outlast_files(&scene, &store);
+        let consumer = join(&store, "t", &[("consume_timeout_ms", "1h")]);
+        assert_eq!(bodies(&ready(&consumer)), ["killer"]);
+        outlast_files(&scene, &store);
+        scene = scene.copy();
+    }
+    let store = scene.open().unwrap();
+    take(&store, "t", &[]);
+    assert_eq!(reasons(&store, "t").len(), 1);
+}
+
+#[test]
+fn after_a_failover_jobs_are_counted_when_their_consumers_had_time_to_join() {
+    let scene = scene();
+    let [leader, store] = [(); 2].map(|()| scene.open_shared());
+    fill(&store, "t", &["a"]);
+    let _late = mark_consumer(scene.path(), 7).unwrap();
+    leader.close().unwrap();
+    store.flush().unwrap();
+    std::thread::scope(|scope| {
+        let counting = scope.spawn(|| store.backlog("t", "t").unwrap().ready);
+        std::thread::sleep(Duration::from_millis(50));
+        assert!(!counting.is_finished());
+        pass(&scene, 5000);
+        assert_eq!(counting.join().unwrap(), 1);
+    });
 }

@@ -4,9 +4,10 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::groups::{Group, Groups};
+use super::history::Crashes;
 use super::position::{MessageState, Position};
 use super::retry::Retry;
-use super::state::GroupState;
+use super::state::{GroupState, QueueKey};
 use crate::log::commit_log::MessageView;
 use crate::log::writer::Writer;
 use crate::runtime::error::Result;
@@ -29,6 +30,8 @@ pub(crate) struct QueueAccess<'g> {
     /// Otherwise the position as it was saved.
     saved: Position,
     has_changed: bool,
+    /// The copies of ready messages with crashes: queue, queue offset, and the crashes.
+    crashed: Vec<(QueueKey, u64, Crashes)>,
 }
 
 impl QueueAccess<'_> {
@@ -64,43 +67,49 @@ impl QueueAccess<'_> {
             && !now.checked_sub(MOVABLE_AFTER).is_some_and(can_move)
     }
 
-    /// Moves a message that is not [pinned](Self::is_pinned) to the retry topic, so that its log
-    /// file can be deleted. This is no attempt, and a member that has the message keeps it. Does
-    /// not wait for a sync.
+    /// Copies a message that is not [pinned](Self::is_pinned) to the retry topic, so that its log
+    /// file can be deleted. This is no attempt, and a member that has the message keeps it. Call
+    /// [`Self::finish`] after it. Does not wait for a sync.
     pub(crate) fn move_forward(
         &mut self,
         writer: &Writer,
-        offsets: Range<u64>,
+        offset: u64,
         message: &MessageView,
     ) -> Result<()> {
-        let (group, is_running) = (self.name.0, self.state(offsets.start) == MessageState::Running);
+        let (group, is_running) = (self.name.0, self.state(offset) == MessageState::Running);
         let was_delivered = is_running
-            || self.position().history().was_delivered(offsets.start)
+            || self.position().history().was_delivered(offset)
             || message.physical_offset().get() < self.groups.offsets.untracked_before(group);
         let copy = Retry { group }.move_forward(writer, message, was_delivered)?;
-        if let (Some((state, place)), Some(group)) = (&mut self.active, self.group)
-            && let Some(copy) = copy.filter(|_| is_running)
+        let Some(copy) = copy else { return Ok(()) };
+        let queue = (format!("{RETRY_TOPIC_PREFIX}{group}"), copy.queue_id);
+        if let (Some((state, place)), Some(group), true) =
+            (&mut self.active, self.group, is_running)
         {
-            let queue = (format!("{RETRY_TOPIC_PREFIX}{}", group.name), copy.queue_id);
             if self.groups.add_queue(group, state, queue.clone()) {
                 state.assign();
             }
-            state.move_running((*place, offsets.start), (&queue, &copy));
+            state.move_running((*place, offset), (&queue, &copy));
+        } else if let Some(crashes) = self.position().history().crashes_of(offset) {
+            self.crashed.push((queue, copy.queue_offset.get(), crashes));
         }
-        self.finish(offsets);
         Ok(())
     }
 
     /// Marks the ready messages in a range as done. This survives the process at once.
     pub(crate) fn finish(&mut self, offsets: Range<u64>) {
+        self.change(|position| position.skip(offsets));
+    }
+
+    fn change(&mut self, change: impl FnOnce(&mut Position)) {
         if let Some((state, place)) = &mut self.active {
-            state.change(*place, |position| position.skip(offsets));
+            state.change(*place, change);
         } else {
             if !self.has_changed {
                 let (live, (group, topic, queue_id)) = (self.groups.live.as_ref(), self.name);
                 self.saved.attach(live.and_then(|live| live.position(group, topic, queue_id)));
             }
-            self.saved.skip(offsets);
+            change(&mut self.saved);
         }
         self.has_changed = true;
     }
@@ -130,9 +139,10 @@ impl Groups {
             active: state.as_deref_mut().zip(place),
             saved: next.map(resume).unwrap_or_default(),
             has_changed: false,
+            crashed: Vec::new(),
         };
         let outcome = work(&mut access);
-        let QueueAccess { saved, has_changed, .. } = access;
+        let QueueAccess { saved, has_changed, crashed, .. } = access;
         if has_changed && place.is_none() {
             let next = QueueOffset::new(saved.committed());
             self.offsets.keep(group, topic, queue_id, next, saved.ahead());
@@ -142,7 +152,15 @@ impl Groups {
         if has_changed {
             self.changed();
         }
+        self.pass_on_crashes(group, crashed);
         outcome
+    }
+
+    fn pass_on_crashes(&self, group: &str, copies: Vec<(QueueKey, u64, Crashes)>) {
+        for ((topic, queue_id), offset, crashes) in copies {
+            let inherit = |position: &mut Position| position.inherit(offset, crashes);
+            self.with_queue(group, &topic, queue_id, |queue| queue.change(inherit));
+        }
     }
 
     /// The groups that have begun with a topic, or have an offset in it. Sorted.

@@ -125,7 +125,12 @@ impl History {
         mark.crashes
     }
 
-    /// Gives the copy of a running message the crashes of its original.
+    /// The crashes of a ready message, if it has any.
+    pub(super) fn crashes_of(&self, offset: u64) -> Option<Crashes> {
+        self.marks.get(&offset).map(|mark| mark.settled()).filter(|crashes| crashes.count > 0)
+    }
+
+    /// Gives the copy of a message the crashes of its original.
     pub(super) fn inherit(&mut self, offset: u64, crashes: Crashes) {
         self.marks.insert(offset, Mark { crashes, is_orphan: false });
     }

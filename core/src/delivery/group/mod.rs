@@ -39,7 +39,6 @@ mod retry;
 mod state;
 mod wake;
 
-pub(crate) use access::QueueAccess;
 pub(crate) use backoff::Failure;
 pub use consumer::Consumer;
 pub(crate) use consumer::Member;
@@ -54,5 +53,5 @@ pub(crate) use popped::{Popped, PoppedSource};
 pub(crate) use position::MessageState;
 pub use push::{ConsumeStatus, MessageListener, PushConsumer, PushOptions};
 pub use rate::Rate;
-pub(crate) use retry::{Retry, SentBack, first_id, first_topic, is_retry_of};
+pub(crate) use retry::{Retry, SentBack, first_id, is_retry_of};
 pub use wake::{ConsumerWait, Polled};

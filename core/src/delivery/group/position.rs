@@ -236,6 +236,14 @@ impl Position {
         Some((message.holder, crashes))
     }
 
+    /// Gives the copy of a ready message the crashes of its original.
+    pub(super) fn inherit(&mut self, offset: u64, crashes: Crashes) {
+        if self.state(offset) != MessageState::Done {
+            self.history.inherit(offset, crashes);
+            self.save_crashes();
+        }
+    }
+
     /// Gives a holder the new message at a queue offset. Returns the epoch.
     pub(super) fn take_over(&mut self, offset: u64, (holder, crashes): (Holder, Crashes)) -> u32 {
         let offsets = offset..offset + 1;

@@ -58,7 +58,7 @@ const LEFT_OUT: [&str; 15] = [
 
 /// The topic to which a message was first appended. `topic` is the topic from which the group read
 /// it. Only messages in retry and dead-letter topics name another one.
-pub(crate) fn first_topic(group: &str, topic: &str, message: &MessageView) -> String {
+pub(super) fn first_topic(group: &str, topic: &str, message: &MessageView) -> String {
     let named = message.property(PROPERTY_RETRY_TOPIC).filter(|_| is_of_failed_messages(topic));
     let topic = named.as_deref().unwrap_or(topic);
     pop_origin(group, topic).unwrap_or(topic).to_owned()
@@ -169,7 +169,7 @@ impl Retry<'_> {
 
     /// Appends an unfinished message to the retry topic, so that its log file can be deleted. This
     /// is no attempt. Returns the position of the last copy. Does not wait for a sync.
-    pub(super) fn move_forward(
+    pub(crate) fn move_forward(
         &self,
         writer: &Writer,
         message: &MessageView,
