@@ -217,7 +217,9 @@ fn the_rate_of_a_group_survives_its_consumers_and_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     let store = open_small(directory.path());
     let expired = Message::new("t", b"expired").expires(Duration::ZERO);
-    (0..5).for_each(|_| drop(store.append(&expired).unwrap()));
+    for _ in 0..5 {
+        store.append(&expired).unwrap();
+    }
     fill(&store, &["a"; 10]);
     let rate = [("group_rate", "3/h")];
     let one = join(&store, &rate);
