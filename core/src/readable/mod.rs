@@ -294,13 +294,19 @@ impl ReadableStore {
     /// - [`Status::Io`]: a directory cannot be listed.
     pub fn topics(&self) -> Result<Vec<String>> {
         let queues = self.queues_now()?;
-        let mut topics = queues.topics();
-        if let Some(settings) = self.settings_with_deletions(queues) {
-            topics.retain(|topic| {
-                queues.ranges_of(topic).iter().any(|(queue_id, range)| {
-                    !settings.is_deleted(topic, *queue_id, range.end.get())
-                })
-            });
+        let Some(settings) = self.settings_with_deletions(queues) else {
+            return Ok(queues.topics());
+        };
+        let reading = self.reading()?;
+        let mut topics = Vec::new();
+        for topic in queues.topics() {
+            let mut is_listed = !settings.was_deleted(&topic);
+            for queue_id in if is_listed { Vec::new() } else { queues.numbers(&topic) } {
+                // This makes a reader look where the queue ends now.
+                let end = reading.queue(&topic, queue_id)?.map(|queue| queue.range().end);
+                is_listed |= end.is_some_and(|end| !settings.is_deleted(&topic, queue_id, end));
+            }
+            topics.extend(is_listed.then_some(topic));
         }
         Ok(topics)
     }

@@ -338,6 +338,8 @@ fn a_deleted_topic_is_gone_until_its_next_message() {
     store.create_priority_topic("jobs", 3).unwrap();
     drop(join(&store, "g"));
     add(&store, job("old"));
+    assert!(has_topic(&store));
+    add(&store, job("old"));
     add(&store, job("urgent").priority(2));
     assert!(store.delete_topic("jobs").unwrap() && !has_topic(&store));
     store.close().unwrap();

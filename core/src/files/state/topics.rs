@@ -281,6 +281,11 @@ impl Topics {
         });
     }
 
+    /// Whether a topic was ever deleted. It may have had messages since.
+    pub(crate) fn was_deleted(&self, topic: &str) -> bool {
+        self.0.read(|table| table.deleted.contains_key(topic))
+    }
+
     /// Whether a queue that ends at this queue offset has had no message since its topic was
     /// deleted.
     #[doc(hidden)]
