@@ -36,7 +36,8 @@ impl Store {
 
     /// Cancels the messages of a topic that wait for their time and have this key. It can also be
     /// the unique key (property `UNIQ_KEY`), or the id that the append returned. Returns how many
-    /// there were. A message that waits for its delay level cannot be cancelled.
+    /// there were. [`Store::cancel_ready`] also takes messages that are ready, or that wait for a
+    /// retry or a delay level.
     ///
     /// # Errors
     ///
@@ -53,7 +54,8 @@ impl Store {
     /// The first message comes at the next time of the schedule. If the store is closed at some
     /// times, one message comes for all of them after the next opening. Each message has the key as
     /// its first one. [`Store::cancel`] with this key ends the series, and [`Store::delays`] shows
-    /// its next message. The result has the position of that one, where it waits.
+    /// its next message. The result has the position of that one, where it waits. With
+    /// [`Message::no_overlap`], a time is skipped while the last message is unfinished.
     ///
     /// ```
     /// use std::time::Duration;
