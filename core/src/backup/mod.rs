@@ -143,9 +143,17 @@ pub(crate) fn copy_store(
         bytes_copied += copy::directories(store, &target.directory, &DERIVED)?;
     }
     bytes_copied += copy::timer(store, &destination.empty_place(&target)?)?;
-    let end = reader.max_offset().get();
+    // Retention appends what it keeps of a file, and then removes the file. If it does that after
+    // the end was read, the backup would have neither of them.
+    let mut log = open_listed(&paths)?.1;
+    let end = loop {
+        let (min, end) = (log.min_offset(), reader.max_offset().get());
+        log = open_listed(&paths)?.1;
+        if log.min_offset() == min {
+            break end;
+        }
+    };
     reader.close();
-    let (_, log) = open_listed(&paths)?;
     if target.from.is_some_and(|from| from < log.min_offset()) {
         // In the meantime, retention removed log files that the copy still needed.
         target = destination.target(&log)?;

@@ -175,6 +175,9 @@ impl Cleaner {
             }
             Verdict::IsNeeded => return Ok(false),
         }
+        if parts.writer.acknowledged.copies.is_wanted(&(file.start()..file.end())) {
+            return Ok(state.keep(file, "a slave has not copied it yet"));
+        }
         let mut moving = Move::new(queued, file);
         let mut stays = self.prepare(file)?;
         if stays.is_none() {

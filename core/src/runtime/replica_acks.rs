@@ -1,7 +1,9 @@
 //! How far other machines have copied the log.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 
@@ -12,6 +14,9 @@ use crate::types::status::Status;
 
 /// If the log is this far ahead of the copies, an append would not be copied in time.
 const MAX_BEHIND_BYTES: u64 = 256 << 20;
+
+/// For how long a slave that has disconnected is expected back.
+const EXPECTED_FOR: Duration = Duration::from_hours(1);
 
 /// The slaves that are connected to this store.
 #[derive(Debug, Default)]
@@ -31,6 +36,8 @@ pub(crate) struct ReplicaAcks {
 struct Slaves {
     next_number: u64,
     connected: Vec<Slave>,
+    /// For each slave that has disconnected: when, and where its log ended.
+    absent: Vec<(Instant, u64)>,
 }
 
 #[derive(Debug)]
@@ -93,8 +100,15 @@ impl ReplicaAcks {
     /// Records that a slave has everything below `end`.
     pub(crate) fn report(&self, number: u64, end: u64) {
         let mut slaves = self.slaves.lock();
-        if let Some(slave) = slaves.connected.iter_mut().find(|slave| slave.number == number) {
-            slave.end = Some(end);
+        let Slaves { connected, absent, .. } = &mut *slaves;
+        if let Some(slave) = connected.iter_mut().find(|slave| slave.number == number)
+            && slave.end.replace(end).is_none()
+        {
+            // Slaves have no names. The absent one with the nearest end counts as this one.
+            let nearest = absent.iter().enumerate().min_by_key(|(_, left)| left.1.abs_diff(end));
+            if let Some((index, _)) = nearest {
+                absent.swap_remove(index);
+            }
         }
         self.count(slaves);
     }
@@ -113,9 +127,19 @@ impl ReplicaAcks {
     /// Removes a slave that has disconnected.
     pub(crate) fn remove(&self, number: u64) {
         let mut slaves = self.slaves.lock();
-        slaves.connected.retain(|slave| slave.number != number);
+        let left = slaves.connected.extract_if(.., |slave| slave.number == number).last();
+        slaves.absent.extend(left.and_then(|slave| slave.end).map(|end| (Instant::now(), end)));
         let ready = slaves.connected.iter().filter(|slave| slave.end.is_some()).count();
         self.ready.store(ready, Ordering::Release);
+    }
+
+    /// Whether a slave will ask for a part of this range of the log next. A slave that has
+    /// disconnected counts for some time.
+    pub(crate) fn is_wanted(&self, range: &Range<u64>) -> bool {
+        let mut slaves = self.slaves.lock();
+        slaves.absent.retain(|(since, _)| since.elapsed() < EXPECTED_FOR);
+        let connected = slaves.connected.iter().filter_map(|slave| slave.end);
+        connected.chain(slaves.absent.iter().map(|(_, end)| *end)).any(|end| range.contains(&end))
     }
 
     /// Wakes all threads that send to slaves, because an append waits for them.

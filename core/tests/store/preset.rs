@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairnlog::{
-    Backlog, ConsumerOptions, Message, PhysicalOffset, Preset, RetentionRule, Role, Status, Store,
+    Backlog, ConsumerOptions, Message, PhysicalOffset, Preset, RetentionRule, Status, Store,
     StoreOptions, backup,
 };
 
@@ -18,6 +18,7 @@ in_each_role!(
     the_directory_stops_growing,
     waiting_jobs_survive_every_limit,
     old_messages_move_while_a_worker_finishes_jobs,
+    a_backup_during_moves_has_the_old_message,
     the_store_remembers_its_preset_and_its_settings,
     an_existing_store_gets_the_preset_and_loses_it,
 );
@@ -139,6 +140,29 @@ fn old_messages_move_while_a_worker_finishes_jobs() {
     }
 }
 
+fn a_backup_during_moves_has_the_old_message() {
+    let directory = tempfile::tempdir().unwrap();
+    let (data, copy) = (directory.path().join("data"), directory.path().join("copy"));
+    let store = TestStore::open(&data, &small()).unwrap();
+    let id = store.append(&Message::new("results", b"old")).unwrap().offset_message_id();
+    std::thread::scope(|scope| {
+        let load = scope.spawn(|| {
+            for _ in 0..20 {
+                append(&store, 100);
+                work(&store, 100);
+            }
+        });
+        while !load.is_finished() {
+            backup(&data, &copy, &StoreOptions::default()).unwrap();
+            let restored = Store::open(&copy, &with(&[])).unwrap();
+            let reader = restored.consumer("late", ConsumerOptions::of_topic("results")).unwrap();
+            assert_eq!(reader.poll(1, LONG).unwrap()[0].id(), id);
+            restored.close().unwrap();
+            std::fs::remove_dir_all(&copy).unwrap();
+        }
+    });
+}
+
 fn the_store_remembers_its_preset_and_its_settings() {
     let directory = tempfile::tempdir().unwrap();
     let (data, copy) = (directory.path().join("data"), directory.path().join("copy"));
@@ -215,11 +239,19 @@ fn a_slave_gets_the_preset_and_deletes_only_what_its_master_has_deleted() {
     wait_until(|| slave.max_offset() == master.max_offset());
     assert_eq!(slave.remove_expired().unwrap().files, 0);
     work(&master, 200);
+    wait_until(|| master.min_offset().get() > 0);
+    wait_until(|| slave.remove_expired().is_ok() && slave.min_offset() == master.min_offset());
+    slave.close().unwrap();
+    // The master keeps finished jobs until its slave is back.
+    append(&master, 200);
+    work(&master, 200);
     master.remove_expired().unwrap();
-    assert!(master.min_offset().get() > 0);
+    let slave = Store::open(other.path(), &options).unwrap();
+    wait_until(|| slave.max_offset() == master.max_offset());
+    wait_until(|| master.max_offset().get() - master.min_offset().get() < 4 * SEGMENT);
     wait_until(|| slave.remove_expired().is_ok() && slave.min_offset() == master.min_offset());
     master.close().unwrap();
     slave.close().unwrap();
-    options.role = Role::None;
-    assert_eq!(Store::open(other.path(), &options).unwrap().remove_expired().unwrap().files, 0);
+    let found = Store::options_in_effect(other.path(), &with(&[])).unwrap();
+    assert_eq!(found.preset, Preset::Jobs);
 }
