@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use engine::{Consumer, Delivery, Error, Result, Status};
 
-use crate::arguments::{invalid, null_argument, queue_offset, wait_limit};
+use crate::arguments::{invalid, queue_offset, wait_limit};
 use crate::boundary;
 use crate::consumer_options::cairn_consumer_options;
 use crate::error::cairn_error;
@@ -387,15 +387,18 @@ pub unsafe extern "C" fn cairn_delivery_give_back(
     boundary!(out_error, {
         let out_done = optional!(out out_done);
         let batch = require!(batch);
-        if let Some(consumer) = optional!(consumer) {
-            consumer.delivery(batch, index)?;
+        let is_in_callback = batch.recipient().is_some_and(|own| own.consumer.is_none());
+        let done = if is_in_callback && consumer.is_null() {
+            let (delivery, fence) = delivery_of(batch, index)?;
+            let _inside = fence.enter();
+            delivery.give_back()
+        } else {
+            let consumer = require!(consumer);
+            let delivery = consumer.delivery(batch, index)?;
+            let _inside = consumer.fence.enter();
             consumer.consumer.check_store()?;
-        } else if batch.recipient().is_none_or(|recipient| recipient.consumer.is_some()) {
-            return Err(null_argument("consumer"));
-        }
-        let (delivery, fence) = delivery_of(batch, index)?;
-        let _inside = fence.enter();
-        let done = delivery.give_back();
+            consumer.consumer.give_back(delivery)
+        };
         out_done.inspect(|out_done| out_done.set(done));
         Ok(())
     })

@@ -156,9 +156,6 @@ static void attempts_and_dead_letters(const char *directory) {
 
     int32_t state = -1;
     INVALID(cairn_store_job_state(store, GROUP, CAIRN_STR("no id"), &state, &error));
-    CHECK(strcmp(cairn_job_state_name(CAIRN_JOB_STATE_SCHEDULED), "SCHEDULED") == 0);
-    CHECK(strcmp(cairn_job_state_name(CAIRN_JOB_STATE_CANCELLED), "CANCELLED") == 0);
-    CHECK(strcmp(cairn_job_state_name(7), "UNKNOWN") == 0);
 
     // A batch outlives its consumer and its store.
     cairn_consumer_free(worker);

@@ -14,6 +14,9 @@ static void versions_and_names(void) {
     CHECK(strcmp(cairn_status_name(CAIRN_STATUS_STORE_LOCKED), "STORE_LOCKED") == 0);
     CHECK(strcmp(cairn_status_name(12345), "UNKNOWN") == 0);
     CHECK(strcmp(cairn_read_outcome_name(INT32_MIN), "UNKNOWN") == 0);
+    CHECK(strcmp(cairn_job_state_name(CAIRN_JOB_STATE_SCHEDULED), "SCHEDULED") == 0);
+    CHECK(strcmp(cairn_job_state_name(CAIRN_JOB_STATE_CANCELLED), "CANCELLED") == 0);
+    CHECK(strcmp(cairn_job_state_name(7), "UNKNOWN") == 0);
     CHECK(same_text(cairn_str_from("four"), "four"));
 }
 

@@ -305,6 +305,13 @@ const NATIVES: &[Entry] = &[
         }
     },
     native! {
+        consumer_give_back(
+            consumer: ConsumerHandle, batch: BatchHandle, index: jint) -> jboolean {
+            let (consumer, delivery) = (consumer.get()?, batch.get()?.delivery(index)?);
+            answered(|| consumer.give_back(delivery))?
+        }
+    },
+    native! {
         batch_retry_after(batch: BatchHandle, index: jint, delay_ms: jlong) -> jboolean {
             let delay_ms = not_negative(delay_ms, "the delay of a retry is negative")?;
             batch.get()?.delivery(index)?.retry_after(Duration::from_millis(delay_ms))?

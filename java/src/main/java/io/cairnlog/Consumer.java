@@ -158,7 +158,7 @@ public final class Consumer extends NativeHandle {
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if another consumer got the message
    */
   public boolean giveBack(Delivery delivery) {
-    return callWith(delivery, (consumer, batch, index) -> Native.batchGiveBack(batch, index));
+    return callWith(delivery, Native::consumerGiveBack);
   }
 
   boolean extend(Delivery delivery, long timeMs) {

@@ -102,7 +102,7 @@ public final class Delivery {
    * @return false if the attempt had ended before
    */
   public boolean giveBack() {
-    return consumer.giveBack(this);
+    return consumer.callWith(this, (member, given, at) -> Native.batchGiveBack(given, at));
   }
 
   /**

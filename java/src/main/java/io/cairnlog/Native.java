@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 1455311498;
+  static final int ABI_VERSION = 1601890621;
 
   private Native() {}
 
@@ -161,6 +161,8 @@ final class Native {
   static native boolean consumerAcknowledge(long consumer, long batch, int index);
 
   static native boolean consumerRetryLater(long consumer, long batch, int index);
+
+  static native boolean consumerGiveBack(long consumer, long batch, int index);
 
   static native boolean batchRetryAfter(long batch, int index, long delayMs);
 

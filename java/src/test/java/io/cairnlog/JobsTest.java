@@ -114,7 +114,8 @@ class JobsTest extends StoreTestCase {
           return ConsumeStatus.SUCCESS;
         };
     try (CairnStore store = openJobs(directory)) {
-      try (PushConsumer push = store.groups().pushConsumer(of(GROUP).build(), listener)) {
+      PushOptions alone = PushOptions.defaults().threads(1);
+      try (PushConsumer push = store.groups().pushConsumer(of(GROUP).build(), alone, listener)) {
         push.consumer().interrupt();
         append(store, message("mail"));
         awaitOneDeadLetter(store);
