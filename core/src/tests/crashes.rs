@@ -146,6 +146,9 @@ fn without_a_limit_no_crash_counts() {
 fn after_a_power_failure_each_old_message_can_be_a_redelivery() {
     let mut scene = killed_after(scene(), |store| {
         fill(store, "t", &["old"]);
+        let delayed = Message::new("t", b"delayed");
+        store.append(&delayed.delay(Duration::from_secs(1))).unwrap();
+        store.append(&delayed.delay_level(1)).unwrap();
         store.flush().unwrap();
         take(store, "t", &["old"])
     });
@@ -153,8 +156,11 @@ fn after_a_power_failure_each_old_message_can_be_a_redelivery() {
     scene.open().unwrap().close().unwrap();
     let store = scene.open().unwrap();
     fill(&store, "t", &["new"]);
-    let (_, jobs) = take(&store, "t", &["old", "new"]);
-    assert!(jobs.iter().map(Delivery::is_redelivery).eq([true, false]));
+    pass(&scene, 5000);
+    store.deliver_due();
+    wait_for_queues(&store);
+    let (_, jobs) = take(&store, "t", &["old", "new", "delayed", "delayed"]);
+    assert!(jobs.iter().map(Delivery::is_redelivery).eq([true, false, true, true]));
 }
 
 #[test]

@@ -25,6 +25,7 @@ in_each_role!(
     a_worker_chooses_the_delay_or_gives_up,
     the_result_of_a_listener_does_not_count_for_a_job_that_it_has_ended,
     a_late_acknowledgement_does_not_end_the_redelivery_of_a_job_that_was_given_back,
+    threads_of_one_consumer_can_pass_a_job_around,
     jitter_spreads_the_retries,
     a_group_has_only_so_many_jobs_running,
     the_rate_of_a_group_survives_its_consumers_and_a_restart,
@@ -177,6 +178,18 @@ fn a_late_acknowledgement_does_not_end_the_redelivery_of_a_job_that_was_given_ba
     let again = next(&consumer);
     assert!(!consumer.acknowledge(&first) && !consumer.retry_later(&first).unwrap());
     assert!(consumer.acknowledge(&again));
+}
+
+fn threads_of_one_consumer_can_pass_a_job_around() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    fill(&store, &["a"]);
+    let consumer = join(&store, &[]);
+    thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| (0..250).for_each(|_| assert!(next(&consumer).give_back())));
+        }
+    });
 }
 
 fn jitter_spreads_the_retries() {

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::groups::{Group, Groups};
-use super::history::Crashes;
+use super::history::{Crashes, existed_before};
 use super::position::{MessageState, Position};
 use super::retry::Retry;
 use super::state::{GroupState, QueueKey};
@@ -79,7 +79,7 @@ impl QueueAccess<'_> {
         let (group, is_running) = (self.name.0, self.state(offset) == MessageState::Running);
         let was_delivered = is_running
             || self.position().history().was_delivered(offset)
-            || message.physical_offset().get() < self.groups.offsets.untracked_before(group);
+            || existed_before(message, self.groups.offsets.untracked_before(group));
         let copy = Retry { group }.move_forward(writer, message, was_delivered)?;
         let Some(copy) = copy else { return Ok(()) };
         let queue = (format!("{RETRY_TOPIC_PREFIX}{group}"), copy.queue_id);

@@ -7,6 +7,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::files::codec::properties::PROPERTY_REAL_TOPIC;
+use crate::log::commit_log::MessageView;
+use crate::log::jobs::Identity;
+
 /// The bits of an item of [`Ahead::crashes`](crate::files::state::consumer_offsets::Ahead).
 const IS_RUNNING: i32 = 1;
 const IS_TIMEOUT: i32 = 2;
@@ -14,6 +18,19 @@ const COUNT_SHIFT: u32 = 2;
 
 /// The error of a message that has timed out.
 pub(super) const TIMED_OUT: &str = "the job outlasted its visibility timeout";
+
+/// Whether a message was in the log before a physical offset. A delayed one may have waited there,
+/// and a power failure may have removed its first delivery.
+#[inline]
+pub(super) fn existed_before(message: &MessageView, offset: u64) -> bool {
+    offset > 0 && {
+        let record = message.record();
+        let waited = record.prepared_transaction_offset();
+        Identity::of(&record).id.min(record.physical_offset().get()) < offset
+            || record.property(PROPERTY_REAL_TOPIC).is_some()
+                && waited.max(!waited).cast_unsigned() < offset
+    }
+}
 
 /// Why a message is delivered again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use parking_lot::MutexGuard;
 use super::backoff::{Backoff, Outcome};
 use super::delivery::{Delivery, Receiver, Way};
 use super::groups::{Group, Groups};
-use super::history::Crashes;
+use super::history::{Crashes, existed_before};
 use super::options::ConsumerOptions;
 use super::position::{MemberId, Read, Taken};
 use super::rate::both_times;
@@ -292,7 +292,7 @@ impl Membership {
         for ((message, (offsets, _)), taken) in messages.into_iter().zip(&read.found).zip(taken) {
             let Some(Taken { tries, crashes }) = *taken else { continue };
             let was_delivered =
-                crashes.is_some() || message.physical_offset().get() < self.untracked_before;
+                crashes.is_some() || existed_before(&message, self.untracked_before);
             let delivery = Delivery {
                 message,
                 way: Arc::clone(&way),

@@ -90,7 +90,8 @@ macro_rules! consumer_options {
 
         impl Default for ConsumerOptions {
             fn default() -> Self {
-                Self { subscriptions: BTreeMap::new(), $($field: $default,)+ named: BTreeSet::new() }
+                let (subscriptions, named) = Default::default();
+                Self { subscriptions, $($field: $default,)+ named }
             }
         }
 

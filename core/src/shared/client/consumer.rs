@@ -75,6 +75,8 @@ fn next_move(counter: &Arc<Watermark>) -> WaitFuture {
 struct Held {
     /// Of the present leader.
     receipt: Receipt,
+    /// Tells this delivery from a redelivery of the same message.
+    number: u64,
     /// The thread that has it.
     thread: ThreadId,
     /// When the poll began that returned it.
@@ -89,6 +91,8 @@ struct Held {
 #[derive(Debug, Default)]
 struct Messages {
     held: BTreeMap<MessageKey, Held>,
+    /// The number of the last delivery.
+    received: u64,
     /// What the program has acknowledged, until an answer shows that the leader knows it.
     done: BTreeMap<MessageKey, Receipt>,
     /// Where a consumer with [`ConsumeMode::Broadcasting`] is in each queue. `None` for others, and
@@ -97,6 +101,14 @@ struct Messages {
 }
 
 impl Messages {
+    /// Forgets a message whose attempt has ended, unless its delivery is later than `received`.
+    /// Another thread can get the redelivery before this one has the answer of the leader.
+    fn forget(&mut self, key: &MessageKey, received: u64) {
+        if self.held.get(key).is_some_and(|held| held.number <= received) {
+            self.held.remove(key);
+        }
+    }
+
     /// Call this when the leader knows that these messages are done.
     fn confirm(&mut self, done: &[Receipt]) {
         for receipt in done {
@@ -402,9 +414,10 @@ impl ClientConsumer {
             let key = key_of(&receipt);
             // After a seek, it can be a message that was done before.
             messages.done.remove(&key);
-            messages
-                .held
-                .insert(key, Held { receipt, thread, since, until: None, is_in_doubt: false });
+            messages.received += 1;
+            let number = messages.received;
+            let held = Held { receipt, number, thread, since, until: None, is_in_doubt: false };
+            messages.held.insert(key, held);
         }
         Ok(Some(deliveries))
     }
@@ -438,14 +451,14 @@ impl ClientConsumer {
         call: impl Fn(Asking<'_>, MemberEpoch, Vec<Receipt>) -> Result<Option<bool>>,
         if_unclaimed: bool,
     ) -> bool {
-        let mut was_held = false;
+        let (mut was_held, received) = (false, self.messages.lock().received);
         let finished = self.call(Limit::NONE, |ask, member| {
             let Some(receipt) = self.receipt(key) else {
                 return Ok(Some(was_held && if_unclaimed));
             };
             was_held = true;
             Ok(call(ask, member, vec![receipt])?
-                .inspect(|_| drop(self.messages.lock().held.remove(key))))
+                .inspect(|_| self.messages.lock().forget(key, received)))
         });
         self.note_finished();
         finished.unwrap_or(false)
@@ -462,7 +475,7 @@ impl ClientConsumer {
         let view = &self.around.view;
         let keys: Vec<_> = deliveries.iter().map(Delivery::queue_and_offset).collect();
         keys.iter().for_each(|key| self.doubt_later(key));
-        let (mut was_held, mut lost_since) = (false, None);
+        let (mut was_held, mut lost_since, received) = (false, None, self.messages.lock().received);
         let retried = self.call(Limit::NONE, |ask, member| {
             loop {
                 if let Some(since) = lost_since.take() {
@@ -486,7 +499,7 @@ impl ClientConsumer {
         if retried.is_ok() || failure.is_none() {
             deliveries.iter().for_each(Delivery::forget_error);
             let mut messages = self.messages.lock();
-            keys.iter().for_each(|key| drop(messages.held.remove(key)));
+            keys.iter().for_each(|key| messages.forget(key, received));
         }
         self.note_finished();
         retried.and_then(|was_held| view.sync_if_wanted().map(|()| was_held))
