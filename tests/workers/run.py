@@ -22,7 +22,6 @@ import os
 import random
 import shutil
 import signal
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -44,9 +43,11 @@ WORKERS = 8
 PATIENCE_SECONDS = 120
 # The mean time between two of each, in seconds.
 APPEND_SECONDS, COUNT_SECONDS, KILL_SECONDS, KILLER_SECONDS, PAUSE_SECONDS = 0.025, 0.3, 3, 20, 15
+# A slow job, or a rest of all workers, lasts for several log files. So retention must move jobs.
+SLOW_SECONDS, REST_EVERY_SECONDS = 10, 45
 MAX_BODY_BYTES, MAX_FAILURES = 32 << 10, 3
 # By so much the directory can be larger at the end of a long run than in its second quarter.
-GROWTH_BYTES, LONG_RUN_SECONDS = 16 << 20, 600
+GROWTH_BYTES, LONG_RUN_SECONDS = 4 << 20, 600
 # With small files and short times, a run reaches the size of the directory that years would reach.
 # A busy machine must not make a call fail.
 OPTIONS = (
@@ -116,6 +117,7 @@ class Run:
         self.may_step, self.steps = asyncio.Event(), 0
         self.counting = asyncio.Lock()
         self.end = time.monotonic() + seconds
+        self.rest_ends = 0.0
         self.sizes: list[int] = []
 
     async def start(self, language: str) -> Process:
@@ -208,7 +210,7 @@ class Run:
                     return []
 
     async def work_on(self, worker: Process, slot: int, job: Job) -> None:
-        await asyncio.sleep(self.chance.expovariate(1 / 0.1))
+        await self.sleep(SLOW_SECONDS if self.chance.random() < 0.004 else 0.1)
         calls = (("acknowledge", 0), ("retry", 100), ("retry_after", 700), ("give_back", 0))
         call, delay_ms = self.chance.choices(calls, (85, 5, 5, 5))[0]
         if job.failures >= MAX_FAILURES:
@@ -232,11 +234,16 @@ class Run:
                 worker = await self.start(language)
                 await worker.call("join")
                 while True:
+                    await asyncio.sleep(self.rest_ends - time.monotonic())
                     jobs = await self.take(worker, 0, 300)
                     if jobs and self.chance.random() < 0.3:
                         jobs += await self.take(worker, 1, 0)
                     for slot, job in enumerate(jobs):
                         await self.work_on(worker, slot, job)
+
+    async def rest_at_random(self) -> None:
+        while await self.sleep(REST_EVERY_SECONDS):
+            self.rest_ends = time.monotonic() + SLOW_SECONDS
 
     async def kill_at_random(self) -> None:
         while await self.sleep(KILL_SECONDS):
@@ -294,7 +301,7 @@ class Run:
             languages = itertools.islice(itertools.cycle(self.commands), WORKERS)
             workers = [tasks.create_task(self.work(language)) for language in languages]
             loops = (self.produce, self.produce_dead_letters, self.kill_at_random, self.count)
-            loops += (self.pause_at_random, self.measure)
+            loops += (self.rest_at_random, self.pause_at_random, self.measure)
             await asyncio.wait([tasks.create_task(loop()) for loop in loops])
             end = time.monotonic() + PATIENCE_SECONDS
             while self.model.jobs and time.monotonic() < end:
@@ -335,10 +342,9 @@ def judge_end(run: Run) -> None:
     if len(run.sizes) < 4:
         return
     quarter = len(run.sizes) // 4
-    sizes = [statistics.median(run.sizes[at * quarter :][:quarter]) for at in range(4)]
-    print(
-        f"{written >> 20} MiB written; the directory in each quarter of the time, in MiB:", end=""
-    )
+    # The least size, because the others depend on how many jobs wait by chance.
+    sizes = [min(run.sizes[at * quarter :][:quarter]) for at in range(4)]
+    print(f"{written >> 20} MiB written; least MiB in each quarter of the time:", end="")
     print("", *(f"{size / 2**20:.1f}" for size in sizes), f"(at most {max(run.sizes) >> 20})")
     if run.seconds >= LONG_RUN_SECONDS:
         assert sizes[3] <= sizes[1] + GROWTH_BYTES, "the directory still grows"
