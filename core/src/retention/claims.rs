@@ -103,12 +103,16 @@ impl Queued<'_> {
         let (all, mut running, now) = (queue.range(), None, self.writer.clock.now());
         if let Some(group) = holder.group() {
             self.groups.with_queue(group, topic, queue_id, |position| {
-                unneeded.push(0..position.next());
-                unneeded.extend(position.done());
-                let is_pin =
-                    |run: &Range<u64>| run.end > all.start && position.is_pinned(run.start, now);
+                // A withdrawn job gets no copy. Without its file, a failure would lead to a retry.
+                let is_withdrawn = |index| unneeded.iter().any(|it| it.contains(&index));
+                let is_pin = |run: &Range<u64>| {
+                    run.end > all.start
+                        && (position.is_pinned(run.start, now) || is_withdrawn(run.start))
+                };
                 running =
                     position.running().into_iter().find(is_pin).map(|run| run.start.max(all.start));
+                unneeded.push(0..position.next());
+                unneeded.extend(position.done());
             });
         }
         let keep_ms = match holder {

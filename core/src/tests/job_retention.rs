@@ -289,6 +289,22 @@ fn a_cancelled_or_purged_job_does_not_come_back() {
 }
 
 #[test]
+fn a_long_job_that_was_cancelled_is_not_retried() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let (consumer, id) = (join(&store, "g", "t"), append(&store, "t", 1, 10).remove(0));
+    let job = take(&store, &consumer).remove(0);
+    store.cancel_ready("t", &id).unwrap();
+    scene.clock.advance_wall_and_steady(10_000);
+    scene.clock.advance_monotonic(10_000);
+    finish_files(&store, 3);
+    assert_eq!(store.remove_expired().unwrap().files, 0);
+    job.retry_after(Duration::ZERO).unwrap();
+    assert!(take(&store, &consumer).is_empty());
+    assert_eq!(store.remove_expired().unwrap().files, 3);
+}
+
+#[test]
 fn a_copy_neither_takes_nor_frees_a_unique_key() {
     let scene = scene();
     let store = scene.open().unwrap();
