@@ -149,7 +149,8 @@ impl ReplicationParts {
             (Preset::None, RetentionRule::Age) => "",
         };
         format!(
-            "{of_jobs}brokerRole=ASYNC_MASTER\nhaListenPort={ha_listen_port}\nmappedFileSizeCommitLog={}\n\
+            "{of_jobs}brokerRole=ASYNC_MASTER\nhaListenPort={ha_listen_port}\n\
+             mappedFileSizeCommitLog={}\n\
              messageDelayLevel={message_delay_level}\nenabledAppendPropCRC={append_record_crc}\n",
             self.writer.log.queue().file_size_bytes()
         )

@@ -2,7 +2,7 @@
 //!
 //! | Message | Its copy goes to | The original |
 //! |---|---|---|
-//! | a ready or running job | the retry topic of each group that needs it | is done for that group |
+//! | a ready or running job | the retry topic of each of its groups | is done for that group |
 //! | a dead letter | the end of its queue | is done for its group |
 //! | one of a topic without a group | the end of its queue | is before the start of the queue |
 //!
