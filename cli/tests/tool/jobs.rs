@@ -67,6 +67,14 @@ fn jobs_are_counted_beside_a_program_that_has_the_store_alone() {
 }
 
 #[test]
+fn the_preset_keeps_a_size_of_log_files_that_is_named() {
+    let (_directory, store) = new_store();
+    append(&store, "job\n", &["--segment-size", "1G"]);
+    let file = std::fs::metadata(format!("{store}/commitlog/{:020}", 0)).unwrap();
+    assert_eq!(file.len(), 1 << 30);
+}
+
+#[test]
 fn stores_of_brokers_are_counted() {
     for name in ["v498-basic", "v533-features", "v533-running", "v533-empty"] {
         backlog(&fixture_store(name));
@@ -86,7 +94,7 @@ fn dead_letters_are_listed_retried_and_deleted() {
     stdout_of(&group(&["--delete-dead-letter", &ids[0]]));
     stdout_of(&group(&["--retry-dead-letter", &ids[1]]));
     assert_fails(&group(&["--retry-dead-letter", &ids[0]]), 1, &["has no dead letter with id"]);
-    assert_fails(&group(&["--delete-dead-letter", "7"]), 1, &["not the id of a job"]);
+    assert_fails(&group(&["--delete-dead-letter", "7"]), 1, &["no id of a job"]);
     assert_fails(&group(&["--dead-letters", "--delete"]), 2, &["cannot be used with"]);
     let left = json_lines(&group(&["--dead-letters", "--json"]).stdout);
     assert_eq!(left.len(), 1);

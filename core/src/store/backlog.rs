@@ -59,7 +59,8 @@ impl Store {
     }
 
     /// Lets a group try one dead letter again, with all its retries. Returns whether there was one.
-    /// `id` is the one that the append of the job returned, or [`Delivery::id`](crate::Delivery::id).
+    /// `id` is the one that the append of the job returned, or
+    /// [`Delivery::id`](crate::Delivery::id).
     ///
     /// If the call fails or the program ends before it returns, the job can come again and also
     /// stay a dead letter.

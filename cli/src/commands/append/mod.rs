@@ -175,10 +175,10 @@ fn set_options(command: &Append, options: &mut StoreOptions) -> Outcome {
     if command.pool {
         options.transient_store_pool_enable = true;
     }
-    if let Some(size) = command.segment_size {
-        options.segment_size_bytes = size as u64;
-    }
-    options.validate().map_err(|error| Failure::Usage(format!("wrong usage: {error}")))
+    // A preset replaces the default size unless it is named.
+    let named = |size: usize| options.set("segment_size_bytes", &size.to_string());
+    let checked = command.segment_size.map_or(Ok(()), named).and_then(|()| options.validate());
+    checked.map_err(|error| Failure::Usage(format!("wrong usage: {error}")))
 }
 
 /// The longest input line in bytes. A plain line is a body. In a JSON object, each byte of the body

@@ -157,6 +157,6 @@ fn check_id(id: &str) -> Result<()> {
     if id.len() >= ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Ok(());
     }
-    Err(Error::new(Status::InvalidArgument, "this is not the id of a job")
+    Err(Error::new(Status::InvalidArgument, "this is no id of a job")
         .expected(format!("at least {ID_DIGITS} hexadecimal digits"), format!("{id:?}")))
 }
