@@ -1,11 +1,6 @@
 //! The options that have one of a few values.
 
 use std::fmt;
-use std::str::FromStr;
-
-use super::values::{self as value, Parsed};
-use crate::runtime::error::{Error, Result};
-use crate::types::status::Status;
 
 /// When an append is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,14 +65,6 @@ pub enum Role {
 }
 
 impl Role {
-    /// The role with a name, for an argument in another language.
-    #[doc(hidden)]
-    pub fn named(name: &str) -> Result<Self> {
-        value::role(name).map_err(|names| {
-            Error::new(Status::InvalidArgument, "there is no such role").expected(names, name)
-        })
-    }
-
     /// The name, as the option `role` has it.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -87,13 +74,5 @@ impl Role {
             Self::SyncMaster => "sync_master",
             Self::Slave => "slave",
         }
-    }
-}
-
-impl FromStr for Role {
-    type Err = String;
-
-    fn from_str(name: &str) -> Parsed<Self> {
-        value::role(name)
     }
 }

@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 use std::time::Duration;
 
 use jiff::{Span, SpanTotal, Unit};
@@ -251,6 +252,24 @@ pub(crate) fn role(text: &str) -> Parsed<Role> {
         "sync_master" => Ok(Role::SyncMaster),
         "slave" => Ok(Role::Slave),
         _ => Err("none, async_master, sync_master or slave".to_owned()),
+    }
+}
+
+impl Role {
+    /// The role with a name, for an argument in another language.
+    #[doc(hidden)]
+    pub fn named(name: &str) -> Result<Self> {
+        role(name).map_err(|names| {
+            Error::new(Status::InvalidArgument, "there is no such role").expected(names, name)
+        })
+    }
+}
+
+impl FromStr for Role {
+    type Err = String;
+
+    fn from_str(name: &str) -> Parsed<Self> {
+        role(name)
     }
 }
 

@@ -156,6 +156,19 @@ impl Queued<'_> {
     }
 }
 
+pub(super) fn claims(queues: &[ClaimedQueue]) -> impl Iterator<Item = &Claim> {
+    queues.iter().flat_map(|queue| &queue.claims)
+}
+
+/// Why a message before a physical offset cannot move, if there is such a message.
+pub(super) fn first_pin(
+    queued: Queued<'_>,
+    queues: &[ClaimedQueue],
+    end: u64,
+) -> Result<Option<String>> {
+    claims(queues).find_map(|claim| queued.pin_before(claim, end).transpose()).transpose()
+}
+
 pub(super) fn is_running(group: &str, topic: &str) -> String {
     format!("a job of topic {topic} is running in group {group}")
 }

@@ -8,7 +8,7 @@
 //! so the cleaner's thread repeats it less often the more jobs wait.
 
 use super::CleanerParts;
-use super::claims::{Claim, ClaimedQueue, Queued};
+use super::claims::{Claim, Queued, claims, first_pin};
 use super::copy_forward::live_bytes;
 use super::moving::has_expired;
 use crate::delivery::delay::LiveBytes;
@@ -90,19 +90,6 @@ impl Outlook {
             return Ok(pin.map_or(Verdict::IsNeeded, Verdict::IsPinned));
         }
     }
-}
-
-fn claims(queues: &[ClaimedQueue]) -> impl Iterator<Item = &Claim> {
-    queues.iter().flat_map(|queue| &queue.claims)
-}
-
-/// Why a message before a physical offset cannot move, if there is such a message.
-pub(super) fn first_pin(
-    queued: Queued<'_>,
-    queues: &[ClaimedQueue],
-    end: u64,
-) -> Result<Option<String>> {
-    claims(queues).find_map(|claim| queued.pin_before(claim, end).transpose()).transpose()
 }
 
 /// Whether a message before a physical offset is still needed.

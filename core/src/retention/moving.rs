@@ -14,8 +14,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::claims::{Claim, ClaimedQueue, Holder, Queued, is_running};
-use super::finished::first_pin;
+use super::claims::{Claim, ClaimedQueue, Holder, Queued, first_pin, is_running};
 use super::own_queue::{append_to_own_queue, first_stored_ms, is_copy_in_own_queue};
 use crate::delivery::group::{MessageState, first_id};
 use crate::files::clock::{ClockSteps, HeldClock};
