@@ -1,7 +1,7 @@
 //! What workers can do with a job, and how a group shares jobs. Crashes and limits of time are
 //! tested with a test clock, in `src/tests/crashes.rs`.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::os::fd::{BorrowedFd, RawFd};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -306,7 +306,7 @@ fn work(path: &Path) {
         let jobs: Vec<_> = (0..3).flat_map(|_| ready(&consumer)).collect();
         let bodies: Vec<_> = jobs.iter().map(|job| body(job.message())).collect();
         assert!(jobs.iter().all(|job| job.reconsume_times() == 0));
-        println!("jobs:{}", bodies.join(" "));
+        writeln!(std::io::stdout(), "jobs:{}", bodies.join(" ")).unwrap();
         if bodies.is_empty() {
             return store.close().unwrap();
         } else if bodies.contains(&"killer".to_owned()) {

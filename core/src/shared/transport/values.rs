@@ -24,7 +24,9 @@ structs! {
     GroupBacklog { group, topic, counts }
     GroupProgress { topic, queue_id, committed, min_offset, max_offset }
     Positions { end, durable, dispatched }
-    Receipt { topic, queue_id, offset, queue_index, epoch, tries, was_delivered, physical_offset, job }
+    Receipt {
+        topic, queue_id, offset, queue_index, epoch, tries, was_delivered, physical_offset, job,
+    }
     RemovedFiles { files, bytes }
     StoreStats {
         messages, bytes, refused, syncs, append_latency_counts, append_latency_max_ms,
