@@ -301,12 +301,12 @@ fn store_options() -> StoreOptions {
 /// Takes all jobs that it can get, and says which. Waits for its kill if one is the killer.
 fn work(path: &Path) {
     let store = Store::open(path, &store_options()).unwrap();
-    let consumer = join(&store, &[("max_crashes", "4")]);
+    let (consumer, mut out) = (join(&store, &[("max_crashes", "4")]), std::io::stdout());
     loop {
         let jobs: Vec<_> = (0..3).flat_map(|_| ready(&consumer)).collect();
         let bodies: Vec<_> = jobs.iter().map(|job| body(job.message())).collect();
         assert!(jobs.iter().all(|job| job.reconsume_times() == 0));
-        writeln!(std::io::stdout(), "jobs:{}", bodies.join(" ")).unwrap();
+        writeln!(out, "jobs:{}", bodies.join(" ")).unwrap();
         if bodies.is_empty() {
             return store.close().unwrap();
         } else if bodies.contains(&"killer".to_owned()) {
