@@ -13,8 +13,9 @@ use pyo3::types::{PyDict, PyMapping, PyString, PyTuple};
 
 use crate::argument::keyword;
 use crate::blocking::{self, Limit};
-use crate::errors::{OrRaise, exception, invalid_argument, is_stop};
+use crate::errors::{OrRaise, exception, invalid_argument, is_failure, is_stop};
 use crate::read::{self, FilterArgument};
+use crate::shutdown;
 use crate::store::Store;
 use crate::time::{self, Delay, Moment, Timeout};
 use crate::view::MessageView;
@@ -119,9 +120,12 @@ impl Consumer {
                 (blocking::run(py, || engine.consumer_for_listener(group, options)), None)
             }
         };
-        let joined = joined.or_raise(py)?;
+        let joined = Arc::new(joined.or_raise(py)?);
+        if let Polling::ByProgram(_) = polling {
+            shutdown::register_consumer(engine, &joined);
+        }
         Ok(Self {
-            engine: Arc::new(joined),
+            engine: joined,
             timeout,
             stopped: AtomicBool::new(false),
             interrupts: Interrupts::default(),
@@ -409,8 +413,11 @@ impl Consumer {
         slf
     }
 
-    #[pyo3(signature = (*_exception))]
-    fn __exit__(&self, py: Python<'_>, _exception: &Bound<'_, PyTuple>) -> PyResult<()> {
+    #[pyo3(signature = (*exception))]
+    fn __exit__(&self, py: Python<'_>, exception: &Bound<'_, PyTuple>) -> PyResult<()> {
+        if is_failure(exception) && !self.is_forked() {
+            blocking::run_to_end(py, || self.engine.abandon());
+        }
         self.close(py)
     }
 

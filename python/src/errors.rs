@@ -4,7 +4,7 @@ use cairnlog::{Error, Status};
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::PyType;
+use pyo3::types::{PyTuple, PyType};
 
 use crate::append_result::AppendResult;
 use crate::threads;
@@ -46,6 +46,14 @@ pub(crate) fn is_stop(class: &Bound<'_, PyAny>) -> PyResult<bool> {
         Ok(class) => Ok(!class.is_subclass_of::<PyException>()?),
         Err(_) => Ok(false),
     }
+}
+
+/// Whether the arguments of `__exit__` name an exception that is no [stop](is_stop).
+pub(crate) fn is_failure(exception: &Bound<'_, PyTuple>) -> bool {
+    exception
+        .iter()
+        .next()
+        .is_some_and(|class| !class.is_none() && is_stop(&class).is_ok_and(|it| !it))
 }
 
 /// Turns a result of the engine into a result for Python.

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
+use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
 
 use crate::blocking;
@@ -17,6 +18,8 @@ struct Registered {
     process: u32,
     is_shared: bool,
     store: Weak<cairnlog::Store>,
+    /// Those that the program polls itself.
+    consumers: Vec<Weak<cairnlog::Consumer>>,
 }
 
 static OPEN_STORES: Mutex<Vec<Registered>> = Mutex::new(Vec::new());
@@ -83,6 +86,29 @@ pub(crate) fn register(store: &Arc<cairnlog::Store>, is_shared: bool) {
         process: std::process::id(),
         is_shared,
         store: Arc::downgrade(store),
+        consumers: Vec::new(),
+    });
+}
+
+/// Remembers a consumer for [`abandon_consumers`].
+pub(crate) fn register_consumer(store: &cairnlog::Store, consumer: &Arc<cairnlog::Consumer>) {
+    let mut stores = OPEN_STORES.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(known) = stores.iter_mut().find(|known| std::ptr::eq(known.store.as_ptr(), store)) {
+        known.consumers.retain(|consumer| consumer.strong_count() > 0);
+        known.consumers.push(Arc::downgrade(consumer));
+    }
+}
+
+/// Counts a crash for the unacknowledged jobs of a store, or of all stores, because an exception
+/// closes it.
+pub(crate) fn abandon_consumers(py: Python<'_>, store: Option<&cairnlog::Store>) {
+    let stores = OPEN_STORES.lock().unwrap_or_else(PoisonError::into_inner);
+    let is_it = |known: &&Registered| store.is_none_or(|it| std::ptr::eq(known.store.as_ptr(), it));
+    let consumers: Vec<_> =
+        stores.iter().filter(is_it).flat_map(|it| it.consumers.clone()).collect();
+    drop(stores);
+    blocking::run_to_end(py, || {
+        consumers.iter().filter_map(Weak::upgrade).for_each(|consumer| consumer.abandon());
     });
 }
 
@@ -90,6 +116,10 @@ pub(crate) fn register(store: &Arc<cairnlog::Store>, is_shared: bool) {
 /// so that no thread of a store outlives the interpreter.
 #[pyfunction]
 pub(crate) fn close_all(py: Python<'_>) {
+    let uncaught = py.import("sys").and_then(|sys| sys.getattr("last_value"));
+    if uncaught.is_ok_and(|exception| exception.is_instance_of::<PyException>()) {
+        abandon_consumers(py, None);
+    }
     blocking::run_to_end(py, || {
         let _closing = begin_exit();
         let stores = {

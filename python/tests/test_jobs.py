@@ -229,11 +229,11 @@ def test_asyncio_has_the_calls(directory: Path) -> None:
 
 
 WORKER = """
-import os, signal, sys
+import contextlib, os, signal, sys
 import cairnlog
 
 store = cairnlog.Store.open(sys.argv[1])
-for job in store.consumer("senders", "mails", max_crashes=2):
+for job in (consumer := store.consumer("senders", "mails", max_crashes=2)):
     print(job.message.json(), job.reconsume_times, flush=True)
     {end}
 """
@@ -259,11 +259,20 @@ def test_a_normal_stop_is_no_crash(store: Store, end: str, is_leader: bool) -> N
         assert run_program(WORKER.format(end=end), store.path).stdout == "{'order': 42} 0\n"
 
 
-def test_a_job_that_kills_its_workers_is_a_dead_letter(store: Store) -> None:
+@pytest.mark.parametrize(
+    ("end", "status"),
+    [
+        ("signal.raise_signal(signal.SIGKILL)", -signal.SIGKILL),
+        ("1 / 0", 1),
+        ("with contextlib.suppress(Exception), store: 1 / 0\n    break", 0),
+        ("with contextlib.suppress(Exception), consumer: 1 / 0\n    break", 0),
+    ],
+)
+def test_a_job_that_kills_its_workers_is_a_dead_letter(store: Store, end: str, status: int) -> None:
     store.append("mails", {"order": 42})
-    worker = WORKER.format(end="signal.raise_signal(signal.SIGKILL)")
+    worker = WORKER.format(end=end)
     for _ in range(2):
-        assert run_program(worker, store.path).returncode == -signal.SIGKILL
+        assert run_program(worker, store.path).returncode == status
     with store.consumer("senders", "mails", max_crashes=2) as consumer:
         wait_until(lambda: consumer.poll(timeout=0) or counts(store) == (0, 0, 0, 1))
         assert counts(store) == (0, 0, 0, 1)

@@ -31,6 +31,7 @@ in_each_role!(
     the_rate_of_a_group_survives_its_consumers_and_a_restart,
     a_poll_can_be_interrupted,
     the_descriptor_is_readable_when_there_is_work,
+    a_panic_that_drops_the_consumer_is_a_crash,
     a_job_that_kills_its_worker_becomes_a_dead_letter,
 );
 
@@ -287,6 +288,15 @@ fn the_descriptor_is_readable_when_there_is_work() {
     consumer.close();
     wait_until(|| is_readable(descriptor));
     assert!(ready(&consumer).is_empty() && is_readable(descriptor));
+}
+
+fn a_panic_that_drops_the_consumer_is_a_crash() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    fill(&store, &["a"]);
+    let work = || assert!(ready(&join(&store, &[("max_crashes", "2")])).is_empty());
+    let panics = [(); 3].map(|()| thread::scope(|scope| scope.spawn(work).join().is_err()));
+    assert_eq!((panics, dead_letters(&store).len()), ([true, true, false], 1));
 }
 
 const WORKER_STORE: &str = "CAIRNLOG_WORKER_STORE";

@@ -18,7 +18,7 @@ use crate::checker::Checker;
 use crate::completion::{CompletionGroup, FutureSink};
 use crate::consumer::{self, Consumer, Polling};
 use crate::diagnostics;
-use crate::errors::{OrRaise, exception, invalid_argument};
+use crate::errors::{OrRaise, exception, invalid_argument, is_failure};
 use crate::interrupts;
 use crate::message::{Body, CommonFields, Keys, Properties, RareFields, collect};
 use crate::metrics::Metrics;
@@ -645,8 +645,11 @@ impl Store {
         blocking::run_to_end(py, || self.engine.close()).or_raise(py)
     }
 
-    #[pyo3(signature = (*_exception))]
-    fn __exit__(&self, py: Python<'_>, _exception: &Bound<'_, PyTuple>) -> PyResult<()> {
+    #[pyo3(signature = (*exception))]
+    fn __exit__(&self, py: Python<'_>, exception: &Bound<'_, PyTuple>) -> PyResult<()> {
+        if is_failure(exception) {
+            shutdown::abandon_consumers(py, Some(&self.engine));
+        }
         self.close(py)
     }
 

@@ -13,12 +13,21 @@ use crate::types::status::Status;
 
 /// A consumer of a group, which the program asks for messages.
 ///
-/// Several threads can use it. Dropping it leaves the group, as [`Consumer::close`] does.
+/// Several threads can use it. Dropping it leaves the group, as [`Consumer::close`] does. During a
+/// panic, this is a crash of its messages for [`max_crashes`](crate::ConsumerOptions::max_crashes).
 #[derive(Debug)]
 pub struct Consumer {
     /// Made when the program asks for the descriptor.
     readiness: OnceLock<Readiness>,
     member: Arc<dyn Member>,
+}
+
+impl Drop for Consumer {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.abandon();
+        }
+    }
 }
 
 /// Declares the methods of a consumer once: those that programs call, and those of the member.
@@ -202,6 +211,11 @@ methods! {
     /// Leaves the group and ends all polls. Other consumers get the messages that this one has in
     /// hand.
     close() -> ();
+
+    /// Like [`Consumer::close`], for a program that ends because of an error. This is a crash of
+    /// the unacknowledged messages. Does nothing without `max_crashes`.
+    #[doc(hidden)]
+    abandon() -> ();
 
     /// Whether the consumer was closed.
     #[must_use]

@@ -194,13 +194,6 @@ impl LocalConsumer {
         moved.map(|one| ((*one.key).clone(), QueueOffset::new(one.next))).collect()
     }
 
-    /// Leaves the group because the process of the consumer has died. The caller has stopped its
-    /// polls.
-    pub(crate) fn close_as_dead(&self) {
-        self.member.group.state.lock().take_back(self.member.id, Cause::Death);
-        self.close();
-    }
-
     /// Like [`Leaseholder::fail`].
     pub(crate) fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
         self.member.fail_all(std::slice::from_ref(delivery), failure)
@@ -452,6 +445,15 @@ impl Member for LocalConsumer {
         if !self.left.swap(true, Ordering::AcqRel) {
             self.member.groups.leave(&self.member.group, self.member.id, self.member.now());
             self.member.wake_others();
+        }
+    }
+
+    fn abandon(&self) {
+        if self.member.options.max_crashes > 0 && self.check_store().is_ok() {
+            // Otherwise a waiting poll could take the messages again.
+            self.stop_polls();
+            self.member.group.state.lock().take_back(self.member.id, Cause::Death);
+            self.close();
         }
     }
 

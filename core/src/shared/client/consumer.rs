@@ -708,6 +708,16 @@ impl Member for ClientConsumer {
         }
     }
 
+    fn abandon(&self) {
+        if self.options.max_crashes > 0 && self.is_usable() && !self.has_left() {
+            self.closed.store(true, Ordering::Release);
+            // Beside a stalled leader, the crash does not count.
+            let _ = self.confirm_acknowledgements(Limit::now());
+            let _ = self.call(Limit::now(), |ask, member| ask.abandon(member));
+            self.leave();
+        }
+    }
+
     fn is_closed(&self) -> bool {
         self.closed.load(Ordering::Acquire)
     }

@@ -132,6 +132,7 @@ calls! {
         -> Option<bool>;
     repeated 38 members.stop_polls(member: MemberEpoch) -> ();
     repeated 39 members.leave(member: MemberEpoch) -> ();
+    repeated 74 members.abandon(member: MemberEpoch) -> Option<()>;
 
     repeated 40 service.delays(topic: Option<&str>, key: Option<&str>, limit: u64)
         -> DelayedOffsets;

@@ -150,7 +150,10 @@ impl ClientMembers {
         };
         // No poll of the process may get the messages of its other consumers.
         gone.iter().for_each(|(_, one)| one.member.stop_polls());
-        gone.iter().for_each(|(_, one)| one.member.close_as_dead());
+        for (_, one) in &gone {
+            one.member.abandon();
+            one.member.close();
+        }
     }
 
     /// Ends all polls, because the leader resigns. From now on, no process is taken for gone when
@@ -301,6 +304,11 @@ impl ClientMembers {
     pub(crate) fn stop_polls(&self, member: MemberEpoch) -> Result<()> {
         self.find(member).inspect(|member| member.stop_polls());
         Ok(())
+    }
+
+    /// Counts a crash for the messages of a consumer that is about to leave.
+    pub(crate) fn abandon(&self, member: MemberEpoch) -> Result<Option<()>> {
+        Ok(self.find(member).map(|member| member.abandon()))
     }
 
     /// Removes the member of this epoch, or of an earlier one.
