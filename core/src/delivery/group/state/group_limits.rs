@@ -80,7 +80,11 @@ impl GroupState {
     /// Takes over the newest window that earlier members have saved.
     pub(in crate::delivery::group) fn resume_window(&mut self, (now, wall_ms): (Instant, u64)) {
         let saved = self.queues.iter().map(|queue| queue.position.recent());
-        let newest = saved.max_by_key(|recent| recent.last().copied()).unwrap_or_default();
-        self.limits.window = Window::resume(newest, now, wall_ms);
+        // Of two windows from one millisecond, the later one has more messages.
+        let newest = saved.max_by_key(|recent| {
+            let count: i64 = recent.iter().map(|(_, count)| i64::from(*count)).sum();
+            (recent.last().map(|(at_ms, _)| *at_ms), count)
+        });
+        self.limits.window = Window::resume(newest.unwrap_or_default(), now, wall_ms);
     }
 }
