@@ -5,8 +5,9 @@
 
 use super::plan::Span::{Days, Hours, Millis, Secs};
 use super::plan::{
-    Group, How, JOB, Job, KEYS, Op, Plan, Repeat, Rule, Series, Setup, Span, Stop, TOPICS, When,
+    Group, How, JOB, Job, KEYS, Op, Repeat, Rule, Series, Setup, Span, Stop, TOPICS, When,
 };
+use super::seeds::Plan;
 use crate::tests::scene::Random;
 
 const SPANS: [Span; 14] = [
@@ -110,7 +111,7 @@ const THEMES: [&[Make]; 4] = [
 
 /// The variants of operations that a seed can leave out.
 #[derive(Clone, Copy)]
-enum Variant {
+pub(super) enum Variant {
     Immediate,
     Time,
     Level,
@@ -130,9 +131,16 @@ enum Variant {
     ClockWhileClosed,
     Deletion,
     Reader,
+    Debounce,
+    SecondGroup,
+    SecondWorker,
+    RetryAfter,
+    GiveUp,
+    GiveBack,
+    Extend,
 }
 
-struct Generator {
+pub(super) struct Generator {
     random: Random,
     /// One bit for each [`Variant`].
     variants: u64,
@@ -144,7 +152,7 @@ struct Generator {
     key_count: usize,
 }
 
-pub(super) fn plan_of(seed: u64) -> Plan {
+pub(super) fn plan_of(seed: u64) -> Plan<Setup> {
     let mut it = Generator::new(seed);
     let setup = Setup {
         dedup_window: it.pick(&[Secs(10), Hours(1), Hours(1), Days(30)]),
@@ -154,12 +162,7 @@ pub(super) fn plan_of(seed: u64) -> Plan {
         retry_delay: it.span(),
         dispatches_late: it.percent(30),
     };
-    let mut makers = vec![OPS[0].2];
-    for (weight, percent, make) in OPS {
-        if it.percent(percent) {
-            makers.extend(std::iter::repeat_n(make, weight));
-        }
-    }
+    let mut makers = it.some_ops(&OPS);
     let mut count = 25 + it.below(45);
     if it.percent(12) {
         (makers, count) = (it.pick(&THEMES).to_vec(), count / 2);
@@ -178,7 +181,7 @@ pub(super) fn plan_of(seed: u64) -> Plan {
 }
 
 impl Generator {
-    fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64) -> Self {
         let mut random = Random::new(seed);
         let rules =
             [Rule::Before(100), Rule::Before(60), Rule::Consumed, Rule::Expired, Rule::Round];
@@ -194,41 +197,52 @@ impl Generator {
         }
     }
 
-    fn below(&mut self, limit: usize) -> usize {
+    pub(super) fn below(&mut self, limit: usize) -> usize {
         self.random.below(limit as u64) as usize
     }
 
-    fn percent(&mut self, percent: u64) -> bool {
+    pub(super) fn percent(&mut self, percent: u64) -> bool {
         self.random.below(100) < percent
     }
 
-    fn pick<T: Copy>(&mut self, from: &[T]) -> T {
+    pub(super) fn pick<T: Copy>(&mut self, from: &[T]) -> T {
         one_of(&mut self.random, from)
     }
 
+    /// Chooses the operations of a seed from a table like [`OPS`]. The first one is always there.
+    pub(super) fn some_ops<T: Copy>(&mut self, table: &[(usize, u64, T)]) -> Vec<T> {
+        let mut chosen = vec![table[0].2];
+        for &(weight, percent, make) in table {
+            if self.percent(percent) {
+                chosen.extend(std::iter::repeat_n(make, weight));
+            }
+        }
+        chosen
+    }
+
     /// True with this probability if the seed has the variant, and otherwise never.
-    fn uses(&mut self, variant: Variant, percent: u64) -> bool {
+    pub(super) fn uses(&mut self, variant: Variant, percent: u64) -> bool {
         self.variants >> variant as u32 & 1 == 1 && self.percent(percent)
     }
 
-    fn span(&mut self) -> Span {
+    pub(super) fn span(&mut self) -> Span {
         one_of(&mut self.random, &self.spans)
     }
 
-    fn topic(&mut self) -> usize {
+    pub(super) fn topic(&mut self) -> usize {
         one_of(&mut self.random, &self.topics)
     }
 
-    fn rule(&mut self) -> Rule {
+    pub(super) fn rule(&mut self) -> Rule {
         one_of(&mut self.random, &self.rules)
     }
 
-    fn key(&mut self) -> usize {
+    pub(super) fn key(&mut self) -> usize {
         self.below(self.key_count)
     }
 
     /// The store ignores changes of a few milliseconds, so these are at least a second.
-    fn clock_change(&mut self) -> Span {
+    pub(super) fn clock_change(&mut self) -> Span {
         let span = Some(self.span()).filter(|span| span.ms() >= 1000).unwrap_or(Secs(3));
         if self.percent(50) { span } else { span.negated() }
     }
@@ -280,7 +294,7 @@ impl Generator {
         Op::Work(one_of(&mut self.random, &self.workers), self.pick(&[0, 0, 0, 1, 3]), fails)
     }
 
-    fn stop(&mut self) -> Stop {
+    pub(super) fn stop(&mut self) -> Stop {
         let how = if self.uses(Variant::KillInCall, 50) {
             let (nth, rule) = (self.below(16) as u32, self.rule());
             let retention = How::KillInRetention(rule, nth);

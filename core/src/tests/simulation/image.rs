@@ -113,6 +113,15 @@ impl Image {
         image
     }
 
+    /// The same files below another root.
+    pub(super) fn moved(self, from: &Path, to: &Path) -> Self {
+        let moved = |path: PathBuf| to.join(path.strip_prefix(from).unwrap());
+        Self {
+            directories: self.directories.into_iter().map(moved).collect(),
+            files: self.files.into_iter().map(|(path, content)| (moved(path), content)).collect(),
+        }
+    }
+
     /// Changes the directory so that it equals the image.
     pub(super) fn write(&self, root: &Path) {
         let found = Self::read(root);

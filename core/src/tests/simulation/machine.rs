@@ -4,13 +4,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::clock::{LOCAL_HOUR, VirtualClock};
-use super::disk::CrashDisk;
+use super::disk::{Crash, CrashDisk};
 use super::image::Image;
-use super::plan::{LEVELS, Op, Plan};
+use super::plan::{How, LEVELS, Stop};
+use super::retention::remove;
 use crate::backup::copy_store;
 use crate::opening::Environment;
 use crate::tests::scene::SEGMENT;
-use crate::{LogReader, Result, Store, StoreOptions};
+use crate::{LogReader, Result, Store, StoreOptions, StoreReader};
 
 /// An interval that never passes, because these threads wait in real time.
 const NEVER_MS: u64 = 36_000_000;
@@ -19,13 +20,14 @@ pub(super) struct Machine {
     directory: tempfile::TempDir,
     options: StoreOptions,
     boot_id: u64,
-    pub(super) disk: CrashDisk,
+    disk: CrashDisk,
     pub(super) clock: Arc<VirtualClock>,
 }
 
 impl Machine {
-    pub(super) fn new(plan: &Plan) -> Self {
-        let options = StoreOptions {
+    /// The options that all runs have.
+    pub(super) fn options() -> StoreOptions {
+        StoreOptions {
             segment_size_bytes: SEGMENT,
             consume_queue_file_size_bytes: 2000,
             max_hash_slot_num: 64,
@@ -35,21 +37,21 @@ impl Machine {
             flush_consumer_offset_interval_ms: NEVER_MS,
             page_cache_busy_timeout_ms: NEVER_MS,
             message_delay_level: LEVELS.map(|level| format!("{}s", level.ms() / 1000)).join(" "),
-            dedup_window_ms: plan.setup.dedup_window.ms().unsigned_abs(),
             retention_enable: true,
-            max_total_bytes: plan.setup.max_files * SEGMENT,
-            file_reserved_time_hours: plan.setup.reserved_hours,
             delete_when: LOCAL_HOUR.to_string(),
             delete_file_batch_max: 1000,
             ..StoreOptions::default()
-        };
+        }
+    }
+
+    /// Only a machine that `reboots` tracks what is synced.
+    pub(super) fn new(options: StoreOptions, reboots: bool) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let reboots = plan.ops.iter().any(|op| matches!(op, Op::Restart(stop) if stop.reboots));
         let disk = CrashDisk::new(&directory.path().join("store"), reboots);
         Self { directory, options, boot_id: 1, disk, clock: Arc::new(VirtualClock::new()) }
     }
 
-    pub(super) fn store_path(&self) -> PathBuf {
+    fn store_path(&self) -> PathBuf {
         self.directory.path().join("store")
     }
 
@@ -73,9 +75,17 @@ impl Machine {
         Ok(reader)
     }
 
-    pub(super) fn reboot(&mut self) {
-        self.boot_id += 1;
-        self.clock.reboot();
+    /// Opens a closed store for reading. This reader has the real clock.
+    pub(super) fn open_store_reader(&self) -> Result<StoreReader> {
+        StoreReader::open(&self.store_path(), &self.options)
+    }
+
+    /// Opens a copy of the files as a kill would leave them now.
+    pub(super) fn open_copy(&self) -> Result<Store> {
+        let copy = self.directory.path().join("copy");
+        std::fs::create_dir_all(&copy).unwrap();
+        Image::read(&self.store_path()).moved(&self.store_path(), &copy).write(&copy);
+        Store::open_in(&copy, &self.options, &self.environment(CrashDisk::new(&copy, false)))
     }
 
     pub(super) fn back_up(&self) -> Result<()> {
@@ -84,14 +94,77 @@ impl Machine {
         copy_store(&store, &backup, &self.options, &environment, &mut |_, _| {}).map(|_| ())
     }
 
-    pub(super) fn delete_backup(&self) {
-        self.disk.delete(&self.backup_path());
+    /// Ends the process that has the store and its `consumers`.
+    pub(super) fn stop(&self, store: Store, consumers: impl Sized, stop: Stop) -> Result<()> {
+        match self.end_process(store, consumers, stop)? {
+            Some(crash) if stop.reboots => self.disk.cut_power(crash, stop.luck),
+            Some(crash) => self.disk.kill(crash),
+            None => {}
+        }
+        if stop.cuts_power() {
+            // It can have records that the store has lost.
+            self.disk.delete(&self.backup_path());
+        }
+        Ok(())
     }
 
-    /// Replaces the store by its backup.
-    pub(super) fn restore(&self) {
-        self.disk.delete(&self.store_path());
-        std::fs::rename(self.backup_path(), self.store_path()).unwrap();
-        self.disk.take_as_synced(Image::read(&self.store_path()));
+    /// Returns the files that the process leaves, unless they are in place.
+    fn end_process(
+        &self,
+        store: Store,
+        consumers: impl Sized,
+        stop: Stop,
+    ) -> Result<Option<Crash>> {
+        let disk = &self.disk;
+        match stop.how {
+            How::Close => {
+                store.close()?;
+                return Ok(stop.reboots.then(|| disk.crash()));
+            }
+            How::Restore => {
+                self.back_up()?;
+                drop((consumers, store));
+                disk.delete(&self.store_path());
+                std::fs::rename(self.backup_path(), self.store_path()).unwrap();
+                disk.take_as_synced(Image::read(&self.store_path()));
+                return Ok(None);
+            }
+            How::Kill => {}
+            How::KillInClose(changes) => {
+                disk.crash_after(changes);
+                store.close()?;
+            }
+            How::KillInRetention(rule, changes) => {
+                disk.crash_after(changes);
+                remove(&store, rule)?;
+            }
+            How::KillInRecovery(changes) => {
+                let crash = disk.crash();
+                drop((consumers, store));
+                disk.kill(crash);
+                disk.crash_after(changes);
+                let _store = self.open()?;
+                return Ok(Some(disk.crash()));
+            }
+        }
+        Ok(Some(disk.crash()))
+    }
+
+    /// Does what happens while no process has the store.
+    pub(super) fn pause(&mut self, stop: Stop) {
+        let derived = [
+            ("consumequeue", stop.deletes_queues),
+            ("index", stop.deletes_index),
+            ("jobtable", stop.deletes_jobs),
+        ];
+        for (name, _) in derived.into_iter().filter(|(_, deletes)| *deletes) {
+            self.disk.delete(&self.store_path().join(name));
+        }
+        self.clock.advance(stop.pause.ms());
+        if stop.reboots {
+            self.boot_id += 1;
+            self.clock.reboot();
+        }
+        self.clock.set_by(stop.clock_set_by.ms());
     }
 }

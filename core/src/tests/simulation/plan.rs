@@ -2,7 +2,6 @@
 //!
 //! An operation names earlier jobs by a number modulo their count, so each part of a list is valid.
 
-use std::fmt;
 use std::time::Duration;
 
 pub(super) const TOPICS: [&str; 3] = ["mails", "texts", PRIORITY_TOPIC];
@@ -67,8 +66,8 @@ macro_rules! with_defaults {
             }
         }
 
-        impl fmt::Debug for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        impl std::fmt::Debug for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 if *self == $defaults {
                     return f.write_str(stringify!($defaults));
                 }
@@ -81,6 +80,7 @@ macro_rules! with_defaults {
         }
     };
 }
+pub(super) use with_defaults;
 
 with_defaults! {
     /// What stays the same during a run.
@@ -246,17 +246,40 @@ pub(super) enum Op {
     Restart(Stop),
 }
 
-#[derive(Clone, PartialEq, Eq)]
-pub(super) struct Plan {
-    pub(super) setup: Setup,
-    pub(super) ops: Vec<Op>,
+impl Stop {
+    /// Whether the log can lose its end.
+    pub(super) fn cuts_power(self) -> bool {
+        self.reboots && !matches!(self.how, How::Close | How::Restore)
+    }
+
+    /// The simpler stops, also those with a plain kill.
+    pub(super) fn plainer(self) -> Vec<Self> {
+        let mut stops = self.simpler();
+        stops.extend((self.how != How::Close).then_some(Self { how: How::Kill, ..self }));
+        stops
+    }
 }
 
-impl fmt::Debug for Plan {
-    /// Writes the body of a test in `regressions.rs`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "    check({:?}, &[", self.setup)?;
-        self.ops.iter().try_for_each(|op| writeln!(f, "        {op:?},"))?;
-        write!(f, "    ]);")
+impl Op {
+    pub(super) fn simpler(self) -> Vec<Self> {
+        match self {
+            Self::Append(job) => job.simpler().into_iter().map(Self::Append).collect(),
+            Self::Burst(count, job) => {
+                let jobs = job.simpler().into_iter().map(|job| Self::Burst(count, job));
+                let fewer = [Self::Append(job), Self::Burst((count / 2).max(2), job)];
+                fewer.into_iter().chain(jobs).collect()
+            }
+            Self::Fill(count) => vec![Self::Fill((count - 1).max(1))],
+            Self::Every(series) => series.simpler().into_iter().map(Self::Every).collect(),
+            Self::CancelId(_) => vec![Self::CancelId(0)],
+            Self::Begin(topic, _) => vec![Self::Begin(topic, 0)],
+            Self::Work(group, most, fails) => {
+                vec![Self::Work(group, 0, fails), Self::Work(group, most, 0)]
+            }
+            Self::Retain(_) => vec![Self::Retain(Rule::Before(100))],
+            Self::Read => vec![Self::List],
+            Self::Restart(stop) => stop.plainer().into_iter().map(Self::Restart).collect(),
+            _ => Vec::new(),
+        }
     }
 }

@@ -2,14 +2,16 @@
 
 use std::ops::Range;
 
-use super::failure::{Checked, Failure};
+use super::failure::Checked;
+use super::generate::plan_of;
 use super::history::History;
 use super::machine::Machine;
 use super::model::{Event, Wait, Waiting, Window};
-use super::plan::{Op, Plan, Setup};
+use super::plan::{Op, Setup};
+use super::seeds::{Plan, Simulation};
 use crate::files::clock::Clock;
-use crate::runtime::service::catch_panic;
-use crate::{MessageView, Store};
+use crate::tests::scene::SEGMENT;
+use crate::{MessageView, Store, StoreOptions};
 
 pub(super) struct Run {
     /// `None` while no process has the store. It is dropped before its directory.
@@ -27,19 +29,29 @@ pub(super) struct Run {
     serial: u64,
 }
 
-/// Returns the first difference between store and model. A panic counts as one.
-pub(super) fn run(plan: &Plan) -> Checked {
-    let mut step = 0;
-    let outcome = catch_panic(|| {
-        let mut run = Run::new(plan)?;
-        for (index, op) in plan.ops.iter().enumerate() {
-            step = index;
+impl Simulation for Setup {
+    type Op = Op;
+
+    fn plan_of(seed: u64) -> Plan<Self> {
+        plan_of(seed)
+    }
+
+    fn run(self, ops: &[Op], step: &mut usize) -> Checked {
+        let mut run = Run::new(self, ops)?;
+        for (index, op) in ops.iter().enumerate() {
+            *step = index;
             run.apply(*op)?;
         }
         Ok(run.store().close()?)
-    });
-    let outcome = outcome.unwrap_or_else(|text| Err(Failure::new("a panic", text)));
-    outcome.map_err(|failure| Failure { step, ..failure })
+    }
+
+    fn simpler(self) -> Vec<Self> {
+        self.simpler()
+    }
+
+    fn simpler_ops(op: Op) -> Vec<Op> {
+        op.simpler()
+    }
 }
 
 /// The label of the job in a record.
@@ -49,12 +61,19 @@ pub(super) fn label_of(message: &MessageView) -> String {
 }
 
 impl Run {
-    fn new(plan: &Plan) -> Checked<Self> {
-        let machine = Machine::new(plan);
+    fn new(setup: Setup, ops: &[Op]) -> Checked<Self> {
+        let options = StoreOptions {
+            dedup_window_ms: setup.dedup_window.ms().unsigned_abs(),
+            max_total_bytes: setup.max_files * SEGMENT,
+            file_reserved_time_hours: setup.reserved_hours,
+            ..Machine::options()
+        };
+        let reboots = ops.iter().any(|op| matches!(op, Op::Restart(stop) if stop.reboots));
+        let machine = Machine::new(options, reboots);
         Ok(Self {
             store: Some(machine.open()?),
             machine,
-            setup: plan.setup,
+            setup,
             model: History::default(),
             observed: 0,
             promised: 0,
@@ -84,7 +103,10 @@ impl Run {
             Op::WaitForNext => self.wait_for_next()?,
             Op::Freeze(span) => self.machine.clock.advance(span.ms()),
             Op::Step => drop(self.deliver_once()?),
-            Op::SetClock(by) => self.set_clock(by.ms()),
+            Op::SetClock(by) => {
+                self.machine.clock.set_by(by.ms());
+                self.model.note(Event::ClockSet { by_ms: by.ms(), is_known: true });
+            }
             Op::Retain(rule) => self.retain(rule)?,
             Op::Flush => {
                 self.store().flush()?;
@@ -156,10 +178,5 @@ impl Run {
             is_of_boot: true,
             has_successor: false,
         }
-    }
-
-    pub(super) fn set_clock(&mut self, by_ms: i64) {
-        self.machine.clock.set_by(by_ms);
-        self.model.note(Event::ClockSet { by_ms, is_known: true });
     }
 }

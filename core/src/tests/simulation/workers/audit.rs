@@ -1,0 +1,130 @@
+//! Finds all jobs of a store, by letting each group finish them in a copy of it.
+
+use std::time::Duration;
+
+use super::model::{Attempt, Model, State};
+use super::plan::GROUPS;
+use super::polls::subscribed;
+use super::run::Run;
+use super::schedule::scheduled_in;
+use crate::tests::simulation::failure::{Checked, Failure, ensure};
+use crate::tests::simulation::run::label_of;
+use crate::{Delivery, StartFrom};
+
+/// An attempt that the store has.
+#[derive(Debug, Clone)]
+pub(super) struct Found {
+    pub(super) group: usize,
+    pub(super) label: String,
+    pub(super) id: String,
+    pub(super) failures: i32,
+    pub(super) state: State,
+}
+
+impl Found {
+    pub(super) fn of(group: usize, delivery: &Delivery, state: State) -> Self {
+        let (label, id) = (label_of(delivery.message()), delivery.id());
+        Self { group, label, id, failures: delivery.reconsume_times(), state }
+    }
+
+    /// Whether this can be an attempt of the model, apart from its state.
+    pub(super) fn is(&self, model: &Model, index: usize) -> bool {
+        let attempt = &model.attempts[index];
+        (attempt.group, attempt.failures) == (self.group, self.failures)
+            && model.find_job(&self.label, &self.id) == Some(attempt.job)
+    }
+
+    /// Whether it can be a cancelled job that stays in its delay level until it is due.
+    pub(super) fn is_cancelled(&self, model: &Model) -> bool {
+        let job = model.find_job(&self.label, &self.id);
+        self.state == State::Scheduled
+            && job.is_some_and(|job| {
+                (self.failures > 0 || model.jobs[job].id.is_none())
+                    && model.attempts_of(job).any(|it| it.state == State::Cancelled)
+            })
+    }
+
+    /// The failure if `source` has this attempt, and the model has not.
+    pub(super) fn unexpected(&self, model: &Model, source: &str) -> Failure {
+        let job = model.find_job(&self.label, &self.id);
+        let attempts = job.into_iter().flat_map(|job| model.attempts_of(job));
+        let what = match attempts.filter(|it| it.group == self.group).last().map(|it| it.state) {
+            None | Some(State::Gone) => "an unknown job",
+            Some(State::Cancelled) => "a cancelled job",
+            Some(State::Finished) => "a finished job",
+            Some(_) => "a job twice, or in a wrong state",
+        };
+        let job = job.map(|job| model.describe(job)).unwrap_or_default();
+        Failure::new(format!("{source} has {what}"), format!("{self:?}: {job}"))
+    }
+}
+
+impl Attempt {
+    /// The state in which an audit finds it.
+    pub(super) fn audited(&self) -> Option<State> {
+        let mut attempt = self.clone();
+        if attempt.is_running() {
+            attempt.release();
+        }
+        attempt.is_live().then_some(attempt.state)
+    }
+}
+
+impl Run {
+    /// All attempts that the store would have after a kill.
+    pub(super) fn find_all(&self) -> Checked<Vec<Found>> {
+        let copy = self.machine.open_copy()?;
+        let mut all: Vec<_> = scheduled_in(&copy)?.into_iter().map(|(found, _)| found).collect();
+        for (group, name) in GROUPS.into_iter().enumerate() {
+            let mut options = subscribed(group);
+            options.start_from = StartFrom::First;
+            options.set("max_crashes", "0")?;
+            let consumer = copy.consumer(name, options)?;
+            for state in [State::Ready, State::Dead] {
+                copy.dispatch_all()?;
+                if state == State::Dead {
+                    copy.retry_dead_letters(name)?;
+                    copy.dispatch_all()?;
+                }
+                while let Some(delivery) = consumer.poll(1, Duration::ZERO)?.pop() {
+                    all.push(Found::of(group, &delivery, state));
+                    ensure!(consumer.acknowledge(&delivery), "an acknowledgement fails", "");
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    pub(super) fn audit(&mut self) -> Checked {
+        self.audit_after("a kill", |_, _| false).map(drop)
+    }
+
+    /// Checks that the store has exactly the attempts of the model, except those that `may_go`.
+    /// Returns the states that the missing ones had.
+    pub(super) fn audit_after(
+        &mut self,
+        event: &str,
+        may_go: impl Fn(&Self, &Attempt) -> bool,
+    ) -> Checked<Vec<State>> {
+        let model = &self.model;
+        let mut missing = model.select(|attempt, _| attempt.audited().is_some());
+        missing.sort_by_key(|index| may_go(self, &model.attempts[*index]));
+        for found in self.find_all()? {
+            let is_it = |index: &usize| {
+                model.attempts[*index].audited() == Some(found.state) && found.is(model, *index)
+            };
+            match missing.iter().position(is_it) {
+                Some(at) => drop(missing.remove(at)),
+                None if found.is_cancelled(model) => {}
+                None => return Err(found.unexpected(model, &format!("after {event}, the store"))),
+            }
+        }
+        for attempt in missing.iter().map(|index| &model.attempts[*index]) {
+            let kind = format!("{event} loses a job that is {:?}", attempt.audited().unwrap());
+            ensure!(may_go(self, attempt), kind, "{}", model.describe(attempt.job));
+        }
+        let gone =
+            |index: usize| std::mem::replace(&mut self.model.attempts[index].state, State::Gone);
+        Ok(missing.into_iter().map(gone).collect())
+    }
+}

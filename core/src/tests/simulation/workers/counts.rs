@@ -1,0 +1,111 @@
+//! Compares `backlog` and `job_state` with the model.
+
+use super::model::{Attempt, Between, State};
+use super::plan::{GROUPS, SUBSCRIPTIONS, groups_of};
+use super::run::Run;
+use crate::tests::simulation::failure::{Checked, ensure};
+use crate::tests::simulation::plan::TOPICS;
+use crate::{Backlog, JobState, decode_offset_message_id};
+
+/// The states that `backlog` counts.
+const COUNTED: [JobState; 4] =
+    [JobState::Ready, JobState::Running, JobState::Scheduled, JobState::Dead];
+
+impl Run {
+    pub(super) fn compare(&self) -> Checked {
+        self.check_backlogs(|group, topic| self.store().backlog(group, topic))?;
+        for (index, job) in self.model.jobs.iter().enumerate() {
+            let Some(id) = &job.id else { continue };
+            groups_of(job.topic).try_for_each(|group| self.check_state(group, index, id))?;
+        }
+        Ok(())
+    }
+
+    /// The states that the store may show. It can notice a timeout as late as in the next poll.
+    fn shown(&self, attempt: &Attempt) -> Vec<JobState> {
+        let mut states = vec![attempt.state, attempt.after_timeout(self.model.elapsed_ms).state];
+        states.dedup();
+        let shown = |state| match state {
+            State::Scheduled => JobState::Scheduled,
+            State::Ready => JobState::Ready,
+            State::Running { .. } => JobState::Running,
+            State::Dead => JobState::Dead,
+            State::Finished => JobState::Finished,
+
+            State::Cancelled => JobState::Cancelled,
+            State::Gone => JobState::Unknown,
+        };
+        states.into_iter().map(shown).collect()
+    }
+
+    pub(super) fn check_backlogs(
+        &self,
+        ask: impl Fn(&str, &str) -> crate::Result<Backlog>,
+    ) -> Checked {
+        for (group, topics) in SUBSCRIPTIONS.into_iter().enumerate() {
+            for topic in topics {
+                self.check_backlog(group, topic, ask(GROUPS[group], TOPICS[topic])?)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_backlog(&self, group: usize, topic: usize, backlog: Backlog) -> Checked {
+        let counts = [backlog.ready, backlog.running, backlog.scheduled, backlog.dead];
+        let attempts = self.model.select(|it, job| (it.group, job.topic) == (group, topic));
+        let shown: Vec<_> =
+            attempts.iter().map(|it| self.shown(&self.model.attempts[*it])).collect();
+        let text = || format!("{} of {}: {backlog:?} for {shown:?}", TOPICS[topic], GROUPS[group]);
+        for (state, count) in COUNTED.into_iter().zip(counts) {
+            let mut expected = Between::default();
+            shown
+                .iter()
+                .filter(|it| it.contains(&state))
+                .for_each(|it| expected.add(it.len() == 1));
+            ensure!(
+                expected.contains(count),
+                format!("the count of {state:?} is wrong"),
+                "{}",
+                text()
+            );
+        }
+        let mut total = Between::default();
+        for states in shown.iter().filter(|states| COUNTED.contains(&states[0])) {
+            total.add(states.iter().all(|state| COUNTED.contains(state)));
+        }
+        ensure!(
+            total.contains(counts.iter().sum()),
+            "the sum of the counts is wrong",
+            "{}",
+            text()
+        );
+        Ok(())
+    }
+
+    fn check_state(&self, group: usize, job: usize, id: &str) -> Checked {
+        let state = self.store().job_state(GROUPS[group], id)?;
+        let attempts = self.model.attempts_of(job).filter(|it| it.group == group);
+        let live = attempts.clone().filter(|it| it.is_live());
+        let mut allowed: Vec<_> = live.clone().flat_map(|attempt| self.shown(attempt)).collect();
+        if !live.into_iter().any(|it| it.after_timeout(self.model.elapsed_ms).is_live()) {
+            let last = attempts.clone().last().expect("a job has an attempt in each group");
+            allowed.extend(self.shown(last));
+            if attempts
+                .into_iter()
+                .any(|it| it.state == State::Gone || it.is_withdrawn && it.state != State::Finished)
+            {
+                allowed.extend([JobState::Finished, JobState::Cancelled]);
+            }
+            if decode_offset_message_id(id).is_some_and(|(_, at)| at < self.store().min_offset()) {
+                allowed.push(JobState::Unknown);
+            }
+        }
+        ensure!(
+            allowed.contains(&state),
+            format!("a job that is {:?} shows as {state:?}", allowed[0]),
+            "in group {group}: {}",
+            self.model.describe(job)
+        );
+        Ok(())
+    }
+}

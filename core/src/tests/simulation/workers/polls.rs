@@ -1,0 +1,226 @@
+//! Lets workers poll. Checks that they get only what they may, and nothing less.
+
+use std::time::Duration;
+
+use super::audit::Found;
+use super::model::{Attempt, Start, State};
+use super::plan::{GROUPS, SETUP, SUBSCRIPTIONS, Setup, WORKERS, group_of};
+use super::run::{Held, Run};
+use crate::tests::simulation::failure::{Checked, Failure, ensure};
+use crate::tests::simulation::plan::{Span, TOPICS};
+use crate::{ConsumerOptions, Delivery, Filter, StartFrom};
+
+/// For so long after a suspect had to wait, its process may get no other job.
+const DRAIN: Span = Span::Secs(1);
+
+/// The options of a consumer of all topics of a group.
+pub(super) fn subscribed(group: usize) -> ConsumerOptions {
+    let topics = SUBSCRIPTIONS[group].map(|topic| TOPICS[topic]).into_iter();
+    topics.fold(ConsumerOptions::default(), |all, topic| all.subscribe(topic, Filter::all()))
+}
+
+impl Setup {
+    fn worker_options(self, worker: usize) -> Checked<ConsumerOptions> {
+        let mut options = subscribed(group_of(worker));
+        options.consume_timeout_ms = self.timeout.ms().unsigned_abs();
+        options.max_reconsume_times = self.retries;
+        options.retry_delays = self.backoff.map(Span::duration).into_iter().collect();
+        options.retry_jitter_per_cent = self.jitter_per_cent;
+        options.auto_extend = self.extends(worker);
+        options.group_max_in_flight = self.in_flight[worker / 2];
+        if let Some((count, period)) = self.rate {
+            options.set("group_rate", &format!("{count}/{}s", period.ms() / 1000))?;
+        }
+        // The defaults of a setup are those of the preset.
+        let texts = |it: Self| {
+            [it.competing.to_string(), it.max_per_poll.to_string(), it.max_crashes.to_string()]
+        };
+        let names = ["competing", "max_per_poll", "max_crashes"];
+        for ((name, text), preset) in names.into_iter().zip(texts(self)).zip(texts(SETUP)) {
+            if !self.has_preset || text != preset {
+                options.set(name, &text)?;
+            }
+        }
+        if !self.has_preset {
+            options.start_from = StartFrom::First;
+        }
+        Ok(options)
+    }
+
+    fn extends(self, worker: usize) -> bool {
+        self.auto_extend && worker / 2 == 1
+    }
+
+    /// When a job of a worker times out, if it gets this time from `now_ms` on.
+    pub(super) fn deadline_ms(self, worker: usize, now_ms: i64, time: Span) -> i64 {
+        if self.timeout.ms() == 0 || self.extends(worker) { i64::MAX } else { now_ms + time.ms() }
+    }
+
+    /// Whether a job with so many crashes runs alone.
+    fn is_suspect(self, crashes: usize) -> bool {
+        self.max_crashes > 0 && crashes >= 2.min(self.max_crashes - 1)
+    }
+
+    pub(super) fn is_killer(self, crashes: usize) -> bool {
+        self.max_crashes > 0 && crashes >= self.max_crashes
+    }
+}
+
+impl Run {
+    fn join(&mut self, worker: usize) -> Checked {
+        let group = group_of(worker);
+        if self.workers[worker].is_none() {
+            if self.members(group).next().is_none() && self.clock_was_set() {
+                // A group without members keeps the window of its rate in times of the wall clock.
+                self.model.doubt_starts(|other| other == group);
+            }
+            let options = self.setup.worker_options(worker)?;
+            self.workers[worker] = Some(self.store().consumer(GROUPS[group], options)?);
+            self.model.begun.extend(SUBSCRIPTIONS[group].map(|topic| (group, topic)));
+            self.end_step();
+        }
+        Ok(())
+    }
+
+    pub(super) fn leave(&mut self, worker: usize) {
+        self.held.retain(|held| held.worker != worker);
+        self.workers[worker] = None;
+        let elapsed_ms = self.model.elapsed_ms;
+        for attempt in &mut self.model.attempts {
+            match attempt.state {
+                State::Running { worker: other, .. } if other != worker => {}
+                _ if attempt.is_overdue(elapsed_ms) => attempt.crash(false),
+                State::Running { .. } => attempt.release(),
+                _ => {}
+            }
+        }
+    }
+
+    /// The workers of a group that have joined it.
+    pub(super) fn members(&self, group: usize) -> impl Iterator<Item = usize> {
+        (0..WORKERS).filter(move |it| group_of(*it) == group && self.workers[*it].is_some())
+    }
+
+    /// Returns how many jobs the worker has got.
+    pub(super) fn poll(&mut self, worker: usize, most: usize) -> Checked<usize> {
+        self.join(worker)?;
+        self.store().dispatch_all()?;
+        if self.may_wait_for_suspect() {
+            self.drains_until_ms = self.model.elapsed_ms + DRAIN.ms();
+        }
+        let consumer = self.workers[worker].as_ref().expect("it has joined");
+        let deliveries = consumer.poll(most, Duration::ZERO)?;
+        self.observe_crashes()?;
+        let (count, limit) = (deliveries.len(), self.setup.max_per_poll);
+        let is_within = count <= most && (limit == 0 || count <= limit);
+        ensure!(is_within, "a poll returns too many jobs", "{count}");
+        if count == 0 {
+            self.check_idle(group_of(worker))?;
+        }
+        deliveries.into_iter().try_for_each(|delivery| self.take(worker, delivery))?;
+        self.end_step();
+        Ok(count)
+    }
+
+    /// The attempts of a group as a poll finds them, with their indexes.
+    fn polled(&self, group: usize) -> impl Iterator<Item = (usize, Attempt)> + Clone {
+        let all = self.model.attempts.iter().enumerate().filter(move |(_, it)| it.group == group);
+        all.map(|(index, attempt)| (index, attempt.after_timeout(self.model.elapsed_ms)))
+    }
+
+    /// Whether the limits of a group allow no further delivery. Unless this must be `sure`,
+    /// deliveries count that the store may have forgotten.
+    fn is_at_limit(&self, group: usize, sure: bool) -> bool {
+        let limits = self.members(group).map(|worker| self.setup.in_flight[worker / 2]);
+        let running = self.polled(group).filter(|(_, it)| it.is_running()).count();
+        let is_full = limits.filter(|most| *most > 0).any(|most| running >= most);
+        is_full
+            || self.setup.rate.is_some_and(|(count, period)| {
+                let from_ms = self.model.elapsed_ms - period.ms();
+                let counts = |it: &&Start| match sure {
+                    true => it.is_sure && it.at_ms > from_ms,
+                    false => it.at_ms >= from_ms - period.ms() / 100,
+                };
+                self.model.starts.iter().filter(|it| it.group == group).filter(counts).count()
+                    >= count
+            })
+    }
+
+    /// Whether a job may have to wait until it can run alone, or for one that runs alone.
+    fn may_wait_for_suspect(&self) -> bool {
+        let all = || (0..GROUPS.len()).flat_map(|group| self.polled(group));
+        let may_come = |it: &Attempt| it.is_unfinished() || it.is_withdrawn;
+        all().any(|(_, it)| may_come(&it) && self.setup.is_suspect(it.crashes.most))
+            && all().any(|(_, it)| it.is_running())
+    }
+
+    /// Whether each worker of a group reads all its queues.
+    fn reads_all(&self, group: usize) -> bool {
+        self.setup.competing || self.members(group).count() == 1
+    }
+
+    /// Checks that a poll has a reason to return nothing.
+    fn check_idle(&self, group: usize) -> Checked {
+        let drains = self.model.elapsed_ms < self.drains_until_ms;
+        if !self.reads_all(group) || self.is_at_limit(group, false) || drains {
+            return Ok(());
+        }
+        let Some((_, ready)) = self.polled(group).find(|(_, it)| it.state == State::Ready) else {
+            return Ok(());
+        };
+        let job = self.model.describe(ready.job);
+        Err(match self.setup.is_killer(ready.crashes.least) {
+            true => Failure::new("a job that kills its workers is no dead letter", job),
+            false => Failure::new("a worker idles while a job is ready", job),
+        })
+    }
+
+    /// Checks a delivery, and gives it to the model.
+    fn take(&mut self, worker: usize, delivery: Delivery) -> Checked {
+        let (group, model) = (group_of(worker), &self.model);
+        let found = Found::of(group, &delivery, State::Ready);
+        let meant = self
+            .polled(group)
+            .filter(|(index, it)| it.state == State::Ready && found.is(model, *index));
+        let (index, mut attempt) = meant
+            .min_by_key(|(_, it)| it.crashes.least)
+            .ok_or_else(|| found.unexpected(model, "a poll"))?;
+        self.check_delivery(&attempt, &delivery)?;
+        let elapsed_ms = model.elapsed_ms;
+        let until_ms = self.setup.deadline_ms(worker, elapsed_ms, self.setup.timeout);
+        attempt.state = State::Running { worker, until_ms };
+        attempt.deliveries.add(true);
+        self.model.attempts[index] = attempt;
+        self.model.starts.push(Start { group, at_ms: elapsed_ms, is_sure: true });
+        self.held.retain(|held| (held.worker, held.attempt) != (worker, index));
+        self.held.push(Held { worker, attempt: index, delivery });
+        Ok(())
+    }
+
+    fn check_delivery(&self, attempt: &Attempt, delivery: &Delivery) -> Checked {
+        let (setup, model, group) = (self.setup, &self.model, attempt.group);
+        let (job, text) = (&model.jobs[attempt.job], || model.describe(attempt.job));
+        let id = delivery.id();
+        let is_same = job.id.as_ref().is_none_or(|it| *it == id);
+        ensure!(is_same, "a job has another id", "{id}: {}", text());
+        ensure!(delivery.topic() == TOPICS[job.topic], "a job has another topic", "{}", text());
+        if delivery.is_redelivery() {
+            ensure!(attempt.deliveries.most > 0, "a first delivery is a redelivery", "{}", text());
+        } else {
+            ensure!(attempt.deliveries.least == 0, "a redelivery is not marked", "{}", text());
+        }
+        ensure!(!self.is_at_limit(group, true), "a group exceeds its limits", "{}", text());
+        let is_killer = setup.is_killer(attempt.crashes.least);
+        ensure!(!is_killer, "a job that kills its workers comes again", "{}", text());
+        for (_, other) in self.polled(group) {
+            let both = || format!("{}\n{}", text(), model.describe(other.job));
+            let has_suspect = setup.is_suspect(attempt.crashes.least.max(other.crashes.least));
+            ensure!(!(other.is_running() && has_suspect), "a suspect is not alone", "{}", both());
+            let overtakes = other.state == State::Ready
+                && model.jobs[other.job].priority > job.priority
+                && !setup.is_suspect(other.crashes.most.max(attempt.crashes.most));
+            ensure!(!overtakes, "a job overtakes a more urgent one", "{}", both());
+        }
+        Ok(())
+    }
+}

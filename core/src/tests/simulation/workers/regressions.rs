@@ -1,0 +1,120 @@
+//! Shrunk plans that have found a fault.
+
+use super::plan::{Answer::*, JOB, Job, Kind::*, Op::*, SETUP, Setup};
+use crate::tests::simulation::plan::{How::*, Rule::*, STOP, Span::*, Stop, When::*};
+use crate::tests::simulation::seeds::check;
+
+const KILL: Stop = Stop { how: Kill, ..STOP };
+const POWER_FAILURE: Stop = Stop { reboots: true, ..KILL };
+
+#[test]
+fn a_job_keeps_its_crashes_when_it_moves() {
+    check(
+        Setup { max_crashes: 2, ..SETUP },
+        &[
+            Append(JOB),
+            Fill(7),
+            Poll(0, 1),
+            Restart(KILL),
+            Retain(Expired),
+            Poll(0, 1),
+            Wait(Days(1)),
+            Poll(0, 1),
+        ],
+    );
+}
+
+#[test]
+fn a_job_that_moves_after_a_restore_is_a_redelivery() {
+    check(
+        SETUP,
+        &[
+            Append(JOB),
+            Fill(7),
+            Poll(0, 1),
+            Restart(Stop { how: Restore, ..STOP }),
+            Retain(Expired),
+            Poll(0, 1),
+        ],
+    );
+}
+
+#[test]
+fn a_scheduled_job_is_a_redelivery_after_a_power_failure() {
+    let job = Append(Job { when: After(Secs(1)), ..JOB });
+    check(
+        SETUP,
+        &[
+            job,
+            Poll(0, 1),
+            Wait(Secs(1)),
+            Poll(0, 1),
+            Restart(POWER_FAILURE),
+            Wait(Secs(1)),
+            Poll(0, 1),
+        ],
+    );
+}
+
+#[test]
+fn a_purge_spares_new_jobs_in_a_queue_that_begins_again() {
+    check(
+        SETUP,
+        &[
+            Append(Job { padding_bytes: 5000, ..JOB }),
+            Fill(3),
+            Purge(0),
+            Retain(Expired),
+            Restart(Stop { deletes_queues: true, ..STOP }),
+            Append(JOB),
+            Compare,
+            Fill(7),
+            Tidy,
+        ],
+    );
+}
+
+#[test]
+fn a_purged_job_that_runs_is_not_retried_after_retention() {
+    check(
+        SETUP,
+        &[Append(JOB), Poll(0, 1), Purge(0), Fill(4), Tidy, Compare, Reply(0, RetryLater)],
+    );
+}
+
+#[test]
+fn a_rebuilt_table_knows_a_ready_job_whose_timer_record_is_deleted() {
+    for deletes_queues in [false, true] {
+        check(
+            SETUP,
+            &[
+                Append(Job { when: After(Secs(1)), kind: UntilFinished(0), ..JOB }),
+                Fill(4),
+                Tidy,
+                Fill(3),
+                Restart(Stop { pause: Days(1), deletes_jobs: true, deletes_queues, ..STOP }),
+                Compare,
+                Append(Job { kind: UntilFinished(0), ..JOB }),
+            ],
+        );
+    }
+}
+
+#[test]
+fn a_group_resumes_the_newest_window_of_its_rate() {
+    check(
+        Setup { max_per_poll: 0, rate: Some((5, Hours(1))), ..SETUP },
+        &[
+            Append(Job { queue: 1, ..JOB }),
+            Append(JOB),
+            Poll(0, 1),
+            Poll(0, 1),
+            Restart(STOP),
+            Poll(0, 1),
+            Append(JOB),
+            Restart(STOP),
+            Poll(0, 3),
+            Poll(0, 1),
+        ],
+    );
+}

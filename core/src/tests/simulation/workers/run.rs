@@ -1,0 +1,184 @@
+//! Runs a plan on a store and on the model. The other files add the operations to [`Run`].
+
+use super::generate::plan_of;
+use super::model::Model;
+use super::plan::{Op, Setup, WORKERS};
+use crate::files::clock::Clock;
+use crate::tests::scene::SEGMENT;
+use crate::tests::simulation::failure::Checked;
+use crate::tests::simulation::machine::Machine;
+use crate::tests::simulation::seeds::{Plan, Simulation};
+use crate::{Consumer, Delivery, Store, StoreOptions};
+
+/// A delivery that a worker has not answered.
+pub(super) struct Held {
+    pub(super) worker: usize,
+    /// An index of [`Model::attempts`].
+    pub(super) attempt: usize,
+    pub(super) delivery: Delivery,
+}
+
+pub(super) struct Run {
+    pub(super) held: Vec<Held>,
+    pub(super) workers: [Option<Consumer>; WORKERS],
+    /// `None` while no process has the store. It is dropped before its directory.
+    pub(super) store: Option<Store>,
+    pub(super) machine: Machine,
+    pub(super) setup: Setup,
+    pub(super) model: Model,
+    /// The model at each earlier end of the log. Empty in a run without reboots.
+    pub(super) history: Vec<(u64, Model)>,
+    /// The end of the part of the log whose dead letters the model has.
+    pub(super) observed: u64,
+    /// The end of the part of the log that calls have promised to be durable.
+    pub(super) promised: u64,
+    pub(super) has_priority_topic: bool,
+    /// Until then a poll may find nothing, so that a suspect can run alone.
+    pub(super) drains_until_ms: i64,
+    serial: u64,
+}
+
+impl Simulation for Setup {
+    type Op = Op;
+
+    fn plan_of(seed: u64) -> Plan<Self> {
+        plan_of(seed)
+    }
+
+    fn run(self, ops: &[Op], step: &mut usize) -> Checked {
+        let mut run = Run::new(self, ops)?;
+        for (index, op) in ops.iter().enumerate() {
+            *step = index;
+            run.apply(*op)?;
+        }
+        Ok(run.store().close()?)
+    }
+
+    fn simpler(self) -> Vec<Self> {
+        self.simpler()
+    }
+
+    fn simpler_ops(op: Op) -> Vec<Op> {
+        op.simpler()
+    }
+}
+
+impl Setup {
+    fn store_options(self) -> Checked<StoreOptions> {
+        let mut options = StoreOptions {
+            max_total_bytes: self.max_files * SEGMENT,
+            keep_unconsumed_hours: self.keep_unconsumed_hours,
+            keep_dead_letters_hours: self.keep_dead_letters_hours,
+            ..Machine::options()
+        };
+        options.set("shared", "false")?;
+        options.set(if self.has_preset { "preset" } else { "retention_rule" }, "jobs")?;
+        Ok(options)
+    }
+}
+
+impl Run {
+    fn new(setup: Setup, ops: &[Op]) -> Checked<Self> {
+        let reboots = ops.iter().any(|op| matches!(op, Op::Restart(stop) if stop.reboots));
+        let machine = Machine::new(setup.store_options()?, reboots);
+        Ok(Self {
+            held: Vec::new(),
+            workers: Default::default(),
+            store: Some(machine.open()?),
+            machine,
+            setup,
+            model: Model::default(),
+            history: reboots.then(Default::default).into_iter().collect(),
+            observed: 0,
+            promised: 0,
+            has_priority_topic: false,
+            drains_until_ms: 0,
+            serial: 0,
+        })
+    }
+
+    fn apply(&mut self, op: Op) -> Checked {
+        match op {
+            Op::Append(job) => self.append(job)?,
+            Op::Burst(count, job) => (0..count).try_for_each(|_| self.append(job))?,
+            Op::Fill(count) => self.fill(count)?,
+            Op::Every(topic, key, interval, kind) => self.every(topic, key, interval, kind)?,
+            Op::Poll(worker, most) => drop(self.poll(worker, most)?),
+            Op::Reply(nth, answer) => self.reply(nth, answer)?,
+            Op::Work(worker, answer) => self.work(worker, answer)?,
+            Op::Leave(worker) => self.leave(worker),
+            Op::Cancel(topic, key) => self.cancel(topic, key)?,
+            Op::CancelReady(topic, key) => self.cancel_ready_by_key(topic, key)?,
+            Op::CancelReadyId(nth) => self.cancel_ready_by_id(nth)?,
+            Op::RetryDead(nth) => self.end_dead_letter(nth, true)?,
+            Op::DeleteDead(nth) => self.end_dead_letter(nth, false)?,
+            Op::RetryAllDead(group) => self.retry_dead_letters(group)?,
+            Op::Purge(topic) => self.purge(topic)?,
+            Op::DeleteTopic(topic) => self.delete_topic(topic)?,
+            Op::Wait(span) => self.wait(span.ms())?,
+            Op::WaitForNext => self.wait_for_next()?,
+            Op::Freeze(span) => self.pass(span.ms()),
+            Op::SetClock(by) => {
+                self.machine.clock.set_by(by.ms());
+                self.model.age_ms += by.ms().abs();
+            }
+            Op::Retain(rule) => self.retain(rule)?,
+            Op::Tidy => self.tidy()?,
+            Op::Flush => {
+                self.store().flush()?;
+                self.promised = self.end();
+            }
+            Op::SyncQueues => {
+                self.store().flush_queues().and(self.store().save_jobs().map(drop))?;
+            }
+            Op::SaveOffsets => {
+                self.store().persist_offsets()?;
+                self.model.save();
+            }
+            Op::Compare => self.compare()?,
+            Op::Audit => self.audit()?,
+            Op::Backup => self.machine.back_up()?,
+            Op::Restart(stop) => self.restart(stop)?,
+        }
+        if !self.setup.dispatches_late {
+            self.store().dispatch_all()?;
+        }
+        self.observe_crashes()?;
+        self.observe_schedule(false)?;
+        self.end_step();
+        if self.setup.always_compares { self.compare() } else { Ok(()) }
+    }
+
+    /// Call this whenever the model has all effects of a call.
+    pub(super) fn end_step(&mut self) {
+        self.model.note_finished_jobs();
+        let end = self.end();
+        if !self.history.is_empty() {
+            self.history.pop_if(|(last, _)| *last == end);
+            self.history.push((end, self.model.clone()));
+        }
+    }
+
+    pub(super) fn store(&self) -> &Store {
+        self.store.as_ref().expect("the store is open")
+    }
+
+    pub(super) fn now_ms(&self) -> i64 {
+        self.machine.clock.wall_ms()
+    }
+
+    pub(super) fn pass(&mut self, ms: i64) {
+        self.machine.clock.advance(ms);
+        self.model.pass(ms);
+    }
+
+    /// The end of the log.
+    pub(super) fn end(&self) -> u64 {
+        self.store().max_offset().get()
+    }
+
+    pub(super) fn new_label(&mut self) -> String {
+        self.serial += 1;
+        format!("job-{}", self.serial)
+    }
+}
