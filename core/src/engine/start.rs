@@ -18,7 +18,7 @@ use crate::log::writer::{
     Deduplicator, DiskLimit, KeyGenerator, Partitioner, Writer, has_quick_way,
 };
 use crate::opening::{Opening, QueueServices, Recovered};
-use crate::options::{FlushMode, Role};
+use crate::options::{FlushMode, RetentionRule, Role};
 use crate::readable::ReadableStore;
 use crate::replication::{Replication, ReplicationParts};
 use crate::retention::{Cleaner, CleanerParts, RetentionRules, start_clean_commit_log};
@@ -79,6 +79,7 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
             dispatched: Arc::clone(dispatching.dispatcher.dispatched()),
             jumps: Arc::clone(jumps),
             window_ms: Some(window_ms),
+            keeps_jobs: options.retention_rule == RetentionRule::Jobs,
             access: Access::Write,
         };
         let end = if options.role == Role::Slave { u64::MAX } else { log.published() };

@@ -132,6 +132,7 @@ pub(crate) fn schedule_of(
         dispatched,
         jumps: Arc::clone(&jumps),
         window_ms: None,
+        keeps_jobs: false,
         access: Access::Read,
     };
     let schedule = ScheduleMessageService::new(ScheduleParts {

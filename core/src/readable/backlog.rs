@@ -119,6 +119,7 @@ fn jobs_of(parts: &ScheduleParts, dispatched: u64) -> Jobs {
         dispatched: Arc::default(),
         jumps: Arc::clone(&parts.jumps),
         window_ms: None,
+        keeps_jobs: false,
         access: Access::Read,
     };
     jobs.dispatched.reset(dispatched);

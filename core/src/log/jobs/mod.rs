@@ -67,6 +67,8 @@ pub(crate) struct JobsParts {
     pub(crate) jumps: Arc<ClockSteps>,
     /// For how long a unique key counts. `None` if keys are of no interest.
     pub(crate) window_ms: Option<i64>,
+    /// Whether retention keeps little but unfinished jobs, so that a rebuild can read all.
+    pub(crate) keeps_jobs: bool,
     pub(crate) access: Access,
 }
 

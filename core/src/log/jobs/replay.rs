@@ -63,7 +63,15 @@ impl JobsParts {
         end: u64,
         delivered: Option<Delivered>,
     ) -> Result<()> {
-        let start = self.window_start().min(self.dispatched.get()).min(end);
+        let mut start = self.window_start().min(self.dispatched.get()).min(end);
+        // If retention has deleted a record of the timer, its delivery can be in any file.
+        let has_lost_records = self.timer_queue().is_some_and(|queue| queue.range().start > 0);
+        if self.access != Access::Read
+            && delivered.is_none()
+            && (has_lost_records || self.keeps_jobs)
+        {
+            start = start.min(self.log.min_offset());
+        }
         let Some(queue) = self.timer_queue() else {
             self.track_retries(table, start)?;
             return self.replay(table, start..end, None);
@@ -135,7 +143,7 @@ impl JobsParts {
 
 /// The physical offset of the first record of a queue from a queue offset on. `u64::MAX` if there
 /// is none.
-fn offset_of(queue: &ConsumeQueue, from: u64) -> Result<u64> {
+pub(super) fn offset_of(queue: &ConsumeQueue, from: u64) -> Result<u64> {
     let range = queue.range();
     let first = queue.units(from.max(range.start)..range.end).next().transpose()?;
     Ok(first.map_or(u64::MAX, |unit| unit.physical_offset))

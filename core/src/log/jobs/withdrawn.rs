@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use super::Jobs;
 use super::apply::hash_in;
 use super::record::{Identity, JobProperties};
+use super::replay::offset_of;
 use super::table::{Table, kind};
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::indexes::consume_queue::MAX_BATCH_MESSAGES;
@@ -103,9 +104,18 @@ impl Jobs {
     pub(crate) fn withdrawn_in(&self, topic: &str, queue_id: i32) -> Result<Vec<Range<u64>>> {
         let hash = queue_hash(topic, queue_id);
         self.with_withdrawals(|table| {
-            let purged = table.live_entries(kind::PURGED_UNITS, &[hash])?.pop();
+            // A queue that is rebuilt without any record begins at 0 again. So a note counts only
+            // if the queue has an older message.
+            let undispatched = self.parts.dispatched.get();
+            let queue = self.parts.queues.find(topic, queue_id);
+            let oldest = queue.map_or(Ok(u64::MAX), |it| offset_of(&it, 0))?.min(undispatched);
+            let entries = |kind| -> Result<Vec<Entry>> {
+                let all = table.live_entries(kind, &[hash])?;
+                Ok(all.into_iter().filter(|entry| entry.1[2] >= oldest).collect())
+            };
+            let purged = entries(kind::PURGED_UNITS)?.pop();
             let mut ranges: Vec<_> = purged.map(|entry| 0..entry.1[1]).into_iter().collect();
-            for Entry(_, [_, offset, _]) in table.live_entries(kind::WITHDRAWN_UNIT, &[hash])? {
+            for Entry(_, [_, offset, _]) in entries(kind::WITHDRAWN_UNIT)? {
                 match ranges.last_mut() {
                     Some(last) if offset <= last.end => last.end = last.end.max(offset + 1),
                     _ => ranges.push(offset..offset + 1),
