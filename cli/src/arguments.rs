@@ -20,9 +20,10 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 pub(crate) use self::brokers::{
     DEFAULT_BROKER, DEFAULT_NAME_SERVER, FollowBroker, Handover, StockSlave,
 };
-pub(crate) use self::groups::{Consume, Groups, ResetTo, TopicList};
+pub(crate) use self::groups::{Consume, Groups, TopicList};
 pub(crate) use self::later::{Cancel, Delays, parse_delay, parse_deliver_at, parse_expires};
 pub(crate) use self::usage::parse;
+pub(crate) use self::values::ResetTo;
 use self::values::{parse_delay_level, parse_hours, parse_milliseconds, parse_seconds, parse_size};
 pub(crate) use self::values::{parse_end_time, parse_reset, parse_time};
 pub(crate) use self::web::Web;

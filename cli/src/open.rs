@@ -4,16 +4,34 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use cairnlog::{LogReader, Status, Store, StoreOptions, StoreReader};
+use cairnlog::{ConsumerOffsets, LogReader, Status, Store, StoreOptions, StoreReader};
 
 use crate::failure::Failure;
 use crate::interrupt;
+
+/// Directories in `config/` where RocketMQ 5 stores offsets if `configManagerVersion` selects
+/// RocksDB.
+const OFFSET_DATABASES: [&str; 2] = ["consumerOffsets", "rdb"];
 
 /// Opens a store so that programs can share it meanwhile. Where no store can be shared, as on a
 /// network file system, the command has it alone.
 pub(crate) fn joined(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
     let (path, options) = (path.to_owned(), options.clone());
     unless_interrupted(move || Store::open_shared_if_possible(path, &options))
+}
+
+/// Reads the offsets of all groups. Fails if they are not in their file.
+pub(crate) fn offsets(store: &Path) -> Result<ConsumerOffsets, Failure> {
+    let offsets = ConsumerOffsets::read(store)?;
+    for name in OFFSET_DATABASES {
+        let database = store.join("config").join(name);
+        if offsets.groups().is_empty() && database.join("CURRENT").exists() {
+            let why = "RocketMQ keeps the offsets of groups in this RocksDB database, which \
+                       cairnlog cannot read";
+            return Err(Failure::failed(database.display(), why));
+        }
+    }
+    Ok(offsets)
 }
 
 /// Opens a store just as the options say.

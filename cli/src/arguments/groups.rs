@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use cairnlog::StartFrom;
 use clap::Args;
 
-use super::values::{parse_from, parse_milliseconds, parse_reset};
+use super::values::{ResetTo, parse_from, parse_milliseconds, parse_reset};
 use super::{FilterArguments, LockTimeout, MessageShape};
 
 #[derive(Debug, Args)]
@@ -125,17 +125,4 @@ impl Groups {
         let has_id = self.retry_dead_letter.is_some() || self.delete_dead_letter.is_some();
         has_id || self.reset_to.is_some() || self.retry_dead_letters || self.delete
     }
-}
-
-/// The new position of a group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ResetTo {
-    /// At the first message.
-    First,
-    /// After the last message.
-    Last,
-    /// At this queue offset.
-    Offset(u64),
-    /// At the first message that was stored at this time or later.
-    TimeMs(i64),
 }

@@ -7,8 +7,21 @@ use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{Span, SpanTotal, Timestamp, Unit, ZonedDateTime};
 
-use super::{MAX_HOURS, ResetTo};
+use super::MAX_HOURS;
 use crate::failure::report;
+
+/// The new position of a group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ResetTo {
+    /// At the first message.
+    First,
+    /// After the last message.
+    Last,
+    /// At this queue offset.
+    Offset(u64),
+    /// At the first message that was stored at this time or later.
+    TimeMs(i64),
+}
 
 /// A size in bytes, with the same units as the sizes in store options.
 pub(super) fn parse_size(text: &str) -> Result<usize, String> {

@@ -20,10 +20,6 @@ use crate::queues::Queues;
 use crate::rocketmq::RETRY_TOPIC_PREFIX;
 use crate::{interrupt, names, open};
 
-/// Directories in `config/` where RocketMQ 5 stores offsets if `configManagerVersion` selects
-/// RocksDB.
-const OFFSET_DATABASES: [&str; 2] = ["consumerOffsets", "rdb"];
-
 pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
     if let (Some(to), Some(group), Some(topic)) = (command.reset_to, &command.group, &command.topic)
     {
@@ -110,24 +106,10 @@ pub(crate) fn targets(
     Ok(targets)
 }
 
-/// Reads the offsets of all groups. Fails if they are not in their file.
-pub(crate) fn offsets(store: &Path) -> Result<ConsumerOffsets, Failure> {
-    let offsets = ConsumerOffsets::read(store)?;
-    for name in OFFSET_DATABASES {
-        let database = store.join("config").join(name);
-        if offsets.groups().is_empty() && database.join("CURRENT").exists() {
-            let why = "RocketMQ keeps the offsets of groups in this RocksDB database, which \
-                       cairnlog cannot read";
-            return Err(Failure::failed(database.display(), why));
-        }
-    }
-    Ok(offsets)
-}
-
 fn list(command: &Groups, options: &StoreOptions) -> Outcome {
     // Read the offsets before the queues. Otherwise a group could seem to be past the end of a
     // queue.
-    let offsets = offsets(&command.dir)?;
+    let offsets = open::offsets(&command.dir)?;
     let queues = Queues::open(&command.dir, options)?;
     let retries = queues.log.as_ref().map(LogReader::waiting_retries).transpose()?;
     let retries = retries.unwrap_or_default();

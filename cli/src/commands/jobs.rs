@@ -7,7 +7,6 @@ use cairnlog::{Backlog, GroupBacklog, PROPERTY_ERROR, Store, StoreOptions, Store
 use serde::Serialize;
 use serde_json::json;
 
-use super::groups;
 use crate::arguments::Groups;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
@@ -27,7 +26,7 @@ pub(crate) fn with_store<T>(
 }
 
 pub(super) fn print_backlogs(command: &Groups, options: &StoreOptions) -> Outcome {
-    let offsets = groups::offsets(&command.dir)?;
+    let offsets = open::offsets(&command.dir)?;
     let (queues, mut output) = (Queues::open(&command.dir, options)?, Output::new());
     write_backlogs(command, &queues, &mut output)?;
     output.flush()?;
@@ -69,7 +68,7 @@ pub(super) fn print_state(
 }
 
 pub(super) fn print_dead_letters(command: &Groups, options: &StoreOptions, group: &str) -> Outcome {
-    let offsets = groups::offsets(&command.dir)?;
+    let offsets = open::offsets(&command.dir)?;
     let (queues, mut output) = (Queues::open(&command.dir, options)?, Output::new());
     let letters = queues.reader.dead_letters(group)?;
     output.begin_table(command.json, "id topic store_timestamp attempts error")?;

@@ -12,7 +12,7 @@ impl Store {
     /// `id` is the message id that the append returned, or that of a delivery. A job has the same
     /// id in all its attempts. The group need not have a consumer yet: a job in its queue is then
     /// ready. A job that waits for a retry is scheduled. A job that was running when it was
-    /// cancelled or purged ends as finished, also if it fails.
+    /// cancelled or purged gets no retry, and ends as finished or cancelled.
     ///
     /// The state is unknown once retention has deleted all records of the job. A message with a
     /// delay level gets a new id when it is due, and its first id can become unknown before that.

@@ -102,7 +102,7 @@ fn second(site: &Site, before: &mut Option<Look>) -> Outcome {
 
 fn all_groups(site: &Site, read: &mut Instant, ranges: &mut Ranges) -> Outcome {
     let seconds = std::mem::replace(read, Instant::now()).elapsed().as_secs_f64();
-    let (offsets, queues) = (groups::offsets(&site.dir)?, site.queues()?);
+    let (offsets, queues) = (crate::open::offsets(&site.dir)?, site.queues()?);
     ranges.begin_look(&queues);
     let retries = site.seen().retries.clone();
     let (backlogs, mut sums) = (site.seen().backlogs.clone(), HashMap::<_, Counts>::new());

@@ -1,4 +1,4 @@
-//! How often a message is tried, and when.
+//! How many retries a message gets, and when.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use super::options::{ConsumeOrder, ConsumerOptions};
 use crate::options::StoreOptions;
 use crate::runtime::error::Result;
 
-/// How often RocketMQ tries a message again if the consumer sets no limit.
+/// The number of retries in RocketMQ if the consumer sets no limit.
 pub(super) const DEFAULT_TRIES: i32 = 16;
 /// The delay level of the first retry. Each further one takes the next level.
 pub(super) const FIRST_LEVEL: i32 = 3;

@@ -8,7 +8,8 @@
 //!
 //! A group lives in the engine. In a shared store, each consumer has a member there, and both speak
 //! of messages by receipts. Delivery is at least once. `state.rs` and `position.rs` decide which
-//! member gets a message. The other files read messages, save offsets and wake members.
+//! member gets a message. The other files read messages, end failed attempts, count crashes and
+//! jobs, save offsets and wake members.
 
 mod access;
 mod allocate;

@@ -2,6 +2,11 @@
 
 use super::*;
 
+fn holder() -> Holder {
+    let (thread, since) = (std::thread::current().id(), Instant::now());
+    Holder { member: 0, thread, since, due: None, is_listener: false, in_flight: None, lease: None }
+}
+
 #[test]
 fn each_member_takes_the_highest_priority_first() {
     let mut world = World::new(true);
@@ -54,16 +59,7 @@ fn a_message_that_is_sent_back_hides_no_later_one() {
 #[test]
 fn a_group_can_begin_inside_an_inner_batch() {
     let mut position = Position::new(7);
-    let thread = std::thread::current().id();
-    let holder = Holder {
-        member: 0,
-        thread,
-        since: Instant::now(),
-        due: None,
-        is_listener: false,
-        in_flight: None,
-        lease: None,
-    };
+    let holder = holder();
     let read = Read { epoch: 0, range: 7..10, found: vec![(5..10, true)] };
     assert!(position.take(&read, &holder, 0, &[0, 1])[0].is_some());
     assert!(position.finish(0, 5, 0));
@@ -130,16 +126,7 @@ fn a_claim_takes_the_larger_count_of_attempts() {
 fn the_death_of_the_leader_is_a_crash_only_of_the_messages_that_no_consumer_claims() {
     let ahead = Ahead { crashes: vec![(0, 1), (1, 1)], delivered: 2, ..Ahead::default() };
     let mut position = Position::resume(0, &ahead, None);
-    let thread = std::thread::current().id();
-    let holder = Holder {
-        member: 0,
-        thread,
-        since: Instant::now(),
-        due: None,
-        is_listener: false,
-        in_flight: None,
-        lease: None,
-    };
+    let holder = holder();
     position.claim(&(0..1), |_| holder.clone(), 0, 0).unwrap();
     position.give_back(0, 0, 0);
     let read = Read { epoch: 0, range: 0..2, found: vec![(0..1, true), (1..2, true)] };

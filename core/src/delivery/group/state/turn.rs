@@ -69,7 +69,7 @@ impl GroupState {
         now: Instant,
     ) -> Vec<Step> {
         if self.members.get(&member).is_some_and(Member::is_full) || self.room() == 0 {
-            // It may have messages in hand that came from queues of other members.
+            // Its unacknowledged messages can be from queues of other members.
             for queue in &mut self.queues {
                 self.generation += u64::from(queue.position.expire(now));
             }
