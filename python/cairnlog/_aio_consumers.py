@@ -201,8 +201,8 @@ class AsyncConsumer:
     async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(self, kind: type[BaseException] | None = None, *_: object) -> None:
-        self._native.__exit__(kind, None, None)
+    async def __aexit__(self, *exception: object) -> None:
+        self._native.__exit__(*exception)  # type: ignore[arg-type]
 
 
 def _look_at_outcome(done: asyncio.Future[Any]) -> None:

@@ -148,8 +148,8 @@ class AsyncReadableStore:
     async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(self, kind: type[BaseException] | None = None, *_: object) -> None:
-        await asyncio.to_thread(self._native.__exit__, kind, None, None)
+    async def __aexit__(self, *exception: object) -> None:
+        await asyncio.to_thread(self._native.__exit__, *exception)  # type: ignore[arg-type]
 
 
 class AsyncStoreReader(AsyncReadableStore):

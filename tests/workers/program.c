@@ -25,9 +25,13 @@ static void must(cairn_status status) {
 }
 
 // The next word of the command, or NULL.
-static char *word(void) { return strtok(NULL, " \n"); }
+static char *word(void) {
+    return strtok(NULL, " \n");
+}
 
-static uint64_t number(void) { return strtoull(word(), NULL, 10); }
+static uint64_t number(void) {
+    return strtoull(word(), NULL, 10);
+}
 
 static void open_store(const char *directory) {
     cairn_options *options = cairn_options_new();

@@ -62,7 +62,7 @@ impl Store {
     /// `id` is the one that the append of the job returned, or
     /// [`Delivery::id`](crate::Delivery::id).
     ///
-    /// If the call fails or the program ends before it returns, the group can get the job and also
+    /// If the call fails or the program ends before it returns, the job can be retried and also
     /// stay a dead letter.
     ///
     /// # Errors
