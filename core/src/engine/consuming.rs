@@ -133,6 +133,8 @@ impl Consuming for Engine {
 
     fn backlogs(&self, group: Option<&str>, topic: Option<&str>) -> Result<Vec<GroupBacklog>> {
         let (groups, mut found) = (&**self.all_groups()?, Vec::new());
+        // Otherwise each message that retention moves meanwhile would count twice.
+        let _paused = self.cleaner.pause_moves();
         for _ in 0..MAX_COUNTS {
             let source = self.job_source()?;
             let log_min = source.log.min_offset();

@@ -18,6 +18,7 @@ use super::room::{self, HeldFiles};
 use super::{CleanerParts, Pressure, RemovedFiles};
 use crate::files::codec::QueueKind;
 use crate::files::mapped::MappedFile;
+use crate::options::RetentionRule;
 use crate::replication::ask_log_of_master;
 use crate::runtime::error::{Error, Result};
 use crate::sys::disk::DiskUsage;
@@ -75,6 +76,12 @@ impl Cleaner {
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
         drop(self.state.lock());
+    }
+
+    /// Keeps retention from moving messages until the result is dropped. The caller has no other
+    /// lock of the store.
+    pub(crate) fn pause_moves(&self) -> Option<impl Sized> {
+        (self.parts.writer.options.retention_rule == RetentionRule::Jobs).then(|| self.state.lock())
     }
 
     fn check_open(&self) -> Result<()> {

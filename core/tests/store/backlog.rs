@@ -256,10 +256,11 @@ fn jobs_and_dead_letters_are_found_while_retention_moves_them() {
         for _ in 0..6 {
             store.append(&Message::new("filler", &[7; 20_000])).unwrap();
             assert!(filler.acknowledge(&next(&filler)));
-            for counts in [store.backlog("g", "mails"), reader.backlog("g", "mails")] {
-                let [ready, _, scheduled, dead] = numbers(counts.unwrap());
-                assert!(ready >= retried && scheduled >= 1 && dead >= 13 - retried);
-            }
+            let exact = numbers(store.backlog("g", "mails").unwrap());
+            assert_eq!(exact, [retried, 0, 1, 13 - retried]);
+            // A reader can count a message twice.
+            let [ready, _, scheduled, dead] = numbers(reader.backlog("g", "mails").unwrap());
+            assert!(ready >= retried && scheduled >= 1 && dead >= 13 - retried);
         }
         assert!(store.retry_dead_letter("g", id).unwrap());
     }
