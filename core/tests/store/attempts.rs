@@ -294,7 +294,10 @@ fn a_panic_that_drops_the_consumer_is_a_crash() {
     let directory = tempfile::tempdir().unwrap();
     let store = open_small(directory.path());
     fill(&store, &["a"]);
-    let work = || assert!(ready(&join(&store, &[("max_crashes", "2")])).is_empty());
+    let work = || {
+        let consumer = join(&store, &[("max_crashes", "2")]);
+        assert!(ready(&consumer).is_empty(), "the work fails");
+    };
     let panics = [(); 3].map(|()| thread::scope(|scope| scope.spawn(work).join().is_err()));
     assert_eq!((panics, dead_letters(&store).len()), ([true, true, false], 1));
 }
