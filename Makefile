@@ -345,22 +345,23 @@ install:
 
 # Runs all benchmarks of bench/suite, in the same rounds as other stores. Also measures the limits
 # of this machine.
-bench: peers
-	$(CARGO) build --release $(all)
-	python/run-tests.sh build
+bench: peers bench-build
 	$(PYTHON) bench/run.py
 
-# Builds the programs that use the other stores, in target/peers. ROCKSDB=1 adds RocksDB, which
-# compiles for up to an hour.
+# Builds what the benchmarks measure: the optimized programs and Python package.
+bench-build:
+	$(CARGO) build --release $(all)
+	python/run-tests.sh build
+
+# Builds or installs the other stores, in target/peers. SLOW_PEERS="" leaves out those in Rust that
+# compile for 20 minutes. ROCKSDB=1 adds RocksDB, which compiles for up to an hour.
 peers:
 	bench/peers/build.sh
 
-# Measures several processes that share a store, beside SQLite, LMDB and Chronicle Queue.
-bench-processes: peers
-	$(PYTHON) -m pip install --quiet --upgrade --target target/peers/python \
-		--requirement bench/peers/requirements-lmdb.txt
+# Measures how long the clients of a shared store wait when its leader is killed.
+bench-failover:
 	python/run-tests.sh build
-	$(venv)/bin/python bench/processes.py
+	$(venv)/bin/python bench/programs/failover.py
 
 # Measures how evenly eight workers share jobs of uneven length, with and without the preset.
 bench-workers:
@@ -376,9 +377,7 @@ growth:
 
 # Like `bench`, but without the other stores and with smaller amounts. Takes a few
 # minutes.
-bench-quick:
-	$(CARGO) build --release $(all)
-	python/run-tests.sh build
+bench-quick: bench-build
 	$(PYTHON) bench/run.py --quick
 
 doc:

@@ -43,6 +43,7 @@ TARGETS = tuple(
 REQUIREMENTS = (
     "python/requirements-dev.txt",
     "bench/peers/requirements.txt",
+    "bench/peers/requirements-python.txt",
     "supply/requirements.txt",
     "supply/requirements-browser.txt",
     "supply/requirements-lint.txt",

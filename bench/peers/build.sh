@@ -1,10 +1,14 @@
 #!/usr/bin/env bash
-# Builds the programs that measure other stores in Rust and Java: release/peer-bench, java/classes
-# and java/lib. The default directory is target/peers in the checkout. If the stores of a language
-# cannot be built, the script says so and continues without them. With ROCKSDB=1 in the environment,
-# RocksDB is one of them. It compiles for up to an hour.
+# Builds the programs that measure other stores in Rust and Java, and installs the packages of those
+# in Python: release/peer-bench, java/ and python/. The default directory is target/peers in the
+# checkout. If the stores of a language cannot be built, the script says so and continues without
+# them.
 #
 #   build.sh [DIRECTORY]
+#
+# In Rust, okaywal and raft-engine are always built. SLOW_PEERS in the environment names the others.
+# The default is "fjall walrus rocketmq", which takes 20 minutes of processor time; "" builds none.
+# ROCKSDB=1 adds RocksDB, which compiles for up to an hour.
 set -uo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -12,9 +16,9 @@ mkdir -p "${1:-$root/target/peers}" || exit
 output=$(cd "${1:-$root/target/peers}" && pwd)
 pom=$root/bench/java-peers/pom.xml
 
-features=()
+features=${SLOW_PEERS-fjall walrus rocketmq}
 if [[ -n ${ROCKSDB:-} ]]; then
-  features=(--features rocksdb)
+  features+=" rocksdb"
   # The build of its bindings needs libclang. If the system has none, use the one from the Python
   # package. It lacks the compiler's headers.
   if [[ -z ${LIBCLANG_PATH:-} ]] && ! ldconfig -p | grep 'libclang[-.0-9]*\.so' >/dev/null; then
@@ -29,8 +33,19 @@ if [[ -n ${ROCKSDB:-} ]]; then
 fi
 
 CARGO_TARGET_DIR=$output "${CARGO:-cargo}" build --release --locked \
-  --manifest-path "$root/bench/peers/Cargo.toml" "${features[@]}" ||
+  --manifest-path "$root/bench/peers/Cargo.toml" --features "$features" ||
   echo "build.sh: the stores in Rust could not be built" >&2
+
+packages=$root/bench/peers/requirements-python.txt
+if ! cmp -s "$packages" "$output/python/installed.txt"; then
+  rm -rf "$output/python"
+  if "${PYTHON:-python3}" -m pip install --quiet --root-user-action=ignore \
+    --target "$output/python" --requirement "$packages"; then
+    cp "$packages" "$output/python/installed.txt"
+  else
+    echo "build.sh: the stores in Python could not be installed" >&2
+  fi
+fi
 
 # After one successful run, all dependencies are there, and Maven can work offline.
 fetched=$output/java/fetched-$(sha256sum "$pom" | cut -c1-16)

@@ -2,16 +2,16 @@
 
 A module in `PARTS` has two functions. `cases(context)` lists the cases that are measured in rounds.
 `rows(context, results)` makes the rows of the report. `results` has the rounds of each case by its
-name, also for the cases of other modules. A module can have a third function,
-`remarks(context, results)`. It returns sentences about figures that are missing.
+name. A module that compares cairnlog with other stores lists them in `PEERS`.
 """
 
-from . import appends, behind, languages, peers, states
+from . import appends, behind, jobs, languages, processes, states
 
 PARTS = {
     "appends": appends,
-    "peers": peers,
-    "languages": languages,
+    "jobs": jobs,
+    "processes": processes,
     "behind": behind,
+    "languages": languages,
     "states": states,
 }

@@ -1,16 +1,23 @@
-"""Measures appends with `cairnlog bench`, which measures their floor in turn with them."""
+"""Measures appends of threads: with `cairnlog bench`, which measures their floor in turn with them,
+and with the same work for other stores."""
 
 from __future__ import annotations
 
 import dataclasses
 import functools
-from collections.abc import Callable
+import re
+import sys
+import tempfile
 
-from . import figures, syncs
-from .cases import Case, Context, Results
+from . import figures, peers, syncs
+from .cases import PROGRAMS, ROOT, Case, Context, Results
+from .peers import Peer
+from .syncs import Result
 
 ASYNC_FLOOR = "copy the record and compute its CRC, into a mapped, touched file"
 SYNC_FLOOR = "pwrite and fdatasync, one by one"
+# The longest time for which another store appends in a round, in seconds.
+PEER_SECONDS = 1.0
 
 
 @dataclasses.dataclass(frozen=True)
@@ -25,9 +32,10 @@ class Work:
     inflight: int = 1
 
     def __str__(self) -> str:
-        name = f"{self.mode} append, {self.size} B"
+        name = "durable appends" if self.mode == "sync" else "appends without a sync"
         name += f", {self.threads} threads" if self.threads > 1 else ", 1 thread"
-        return name + (f", {self.inflight} in flight" if self.inflight > 1 else "")
+        name += f" with {self.inflight} in flight" if self.inflight > 1 else ""
+        return name + (f", {self.size} bytes" if self.size != 1024 else "")
 
     def arguments(self) -> list[str]:
         """The arguments for `cairnlog bench`, and for the programs that measure other stores."""
@@ -35,64 +43,101 @@ class Work:
         return words + ["--threads", str(self.threads), "--inflight", str(self.inflight)]
 
 
-WORKS = [
-    Work("sync", 1024, 1),
-    Work("sync", 1024, 16),
-    Work("sync", 1024, 64),
-    Work("sync", 1024, 128),
-    Work("sync", 1024, 1, 512),
-    Work("async", 1024, 1),
-    Work("async", 100, 1),
-    Work("async", 1024, 2),
-]
+WAITERS = [Work("sync", 1024, threads) for threads in (1, 16, 64, 128)]
+INFLIGHT = [Work("sync", 1024, 1, 512)]
+ASYNC = [Work("async", 1024, 1), Work("async", 100, 1)]
+WORKS = [*WAITERS, *INFLIGHT, *ASYNC, Work("async", 1024, 2)]
 # What is measured with syncs of another length.
-GROUPED = [Work("sync", 1024, 64), Work("sync", 1024, 1, 512)]
-# Enough to check that everything runs.
-SMOKE = [Work("async", 100, 1), Work("sync", 1024, 1), Work("sync", 1024, 1, 64)]
+GROUPED = [Work("sync", 1024, 64), *INFLIGHT]
+
+# The other stores, and the work that each can do.
+PEERS = {
+    Peer("rocketmq", "RocketMQ 5.3.3", "Java"): ASYNC + WAITERS + INFLIGHT,
+    peers.CHRONICLE: ASYNC + WAITERS[:1],
+    Peer("raft-engine", "raft-engine 0.4.2", "Rust"): ASYNC + WAITERS,
+    Peer("rocksdb", "RocksDB 11.8.1", "Rust"): ASYNC + WAITERS,
+    Peer("okaywal", "okaywal 0.3.1", "Rust"): WAITERS,
+    Peer("walrus", "walrus-rust 0.2.0", "Rust"): ASYNC + WAITERS,
+    Peer("fjall", "fjall 3.1.13", "Rust"): ASYNC + WAITERS,
+    Peer("rocketmq", "rocketmq-store 1.0.0", "Rust"): ASYNC + WAITERS,
+}
 
 
 def works(context: Context) -> list[Work]:
     """The kinds of appends that this run measures."""
-    if context.has_slow_syncs:
-        return GROUPED
-    return SMOKE if context.amount == "smoke" else WORKS
+    known = GROUPED if context.has_slow_syncs else WORKS
+    return [work for work in known if re.search(context.work, str(work))]
 
 
-def measure(work: Work, context: Context) -> dict:
-    """Measures one round. Returns the object that `cairnlog bench` prints, with counted syncs."""
+def peers_for(context: Context, work: Work) -> list[Peer]:
+    return [peer for peer in peers.present(context, PEERS) if work in PEERS[peer]]
+
+
+def run(context: Context, work: Work, words: list[str], thread: str, seconds: float) -> Result:
+    """Runs a program for one round. Returns the object that it prints, with counted syncs. If only
+    one thread appends, it is pinned. `thread` is its name."""
+    if work.threads == 1 and context.processor is not None:
+        pin = [sys.executable, str(PROGRAMS / "pinning.py"), str(context.processor), thread]
+        words = [*pin, *words]
+    words = [*words, *work.arguments(), "--seconds"]
+    return syncs.measured(context.counter, lambda seconds: [*words, str(seconds)], seconds)
+
+
+def measure(work: Work, context: Context) -> Result:
+    """Measures one round of cairnlog. A single appender is the main thread."""
     words = [str(context.binaries / "cairnlog"), "bench", str(context.directory), "--floor"]
-    words += work.arguments()
-    return syncs.measured(
-        context.counter, lambda seconds: [*words, "--seconds", str(seconds)], context.seconds
-    )
+    return run(context, work, words, "cairnlog", context.seconds)
 
 
-def case(name: str, measure_round: Callable[[Context], dict], work: Work) -> Case:
-    """Makes a case for this work, by cairnlog or another store."""
-    memory = work.mode == "async" or work.inflight > 1
-    return Case(name, measure_round, str(work), memory=memory)
+def measure_peer(peer: Peer, work: Work, context: Context) -> Result:
+    """Measures one round of another store."""
+    words = [str(peers.rust_program(context))]
+    if peer.language == "Java":
+        # RocketMQ listens on all addresses. This script lets no other machine reach it.
+        alone = [sys.executable, str(ROOT / "tests" / "loopback.py")]
+        words = [*alone, *peers.java(context, "JavaPeers")]
+    # If a program is killed, it leaves its files behind.
+    with tempfile.TemporaryDirectory(prefix="peer-", dir=context.directory) as directory:
+        words += [directory, "--peer", peer.word]
+        return run(context, work, words, "measuring", min(PEER_SECONDS, context.seconds))
 
 
 def cases(context: Context) -> list[Case]:
-    """One case for each work."""
-    return [case(str(work), functools.partial(measure, work), work) for work in works(context)]
+    """For each work, one case for cairnlog and one for each store that can do it."""
+    made = []
+    for work in works(context):
+        own = Case(str(work), functools.partial(measure, work), str(work))
+        others = [
+            peers.case(peer, str(work), functools.partial(measure_peer, peer, work))
+            for peer in peers_for(context, work)
+        ]
+        memory = work.mode == "async" or work.inflight > 1
+        for case in (own, *peers.only_the_fastest(others)):
+            made.append(dataclasses.replace(case, memory=memory))
+    return made
 
 
-def rows(context: Context, results: Results) -> list[dict]:
-    """One row for each work, with its floor."""
-    return [row(work, results[str(work)]) for work in works(context)]
+def details(rounds: list[Result]) -> figures.Row:
+    return {"latency": figures.latency(rounds), "syncs_per_record": syncs.per_record(rounds)}
 
 
-def row(work: Work, rounds: list[dict]) -> dict:
+def row(context: Context, work: Work, results: Results) -> figures.Row:
     """The row for all rounds of one work."""
+    rounds = results[str(work)]
     made = figures.row(
         str(work),
         "records/s",
         [result["messages_per_second"] for result in rounds],
         ASYNC_FLOOR if work.mode == "async" else SYNC_FLOOR,
         [result["floor_messages_per_second"] for result in rounds],
-        None,
     )
-    made["latency"] = figures.latency(rounds)
-    made["syncs_per_record"] = syncs.per_record(rounds)
-    return made
+    for peer in peers_for(context, work):
+        theirs = results[peers.case_name(peer, str(work))]
+        if passed := [result for result in theirs if "failure" not in result]:
+            peers.add(made, peer, theirs, "messages_per_second", **details(passed))
+    return made | details(rounds)
+
+
+def rows(context: Context, results: Results) -> list[figures.Row]:
+    """One row for each work."""
+    return [row(context, work, results) for work in works(context)]

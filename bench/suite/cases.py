@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import mmap
 import os
 import pathlib
 import sys
+import tempfile
 from collections.abc import Callable
 
-from .syncs import Counter
+from .syncs import Counter, Result, printed
 
-Results = dict[str, list[dict]]
+# All rounds of each case, by its name.
+Results = dict[str, list[Result]]
 
-# The number of bytes that are touched before a case that needs new memory.
-TOUCHED_BYTES = 8 << 30
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PROGRAMS = ROOT / "bench" / "programs"
+
+# The most bytes that are touched before a case that needs new memory.
+TOUCHED_BYTES = {"full": 8 << 30, "quick": 3 << 30, "smoke": 1 << 20}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -25,8 +31,12 @@ class Context:
     directory: pathlib.Path
     # The directory of the programs.
     binaries: pathlib.Path
+    # The directory that has the Python package.
+    package: pathlib.Path
     # The directory of the programs for other stores, if they are built.
     peers: pathlib.Path
+    # The other stores to measure.
+    peer_words: frozenset[str]
     # How much to measure: "full", "quick", or "smoke", whose figures mean nothing.
     amount: str
     rounds: int
@@ -34,6 +44,10 @@ class Context:
     seconds: float
     # Counts syncs. None if this machine has no way to count them.
     counter: Counter | None
+    # The processor for a thread that appends alone. None if it is not pinned.
+    processor: int | None
+    # A regular expression that chooses rows of `appends` by their names.
+    work: str = ""
     # Whether each sync is made longer, as on another disk.
     has_slow_syncs: bool = False
 
@@ -44,10 +58,10 @@ class Case:
 
     name: str
     # Measures one round. If it fails, it raises an exception, which ends the whole run.
-    measure: Callable[[Context], dict]
+    measure: Callable[[Context], Result]
     # Cases with the same group are compared, so they are measured directly one after the other.
     group: str
-    # The case is measured only in the first round, because its program has its own rounds.
+    # The case is measured only in the first round, because it takes long and hardly varies.
     once: bool = False
     # The case fills new memory as fast as it can, so the machine must have the memory ready.
     memory: bool = False
@@ -55,17 +69,30 @@ class Case:
     goes_on: Callable[[Results], bool] = lambda _: True
 
 
-def touch_memory() -> None:
-    """Touches half of the free memory, at most 8 GiB, so that the machine has it ready.
+def run_program(context: Context, program: str, words: list[str], *, is_pinned: bool) -> Result:
+    """Runs a program of `bench/programs` in a new directory. Returns the object that it prints."""
+    path = f"PYTHONPATH={context.package}{os.pathsep}{context.peers / 'python'}"
+    with tempfile.TemporaryDirectory(dir=context.directory) as directory:
+        command = ["env", path, sys.executable, str(PROGRAMS / program), "--directory", directory]
+        if is_pinned and context.processor is not None:
+            command += ["--processor", str(context.processor)]
+        return printed([*command, *words])
+
+
+def touch_memory(max_bytes: int) -> None:
+    """Touches half of the free memory, at most `max_bytes`, so that the machine has it ready.
 
     A virtual machine returns free memory to its host. To get it back takes ten times as long as to
     fill it, and the benchmark would measure the host and the kernel, not a store. The system gives
     out free memory in no particular order, so this function touches much more than a store needs.
     """
     available = os.sysconf("SC_AVPHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    size = min(TOUCHED_BYTES, available // 2)
-    with mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE | mmap.MAP_POPULATE):
-        pass
+    pages = min(max_bytes, available // 2) // mmap.PAGESIZE
+    with mmap.mmap(-1, pages * mmap.PAGESIZE, flags=mmap.MAP_PRIVATE) as memory:
+        # Huge pages make this six times as fast. Not every kernel has them.
+        with contextlib.suppress(AttributeError, OSError):
+            memory.madvise(mmap.MADV_HUGEPAGE)
+        memory[:: mmap.PAGESIZE] = bytes(pages)
 
 
 def in_groups(cases: list[Case]) -> list[list[Case]]:
@@ -76,18 +103,24 @@ def in_groups(cases: list[Case]) -> list[list[Case]]:
     return list(groups.values())
 
 
+def in_turn(group: list[Case], number: int) -> list[Case]:
+    """The order of a group in one round. A case finds the machine as the case before it left it. So
+    every second round is reversed, and each pair of rounds begins with another case."""
+    first = number // 2 % len(group)
+    order = group[first:] + group[:first]
+    return order[::-1] if number % 2 else order
+
+
 def measure(context: Context, cases: list[Case]) -> Results:
-    """Measures the cases round by round. Each round begins with another case of a group, because
-    the first case finds the machine in another state than the cases after it."""
+    """Measures the cases round by round."""
     results: Results = {case.name: [] for case in cases}
     assert len(results) == len(cases), "two cases have one name"
     for number in range(context.rounds):
         for group in in_groups(cases):
-            first = number % len(group)
-            for case in group[first:] + group[:first]:
+            for case in in_turn(group, number):
                 if not (case.once and number) and case.goes_on(results):
                     print(f"round {number + 1}: {case.name}", file=sys.stderr, flush=True)
-                    if case.memory and context.amount != "smoke":
-                        touch_memory()
+                    if case.memory:
+                        touch_memory(TOUCHED_BYTES[context.amount])
                     results[case.name].append(case.measure(context))
     return results

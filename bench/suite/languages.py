@@ -15,12 +15,12 @@ import tempfile
 from collections.abc import Callable
 
 from . import figures
-from .cases import Case, Context, Results
+from .cases import ROOT, Case, Context, Results
+from .syncs import Result
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 sys.path.append(str(ROOT / "tests"))
 
-import build_outputs  # noqa: E402  (it is in the directory of the tests)
+import build_outputs  # It is in the directory of the tests.
 
 SOURCES = ROOT / "bench" / "languages"
 # The store prepares the next file when 1/8 of the first one is used. The programs end before that.
@@ -61,7 +61,7 @@ PROGRAMS: dict[str, Callable[[Context], list[str]]] = {
 }
 
 
-def measure(language: str, way: str, context: Context) -> dict:
+def measure(language: str, way: str, context: Context) -> Result:
     """Measures one round: the processor time of an append in nanoseconds."""
     messages = MESSAGES[context.amount]
     options = OPTIONS if context.amount != "smoke" else []
@@ -83,7 +83,7 @@ def cases(_context: Context) -> list[Case]:
     ]
 
 
-def rows(_context: Context, results: Results) -> list[dict]:
+def rows(_context: Context, results: Results) -> list[figures.Row]:
     """One row for each language and way."""
 
     def times(language: str, way: str) -> list[float]:
@@ -97,7 +97,7 @@ def rows(_context: Context, results: Results) -> list[dict]:
             times(language, way),
             floor,
             times("rust", way),
-            target and {"at_most": target},
+            {"at_most": target} if target else None,
         )
         for name, language, way, target in ROWS
     ]

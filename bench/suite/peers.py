@@ -1,7 +1,7 @@
-"""Measures other stores with the same work as `appends`, in the same rounds.
+"""Other stores, which are measured with the same work as cairnlog and in the same rounds.
 
-`bench/peers/build.sh` builds the programs. A store that is not built or does not run has no row. A
-remark in the report gives the reason.
+`bench/peers/build.sh` builds or installs them. If a store is missing or fails, a remark in the
+report says so.
 """
 
 from __future__ import annotations
@@ -9,76 +9,57 @@ from __future__ import annotations
 import dataclasses
 import functools
 import pathlib
+import re
+import shutil
 import subprocess
-import sys
-import tempfile
+from collections.abc import Callable, Iterable
+from typing import Literal
 
-from . import appends, figures, syncs
-from .appends import Work
-from .cases import Case, Context, Results
+from . import figures, syncs
+from .cases import ROOT, Case, Context, Results
+from .syncs import Result
 
-SUITE = pathlib.Path(__file__).resolve().parent
-JVM_OPTIONS = SUITE.parent / "java-peers" / "jvm.options"
-JAVA_MAIN = "io.cairnlog.peers.JavaPeers"
-# How long a store appends in a round, in seconds.
-SECONDS = 1.0
-# After these rounds, a store goes on only if it has reached this share of the fastest other one.
+JVM_OPTIONS = ROOT / "bench" / "java-peers" / "jvm.options"
+# After these rounds, a store continues only if it has reached this share of the fastest other one.
 ROUNDS_OF_ALL, LEAST_SHARE = 2, 0.7
-
-ASYNC = [Work("async", 1024, 1), Work("async", 100, 1)]
-WAITERS = [Work("sync", 1024, threads) for threads in (1, 16, 64, 128)]
-INFLIGHT = [Work("sync", 1024, 1, 512)]
-
-# How many times as fast as the fastest other store cairnlog should be, and what limits it.
-TARGETS = {
-    WAITERS[0]: (1.05, "each append is one write and one sync of the device"),
-    WAITERS[1]: (1.8, "the sync of the device"),
-    WAITERS[2]: (1.3, "waking 64 threads takes as long as the sync"),
-    WAITERS[3]: (1.3, "waking 128 threads takes longer than the sync"),
-    INFLIGHT[0]: (5, "the sync of the device"),
-    ASYNC[0]: (2, "fresh memory, which the kernel fills with zeros"),
-    ASYNC[1]: (1, "fresh memory: a record has 216 bytes"),
-}
 
 
 @dataclasses.dataclass(frozen=True)
 class Peer:
-    """Another store, and the work that it can do."""
+    """Another store."""
 
-    # The name for the programs.
+    # The name for `--with` and for the programs. In Python, it is the name of the package.
     word: str
     # The name for people, with the version.
     name: str
-    works: list[Work]
-    java: bool = False
+    language: Literal["Rust", "Java", "Python", "Python's standard library"]
+    # A program that must be installed.
+    server: str = ""
+
+    def why_missing(self, context: Context) -> str | None:
+        """The reason why this run cannot measure the store, or None if it can."""
+        if self.word not in context.peer_words:
+            return "not chosen"
+        if self.server and not shutil.which(self.server):
+            return f"missing, because {self.server} is not installed"
+        match self.language:
+            case "Rust":
+                is_built = self.word in rust_words(rust_program(context))
+            case "Java":
+                is_built = (context.peers / "java" / "classes").exists()
+            case "Python":
+                is_built = (context.peers / "python" / self.word).exists()
+            case _:
+                is_built = True
+        return None if is_built else "missing, because bench/peers/build.sh has not built it"
 
 
-PEERS = [
-    Peer(
-        "rocketmq",
-        "RocketMQ 5.3.3 (Java)",
-        ASYNC + WAITERS + INFLIGHT,
-        java=True,
-    ),
-    Peer(
-        "chronicle",
-        "Chronicle Queue 5.27ea11 (Java)",
-        ASYNC + WAITERS[:1],
-        java=True,
-    ),
-    Peer("raft-engine", "raft-engine 0.4.2", ASYNC + WAITERS),
-    Peer("rocksdb", "RocksDB 11.8.1", ASYNC + WAITERS),
-    Peer("okaywal", "okaywal 0.3.1", WAITERS),
-    Peer("walrus", "walrus-rust 0.2.0", ASYNC + WAITERS),
-    Peer("fjall", "fjall 3.1.13", ASYNC + WAITERS),
-    Peer("rocketmq", "rocketmq-store 1.0.0 (Rust)", ASYNC + WAITERS),
-]
+CHRONICLE = Peer("chronicle", "Chronicle Queue 5.27ea11", "Java")
 
 
-def built(context: Context) -> list[Peer]:
-    """The stores whose program is built."""
-    have = {False: rust_program(context), True: context.peers / "java" / "classes"}
-    return [peer for peer in PEERS if have[peer.java].exists()]
+def present(context: Context, peers: Iterable[Peer]) -> list[Peer]:
+    """The stores that this run measures."""
+    return [peer for peer in peers if peer.why_missing(context) is None]
 
 
 def rust_program(context: Context) -> pathlib.Path:
@@ -86,117 +67,74 @@ def rust_program(context: Context) -> pathlib.Path:
     return context.peers / "release" / "peer-bench"
 
 
-def command(context: Context, peer: Peer, work: Work, directory: str, seconds: float) -> list[str]:
-    """The command that measures a store."""
-    if peer.java:
-        path = f"{context.peers}/java/classes:{context.peers}/java/lib/*"
-        # RocketMQ listens on all addresses. This script runs it so that no other machine can reach
-        # it.
-        alone = [sys.executable, str(SUITE.parents[1] / "tests" / "loopback.py")]
-        words = [*alone, "java", f"@{JVM_OPTIONS}", "-cp", path, JAVA_MAIN]
-    else:
-        words = [str(rust_program(context))]
-    words += ["--peer", peer.word, *work.arguments(), "--seconds", str(seconds)]
-    return [*words, directory]
+@functools.cache
+def rust_words(program: pathlib.Path) -> list[str]:
+    """The words of the program's help, which lists the stores that it was built with."""
+    if not program.exists():
+        return []
+    return re.findall(r"[\w-]+", subprocess.check_output([program, "--help"], text=True))
 
 
-def measure(peer: Peer, work: Work, context: Context) -> dict:
-    """Measures one round of one store. If it fails, the result has only `failure`, the reason."""
-    # If a program is killed, it leaves its files behind.
-    with tempfile.TemporaryDirectory(prefix="peer-", dir=context.directory) as directory:
-        words = functools.partial(command, context, peer, work, directory)
+def java(context: Context, main: str, *options: str) -> list[str]:
+    """The command for a class of `bench/java-peers`."""
+    path = f"{context.peers}/java/classes:{context.peers}/java/lib/*"
+    return ["java", f"@{JVM_OPTIONS}", *options, "-cp", path, f"io.cairnlog.peers.{main}"]
+
+
+def case_name(peer: Peer, group: str) -> str:
+    return f"{peer.name}: {group}"
+
+
+def case(peer: Peer, group: str, measure: Callable[[Context], Result]) -> Case:
+    """Makes the case of a store. If a round fails, its result has only `failure`, the reason."""
+
+    def attempt(context: Context) -> Result:
         try:
-            return syncs.measured(context.counter, words, min(SECONDS, context.seconds))
+            return measure(context)
         except subprocess.TimeoutExpired:
-            failure = f"did not end within {syncs.TIMEOUT_SECONDS} s"
+            return {"failure": f"did not end within {syncs.TIMEOUT_SECONDS} s"}
         except subprocess.CalledProcessError as error:
-            failure = (error.stderr.strip().splitlines() or [str(error)])[0]
-    return {"failure": failure}
+            lines = error.stderr.strip().splitlines() or [str(error)]
+            # Python prints the message after the stack, and the other languages before it.
+            return {"failure": lines[-1 if "Traceback" in error.stderr else 0]}
+
+    return Case(case_name(peer, group), attempt, group)
 
 
-def case_name(peer: Peer, work: Work) -> str:
-    """The name of the case for this store and work."""
-    return f"{peer.name}: {work}"
+def only_the_fastest(cases: list[Case]) -> list[Case]:
+    """Lets the stores of one group stop early if they are far behind the fastest of them."""
+
+    def is_close(own: Case, results: Results) -> bool:
+        def best(one: Case) -> float:
+            rounds = results[one.name][:ROUNDS_OF_ALL]
+            return max((result.get("messages_per_second", 0) for result in rounds), default=0)
+
+        is_new = len(results[own.name]) < ROUNDS_OF_ALL
+        return is_new or best(own) >= LEAST_SHARE * max(map(best, cases))
+
+    return [dataclasses.replace(one, goes_on=functools.partial(is_close, one)) for one in cases]
 
 
-def is_close(peer: Peer, work: Work, results: Results) -> bool:
-    """Whether a store may be the fastest other one for this work."""
-
-    def best(one: Peer) -> float:
-        rounds = results.get(case_name(one, work), [])[:ROUNDS_OF_ALL]
-        return max((result.get("messages_per_second", 0) for result in rounds), default=0)
-
-    is_new = len(results[case_name(peer, work)]) < ROUNDS_OF_ALL
-    return is_new or best(peer) >= LEAST_SHARE * max(map(best, PEERS))
-
-
-def cases(context: Context) -> list[Case]:
-    """One case for each store and each work that it can do, in the group of that work."""
-    return [
-        dataclasses.replace(
-            appends.case(case_name(peer, work), functools.partial(measure, peer, work), work),
-            goes_on=functools.partial(is_close, peer, work),
+def add(row: figures.Row, peer: Peer, rounds: list[Result], figure: str, **details: object) -> None:
+    """Adds the comparison with a store to a row, without the rounds in which that store failed."""
+    both = zip(row["values"], rounds, strict=False)
+    if pairs := [(ours, theirs[figure]) for ours, theirs in both if "failure" not in theirs]:
+        row["peers"].append(
+            figures.comparison(peer.name, row["unit"], *zip(*pairs, strict=True)) | details
         )
-        for peer in built(context)
-        for work in peer.works
-        if work in appends.works(context)
-    ]
 
 
-def pairs(peer: Peer, work: Work, results: Results) -> list[tuple[dict, dict]]:
-    """The rounds of cairnlog and of the other store, without those in which that store failed."""
-    both = zip(results[str(work)], results[case_name(peer, work)], strict=False)
-    return [(ours, theirs) for ours, theirs in both if "failure" not in theirs]
-
-
-def rows(context: Context, results: Results) -> list[dict]:
-    """One row for each work and store. Only the fastest store of each work has a target."""
-    found = []
-    for work in appends.works(context):
-        able = [peer for peer in built(context) if work in peer.works]
-        rounds = {peer.name: (peer, pairs(peer, work, results)) for peer in able}
-        made = [row(peer, work, both) for peer, both in rounds.values() if both]
-        fastest = max(made, key=lambda one: one["value"]["median"], default=None)
-        if fastest and work in TARGETS:
-            least, limit = TARGETS[work]
-            fastest["target"], fastest["limit"] = {"ratio_at_least": least}, limit
-            fastest["met"] = fastest["ratio"]["median"] >= least
-        found += made
-    return found
-
-
-def row(peer: Peer, work: Work, rounds: list[tuple[dict, dict]]) -> dict:
-    """The row for one store and one work. The value is the rate of that store. In place of a floor,
-    the row has the rate of cairnlog. The ratio says how many times as fast cairnlog is."""
-    theirs = [theirs for _, theirs in rounds]
-    ours_rates = [ours["messages_per_second"] for ours, _ in rounds]
-    rates = [theirs["messages_per_second"] for theirs in theirs]
-    judged = figures.row(
-        case_name(peer, work),
-        "records/s",
-        ours_rates,
-        "cairnlog",
-        rates,
-        None,
-    )
-    return judged | {
-        "value": judged["floor"],
-        "floor": judged["value"],
-        "peer": peer.name,
-        "work": str(work),
-        "latency": figures.latency(theirs),
-        "syncs_per_record": syncs.per_record(theirs),
-    }
-
-
-def remarks(context: Context, results: Results) -> list[str]:
-    """The stores that are not built or failed, with the reason."""
-    have = built(context)
-    missing = [f"{peer.name} is not built." for peer in PEERS if peer not in have]
+def remarks(context: Context, peers: Iterable[Peer], results: Results) -> list[str]:
+    """The stores that were not measured or failed, with the reason."""
+    absent: dict[str, list[str]] = {}
+    for peer in dict.fromkeys(peers):
+        if why := peer.why_missing(context):
+            absent.setdefault(why, []).append(peer.name)
     failures = {
-        f"{case.name}: {result['failure']}"
-        for case in cases(context)
-        for result in results[case.name]
+        f"{name}: {result['failure']}"
+        for name, rounds in results.items()
+        for result in rounds
         if "failure" in result
     }
-    return missing + sorted(failures)
+    lines = [f"{why.capitalize()}: {'; '.join(names)}." for why, names in absent.items()]
+    return lines + sorted(failures)

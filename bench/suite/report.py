@@ -3,121 +3,153 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import Any
 
-from .figures import LATENCIES
+from .cases import ROOT
+from .figures import LATENCIES, Row, Spread
 
-HEADER = ["What", "Measured", "Spread", "Floor", "Ratio", "Target"]
-LATENCY_HEADER = ["What", "p50", "p99", "p99.99", "Syncs a record"]
-FASTEST_HEADER = ["Work", "cairnlog", "Fastest other store", "cairnlog to it", "Target"]
-PEER_HEADER = ["What", "Store", "Reached", "Spread", "p50", "p99", "p99.99", "Syncs a record"]
-PEER_HEADER += ["cairnlog to it", "Target"]
+# The main table of this page chooses the rows of the first table here, and gives their limits.
+PAGE = ROOT / "docs" / "performance.md"
+MAIN_HEADER = ["Work", "cairnlog", "Range", "Fastest other store", "Speed / its speed"]
+MAIN_HEADER += ["Speed / floor", "What limits it"]
+AGAINST_HEADER = ["Work", "This build", "Range", "Other build", "Range", "Speed / its speed"]
+ALL_HEADER = ["Work", "Store", "Guarantee", "Rounds", "Median", "Range", "cairnlog's speed / its"]
+ALL_HEADER += ["Target"]
+LATENCY_HEADER = ["Work", "Store", "p50", "p99", "p99.99", "Syncs a record"]
+
+
+def number(value: float) -> str:
+    """A number with three significant digits, and without an exponent."""
+    rounded = float(f"{value:.3g}")
+    return f"{rounded:,.0f}" if rounded >= 1000 else f"{rounded:g}"
+
+
+def scale(value: float, unit: str) -> tuple[float, str]:
+    """The divisor that makes a value easy to read, and the word after the number."""
+    if unit == "bytes":
+        return 1 << 20, " MiB"
+    if unit == "bytes/s":
+        return 1e9, " GB"
+    if unit in ("us", "ns"):
+        return (1e3, " ms") if unit == "us" and value >= 1e3 else (1, f" {unit}")
+    return (1e6, " million") if value >= 1e6 else (1, "")
 
 
 def amount(value: float, unit: str) -> str:
-    """A value with its unit, in a form that is easy to read."""
-    if unit in ("us", "ns"):
-        return f"{value:.1f} {unit}"
-    if unit == "bytes":
-        return f"{value / (1 << 20):.1f} MiB"
-    if unit == "wake-ups/s":
-        return f"{value:.1f} /s"
-    for size, letter in ((1e9, "G"), (1e6, "M"), (1e3, "k")):
-        if value >= size:
-            return f"{value / size:.3g} {letter}{'B/s' if unit == 'bytes/s' else '/s'}"
-    return f"{value:.0f} /s"
+    """A value with its unit."""
+    divisor, word = scale(value, unit)
+    return number(value / divisor) + word + (" a second" if unit.endswith("/s") else "")
 
 
-def ends(spread: dict[str, float], unit: str) -> str:
-    """The lowest and the highest value."""
-    return " to ".join(amount(spread[end], unit) for end in ("min", "max"))
+def reached(spread: Spread, unit: str) -> list[str]:
+    """The median, and the range of the rounds."""
+    divisor, word = scale(spread["median"], unit)
+    ends = " to ".join(number(spread[end] / divisor) for end in ("min", "max"))
+    return [amount(spread["median"], unit), ends + word]
 
 
-def target_text(row: dict, of: str = "of the floor") -> str:
+def speed(comparison: Row) -> str:
+    """The median of a ratio of speeds, and its quartiles."""
+    median, lower, upper = (number(comparison["speed"][at]) for at in ("median", "q1", "q3"))
+    return f"{median} ({lower} to {upper})"
+
+
+def judged(comparison: Row) -> str:
+    return f"{speed(comparison)}, {comparison['verdict']}"
+
+
+def target_text(row: Row) -> str:
     """The target, and whether it was met. Empty if there is no target."""
     if row["target"] is None:
         return ""
     ((kind, value),) = row["target"].items()
-    text = {
-        "at_least": lambda: f">= {amount(value, row['unit'])}",
-        "at_most": lambda: f"<= {amount(value, row['unit'])}",
-        "ratio_at_least": lambda: f">= {value:g} {of}",
-        "ratio_at_most": lambda: f"<= {value:g} {of}",
-    }[kind]()
-    return text.rstrip() + (", met" if row["met"] else ", missed")
+    limit = f"{value:g} of the floor" if kind.startswith("ratio") else amount(value, row["unit"])
+    return f"{'<=' if kind == 'at_most' else '>='} {limit}, {'met' if row['met'] else 'missed'}"
 
 
-def cells(row: dict) -> list[str]:
-    """The line of a row in the first table."""
-    return [
-        row["name"],
-        amount(row["value"]["median"], row["unit"]),
-        ends(row["value"], row["unit"]),
-        amount(row["floor"]["median"], row["unit"]),
-        f"{row['ratio']['median']:.3g}",
-        target_text(row),
-    ]
+def limits() -> dict[str, str]:
+    """The work of each row in the main table of the page, and what limits it."""
+    head = "\n".join(table(MAIN_HEADER, [])) + "\n"
+    lines = PAGE.read_text(encoding="utf-8").split(head)[1].split("\n\n")[0].splitlines()
+    cells = (line.strip("|").split("|") for line in lines)
+    return {work.strip(): limit.strip() for work, *_, limit in cells}
 
 
-def times(measured: dict) -> list[str]:
-    """The latencies, and the number of syncs per record."""
-    latencies = [amount(measured["latency"][name]["median"] / 1000, "us") for name in LATENCIES]
-    syncs = measured["syncs_per_record"]
-    return [*latencies, "not counted" if syncs is None else f"{syncs:.3g}"]
+def main_lines(rows: list[Row]) -> Iterator[list[str]]:
+    """The measured rows of the main table. The fastest other store is the one with the worst
+    ratio for cairnlog, because the stores can have different numbers of rounds."""
+    measured = {row["name"]: row for row in rows}
+    for work, limit in limits().items():
+        if row := measured.get(work):
+            other = ["", ""]
+            if row["peers"]:
+                peer = min(row["peers"], key=lambda peer: peer["speed"]["median"])
+                value = amount(peer["value"]["median"], row["unit"]).removesuffix(" a second")
+                other = [f"{peer['name']}: {value}", judged(peer)]
+            floor = speed(row["floor"]) if row["floor"] else ""
+            yield [work, *reached(row["value"], row["unit"]), *other, floor, limit]
 
 
-def fastest_lines(rows: list[dict]) -> Iterator[list[str]]:
-    """The lines that compare cairnlog with the fastest other store."""
-    for row in (row for row in rows if "limit" in row):
-        theirs = f"{row['peer']}: {amount(row['value']['median'], row['unit'])}"
-        target = target_text(row, "")
-        target += "" if row["met"] else f". Limit: {row['limit']}"
-        ours = amount(row["floor"]["median"], row["unit"])
-        yield [row["work"], ours, theirs, f"{row['ratio']['median']:.3g}", target]
+def against_lines(rows: list[Row]) -> Iterator[list[str]]:
+    """The lines that compare this build with another one."""
+    for row in rows:
+        if other := row.get("against"):
+            both = [*reached(row["value"], row["unit"]), *reached(other["value"], row["unit"])]
+            yield [row["name"], *both, judged(other)]
 
 
-def peer_lines(rows: list[dict]) -> Iterator[list[str]]:
-    """For each work, the lines of cairnlog, its floor, and the other stores."""
-    for own in (row for row in rows if "latency" in row and "peer" not in row):
-        unit, work = own["unit"], own["name"]
-        peers = [row for row in rows if "peer" in row and row["work"] == work]
-        if not peers:
-            continue
-        yield [work, "cairnlog", *reached(own["value"], unit), *times(own), "", ""]
-        floor = [f"floor: {own['floor_name']}", *reached(own["floor"], unit)]
-        yield ["", *floor, "", "", "", "", f"{own['ratio']['median']:.3g}", ""]
-        for row in peers:
-            judged = [f"{row['ratio']['median']:.3g}", target_text(row, "")]
-            yield ["", row["peer"], *reached(row["value"], unit), *times(row), *judged]
+def all_lines(rows: list[Row]) -> Iterator[list[str]]:
+    """For each row, the lines of cairnlog, its floor, and the other stores."""
+    for row in rows:
+        unit = row["unit"]
+        own = [row.get("guarantee", ""), str(len(row["values"])), *reached(row["value"], unit)]
+        yield [row["name"], "cairnlog", *own, "", target_text(row)]
+        if floor := row["floor"]:
+            theirs = [str(floor["rounds"]), *reached(floor["value"], unit)]
+            yield ["", f"floor: {floor['name']}", "", *theirs, speed(floor), ""]
+        for peer in row["peers"]:
+            theirs = [str(peer["rounds"]), *reached(peer["value"], unit)]
+            yield ["", peer["name"], peer.get("guarantee", ""), *theirs, judged(peer), ""]
 
 
-def reached(spread: dict[str, float], unit: str) -> list[str]:
-    """The median, and the lowest and the highest value."""
-    return [amount(spread["median"], unit), ends(spread, unit)]
+def latency_lines(rows: list[Row]) -> Iterator[list[str]]:
+    """The latencies of appends, and the number of syncs per record."""
+
+    def cells(one: Row) -> list[str]:
+        times = [amount(one["latency"][name]["median"] / 1000, "us") for name in LATENCIES]
+        syncs = one["syncs_per_record"]
+        return [*times, "not counted" if syncs is None else f"{syncs:.3g}"]
+
+    for row in (row for row in rows if "latency" in row):
+        yield [row["name"], "cairnlog", *cells(row)]
+        yield from (["", peer["name"], *cells(peer)] for peer in row["peers"])
 
 
 def table(header: list[str], lines: Iterable[list[str]]) -> list[str]:
     """Makes a Markdown table."""
     head = ["| " + " | ".join(header) + " |", "|" + "---|" * len(header)]
-    return head + ["| " + " | ".join(line) + " |" for line in lines]
+    return head + [
+        "|" + "|".join(f" {cell} " if cell else " " for cell in line) + "|" for line in lines
+    ]
 
 
-def markdown(machine: dict, rows: list[dict], remarks: list[str]) -> str:
+def markdown(machine: dict[str, Any], rows: list[Row], remarks: list[str]) -> str:
     """The whole report: the machine, all tables, and the remarks."""
     before, after = machine["load_average"]
     text = f"{machine['cpu']}, {machine['system']} {machine['release']}; load average {before:.1f}"
     text += f" when it began, with what else ran there, {after:.1f} when it ended."
-    by = machine["syncs_counted_by"]
+    by, processor = machine["syncs_counted_by"], machine["pinned_to"]
     text += f" Syncs are those that {by} counted." if by else " Nothing here can count syncs."
-    lines = [text, ""]
-    fastest = list(fastest_lines(rows))
-    if fastest:
-        lines += [*table(FASTEST_HEADER, fastest), ""]
-    lines += [*table(HEADER, (cells(row) for row in rows if "peer" not in row))]
-    appends = [row for row in rows if "latency" in row and "peer" not in row]
-    if appends:
-        lines += ["", *table(LATENCY_HEADER, ([row["name"], *times(row)] for row in appends))]
-    peers = list(peer_lines(rows))
-    if peers:
-        lines += ["", *table(PEER_HEADER, peers)]
+    pinned = "not pinned" if processor is None else f"pinned to processor {processor}"
+    lines = [f"{text} Single threads are {pinned}. Ratios have their quartiles in brackets."]
+    tables = [
+        (MAIN_HEADER, main_lines),
+        (AGAINST_HEADER, against_lines),
+        (ALL_HEADER, all_lines),
+        (LATENCY_HEADER, latency_lines),
+    ]
+    for header, lines_of in tables:
+        if body := list(lines_of(rows)):
+            lines += ["", *table(header, body)]
     lines += ["", *(f"* {remark}" for remark in remarks)] if remarks else []
     return "\n".join(lines) + "\n"

@@ -16,9 +16,11 @@ import subprocess
 import tempfile
 import time
 from collections import Counter
+from collections.abc import Callable
 
 from . import figures
 from .cases import Case, Context, Results
+from .syncs import Result
 
 BODY_BYTES = 1024
 RECORD_BYTES = 1126
@@ -44,6 +46,7 @@ class Held:
             stdout=subprocess.PIPE,
             text=True,
         )
+        assert self.process.stdout is not None
         line = self.process.stdout.readline()
         if not line:
             raise RuntimeError(f"{command} ended with {self.process.wait()}")
@@ -71,11 +74,11 @@ class Held:
             raise RuntimeError(f"cairnlog-hold ended with {self.process.returncode}")
 
 
-def in_directory(measure):
+def in_directory(measure: Callable[[Context, pathlib.Path], Result]) -> Callable[[Context], Result]:
     """Gives a measurement its own directory, which is removed afterwards."""
 
     @functools.wraps(measure)
-    def measured(context: Context) -> dict:
+    def measured(context: Context) -> Result:
         with tempfile.TemporaryDirectory(dir=context.directory) as directory:
             return measure(context, pathlib.Path(directory))
 
@@ -100,10 +103,10 @@ def raw_sync_seconds(directory: pathlib.Path) -> float:
 
 
 @in_directory
-def cold_start(context: Context, directory: pathlib.Path) -> dict:
+def cold_start(context: Context, directory: pathlib.Path) -> Result:
     """Creates a store, closes it, and opens it again."""
     raw = raw_sync_seconds(directory)
-    result = {"raw_seconds": raw}
+    result: Result = {"raw_seconds": raw}
     for state in ("new", "closed"):
         held = Held(context, directory / "store", 0, "flush_mode=sync")
         result[f"{state}_seconds"] = held.said["first_append_seconds"]
@@ -112,7 +115,7 @@ def cold_start(context: Context, directory: pathlib.Path) -> dict:
 
 
 @in_directory
-def large_store(context: Context, directory: pathlib.Path) -> dict:
+def large_store(context: Context, directory: pathlib.Path) -> Result:
     """Fills many files, closes the store, and appends to it again. Then does the same with a store
     that has one file."""
     segment = LARGE_SEGMENT[context.amount]
@@ -151,7 +154,7 @@ def syncs_of(process: int, seconds: float) -> int | None:
 
 
 @in_directory
-def rest(context: Context, directory: pathlib.Path) -> dict:
+def rest(context: Context, directory: pathlib.Path) -> Result:
     """Appends to a store once, and measures its memory, wake-ups and syncs while it is idle."""
     held = Held(context, directory / "store", 0)
     time.sleep(SETTLE_SECONDS[context.amount])
@@ -189,7 +192,7 @@ def cases(context: Context) -> list[Case]:
     return [Case(name, measure, name, name in once) for name, measure in CASES.items()]
 
 
-def start_rows(results: Results) -> list[dict]:
+def start_rows(results: Results) -> list[figures.Row]:
     """The rows for a cold start and for opening existing stores."""
     cold = results["cold start"]
     raws = [result["raw_seconds"] * 1e6 for result in cold]
@@ -221,7 +224,7 @@ def start_rows(results: Results) -> list[dict]:
     return made
 
 
-def rest_rows(results: Results) -> list[dict]:
+def rest_rows(results: Results) -> list[figures.Row]:
     """The rows for an idle store."""
     rested = results["a store at rest"]
     resident = figures.row(
@@ -246,6 +249,6 @@ def rest_rows(results: Results) -> list[dict]:
     return [resident, wake_ups]
 
 
-def rows(_context: Context, results: Results) -> list[dict]:
+def rows(_context: Context, results: Results) -> list[figures.Row]:
     """All rows."""
     return [*start_rows(results), *rest_rows(results)]

@@ -17,6 +17,7 @@ import signal
 import subprocess
 import tempfile
 from collections.abc import Callable
+from typing import Any
 
 # The tracepoint for syncs of each file system type in /proc/self/mountinfo.
 TRACEPOINTS = {
@@ -28,8 +29,10 @@ CALLS = "fdatasync,fsync,msync"
 # The length of a run that only counts syncs, in seconds.
 BRIEF_SECONDS = 0.3
 # The longest time of any run, in seconds.
-TIMEOUT_SECONDS = 60
+TIMEOUT_SECONDS = 120
 
+# The figures of one round.
+Result = dict[str, Any]
 # Returns the command for a run of this number of seconds.
 Command = Callable[[float], list[str]]
 
@@ -45,7 +48,7 @@ class Counter:
     # Whether counting does not slow down the command.
     free: bool
 
-    def run(self, command: list[str]) -> tuple[dict, int]:
+    def run(self, command: list[str]) -> tuple[Result, int]:
         """Runs a command. Returns the object that it prints, and the number of its syncs."""
         with tempfile.TemporaryDirectory() as directory:
             output = pathlib.Path(directory) / "syncs"
@@ -53,7 +56,7 @@ class Counter:
             return result, self.parse(output.read_text())
 
 
-def printed(command: list[str]) -> dict:
+def printed(command: list[str]) -> Result:
     """Runs a command and returns the object that it prints. If the command takes too long, this
     function kills it and all processes that it started."""
     with subprocess.Popen(
@@ -71,11 +74,12 @@ def printed(command: list[str]) -> dict:
     if running.returncode != 0:
         raise subprocess.CalledProcessError(running.returncode, command, output, errors)
     try:
-        return json.loads(output)
+        result: Result = json.loads(output)
     except ValueError as error:
         # If a signal ended the command, perf still reports success.
         errors = errors.strip() or f"printed no figures, but {output!r}"
         raise subprocess.CalledProcessError(1, command, output, errors) from error
+    return result
 
 
 def perf_count(text: str) -> int:
@@ -106,6 +110,7 @@ def file_system(directory: pathlib.Path) -> str:
 def counter(directory: pathlib.Path) -> Counter | None:
     """The best way to count syncs of files in this directory. None if no way works."""
     found = []
+    prefix: tuple[str, ...]
     tracepoint = TRACEPOINTS.get(file_system(directory))
     if tracepoint and shutil.which("perf"):
         prefix = ("perf", "stat", "-x,", "-e", tracepoint, "-o")
@@ -126,7 +131,7 @@ def works(way: Counter, directory: pathlib.Path) -> bool:
         return False
 
 
-def measured(way: Counter | None, command: Command, seconds: float) -> dict:
+def measured(way: Counter | None, command: Command, seconds: float) -> Result:
     """Runs a command and returns the object that it prints. Adds the number of syncs as
     `counted_syncs`, and the number of records in the same run as `counted_records`. Both are
     missing if this machine cannot count syncs. They are also missing if counting needs a separate
@@ -142,7 +147,7 @@ def measured(way: Counter | None, command: Command, seconds: float) -> dict:
     return result | counted(*way.run(command(BRIEF_SECONDS)))
 
 
-def counted(result: dict, syncs: int) -> dict:
+def counted(result: Result, syncs: int) -> Result:
     """The syncs and records of the store in one run. With synchronous flush, the floor makes one
     sync for each of its records. These syncs are subtracted."""
     floors = (result.get("floor_messages") or 0) if result["mode"] == "sync" else 0
@@ -150,7 +155,7 @@ def counted(result: dict, syncs: int) -> dict:
     return {"counted_syncs": syncs - floors, "counted_records": records}
 
 
-def per_record(rounds: list[dict]) -> float | None:
+def per_record(rounds: list[Result]) -> float | None:
     """The number of syncs per record over all rounds. None if they were not counted."""
     if not all("counted_syncs" in result for result in rounds):
         return None

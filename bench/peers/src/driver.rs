@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::hint::black_box;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Barrier;
 use std::thread;
@@ -21,6 +22,8 @@ const MAX_BYTES: u64 = 1 << 30;
 const WARM_UP: Duration = Duration::from_millis(200);
 /// The distance between two bytes that are touched. At most the size of the smallest page.
 const PAGE_BYTES: usize = 4096;
+/// The name of the appending threads. `bench/programs/pinning.py` finds them by it.
+const THREAD_NAME: &str = "measuring";
 
 /// The result, with the same fields as `cairnlog bench --json`.
 #[derive(Debug, Serialize)]
@@ -117,11 +120,13 @@ fn with_threads(peer: &dyn Peer, threads: u32, body: &[u8], limit: Limit) -> Res
         let running: Vec<_> = (0..threads)
             .map(|thread| {
                 let warm = &warm;
-                scope.spawn(move || with_one(peer, thread, body, limit, warm))
+                thread::Builder::new()
+                    .name(THREAD_NAME.to_owned())
+                    .spawn_scoped(scope, move || with_one(peer, thread, body, limit, warm))
             })
             .collect();
-        let ended = |thread: thread::ScopedJoinHandle<'_, _>| {
-            thread.join().unwrap_or_else(|_| Err("a thread panicked".into()))
+        let ended = |thread: io::Result<thread::ScopedJoinHandle<'_, _>>| {
+            thread?.join().unwrap_or_else(|_| Err("a thread panicked".into()))
         };
         running.into_iter().map(ended).collect()
     });

@@ -89,7 +89,7 @@ fn now_us() -> Result<u64> {
 
 fn text(times_us: &Histogram<u64>) -> String {
     let ms = |quantile| times_us.value_at_quantile(quantile) as f64 / 1000.0;
-    format!("{:.2} ms, 99 of 100 in {:.2} ms, longest {:.1} ms", ms(0.5), ms(0.99), ms(1.0))
+    format!("{:.2} ms, p99 {:.2} ms, longest {:.1} ms", ms(0.5), ms(0.99), ms(1.0))
 }
 
 /// Consumes the messages that have the time of their append or delivery as their body, until there

@@ -1,11 +1,14 @@
 //! The other stores, one per module. Each has the configuration that is fastest for this work.
 
+#[cfg(feature = "fjall")]
 mod fjall;
 mod okaywal;
 mod raft_engine;
+#[cfg(feature = "rocketmq")]
 mod rocketmq;
 #[cfg(feature = "rocksdb")]
 mod rocksdb;
+#[cfg(feature = "walrus")]
 mod walrus;
 
 use std::path::Path;
@@ -39,8 +42,11 @@ pub(crate) enum Name {
     #[cfg(feature = "rocksdb")]
     Rocksdb,
     Okaywal,
+    #[cfg(feature = "walrus")]
     Walrus,
+    #[cfg(feature = "fjall")]
     Fjall,
+    #[cfg(feature = "rocketmq")]
     Rocketmq,
 }
 
@@ -52,8 +58,11 @@ impl Name {
             #[cfg(feature = "rocksdb")]
             Self::Rocksdb => ("RocksDB", "11.8.1"),
             Self::Okaywal => ("okaywal", "0.3.1"),
+            #[cfg(feature = "walrus")]
             Self::Walrus => ("walrus-rust", "0.2.0"),
+            #[cfg(feature = "fjall")]
             Self::Fjall => ("fjall", "3.1.13"),
+            #[cfg(feature = "rocketmq")]
             Self::Rocketmq => ("rocketmq-store", "1.0.0"),
         }
     }
@@ -66,8 +75,11 @@ pub(crate) fn open(name: Name, directory: &Path, mode: Mode) -> Result<Box<dyn P
         #[cfg(feature = "rocksdb")]
         Name::Rocksdb => rocksdb::open(directory, mode),
         Name::Okaywal => okaywal::open(directory, mode),
+        #[cfg(feature = "walrus")]
         Name::Walrus => walrus::open(directory, mode),
+        #[cfg(feature = "fjall")]
         Name::Fjall => fjall::open(directory, mode),
+        #[cfg(feature = "rocketmq")]
         Name::Rocketmq => rocketmq::open(directory, mode),
     }
 }

@@ -70,6 +70,8 @@ final class Load {
     }
 
     private Total one(int thread) throws Exception {
+        // bench/programs/pinning.py finds the thread by this name.
+        Thread.currentThread().setName("measuring");
         Total total = new Total();
         try (Peer.Writer writer = peer.writer(thread)) {
             total.warmUp = phase(writer, WARM_UP_SECONDS, new Total()).getTotalCount();

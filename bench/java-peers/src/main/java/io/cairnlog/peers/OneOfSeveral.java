@@ -4,8 +4,8 @@ import java.io.PrintStream;
 import java.nio.file.Path;
 
 /**
- * One of several processes that append durably to a Chronicle Queue. bench/processes.py starts it,
- * and talks with it as with its own. Arguments: directory, seconds.
+ * One of several processes that append durably to a Chronicle Queue. bench/programs/processes.py
+ * starts it, and talks with it as with its own. Arguments: directory, seconds.
  */
 public final class OneOfSeveral {
     private static final int WARM_UP = 2000;
