@@ -104,8 +104,11 @@ fn append_until_killed(path: &Path) {
 
 /// Consumes messages until it is killed, and says which ones it begins and ends.
 fn consume_until_killed(path: &Path) {
+    work_until_killed(path, ConsumerOptions::of_topic("t"), Duration::from_millis(1));
+}
+
+fn work_until_killed(path: &Path, mut wanted: ConsumerOptions, work: Duration) {
     let store = Store::open(path, &options()).unwrap();
-    let mut wanted = ConsumerOptions::of_topic("t");
     wanted.start_from = StartFrom::First;
     let consumer = store.consumer("g", wanted).unwrap();
     let id = std::process::id();
@@ -121,7 +124,7 @@ fn consume_until_killed(path: &Path) {
         for delivery in consumer.poll(8, Duration::from_secs(1)).unwrap() {
             let body = delivery.message().text().unwrap();
             say("begins", &body);
-            thread::sleep(Duration::from_millis(1));
+            thread::sleep(work);
             assert!(consumer.acknowledge(&delivery), "{body}");
             say("ends", &body);
         }
@@ -567,6 +570,38 @@ fn killed_consumers_leave_their_messages_to_others() {
     wait_until_done(directory.path());
     drop(members);
     check_holders(&said, 3000, &dead);
+}
+
+/// Workers with quick jobs prefetch them. Whichever dies, no job is lost, and only one that a dead
+/// worker had begun begins again.
+#[test]
+fn killed_workers_leave_their_prefetched_jobs_to_others() {
+    if let Some(path) = std::env::var_os(STORE) {
+        let mut wanted = ConsumerOptions::of_topic("t");
+        (wanted.competing, wanted.max_per_poll, wanted.prefetch) = (true, 1, 32);
+        return work_until_killed(Path::new(&path), wanted, Duration::ZERO);
+    }
+    const TEST: &str = "killed_workers_leave_their_prefetched_jobs_to_others";
+    const JOBS: usize = 40_000;
+    let directory = tempfile::tempdir().unwrap();
+    open_with_messages(directory.path(), JOBS).close().unwrap();
+    let (said, mut dead) = (Acknowledged::default(), HashSet::new());
+    let mut members: Vec<_> = (0..3).map(|_| start_in(TEST, directory.path(), &said)).collect();
+    for number in 0..12 {
+        wait_for_more(&said, 1500, JOBS - number);
+        let new = start_in(TEST, directory.path(), &said);
+        dead.insert(std::mem::replace(&mut members[number % 3], new).child.id().to_string());
+    }
+    wait_until_done(directory.path());
+    drop(members);
+    let mut said = said.lock().unwrap();
+    said.sort();
+    let mut holders = HashMap::new();
+    for (what, number) in said.iter().filter(|(what, _)| what.ends_with("begins")) {
+        let earlier = holders.insert(*number, what.split(' ').nth(1).unwrap());
+        assert!(earlier.is_none_or(|id| dead.contains(id)), "{number} began in {earlier:?}");
+    }
+    assert_eq!(holders.len(), JOBS);
 }
 
 /// A consumer whose process gets no processor for a while joins late with the next leader. Until

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use cairnlog::{ConsumerOptions, Error, OptionInfo, Polled, StartFrom, Status};
+use cairnlog::{ConsumerOptions, Error, OptionInfo, Origin, Polled, StartFrom, Status};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
@@ -45,7 +45,7 @@ pub(crate) struct Consumer {
     stopped: AtomicBool,
     interrupts: Interrupts,
     /// The process that joined the group.
-    process: u32,
+    origin: Origin,
     store: Py<Store>,
 }
 
@@ -129,13 +129,13 @@ impl Consumer {
             timeout,
             stopped: AtomicBool::new(false),
             interrupts: Interrupts::default(),
-            process: std::process::id(),
+            origin: Origin::here(),
             store: store.clone().unbind(),
         })
     }
 
     fn is_forked(&self) -> bool {
-        std::process::id() != self.process
+        self.origin.is_parent()
     }
 
     /// Fails in a child made by `fork()`. The child must not take the group's lock.

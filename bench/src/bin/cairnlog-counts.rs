@@ -15,8 +15,8 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use cairnlog::{
-    Completion, CompletionSink, FlushMode, LogReader, Message, PhysicalOffset, ReadRequest, Store,
-    StoreOptions,
+    Completion, CompletionSink, ConsumerOptions, FlushMode, LogReader, Message, PhysicalOffset,
+    Preset, ReadRequest, Store, StoreOptions,
 };
 use clap::Parser;
 
@@ -87,6 +87,7 @@ fn run(directory: &Path) -> Result<()> {
             reads(&directory.join(format!("read-{round}-{}", body.len())), body, size)?;
         }
         look_up(&store)?;
+        jobs(&directory.join(format!("jobs-{round}")), &small)?;
     }
     store.close()?;
     Ok(synced.close()?)
@@ -154,7 +155,7 @@ impl CompletionSink for Completed {
     }
 }
 
-/// Appends that do not wait for their sync.
+/// Appends that do not wait for their sync, and appends that do.
 fn submits(store: &Store, message: &Message<'_>, size: &str) -> Result<()> {
     let queue = store.queue("topic", 0)?;
     let (done, wait) = mpsc::sync_channel(1);
@@ -164,7 +165,11 @@ fn submits(store: &Store, message: &Message<'_>, size: &str) -> Result<()> {
         queue.append_to_sink(black_box(message), &sink, 1)?;
         Ok(())
     })?;
-    Ok(wait.recv_timeout(LONG)?)
+    wait.recv_timeout(LONG)?;
+    measure(&format!("durable append, {size}"), || {
+        queue.append(black_box(message))?;
+        Ok(())
+    })
 }
 
 fn reads(path: &Path, body: &[u8], size: &str) -> Result<()> {
@@ -200,6 +205,23 @@ fn reads(path: &Path, body: &[u8], size: &str) -> Result<()> {
             if whole { Ok(()) } else { Err("messages are missing".into()) }
         })?;
     }
+    Ok(store.close()?)
+}
+
+/// A worker in the leader of a shared store.
+fn jobs(path: &Path, body: &[u8]) -> Result<()> {
+    let mut options = StoreOptions::default();
+    options.preset = Preset::Jobs;
+    let store = Store::open(path, &options)?;
+    for _ in 0..=REPETITIONS {
+        store.append(&Message::new("topic", body))?;
+    }
+    settle(&store)?;
+    let worker = store.consumer("group", ConsumerOptions::of_topic("topic"))?;
+    measure("poll and acknowledge a job", || {
+        let job = worker.poll(1, LONG)?.pop().ok_or("jobs are missing")?;
+        if worker.acknowledge(&job) { Ok(()) } else { Err("the job was lost".into()) }
+    })?;
     Ok(store.close()?)
 }
 

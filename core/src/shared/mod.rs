@@ -14,6 +14,7 @@
 //! | `client/` | what each process keeps: its view of the log, its consumers, its threads |
 //! | `election` | finds the leader, or takes over |
 //! | `leader/` | what the leader answers, and how |
+//! | `offer` | messages that a consumer has prefetched |
 //! | `settings` | the options that belong to the store |
 //! | `transport/` | frames between processes |
 
@@ -22,6 +23,7 @@ mod client;
 mod election;
 mod fork;
 mod leader;
+mod offer;
 mod settings;
 #[cfg(test)]
 mod tests;

@@ -33,18 +33,23 @@ impl Kind {
     #[inline(always)]
     fn directly<T>(
         &self,
+        caller: Caller,
         direct: impl FnOnce(&Writer) -> Result<T>,
         forwarded: impl FnOnce() -> Result<T>,
     ) -> Result<T> {
         match self {
             Self::Exclusive(engine) => direct(&engine.writer),
-            Self::Shared(handle) => handle.of_this_process().directly(direct, forwarded),
+            Self::Shared(handle) => handle.of_this_process().directly(caller, direct, forwarded),
         }
     }
 
     #[inline(always)]
     pub(super) fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
-        self.directly(|writer| writer.append(message), || self.append_one(Appends::one(message)))
+        self.directly(
+            Caller::WaitsHere,
+            |writer| writer.append(message),
+            || self.append_one(Appends::one(message)),
+        )
     }
 
     #[inline(always)]
@@ -54,6 +59,7 @@ impl Kind {
         caller: Caller,
     ) -> Result<(AppendResult, Pending)> {
         self.directly(
+            caller,
             |writer| writer.begin_append(message),
             || self.begin_one(Appends::one(message), caller),
         )
@@ -67,6 +73,7 @@ impl Kind {
         token: u64,
     ) -> Result<AppendResult> {
         self.directly(
+            Caller::WaitsLater,
             |writer| writer.append_to_sink(message, sink, token),
             || self.backend().submit(message, sink, token),
         )

@@ -44,9 +44,9 @@ pub(crate) use lock::{
     FileLock, LAST_BYTE, LockRefused, has_open, is_other_byte_locked, lock_length,
 };
 pub(crate) use own::{Own, apart_from_streams};
+pub use process::Origin;
 pub(crate) use process::{
-    ForkWatch, Origin, boot_id, coarse_monotonic_ms, forked_while_open, is_stopped, steady_ms,
-    wall_time,
+    ForkWatch, boot_id, coarse_monotonic_ms, forked_while_open, is_stopped, steady_ms, wall_time,
 };
 pub(crate) use signals::{ProgramSignals, without_signals};
 pub(crate) use socket::{

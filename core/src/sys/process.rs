@@ -18,10 +18,12 @@ extern "C" fn count_fork() {
 /// The process in which something was created. In a child made by `fork`, its threads do not exist,
 /// and its locks may be held for ever.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Origin(u64);
+pub struct Origin(u64);
 
 impl Origin {
-    pub(crate) fn here() -> Self {
+    /// This process.
+    #[must_use]
+    pub fn here() -> Self {
         static HANDLER: Once = Once::new();
         HANDLER.call_once(|| {
             // SAFETY: the handler only adds to an atomic, which is allowed in a forked child.
@@ -34,7 +36,8 @@ impl Origin {
     }
 
     /// Whether this process is a child of that one.
-    pub(crate) fn is_parent(self) -> bool {
+    #[must_use]
+    pub fn is_parent(self) -> bool {
         FORKS.load(Ordering::Relaxed) != self.0
     }
 }

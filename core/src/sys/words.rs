@@ -1,6 +1,7 @@
 //! Memory that several processes read and write at the same time, word by word.
 #![allow(unsafe_code, reason = "a mapping is used as atomic words")]
 
+use std::io;
 use std::num::NonZeroU32;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -9,6 +10,7 @@ use std::time::{Duration, Instant};
 #[cfg(target_os = "linux")]
 use super::futex::{self, Flags};
 use super::region::Region;
+use super::{Access, SharedMemory, new_memory};
 
 /// A region as `N` words. Any of them can change at any time.
 #[derive(Debug)]
@@ -18,6 +20,17 @@ impl<const N: usize> Words<N> {
     /// `None` if the region is too short or read-only.
     pub(crate) fn new(region: Region) -> Option<Self> {
         (region.len() >= N * 8 && region.takes_records()).then_some(Self(region))
+    }
+
+    /// Makes words of zeros, and the memory by which another process can [map](Words::map) them.
+    pub(crate) fn new_shared() -> io::Result<(Self, SharedMemory)> {
+        let memory = new_memory(N * 8)?;
+        Ok((Self::map(&memory)?, memory))
+    }
+
+    pub(crate) fn map(memory: &SharedMemory) -> io::Result<Self> {
+        let region = Region::map(memory, N * 8, Access::Write)?;
+        Self::new(region).ok_or_else(|| io::ErrorKind::InvalidData.into())
     }
 
     /// Puts private memory with the same content in the place of the file. What other threads count

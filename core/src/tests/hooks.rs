@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::Store;
 use crate::delivery::delay::ScheduleMessageService;
+use crate::delivery::group::Groups;
 use crate::delivery::transaction::Transactions;
 use crate::files::codec::record::BLANK_BYTES;
 use crate::replication::{MasterParts, OwnLog};
@@ -15,6 +16,10 @@ impl Store {
     /// When the first unacknowledged message of a group times out that does so after a time.
     pub(crate) fn next_timeout(&self, group: &str, after: Instant) -> Option<Instant> {
         self.engine().all_groups().ok()?.next_timeout(group, after)
+    }
+
+    pub(crate) fn group_states(&self) -> &Groups {
+        self.engine().all_groups().unwrap()
     }
 
     /// Whether another thread asked for the append lock while it was held.

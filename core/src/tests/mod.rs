@@ -41,6 +41,8 @@ mod places;
 mod pool;
 mod popped;
 mod powercut;
+#[cfg(target_os = "linux")]
+mod prefetch;
 mod quick;
 mod recovery;
 mod reencode;

@@ -191,7 +191,11 @@ impl Groups {
 
     /// Whether the messages of a topic have priorities.
     pub(crate) fn has_priorities(&self, topic: &str) -> bool {
-        self.topics.priorities(topic).is_some()
+        self.priorities(topic).is_some()
+    }
+
+    pub(super) fn priorities(&self, topic: &str) -> Option<u32> {
+        self.topics.priorities(topic)
     }
 
     /// Gives a topic priorities, and saves that durably. Members of groups see them at once.

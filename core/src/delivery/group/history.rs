@@ -125,6 +125,11 @@ impl History {
         offset < self.resumed || self.marks.contains_key(&offset)
     }
 
+    /// Whether no message from a queue offset on was delivered before.
+    pub(super) fn is_new_from(&self, offset: u64) -> bool {
+        offset >= self.resumed && self.crashes_from(offset).next().is_none()
+    }
+
     /// Notes that a message is delivered. Returns its crashes, or `None` for a first delivery.
     #[inline]
     pub(super) fn deliver(&mut self, offset: u64) -> Option<Crashes> {

@@ -13,7 +13,7 @@ use super::interrupts::Interrupts;
 use super::isolation::CrashLimit;
 use super::membership::{Membership, PAUSE_AFTER_ERROR};
 use super::options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
-use super::state::{Awaited, Joining, Next};
+use super::state::{Awaited, Joining, Next, Purpose};
 use super::wake::{ConsumerWait, Polled};
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::filter::Filter;
@@ -29,6 +29,10 @@ use crate::runtime::watermark::Watermark;
 use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::status::Status;
+
+/// For so long, a poll waits for a thread that reads one of its queues, also after its timeout.
+/// Otherwise it would find nothing in a busy group, although messages are ready.
+const READ_OF_OTHER: Duration = Duration::from_millis(500);
 
 /// A queue, and the queue offset of the next message that a consumer gets from it.
 pub(crate) type NextOffset = ((String, i32), QueueOffset);
@@ -209,9 +213,9 @@ impl LocalConsumer {
         self.member.extend(message, time)
     }
 
-    /// Like [`Member::acknowledge`], without the message.
-    pub(crate) fn acknowledge_at(&self, message: &Receipt) -> bool {
-        self.member.finish(message.address())
+    /// Like [`Member::acknowledge`], without the messages. Returns its result for the first.
+    pub(crate) fn acknowledge_all(&self, receipts: &[Receipt]) -> bool {
+        !receipts.is_empty() && self.member.finish_all(receipts.iter().map(Receipt::address))
     }
 
     /// Like [`Member::give_back`], without the message.
@@ -246,23 +250,25 @@ impl LocalConsumer {
         ServiceThread::start("cairn-timeouts", signal, body, on_panic)
     }
 
-    /// Messages of the first queue that has any. `now` is the store's time, `deadline` real time.
-    pub(super) fn take(
+    /// The messages of one poll. `now` is the store's time, `deadline` real time.
+    fn take(&self, asked: usize, now: Instant, deadline: Option<Instant>) -> Result<Vec<Delivery>> {
+        self.take_for(Purpose::Poll, self.member.options.per_poll(asked), now, deadline)
+    }
+
+    /// Messages of the first queue that has any.
+    pub(super) fn take_for(
         &self,
+        purpose: Purpose,
         max_messages: usize,
         now: Instant,
         deadline: Option<Instant>,
     ) -> Result<Vec<Delivery>> {
         let (group, id) = (&self.member.group, self.member.id);
-        let max_messages = match self.member.options.max_per_poll {
-            0 => max_messages,
-            most => most.min(max_messages),
-        };
-        let mut failure = None;
+        let (mut failure, mut busy_since) = (None, None);
         loop {
             let mut is_busy = false;
             for step in self.member.round(now) {
-                let next = group.state.lock().next_turn(id, step, self.member.now());
+                let next = group.state.lock().next_turn(id, step, purpose, self.member.now());
                 match next {
                     Next::Turn(turn) => match self.member.read(turn, max_messages) {
                         Ok(found) if found.is_empty() => {}
@@ -274,12 +280,16 @@ impl LocalConsumer {
                 }
             }
             let mut state = group.state.lock();
-            if !is_busy || deadline.is_some_and(|deadline| deadline <= Instant::now()) {
+            let is_over = |deadline: Instant| {
+                let now = Instant::now();
+                deadline <= now && *busy_since.get_or_insert(now) + READ_OF_OTHER <= now
+            };
+            if !is_busy || deadline.is_some_and(is_over) {
                 return failure.map_or_else(|| Ok(Vec::new()), Err);
             }
             // Another thread is reading a queue, and may leave messages there for this one.
             if state.is_busy(id) {
-                group.read_ended.wait_for(&mut state, PAUSE_AFTER_ERROR);
+                group.read_ended.wait_for(&mut state, READ_OF_OTHER);
             }
         }
     }

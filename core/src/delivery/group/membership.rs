@@ -153,7 +153,7 @@ impl Membership {
             let has_rate = state.has_rate();
             let is_full = state.is_full(turn.place);
             let again = (end > start && taken.iter().all(Option::is_none))
-                .then(|| state.turn_at(self.id, turn.place, now));
+                .then(|| state.turn_at(self.id, turn.place, turn.purpose, now));
             self.unlock(state);
             self.group.read_ended.notify_all();
             if is_full && !was_full {
@@ -181,7 +181,7 @@ impl Membership {
                     if before == 0 || !found.is_empty() {
                         return Ok(found);
                     }
-                    match self.group.state.lock().turn_at(self.id, turn.place, now) {
+                    match self.group.state.lock().turn_at(self.id, turn.place, turn.purpose, now) {
                         Next::Turn(next) => turn = next,
                         _ => return Ok(found),
                     }
@@ -250,18 +250,28 @@ impl Membership {
 
     /// Marks a message as done. Returns false if the member does not have it.
     pub(super) fn finish(&self, address: Address) -> bool {
+        self.finish_all([address])
+    }
+
+    /// Like [`Membership::finish`], under one lock. Returns its result for the first message.
+    #[inline]
+    pub(super) fn finish_all(&self, addresses: impl IntoIterator<Item = Address>) -> bool {
         if self.writer.check_readable().is_err() {
             return false;
         }
-        let mut state = self.lock_as_active();
-        let (place, offset, epoch) = state.resolve(address);
-        let (is_done, frees) =
-            state.finish(self.id, place, |position| position.finish(self.id, offset, epoch));
+        let (mut state, mut first, mut wakes) = (self.lock_as_active(), None, false);
+        for address in addresses {
+            let (place, offset, epoch) = state.resolve(address);
+            let (is_done, frees) =
+                state.finish(self.id, place, |position| position.finish(self.id, offset, epoch));
+            first.get_or_insert(is_done);
+            wakes |= frees;
+        }
         self.unlock(state);
-        if frees {
+        if wakes {
             self.wake_others();
         }
-        is_done
+        first == Some(true)
     }
 
     pub(super) fn read_batch(

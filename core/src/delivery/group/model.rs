@@ -12,7 +12,7 @@ use proptest::prelude::*;
 use self::stall::Polls;
 use super::options::ConsumeOrder;
 use super::position::{Holder, MemberId, Position, Read};
-use super::state::{GroupState, Joining, Moved, Next, Step, Turn};
+use super::state::{GroupState, Joining, Moved, Next, Purpose, Step, Turn};
 use crate::delivery::filter::Filter;
 use crate::files::state::consumer_offsets::Ahead;
 use crate::runtime::error::Error;
@@ -304,7 +304,7 @@ impl World {
             round.reverse();
         }
         let Some(step) = round.pop() else { return true };
-        let turn = match self.group.next_turn(id, step, self.now) {
+        let turn = match self.group.next_turn(id, step, Purpose::Poll, self.now) {
             Next::Turn(turn) => turn,
             Next::Busy => return false,
             Next::Nothing => return true,

@@ -14,6 +14,8 @@ use crate::types::status::Status;
 
 /// The longest pause of an orderly queue, and the longest delay of a retry.
 pub(super) const MAX_PAUSE_MS: u64 = 100 * 365 * 24 * 3600 * 1000;
+/// The limit of `prefetch`. The state of so many messages fits into one word.
+pub(crate) const MAX_PREFETCH: usize = 32;
 /// The `max_crashes` of the preset `jobs`.
 const CRASHES_OF_JOBS: usize = 5;
 
@@ -158,6 +160,10 @@ consumer_options! {
     /// How many messages one poll returns at most, whatever the program asks for. 0 means no limit.
     /// The preset `jobs` chooses 1, except for listeners.
     max_per_poll: usize = 0, value::count;
+    /// How many messages a quick consumer that polls for one at a time fetches ahead from the
+    /// leader of a shared store. They stay ready for others until it starts them. 0 means none. The
+    /// preset `jobs` chooses 32.
+    prefetch: usize = 0, value::count, "at most 32" if |&count| count <= MAX_PREFETCH;
     /// How many unacknowledged messages of one queue the consumer can have.
     max_in_hand: usize = 1000, value::count, "at least 1" if |&most| most >= 1;
     /// How many unacknowledged messages the consumer can have in all its queues together. The
@@ -253,10 +259,18 @@ impl ConsumerOptions {
         if self.max_per_poll == 0 && !is_listener && is_free("max_per_poll") {
             self.max_per_poll = 1;
         }
+        if self.prefetch == 0 && is_free("prefetch") {
+            self.prefetch = MAX_PREFETCH;
+        }
         if self.max_crashes == 0 && is_free("max_crashes") {
             self.max_crashes = CRASHES_OF_JOBS;
         }
         self
+    }
+
+    /// How many messages a poll returns at most that asks for so many.
+    pub(crate) fn per_poll(&self, asked: usize) -> usize {
+        if self.max_per_poll == 0 { asked } else { asked.min(self.max_per_poll) }
     }
 
     pub(super) fn check(&self) -> Result<()> {

@@ -9,6 +9,8 @@
 //! 4. Whatever is done is stored at once where it survives the process ([`LivePosition`]). So are
 //!    the failed attempts of messages in an orderly queue, and the [`History`].
 
+mod prefetched;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -89,6 +91,14 @@ pub(super) struct Holder {
     pub(super) in_flight: Option<Arc<()>>,
     /// `None` if the member does not count crashes.
     pub(super) lease: Option<Arc<Lease>>,
+    /// Whether the consumer may not have started the message.
+    pub(super) is_prefetched: bool,
+}
+
+impl Holder {
+    fn counts_crashes(&self) -> bool {
+        self.lease.is_some() && !self.is_prefetched
+    }
 }
 
 /// What happened to a message before it was delivered now.
@@ -170,7 +180,7 @@ impl Position {
     }
 
     fn crashes(&self) -> Vec<(u64, i32)> {
-        let counted = self.in_hand.iter().filter(|(_, message)| message.holder.lease.is_some());
+        let counted = self.in_hand.iter().filter(|(_, message)| message.holder.counts_crashes());
         self.history.to_save(counted.map(|(offset, _)| offset))
     }
 
@@ -225,7 +235,8 @@ impl Position {
     /// inner batch would be several messages, so that cannot move.
     pub(super) fn can_move(&self, offset: u64, before: Instant) -> bool {
         let message = self.in_hand.get(offset).filter(|message| message.end == offset + 1);
-        message.is_some_and(|message| !message.goes_back && message.holder.since <= before)
+        let holder = message.filter(|message| !message.goes_back).map(|message| &message.holder);
+        holder.is_some_and(|holder| !holder.is_prefetched && holder.since <= before)
     }
 
     /// Marks a running message as done, because its holder gets a copy of it.
@@ -418,7 +429,7 @@ impl Position {
         if let Some(live) = &mut self.live {
             live.store_delivered(self.history.delivered);
         }
-        if holder.lease.is_some() {
+        if holder.counts_crashes() {
             self.save_crashes();
         }
     }
@@ -663,7 +674,7 @@ impl Position {
             let Some(InHand { end, holder, .. }) = message else { continue };
             self.waiting.insert(offset, Waiting { end, ..Waiting::default() });
             self.looked.values_mut().for_each(|looked| *looked = (*looked).min(offset));
-            let is_counted = holder.lease.is_some();
+            let is_counted = holder.counts_crashes();
             self.history.take_back(offset, if is_counted { cause } else { Cause::Release });
             counts_crashes |= is_counted;
         }

@@ -26,7 +26,7 @@ pub(super) use self::moves::Address;
 use self::moves::Forwards;
 pub(super) use self::stall::Awaited;
 use self::stall::{Activity, Reviews};
-pub(super) use self::turn::{Next, Turn};
+pub(super) use self::turn::{Next, Purpose, Turn};
 use super::allocate::share;
 use super::history::Cause;
 use super::isolation::{CrashLimit, Lease};
@@ -113,6 +113,7 @@ impl Member {
             is_listener: self.wants.is_listener,
             in_flight: self.limits.as_ref().map(|limits| Arc::clone(&limits.in_flight)),
             lease,
+            is_prefetched: false,
         }
     }
 
@@ -246,6 +247,11 @@ impl GroupState {
         for member in self.members.keys().copied().collect::<Vec<_>>() {
             self.take_back(member, Cause::Release);
         }
+    }
+
+    /// When a message that a member starts now times out.
+    pub(super) fn due_of(&self, member: MemberId, now: Instant) -> Option<Instant> {
+        self.members.get(&member)?.due(now)
     }
 
     /// Ends the waits of all members.

@@ -16,7 +16,7 @@ use crate::shared::leader::calls::{APPEND, Calls, Outcome};
 use crate::shared::transport::{
     AnswerWhen, Appended, Frame, Limit, Line, Sender, malformed, put_appends,
 };
-use crate::types::message::Message;
+use crate::types::message::{Message, UNTIL_FINISHED};
 use crate::types::offset::{AppendResult, QueueOffset};
 use crate::types::status::Status;
 
@@ -93,6 +93,12 @@ impl<'a> Sending<'a> {
     }
 }
 
+/// Whether a message is a duplicate unless an earlier job is finished.
+fn asks_whether_finished(appends: Appends<'_>) -> bool {
+    let asks = |message: &Message<'_>| message.sys_flag & UNTIL_FINISHED != 0;
+    matches!(appends, Appends::Each(messages) if messages.iter().any(asks))
+}
+
 /// The result of a batch of which two leaders have each stored a part.
 fn joined(first: AppendResult, rest: AppendResult) -> AppendResult {
     AppendResult {
@@ -103,13 +109,15 @@ fn joined(first: AppendResult, rest: AppendResult) -> AppendResult {
 }
 
 impl Shared {
-    /// Appends with `direct` if this process leads, and else with `forwarded`.
+    /// Appends with `direct` if this process leads and syncs for itself, and else with `forwarded`.
     pub(crate) fn directly<T>(
         &self,
+        caller: Caller,
         direct: impl FnOnce(&Writer) -> Result<T>,
         forwarded: impl FnOnce() -> Result<T>,
     ) -> Result<T> {
-        match self.election().service().map(|service| direct(&service.engine.writer)) {
+        let service = self.election().service().filter(|service| !service.gathers(caller));
+        match service.map(|service| direct(&service.engine.writer)) {
             Some(Err(error)) if is_of_resignation(&error) => forwarded(),
             Some(appended) => appended,
             None => forwarded(),
@@ -143,8 +151,7 @@ impl Shared {
             }
             _ => Line::Calls,
         };
-        let mut request = Frame::new();
-        request.put(&(APPEND, (first, when)));
+        let mut request = Frame::of(&(APPEND, (first, when)));
         put_appends(&mut request, appends);
         self.election().send(limit, || self.election().session.ask(line, &mut request, limit))
     }
@@ -163,6 +170,9 @@ impl Shared {
         let mut is_durable = true;
         let mut step = || -> Result<bool> {
             let next = sending.next();
+            if asks_whether_finished(next) {
+                self.consumers.confirm_acknowledgements(limit)?;
+            }
             let since = self.view.end_before(limit)?;
             let (stored, error) = match self.send(next, sending.first, when, limit)? {
                 Some(Outcome::Answered(Appended { end, results, error })) => {
@@ -217,7 +227,7 @@ impl Appending for Shared {
     ) -> (Pending, Result<()>) {
         let (before, mut rest) = (results.len(), appends);
         if let Some(service) = self.election().service() {
-            let (pending, appended) = service.engine.append(appends, caller, results);
+            let (pending, appended) = service.append_own(appends, caller, results);
             if !appended.as_ref().is_err_and(is_of_resignation) {
                 return (pending, appended);
             }

@@ -1,16 +1,15 @@
 //! A consumer of a shared store. Its group is in the [leader](crate::shared::leader::members).
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
-use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RecursiveRwLock};
 
 use super::attachment::Attachment;
+use super::held::{Held, MessageKey, Messages, key_of};
 use super::log_view::LogView;
+use super::prefetch::Prefetch;
 use crate::delivery::group::{
     ConsumeMode, ConsumeOrder, ConsumerOptions, ConsumerWait, Delivery, Failure, Interrupts,
     Leaseholder, Member, Polled, Receipt, Receiver, StartFrom, is_retry_of,
@@ -22,9 +21,10 @@ use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::runtime::watermark::Watermark;
 use crate::shared::election::{Asking, Election};
-use crate::shared::leader::calls::{Call, Calls, Outcome};
-use crate::shared::leader::members::{Joining, MemberEpoch};
-use crate::shared::transport::{CHECK_EVERY, Limit, milliseconds, new_id};
+use crate::shared::leader::calls::{Call, Calls, OFFERS, Outcome};
+use crate::shared::leader::members::{Found, Joining, MemberEpoch, Polling};
+use crate::shared::offer::{OfferWord, Ticket};
+use crate::shared::transport::{CHECK_EVERY, Frame, Limit, milliseconds, new_id};
 use crate::sys::{FileLock, LAST_BYTE};
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
@@ -38,13 +38,6 @@ const ASK_AGAIN: Duration = Duration::from_millis(500);
 /// How often in a visibility timeout `auto_extend` looks at the messages.
 const BEATS: u32 = 5;
 const LONGEST_BEAT: Duration = Duration::from_secs(10);
-
-/// A queue and an offset in it.
-type MessageKey = (String, i32, u64);
-
-fn key_of(receipt: &Receipt) -> MessageKey {
-    (receipt.topic.clone(), receipt.queue_id, receipt.offset)
-}
 
 /// What all consumers of a process share.
 #[derive(Debug)]
@@ -70,57 +63,6 @@ fn next_move(counter: &Arc<Watermark>) -> WaitFuture {
     WaitFuture::new(Arc::clone(counter), counter.get() + 1)
 }
 
-/// An unacknowledged message.
-#[derive(Debug)]
-struct Held {
-    /// Of the present leader.
-    receipt: Receipt,
-    /// Tells this delivery from a redelivery of the same message.
-    number: u64,
-    /// The thread that has it.
-    thread: ThreadId,
-    /// When the poll began that returned it.
-    since: Instant,
-    /// When it times out, if the program has extended its time.
-    until: Option<Instant>,
-    /// Whether its orderly queue may have gone back to an earlier message.
-    is_in_doubt: bool,
-}
-
-/// What a consumer brings along to the next leader. Never locked during a call.
-#[derive(Debug, Default)]
-struct Messages {
-    held: BTreeMap<MessageKey, Held>,
-    /// The number of the last delivery.
-    received: u64,
-    /// What the program has acknowledged, until an answer shows that the leader knows it.
-    done: BTreeMap<MessageKey, Receipt>,
-    /// Where a consumer with [`ConsumeMode::Broadcasting`] is in each queue. `None` for others, and
-    /// before it has joined.
-    next: Option<BTreeMap<(String, i32), QueueOffset>>,
-}
-
-impl Messages {
-    /// Forgets a message whose attempt has ended, unless its delivery is later than `received`.
-    /// Another thread can get the redelivery before this one has the answer of the leader.
-    fn forget(&mut self, key: &MessageKey, received: u64) {
-        if self.held.get(key).is_some_and(|held| held.number <= received) {
-            self.held.remove(key);
-        }
-    }
-
-    /// Call this when the leader knows that these messages are done.
-    fn confirm(&mut self, done: &[Receipt]) {
-        for receipt in done {
-            if let Entry::Occupied(found) = self.done.entry(key_of(receipt))
-                && found.get() == receipt
-            {
-                found.remove();
-            }
-        }
-    }
-}
-
 /// A consumer in the groups of a shared store.
 #[derive(Debug)]
 pub(crate) struct ClientConsumer {
@@ -130,6 +72,8 @@ pub(crate) struct ClientConsumer {
     options: ConsumerOptions,
     is_listener: bool,
     messages: Mutex<Messages>,
+    /// Never locked during a call. `messages` must be locked before.
+    prefetch: Mutex<Prefetch>,
     /// The number of the last attempt to join. Calls share it until their answer is in `messages`.
     /// Joining needs it alone, because the last answer of a leader may still be on its way when the
     /// next one asks for the claims.
@@ -162,6 +106,7 @@ impl ClientConsumer {
             options,
             is_listener,
             messages: Mutex::default(),
+            prefetch: Mutex::default(),
             epoch: RecursiveRwLock::default(),
             mark: Mutex::new(path.and_then(|path| mark_consumer(&path, id))),
             finished: Arc::default(),
@@ -310,6 +255,7 @@ impl ClientConsumer {
             return Ok(true);
         };
         *epoch += 1;
+        *self.prefetch.lock() = Prefetch::default();
         let (ask, member) = (self.election().ask_within(limit), (self.id, *epoch));
         let Some((claimed, next)) = ask.join(member, self.joining())? else { return Ok(false) };
         let mut messages = self.messages.lock();
@@ -323,7 +269,7 @@ impl ClientConsumer {
             let key = key_of(&receipt);
             if let Some(known) = held.remove(&key) {
                 extended.extend(known.until.map(|until| (receipt.clone(), until)));
-                messages.held.insert(key, Held { receipt, ..known });
+                messages.held.insert(key, Held { receipt, ticket: None, ..known });
             } else if done.contains_key(&key) {
                 // The last leader has gone before it knew that.
                 messages.done.insert(key, receipt);
@@ -383,7 +329,7 @@ impl ClientConsumer {
         }
     }
 
-    /// Asks the leader for messages, and reads them.
+    /// Starts a prefetched message, or asks the leader for messages.
     fn receive(
         &self,
         (ask, member): (Asking<'_>, MemberEpoch),
@@ -393,12 +339,56 @@ impl ClientConsumer {
         if self.is_at_end() {
             return Ok(Some(Vec::new()));
         }
-        let (view, since, done) = (&self.around.view, self.election().clock.now(), self.done());
-        let limits = (max_messages as u64, milliseconds(wait));
-        let Some(found) = ask.poll(member, done.clone(), view.appended(), limits)? else {
-            return Ok(None);
+        let (since, mut prefetch) = (self.election().clock.now(), None);
+        if self.options.prefetch > 0 && self.election().service().is_none() {
+            let started = (max_messages > 0).then(|| self.prefetch.lock().start(since));
+            if let Some((receipt, ticket)) = started.flatten() {
+                return self.hold((ask, member), vec![receipt], Some(ticket), since).map(Some);
+            }
+            prefetch = self.begin_asking(member, max_messages);
+        }
+        let (done, appended) = (self.done(), self.around.view.appended());
+        let polling = Polling {
+            done: done.clone(),
+            appended,
+            max_messages: max_messages as u64,
+            wait_ms: milliseconds(wait),
+            prefetch: prefetch.map(|count| count as u32),
         };
+        let mut found = ask.poll(member, polling);
+        if prefetch.is_some() {
+            let found = found.iter_mut().flatten().find(|found| !found.receipts.is_empty());
+            let received_at = found.is_some().then(|| self.election().clock.now());
+            self.prefetch.lock().end_asking(found.and_then(|it| it.offer.take()), received_at);
+        }
+        let Some(Found { receipts, .. }) = found? else { return Ok(None) };
         self.messages.lock().confirm(&done);
+        self.hold((ask, member), receipts, None, since).map(Some)
+    }
+
+    /// Returns how many messages the next poll asks to prefetch, as [`Prefetch::begin_asking`]
+    /// does. Maps the memory for offers before the first one.
+    fn begin_asking(&self, member: MemberEpoch, max_messages: usize) -> Option<usize> {
+        let is_single = self.options.per_poll(max_messages) == 1;
+        let mut prefetch = self.prefetch.lock();
+        let count = prefetch.begin_asking(if is_single { self.options.prefetch } else { 0 });
+        if count > Some(0) && prefetch.word.is_none() {
+            drop(prefetch);
+            let memory = self.election().session.ask_for_memory(&mut Frame::of(&(OFFERS, member)));
+            self.prefetch.lock().word = Some(memory.and_then(|it| OfferWord::map(&it).ok()));
+        }
+        count
+    }
+
+    /// Reads messages that the consumer has got, and notes them as unacknowledged.
+    fn hold(
+        &self,
+        (ask, member): (Asking<'_>, MemberEpoch),
+        found: Vec<Receipt>,
+        ticket: Option<Ticket>,
+        since: Instant,
+    ) -> Result<Vec<Delivery>> {
+        let view = &self.around.view;
         let read = |receipt: &Receipt| {
             Ok(Delivery::new(view.read_named(receipt.physical_offset)?, &self.receiver, receipt))
         };
@@ -416,10 +406,11 @@ impl ClientConsumer {
             messages.done.remove(&key);
             messages.received += 1;
             let number = messages.received;
-            let held = Held { receipt, number, thread, since, until: None, is_in_doubt: false };
+            let held =
+                Held { receipt, number, thread, since, until: None, is_in_doubt: false, ticket };
             messages.held.insert(key, held);
         }
-        Ok(Some(deliveries))
+        Ok(deliveries)
     }
 
     /// Acknowledges a message without waiting for the leader. Returns false if the leader must
@@ -427,17 +418,19 @@ impl ClientConsumer {
     fn acknowledge_early(&self, key: &MessageKey) -> bool {
         let Some(epoch) = self.epoch.try_read() else { return false };
         let mut messages = self.messages.lock();
-        let Some(Held { receipt, since, until: None, is_in_doubt: false, .. }) =
+        let Some(Held { receipt, since, until: None, is_in_doubt: false, ticket, .. }) =
             messages.held.get(key)
         else {
             return false;
         };
         let limit = Duration::from_millis(self.options.consume_timeout_ms);
-        let is_told = (limit.is_zero() || self.election().clock.now() - *since <= limit / 2)
-            && self
-                .around
-                .attachment
-                .notify(Call::acknowledge, &((self.id, *epoch), vec![receipt.clone()]));
+        // A prefetched message cannot time out while its offer is open.
+        let is_told = ticket.is_some_and(|ticket| self.prefetch.lock().acknowledge(ticket))
+            || (limit.is_zero() || self.election().clock.now() - *since <= limit / 2)
+                && self
+                    .around
+                    .attachment
+                    .notify(Call::acknowledge, &((self.id, *epoch), vec![receipt.clone()]));
         if is_told && let Some((key, held)) = messages.held.remove_entry(key) {
             messages.done.insert(key, held.receipt);
         }

@@ -165,8 +165,10 @@ impl LogView {
             self.election.service().map(|service| service.engine.readable().read_at(offset));
         local.and_then(Result::ok).map_or_else(
             || {
-                self.note_record(offset);
-                self.reader.wait_readable(offset, RECORD_IS_SEEN_AFTER)?;
+                if offset.get() >= self.reader.log.committed().get() {
+                    self.note_record(offset);
+                    self.reader.wait_readable(offset, RECORD_IS_SEEN_AFTER)?;
+                }
                 self.reader.read_at(offset)
             },
             Ok,

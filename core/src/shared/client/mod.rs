@@ -4,6 +4,8 @@ pub(super) mod attachment;
 pub(super) mod checker;
 pub(super) mod consumer;
 pub(super) mod consumers;
+mod held;
 pub(super) mod keepalive;
 pub(super) mod log_view;
+mod prefetch;
 pub(super) mod sync_forwarder;

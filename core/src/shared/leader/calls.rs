@@ -6,7 +6,7 @@
 //! - `repeated`: the next leader is asked. Doing the work twice must change nothing.
 //! - `looked_up`: the caller gets [`Outcome::Lost`], and must find out what was done.
 
-use super::members::{Joined, Joining, MemberEpoch};
+use super::members::{Found, Joined, Joining, MemberEpoch, Polling};
 use super::service::{DelayedOffsets, Service};
 use crate::backend::{Appending, Consuming, Controlling, Maintaining, Positions, Transacting};
 use crate::delivery::group::{Failure, GroupProgress, Receipt};
@@ -18,12 +18,14 @@ use crate::types::jobs::{GroupBacklog, JobState};
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
 
-/// The numbers of the requests that are no calls. 0 and 4 belong to the transport.
+/// The numbers of the requests that are no calls. 0, 4 and 5 belong to the transport.
 pub(crate) const APPEND: u8 = 1;
 /// Makes a connection the keepalive connection of its client.
 pub(crate) const ATTACH: u8 = 2;
 /// A call follows, which gets no answer.
 pub(crate) const NOTICE: u8 = 3;
+/// Asks for the memory in which a consumer gets [offers](crate::shared::offer).
+pub(crate) const OFFERS: u8 = 6;
 
 /// What became of a call that is not simply repeated.
 pub(crate) enum Outcome<T> {
@@ -103,25 +105,24 @@ calls! {
     repeated 15 service.stats() -> StoreStats;
     repeated 16 service.next_queue_offset(topic: &str, queue_id: i32) -> QueueOffset;
     repeated 17 engine.create_topic(topic: &str, queue_count: u32) -> ();
-    repeated 18 engine.create_priority_topic(topic: &str, priorities: u32) -> ();
+    repeated 18 without_offers.create_priority_topic(topic: &str, priorities: u32) -> ();
     repeated 19 service.blocked_at(topic: &str, queue_id: i32, offset: u64) -> Option<Error>;
 
     repeated 20 engine.groups() -> Vec<String>;
-    repeated 21 engine.group_progress(group: &str) -> Vec<GroupProgress>;
-    repeated 22 engine.consumer_offset(group: &str, topic: &str, queue_id: i32)
+    repeated 21 without_offers.group_progress(group: &str) -> Vec<GroupProgress>;
+    repeated 22 without_offers.consumer_offset(group: &str, topic: &str, queue_id: i32)
         -> Option<QueueOffset>;
-    repeated 23 engine.commit_offset(group: &str, topic: &str, queue_id: i32, offset: QueueOffset)
-        -> ();
+    repeated 23 without_offers.commit_offset(group: &str, topic: &str, queue_id: i32,
+        offset: QueueOffset) -> ();
     repeated 24 engine.persist_offsets() -> ();
     repeated 25 engine.dead_letters_passed(group: &str) -> u64;
-    looked_up 26 engine.retry_dead_letters(group: &str) -> u64;
+    looked_up 26 without_offers.retry_dead_letters(group: &str) -> u64;
     repeated 27 service.has_group(group: &str) -> bool;
     looked_up 28 engine.delete_group(group: &str) -> bool;
 
     repeated 29 members.interrupt(member: MemberEpoch) -> ();
     repeated 30 members.join(member: MemberEpoch, joining: Joining) -> Option<Joined>;
-    repeated 31 members.poll(member: MemberEpoch, done: Vec<Receipt>, appended: u64,
-        limits: (u64, u64)) -> Option<Vec<Receipt>>;
+    repeated 31 members.poll(member: MemberEpoch, polling: Polling) -> Option<Found>;
     repeated 32 members.acknowledge(member: MemberEpoch, receipts: Vec<Receipt>) -> Option<bool>;
     repeated 33 members.release(member: MemberEpoch, receipts: Vec<Receipt>) -> Option<bool>;
     looked_up 34 members.retry(member: MemberEpoch, failed: Vec<(Receipt, Option<String>)>,
@@ -154,10 +155,10 @@ calls! {
     repeated 60 service.min_offset() -> PhysicalOffset;
     looked_up 61 engine.remove_expired() -> RemovedFiles;
     looked_up 62 engine.remove_consumed() -> RemovedFiles;
-    looked_up 63 engine.remove_before(offset: PhysicalOffset) -> RemovedFiles;
+    looked_up 63 without_offers.remove_before(offset: PhysicalOffset) -> RemovedFiles;
 
     repeated 70 settled.backlogs(group: Option<&str>, topic: Option<&str>) -> Vec<GroupBacklog>;
-    looked_up 71 engine.retry_dead_letter(group: &str, id: &str) -> bool;
-    looked_up 72 engine.delete_dead_letter(group: &str, id: &str) -> bool;
+    looked_up 71 without_offers.retry_dead_letter(group: &str, id: &str) -> bool;
+    looked_up 72 without_offers.delete_dead_letter(group: &str, id: &str) -> bool;
     repeated 73 engine.has_dead_letter(group: &str, id: &str) -> bool;
 }

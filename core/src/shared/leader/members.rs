@@ -12,12 +12,13 @@
 
 use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use super::offers::{Offers, Prefetcher};
 use crate::backend::Backend;
 use crate::delivery::group::{
     ConsumerOptions, Delivery, Failure, LocalConsumer, Member, NextOffset, Origin, Receipt,
@@ -26,7 +27,9 @@ use crate::engine::Engine;
 use crate::files::lock::has_other_consumer;
 use crate::runtime::error::Result;
 use crate::runtime::watermark::Watermark;
+use crate::shared::offer::Offer;
 use crate::shared::transport::{Fields, Frame, Wire, structs};
+use crate::sys::SharedMemory;
 use crate::types::offset::QueueOffset;
 
 /// How long the consumers of the last leader have time to join. Usually they need some
@@ -53,8 +56,30 @@ pub(crate) struct Joining {
     pub(crate) next: Vec<NextOffset>,
 }
 
+/// What a consumer says when it polls.
+#[derive(Debug, Clone)]
+pub(crate) struct Polling {
+    /// The messages that it has acknowledged.
+    pub(crate) done: Vec<Receipt>,
+    /// It must find the messages before this physical offset, which its process has appended.
+    pub(crate) appended: u64,
+    pub(crate) max_messages: u64,
+    pub(crate) wait_ms: u64,
+    /// How many messages it wants to be offered, in place of its last offer. `None` keeps that.
+    pub(crate) prefetch: Option<u32>,
+}
+
+/// What a poll has found.
+#[derive(Debug, Default)]
+pub(crate) struct Found {
+    pub(crate) receipts: Vec<Receipt>,
+    pub(crate) offer: Option<Offer>,
+}
+
 structs! {
+    Found { receipts, offer }
     Joining { session, process, group, options, is_listener, claims, next }
+    Polling { done, appended, max_messages, wait_ms, prefetch }
 }
 
 /// New receipts for the claims that were granted, and the positions of a broadcasting consumer.
@@ -65,7 +90,8 @@ pub(crate) type Joined = (Vec<Receipt>, Vec<NextOffset>);
 pub(crate) struct ClientMembers {
     engine: Arc<Engine>,
     store_path: PathBuf,
-    members: Mutex<HashMap<u64, ClientMember>>,
+    members: Mutex<HashMap<u64, Arc<ClientMember>>>,
+    pub(super) offers: Arc<Offers>,
     /// The session of this process, and that of each keepalive connection. `members` must be locked
     /// before.
     attached: Mutex<Vec<u64>>,
@@ -76,11 +102,13 @@ pub(crate) struct ClientMembers {
     is_ending: AtomicBool,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 struct ClientMember {
     session: u64,
     epoch: u64,
     member: Arc<LocalConsumer>,
+    /// Set when the consumer first wants to prefetch.
+    prefetcher: OnceLock<Arc<Prefetcher>>,
 }
 
 impl ClientMembers {
@@ -90,6 +118,7 @@ impl ClientMembers {
             engine: Arc::clone(engine),
             store_path: engine.readable().path().to_owned(),
             members: Mutex::default(),
+            offers: Offers::new(Arc::clone(&engine.writer.clock)),
             attached: Mutex::new(vec![session]),
             expected_until: Mutex::new(Some(engine.writer.clock.now() + TIME_TO_JOIN)),
             joins: Watermark::default(),
@@ -151,6 +180,7 @@ impl ClientMembers {
         // No poll of the process may get the messages of its other consumers.
         gone.iter().for_each(|(_, one)| one.member.stop_polls());
         for (_, one) in &gone {
+            self.settle(one);
             one.member.abandon();
             one.member.close();
         }
@@ -166,13 +196,29 @@ impl ClientMembers {
 
     /// Removes all members, after the last poll. Their consumers join the next leader.
     pub(super) fn close(&self) {
+        self.offers.close();
         let gone = std::mem::take(&mut *self.members.lock());
         gone.values().for_each(|one| one.member.close());
     }
 
-    fn find(&self, (id, epoch): MemberEpoch) -> Option<Arc<LocalConsumer>> {
-        let members = self.members.lock();
-        members.get(&id).filter(|one| one.epoch == epoch).map(|one| Arc::clone(&one.member))
+    fn find(&self, (id, epoch): MemberEpoch) -> Option<Arc<ClientMember>> {
+        self.members.lock().get(&id).filter(|one| one.epoch == epoch).cloned()
+    }
+
+    fn settle(&self, of: &ClientMember) {
+        of.prefetcher.get().inspect(|prefetcher| self.offers.settle(prefetcher));
+    }
+
+    /// Finds a member, and settles its offer.
+    fn find_settled(&self, member: MemberEpoch) -> Option<Arc<LocalConsumer>> {
+        self.find(member).inspect(|one| self.settle(one)).map(|one| Arc::clone(&one.member))
+    }
+
+    /// The memory in which a consumer gets offers. It can ask only once.
+    pub(super) fn share_offers(&self, member: MemberEpoch) -> Option<SharedMemory> {
+        let found = self.find(member)?;
+        let (prefetcher, memory) = self.offers.add(&found.member)?;
+        found.prefetcher.set(prefetcher).ok().map(|()| memory)
     }
 }
 
@@ -188,6 +234,8 @@ impl ClientMembers {
         }
         // It may not have heard of an earlier attempt.
         self.leave((id, epoch))?;
+        // The new member can bring an order or limits for the whole group.
+        let _pause = self.offers.pause();
         let origin = Origin { process, session: Some(session), is_listener };
         let member = Arc::new(self.engine.add_member(&group, options, origin)?);
         let joined = (member.claim(claims), member.skip_to(next));
@@ -197,33 +245,43 @@ impl ClientMembers {
         if is_late || is_ending || !self.attached.lock().contains(&session) {
             return Ok(None);
         }
-        members.insert(id, ClientMember { session, epoch, member });
+        let prefetcher = OnceLock::new();
+        members.insert(id, Arc::new(ClientMember { session, epoch, member, prefetcher }));
         self.joins.count_up();
         Ok(Some(joined))
     }
 
-    /// First acknowledges `done`. Finds the messages before `appended`, which the process has
-    /// appended itself.
-    pub(crate) fn poll(
-        &self,
-        member: MemberEpoch,
-        done: Vec<Receipt>,
-        appended: u64,
-        (max_messages, wait_ms): (u64, u64),
-    ) -> Result<Option<Vec<Receipt>>> {
-        let Some(member) = self.find(member) else { return Ok(None) };
-        for receipt in &done {
-            member.acknowledge_at(receipt);
+    pub(crate) fn poll(&self, member: MemberEpoch, asked: Polling) -> Result<Option<Found>> {
+        let Some(known) = self.find(member) else { return Ok(None) };
+        let (Polling { done, appended, max_messages, wait_ms, prefetch }, member) =
+            (asked, &known.member);
+        if prefetch.is_some() {
+            self.settle(&known);
         }
+        member.acknowledge_all(&done);
         self.engine.sync_for_readers(appended)?;
         let deadline = Instant::now() + Duration::from_millis(wait_ms.min(u32::MAX.into()));
         if !self.wait_for_others(Some(deadline), || member.is_closed()) {
-            return Ok(Some(Vec::new()));
+            return Ok(Some(Found::default()));
         }
         let max_messages = usize::try_from(max_messages).unwrap_or(usize::MAX);
-        let found =
-            member.poll(max_messages, deadline.saturating_duration_since(Instant::now()))?;
-        Ok(Some(found.iter().map(Delivery::receipt).collect()))
+        let prefetch = known.prefetcher.get().zip(prefetch.filter(|count| *count > 0));
+        let (mut found, mut offer) = (Vec::new(), None);
+        if prefetch.is_some() || self.offers.are_open() {
+            found = member.poll(max_messages, Duration::ZERO)?;
+            if found.is_empty() {
+                // It gets what others have prefetched and not started.
+                self.offers.settle_group(member.group());
+            } else if let Some((to, count)) = prefetch {
+                // After a wait there is no offer, because other members may wait, too.
+                offer = self.offers.make(to, count as usize);
+            }
+        }
+        if found.is_empty() {
+            found =
+                member.poll(max_messages, deadline.saturating_duration_since(Instant::now()))?;
+        }
+        Ok(Some(Found { receipts: found.iter().map(Delivery::receipt).collect(), offer }))
     }
 
     /// Returns whether the consumer still had the first message.
@@ -232,7 +290,7 @@ impl ClientMembers {
         member: MemberEpoch,
         receipts: Vec<Receipt>,
     ) -> Result<Option<bool>> {
-        Ok(self.find(member).map(|member| first(&receipts, |one| member.acknowledge_at(one))))
+        Ok(self.find(member).map(|known| known.member.acknowledge_all(&receipts)))
     }
 
     /// Like [`ClientMembers::acknowledge`], but the group gets the messages again at once.
@@ -241,7 +299,9 @@ impl ClientMembers {
         member: MemberEpoch,
         receipts: Vec<Receipt>,
     ) -> Result<Option<bool>> {
-        Ok(self.find(member).map(|member| first(&receipts, |one| member.release_at(one))))
+        let Some(member) = self.find_settled(member) else { return Ok(None) };
+        let released = receipts.iter().map(|one| member.release_at(one));
+        Ok(Some(released.reduce(|first, _| first).unwrap_or(false)))
     }
 
     /// Like [`ClientMembers::acknowledge`], for messages that failed, each with its error.
@@ -252,7 +312,7 @@ impl ClientMembers {
         failed: Vec<(Receipt, Option<String>)>,
         failure: Option<Failure>,
     ) -> Result<Option<bool>> {
-        let Some(member) = self.find(member) else { return Ok(None) };
+        let Some(member) = self.find_settled(member) else { return Ok(None) };
         let mut deliveries = Vec::new();
         for (receipt, error) in &failed {
             // A retry is a copy of the message.
@@ -277,11 +337,11 @@ impl ClientMembers {
         time_ms: u64,
     ) -> Result<Option<bool>> {
         let time = Duration::from_millis(time_ms);
-        Ok(self.find(member).map(|member| member.extend_at(&receipt, time)))
+        Ok(self.find_settled(member).map(|member| member.extend_at(&receipt, time)))
     }
 
     pub(crate) fn assigned(&self, member: MemberEpoch) -> Result<Option<Vec<(String, i32)>>> {
-        Ok(self.find(member).map(|member| member.assigned()))
+        Ok(self.find(member).map(|known| known.member.assigned()))
     }
 
     pub(crate) fn seek(
@@ -291,24 +351,25 @@ impl ClientMembers {
         queue_id: i32,
         offset: QueueOffset,
     ) -> Result<Option<bool>> {
-        Ok(self.find(member).map(|member| member.seek(topic, queue_id, offset)))
+        let _pause = self.offers.pause();
+        Ok(self.find(member).map(|known| known.member.seek(topic, queue_id, offset)))
     }
 
     /// Ends the polls of a consumer that wait, or else its next one.
     pub(crate) fn interrupt(&self, member: MemberEpoch) -> Result<()> {
-        self.find(member).inspect(|member| member.interrupt());
+        self.find(member).inspect(|known| known.member.interrupt());
         Ok(())
     }
 
     /// Ends the polls of a consumer that can still acknowledge its messages.
     pub(crate) fn stop_polls(&self, member: MemberEpoch) -> Result<()> {
-        self.find(member).inspect(|member| member.stop_polls());
+        self.find_settled(member).inspect(|member| member.stop_polls());
         Ok(())
     }
 
     /// Counts a crash for the messages of a consumer that is about to leave.
     pub(crate) fn abandon(&self, member: MemberEpoch) -> Result<Option<()>> {
-        Ok(self.find(member).map(|member| member.abandon()))
+        Ok(self.find_settled(member).map(|member| member.abandon()))
     }
 
     /// Removes the member of this epoch, or of an earlier one.
@@ -317,14 +378,13 @@ impl ClientMembers {
         let is_older = members.get(&id).is_some_and(|known| known.epoch <= epoch);
         let gone = is_older.then(|| members.remove(&id)).flatten();
         drop(members);
-        gone.inspect(|one| one.member.close());
+        if let Some(one) = gone {
+            one.member.stop_polls();
+            self.settle(&one);
+            one.member.close();
+        }
         Ok(())
     }
-}
-
-/// Calls `finish` for all receipts, and returns its result for the first.
-fn first(receipts: &[Receipt], finish: impl Fn(&Receipt) -> bool) -> bool {
-    receipts.iter().map(finish).reduce(|first, _| first).unwrap_or(false)
 }
 
 #[cfg(test)]

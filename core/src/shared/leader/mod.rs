@@ -1,7 +1,9 @@
 //! The process that has the lock of a shared store. It has the engine, and serves the others.
 
 pub(super) mod calls;
+mod gathering;
 pub(super) mod members;
+mod offers;
 pub(super) mod service;
 mod serving;
 mod term;

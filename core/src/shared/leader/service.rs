@@ -1,12 +1,15 @@
 //! What the leader does for the processes of the store, including itself.
 
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use super::gathering::OwnAppends;
 use super::members::ClientMembers;
+use super::offers::Pause;
 use crate::backend::{Appending, Appends, Backend, Consuming, Positions, Scheduling, Waiting};
 use crate::delivery::delay::{DelayQuery, Recurrence};
 use crate::engine::Engine;
@@ -26,6 +29,7 @@ pub(crate) type DelayedOffsets = (u64, Vec<(i64, u64)>);
 pub(crate) struct Service {
     pub(crate) engine: Arc<Engine>,
     members: ClientMembers,
+    pub(super) own_appends: OwnAppends,
     own: Arc<OwnOptions>,
     /// The settings of the store.
     stored: Mutex<Settings>,
@@ -34,6 +38,21 @@ pub(crate) struct Service {
     has_resigned: AtomicBool,
     /// Wakes the thread that makes the leader resign.
     keepalive: Arc<Signal>,
+}
+
+/// The engine, while no job is prefetched.
+#[derive(Debug)]
+pub(crate) struct WithoutOffers<'s> {
+    engine: &'s Engine,
+    _pause: Pause<'s>,
+}
+
+impl Deref for WithoutOffers<'_> {
+    type Target = Engine;
+
+    fn deref(&self) -> &Engine {
+        self.engine
+    }
 }
 
 impl Service {
@@ -46,8 +65,8 @@ impl Service {
     ) -> Self {
         let (engine, stored) = (Arc::new(engine), Mutex::new(stored));
         let members = ClientMembers::new(&engine, session);
-        let (is_outdated, has_resigned) = Default::default();
-        Self { engine, members, own, stored, is_outdated, has_resigned, keepalive }
+        let (own_appends, is_outdated, has_resigned) = Default::default();
+        Self { engine, members, own_appends, own, stored, is_outdated, has_resigned, keepalive }
     }
 
     pub(crate) fn engine(&self) -> &Engine {
@@ -56,9 +75,14 @@ impl Service {
 
     /// The engine, when it knows which jobs are running. After a failover, it does so only when the
     /// consumers have joined again.
-    pub(crate) fn settled(&self) -> &Engine {
+    pub(crate) fn settled(&self) -> WithoutOffers<'_> {
         self.members.wait_for_others(None, || false);
-        &self.engine
+        self.without_offers()
+    }
+
+    /// For a call that reads or changes which jobs are ready.
+    pub(crate) fn without_offers(&self) -> WithoutOffers<'_> {
+        WithoutOffers { engine: &self.engine, _pause: self.members.offers.pause() }
     }
 
     pub(crate) fn members(&self) -> &ClientMembers {

@@ -2,16 +2,12 @@
 
 use std::sync::Arc;
 
-use super::calls::{self, APPEND, ATTACH, Call, NOTICE};
-use super::members::MemberEpoch;
+use super::calls::{self, APPEND, ATTACH, Call, NOTICE, OFFERS};
+use super::members::{Found, MemberEpoch};
 use super::service::Service;
-use crate::backend::{Appends, Waiting};
-use crate::delivery::group::Receipt;
-use crate::runtime::error::{Error, Result};
-use crate::shared::transport::{
-    AnswerWhen, Appended, Fields, Frame, Gather, Reply, Serve, malformed, with_appends,
-};
-use crate::types::offset::AppendResult;
+use crate::backend::Appends;
+use crate::runtime::error::Result;
+use crate::shared::transport::{Fields, Frame, Reply, Serve, with_appends};
 
 /// Answers the requests of one connection.
 pub(super) struct Serving {
@@ -47,6 +43,7 @@ impl Serve for Serving {
                 service.members().attach(session);
                 self.attached = Some(session);
             }
+            OFFERS => return Ok(Reply::Memory(service.members().share_offers(fields.take()?))),
             NOTICE => return calls::answer(service, fields).map(|_| Reply::Nothing),
             _ => {
                 frame = calls::answer(service, request)?;
@@ -62,41 +59,9 @@ impl Serve for Serving {
         if number == Call::join as u8 {
             members.leave(request.take::<MemberEpoch>()?)?;
         } else if number == Call::poll as u8 {
-            let receipts = answer.take::<Result<Option<Vec<Receipt>>>>()??;
-            members.release(request.take()?, receipts.unwrap_or_default())?;
+            let found = answer.take::<Result<Option<Found>>>()??;
+            members.release(request.take()?, found.unwrap_or_default().receipts)?;
         }
         Ok(())
-    }
-}
-
-/// Stores the appends of several clients.
-pub(super) struct Gathering {
-    pub(super) service: Arc<Service>,
-    /// The last append, until it is durable.
-    pub(super) last: Option<AppendResult>,
-}
-
-impl Gather for Gathering {
-    fn wait_for_turn(&self) {
-        self.service.engine.writer.flush.sync.wait_until_idle();
-    }
-
-    fn store(&mut self, mut fields: Fields<'_>) -> Result<Appended> {
-        let (APPEND, (first, AnswerWhen::Durable)) = fields.take()? else {
-            return Err(malformed());
-        };
-        let engine = &self.service.engine;
-        with_appends(fields, first, |appends| {
-            let mut results = Vec::new();
-            let error = engine.write(appends, &mut results).err();
-            self.last = AppendResult::latest(results.iter().chain(&self.last));
-            Ok(Appended { end: engine.positions().end.get(), results, error })
-        })
-    }
-
-    fn sync(&mut self) -> Result<Option<Error>> {
-        let sync = |last| self.service.make_safe(last, AnswerWhen::Durable);
-        let synced = self.last.take().map_or(Ok(()), sync);
-        self.service.check_writes().map(|()| synced.err())
     }
 }

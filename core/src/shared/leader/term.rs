@@ -4,8 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::gathering::Gathering;
 use super::service::Service;
-use super::serving::{Gathering, Serving};
+use super::serving::Serving;
 use crate::backend::Backend;
 use crate::engine::Engine;
 use crate::opening::Environment;
@@ -68,10 +69,10 @@ impl Leader {
         })?;
         let stored = store_named(&engine, own, stored);
         let service = Arc::new(Service::new(engine, (Arc::clone(own), stored), session, keepalive));
-        let (gathering, served) =
-            (Gathering { service: Arc::clone(&service), last: None }, Arc::clone(&service));
+        let (gathering, served) = (Gathering::new(&service), Arc::clone(&service));
         let server = Server::new(gathering, move || Box::new(Serving::new(&served)));
         let server = server.inspect_err(|_| drop(service.engine.close(Duration::ZERO)))?;
+        service.own_appends.gatherer.get_or_init(|| server.gatherer());
         let socket =
             socket.ok_or_else(|| Error::new(Status::Internal, "the leader has no socket"))?;
         Ok((Self { service, server: Some(server).into() }, socket))

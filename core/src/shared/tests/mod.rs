@@ -1,5 +1,6 @@
 //! Shared stores whose leader and clients are in one process.
 
+mod busy;
 mod lost_answers;
 mod settings;
 mod versions;

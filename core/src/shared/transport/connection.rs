@@ -3,13 +3,20 @@
 use std::io;
 
 use super::link::{Inbox, Link};
+use super::mailbox::{Mailbox, Side};
 use super::ring::Seat;
 use super::wire::{Fields, Frame, Wire};
 use crate::runtime::error::Result;
+use crate::sys::SharedMemory;
+use crate::sys::words::Words;
 
 /// The number of the request to send only appends on a connection from now on, which wait for their
 /// sync. Its answer is one byte, with the memory of the [ring](super::ring).
 pub(super) const GATHER: u8 = 4;
+/// The number of the request for a [mailbox](super::mailbox). Its answer is like that of `GATHER`.
+pub(super) const MAILBOX: u8 = 5;
+/// A connection asks for its mailbox after so many requests. A short program saves the cost.
+const MAILBOX_AFTER: u64 = 32;
 
 /// What a connection is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,21 +35,52 @@ pub(super) struct Connection {
     inbox: Inbox,
     /// Only for [`Line::Appends`], and only where processes can share memory.
     seat: Option<Seat>,
+    /// The same for [`Line::Calls`].
+    mailbox: Option<Mailbox>,
+    /// The last answer from shared memory.
+    answer: Vec<u8>,
+    requests: u64,
 }
 
 impl Connection {
     pub(super) fn new(link: Link) -> Self {
-        Self { line: Line::Calls, link, has_ended: false, inbox: Inbox::default(), seat: None }
+        let (has_ended, inbox, seat, mailbox, answer, requests) = Default::default();
+        Self { line: Line::Calls, link, has_ended, inbox, seat, mailbox, answer, requests }
     }
 
     /// Makes this a connection for [`Line::Appends`].
     pub(super) fn turn_to_appends(&mut self, goes_on: impl Fn() -> bool) -> io::Result<()> {
-        let mut request = Frame::new();
-        request.put(&GATHER);
-        self.link.send(request.bytes(), &goes_on)?;
-        let (number, files) = self.link.receive_files(goes_on)?;
+        let (number, files) = self.ask_for_memory(&mut Frame::of(&GATHER), goes_on)?;
         (self.line, self.seat) = (Line::Appends, Seat::new(number, &files));
         Ok(())
+    }
+
+    /// Sends a request whose answer is one byte, with shared memory if the leader can make any.
+    pub(super) fn ask_for_memory(
+        &mut self,
+        request: &mut Frame,
+        goes_on: impl Fn() -> bool,
+    ) -> io::Result<(u8, Vec<SharedMemory>)> {
+        if !self.send_in_memory(request, false)? {
+            self.link.send(request.bytes(), &goes_on)?;
+        }
+        self.link.receive_files(goes_on)
+    }
+
+    /// Returns false if the socket must carry the request. `listens` is false if it must carry the
+    /// answer.
+    fn send_in_memory(&mut self, request: &Frame, listens: bool) -> io::Result<bool> {
+        let may_send = self.mailbox.as_ref().map_or(self.seat.is_some(), Mailbox::other_listens);
+        if may_send {
+            // If the program has closed the socket, the request goes on a new connection. The
+            // leader must not find it here, too.
+            self.link.socket().get()?;
+        }
+        Ok(match (&mut self.mailbox, &self.seat) {
+            (Some(mailbox), _) => may_send && mailbox.send(request.fields(), listens),
+            (_, Some(seat)) => seat.ask(request),
+            (None, None) => false,
+        })
     }
 
     /// Sends a request, and returns the answer.
@@ -51,13 +89,28 @@ impl Connection {
         request: &mut Frame,
         goes_on: impl Fn() -> bool,
     ) -> io::Result<Result<T>> {
-        let in_ring = match &self.seat {
-            Some(seat) if seat.ask(&self.link, request)? => seat.answer(&self.link, &goes_on)?,
-            _ => self.link.send(request.bytes(), &goes_on).map(|()| None)?,
+        self.requests += 1;
+        if self.requests == MAILBOX_AFTER && self.line == Line::Calls {
+            let (_, files) = self.ask_for_memory(&mut Frame::of(&MAILBOX), &goes_on)?;
+            let words = files.first().and_then(|memory| Words::map(memory).ok());
+            self.mailbox = words.map(|words| Mailbox::new(words, Side::Client));
+        }
+        let is_in_memory = self.send_in_memory(request, true)?;
+        if !is_in_memory {
+            self.link.send(request.bytes(), &goes_on)?;
+        }
+        let is_answered = match (&mut self.mailbox, &self.seat) {
+            (Some(mailbox), _) => {
+                mailbox.receive(&mut self.answer).map_err(|_| io::ErrorKind::InvalidData)?
+            }
+            (_, Some(seat)) => {
+                is_in_memory && seat.answer(&self.link, &mut self.answer, &goes_on)?
+            }
+            (None, None) => false,
         };
         let read = |answer: &[u8]| Fields(answer).take::<Result<T>>().and_then(|outcome| outcome);
-        if let Some(answer) = in_ring {
-            return Ok(read(&answer));
+        if is_answered {
+            return Ok(read(&self.answer));
         }
         let answer = match self.link.receive(&mut self.inbox, goes_on) {
             Ok(answer) => answer.map(read),
@@ -93,6 +146,10 @@ mod tests {
             request.end()?;
             let error = Some(Error::new(Status::Io, text.repeat(times as usize)));
             Ok(Appended { end: 0, results: Vec::new(), error })
+        }
+
+        fn has_own(&self) -> bool {
+            false
         }
 
         fn sync(&mut self) -> Result<Option<Error>> {

@@ -4,11 +4,14 @@
 //! all. What arrives during the sync is next. With a thread for each connection, this thread would
 //! have to wake twice for each append. Requests come through the [ring](super::ring), or through
 //! the socket if they are too long for it.
+//!
+//! The leader's own appends can wait for the same sync. With one of their own, they would keep the
+//! clients waiting, and each sync would cover half as many messages.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
@@ -28,6 +31,8 @@ pub(crate) trait Gather: Send {
     fn wait_for_turn(&self);
     /// Stores the messages of a request. Fails if it is malformed.
     fn store(&mut self, request: Fields<'_>) -> Result<Appended>;
+    /// Whether messages of the leader's own process wait for the next sync.
+    fn has_own(&self) -> bool;
     /// Waits until all messages are durable. If the time runs out, returns the error for the
     /// clients. Fails if a write or a sync has failed: the next leader then finds out what is
     /// stored.
@@ -47,7 +52,21 @@ struct Lanes {
     new: Mutex<Vec<Arc<Link>>>,
     /// Wakes the thread.
     bell: Own<UnixStream>,
+    /// Whether a thread of this process must wake it.
+    sleeps: AtomicBool,
     ends: AtomicBool,
+}
+
+/// Tells the gatherer that [`Gather::has_own`] has become true.
+#[derive(Debug)]
+pub(crate) struct GathererWaker(Weak<Lanes>);
+
+impl GathererWaker {
+    /// Returns false if the gatherer has ended.
+    pub(crate) fn wake(&self) -> bool {
+        let wake = |it: Arc<Lanes>| !it.sleeps.swap(false, Ordering::SeqCst) || it.ring().is_ok();
+        self.0.upgrade().is_some_and(wake)
+    }
 }
 
 /// A connection with appends.
@@ -71,8 +90,8 @@ impl Gatherer {
     pub(super) fn start(mut gather: impl Gather + 'static) -> Result<Self> {
         let pair = socket_pair().map_err(|source| Error::io("cannot connect threads", source));
         let (bell, heard) = pair?;
-        let lanes = Lanes { new: Mutex::default(), bell, ends: AtomicBool::new(false) };
-        let lanes = Arc::new(lanes);
+        let (new, sleeps, ends) = Default::default();
+        let lanes = Arc::new(Lanes { new, bell, sleeps, ends });
         let own = Arc::clone(&lanes);
         let body = move |_: &Signal| {
             if let Err(source) = own.serve(&heard, &mut gather) {
@@ -82,6 +101,10 @@ impl Gatherer {
         };
         let thread = ServiceThread::start("cairn-gather", Arc::default(), body, panicked)?;
         Ok(Self { lanes, thread })
+    }
+
+    pub(super) fn waker(&self) -> GathererWaker {
+        GathererWaker(Arc::downgrade(&self.lanes))
     }
 
     /// Takes over a connection that has only appends from now on.
@@ -121,7 +144,7 @@ impl Lanes {
         let (mut lanes, mut ring) = (Vec::<Lane>::new(), Ring::new().ok());
         let mut copy = Vec::new();
         while !lanes.is_empty() || !self.ends.load(Ordering::Acquire) {
-            let mut readable = wait(&lanes, heard, ring.as_ref())?.into_iter();
+            let mut readable = self.wait(&lanes, heard, ring.as_ref(), gather)?.into_iter();
             gather.wait_for_turn();
             lanes.retain_mut(|lane| {
                 let stored = lane.store(readable.next() == Some(true), &mut copy, gather);
@@ -138,25 +161,36 @@ impl Lanes {
         }
         Ok(())
     }
-}
 
-/// Waits until there is something to do. Returns for each lane, and then for `heard`, whether its
-/// socket can be read.
-fn wait(lanes: &[Lane], heard: &Own<UnixStream>, ring: Option<&Ring>) -> io::Result<Vec<bool>> {
-    let is_idle = || !lanes.iter().filter_map(|lane| lane.slot.as_ref()).any(Slot::has_request);
-    let set_sleeps = |sleeps| ring.iter().for_each(|ring| ring.set_sleeps(sleeps));
-    set_sleeps(is_idle());
-    let sockets = lanes.iter().map(|lane| lane.link.socket()).chain([heard]);
-    // A client may have asked before it could see that the thread sleeps.
-    let readable = readable(sockets, is_idle());
-    set_sleeps(false);
-    readable
+    /// Waits until there is something to do. Returns for each lane, and then for `heard`, whether
+    /// its socket can be read.
+    fn wait(
+        &self,
+        lanes: &[Lane],
+        heard: &Own<UnixStream>,
+        ring: Option<&Ring>,
+        gather: &impl Gather,
+    ) -> io::Result<Vec<bool>> {
+        let slots = || lanes.iter().filter_map(|lane| lane.slot.as_ref());
+        let is_idle = || !slots().any(Slot::has_request) && !gather.has_own();
+        let set_sleeps = |sleeps| {
+            self.sleeps.store(sleeps, Ordering::SeqCst);
+            ring.iter().for_each(|ring| ring.set_sleeps(sleeps));
+        };
+        let may_sleep = is_idle();
+        set_sleeps(may_sleep);
+        let sockets = lanes.iter().map(|lane| lane.link.socket()).chain([heard]);
+        // A client may have asked before it could see that the thread sleeps.
+        let readable = readable(sockets, may_sleep && is_idle());
+        set_sleeps(false);
+        readable
+    }
 }
 
 /// Waits for the sync of what is stored, and answers the clients. Returns the bits of those that
 /// wait in the ring.
 fn answer(lanes: &mut Vec<Lane>, gather: &mut impl Gather) -> u32 {
-    if lanes.iter().all(|lane| lane.stored.is_none()) {
+    if lanes.iter().all(|lane| lane.stored.is_none()) && !gather.has_own() {
         return 0;
     }
     let (synced, mut bits) = (gather.sync(), 0);
@@ -166,8 +200,7 @@ fn answer(lanes: &mut Vec<Lane>, gather: &mut impl Gather) -> u32 {
         if let (Some(late), Some(last)) = (late, stored.results.last()) {
             stored.error.get_or_insert_with(|| late.clone().with_appended(*last));
         }
-        let mut answer = Frame::new();
-        answer.put(&Ok(stored));
+        let mut answer = Frame::of(&Ok(stored));
         let slot = lane.slot.as_ref().filter(|_| way == Way::Ring);
         bits |= slot.map_or(0, Slot::bit);
         // A client that does not read its answers must not keep the others waiting.

@@ -6,7 +6,8 @@
 //! 3. A client sends one request on a connection, and waits for the answer. It keeps connections
 //!    that it does not use at the moment, so several threads can send at the same time. The leader
 //!    has a thread for each connection, but one for all with appends that wait for their sync.
-//!    On Linux, these appends go through [shared memory](ring).
+//!    On Linux, these appends go through [shared memory](ring), and so do the frames of any
+//!    [busy connection](mailbox).
 //! 4. If the connection ends, the leader has gone. If the leader is stalled, a call can give up;
 //!    see [patience].
 
@@ -18,16 +19,19 @@ mod greeting;
 mod link;
 #[cfg(test)]
 pub(super) mod losses;
+mod mailbox;
 mod patience;
 mod ring;
 mod server;
 mod session;
+mod slot;
+mod spin;
 mod values;
 mod wire;
 
 pub(super) use appends::{AnswerWhen, Appended, MessageBytes, Sender, put_appends, with_appends};
 pub(super) use connection::Line;
-pub(super) use gather::Gather;
+pub(super) use gather::{Gather, GathererWaker};
 pub(super) use link::{CHECK_EVERY, Link};
 pub(super) use patience::{Limit, milliseconds};
 pub(super) use server::{Reply, Serve, Server};

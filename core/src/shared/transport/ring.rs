@@ -8,21 +8,19 @@
 //! clients map the *bell*, but a wrong value there only delays the others by [`LOOK_AFTER`].
 
 use std::io;
-use std::sync::atomic::Ordering::{Acquire, Relaxed, SeqCst};
+use std::sync::atomic::Ordering::{Acquire, SeqCst};
 use std::time::{Duration, Instant};
 
 use super::link::{CHECK_EVERY, Link};
-use super::wire::{Frame, malformed};
+use super::slot::{SLOT_WORDS, copy_fields, put_fields};
+use super::wire::Frame;
 use crate::runtime::error::Result;
-use crate::sys::region::Region;
 use crate::sys::words::Words;
-use crate::sys::{Access, Own, SharedMemory, new_memory};
+use crate::sys::{Own, SharedMemory};
 
 /// How long a client waits before it wakes the leader again. This fails if the leader has gone.
 const LOOK_AFTER: Duration = Duration::from_millis(5);
 
-/// 64 KiB. Only the pages that frames have touched take memory.
-const SLOT_WORDS: usize = 8 << 10;
 /// The first word of a slot has one of these, and the length of the fields that follow it.
 const ASKED: u64 = 1 << 32;
 const ANSWERED: u64 = 2 << 32;
@@ -57,15 +55,15 @@ pub(super) struct Seat {
 
 impl Ring {
     pub(super) fn new() -> io::Result<Self> {
-        let memory = new_memory(size_of::<[u64; 2]>())?;
-        Ok(Self { bell: map(&memory)?, memory: Own::new(memory)?, last: 0 })
+        let (bell, memory) = Words::new_shared()?;
+        Ok(Self { bell, memory: Own::new(memory)?, last: 0 })
     }
 
     /// Makes a slot, and hands it to the client of a connection.
     pub(super) fn add(&mut self, link: &Link) -> io::Result<Slot> {
-        let memory = new_memory(size_of::<[u64; SLOT_WORDS]>())?;
+        let (words, memory) = Words::new_shared()?;
         self.last = self.last.wrapping_add(1);
-        let slot = Slot { words: map(&memory)?, number: self.last };
+        let slot = Slot { words, number: self.last };
         link.send_files(slot.number, &[&memory, self.memory.get()?])?;
         Ok(slot)
     }
@@ -102,28 +100,17 @@ impl Slot {
     /// Returns false if the fields are too long.
     fn put(&self, kind: u64, fields: &[u8]) -> bool {
         let [head, words @ ..] = &*self.words;
-        let (whole, rest) = fields.as_chunks();
-        if whole.len() >= words.len() {
-            return false;
+        let fits = put_fields(words, fields);
+        if fits {
+            head.store(kind | fields.len() as u64, SeqCst);
         }
-        let mut last = [0; 8];
-        last[..rest.len()].copy_from_slice(rest);
-        for (word, bytes) in words.iter().zip(whole.iter().chain([&last])) {
-            word.store(u64::from_ne_bytes(*bytes), Relaxed);
-        }
-        head.store(kind | fields.len() as u64, SeqCst);
-        true
+        fits
     }
 
     /// Copies the fields. Fails if their length is wrong.
     pub(super) fn copy_to(&self, fields: &mut Vec<u8>) -> Result<()> {
         let [head, words @ ..] = &*self.words;
-        let length = head.load(Acquire) as u32 as usize;
-        let words = words.get(..length.div_ceil(8)).ok_or_else(malformed)?;
-        fields.clear();
-        fields.extend(words.iter().flat_map(|word| word.load(Relaxed).to_ne_bytes()));
-        fields.truncate(length);
-        Ok(())
+        copy_fields(words, head.load(Acquire), fields)
     }
 }
 
@@ -131,23 +118,22 @@ impl Seat {
     /// Takes what [`Ring::add`] has sent. `None` if one of the processes cannot share memory.
     pub(super) fn new(number: u8, files: &[SharedMemory]) -> Option<Self> {
         let [slot, bell] = files else { return None };
-        Some(Self { slot: Slot { words: map(slot).ok()?, number }, bell: map(bell).ok()? })
+        let slot = Slot { words: Words::map(slot).ok()?, number };
+        Some(Self { slot, bell: Words::map(bell).ok()? })
     }
 
     /// Puts a request into the slot. Returns false if it is too long.
-    pub(super) fn ask(&self, link: &Link, request: &Frame) -> io::Result<bool> {
-        // If the program has closed the socket, the request goes on a new connection. The leader
-        // must not find it here, too.
-        link.socket().get()?;
-        Ok(self.slot.put(ASKED, request.fields()))
+    pub(super) fn ask(&self, request: &Frame) -> bool {
+        self.slot.put(ASKED, request.fields())
     }
 
-    /// Waits for the answer to the request. `None` if it comes on the socket.
+    /// Waits for the answer to the request, and copies it. Returns false if it comes on the socket.
     pub(super) fn answer(
         &self,
         link: &Link,
+        answer: &mut Vec<u8>,
         goes_on: impl Fn() -> bool,
-    ) -> io::Result<Option<Vec<u8>>> {
+    ) -> io::Result<bool> {
         let wake_leader = || link.send(Frame::new().bytes(), &goes_on);
         if self.bell[SLEEPS].swap(0, SeqCst) != 0 {
             wake_leader()?;
@@ -161,15 +147,9 @@ impl Seat {
                 return Err(io::ErrorKind::BrokenPipe.into());
             }
         }
-        let mut answer = Vec::new();
-        self.slot.copy_to(&mut answer).map_err(|_| io::ErrorKind::InvalidData)?;
-        Ok(Some(answer).filter(|answer| !answer.is_empty()))
+        self.slot.copy_to(answer).map_err(|_| io::ErrorKind::InvalidData)?;
+        Ok(!answer.is_empty())
     }
-}
-
-fn map<const N: usize>(memory: &SharedMemory) -> io::Result<Words<N>> {
-    let region = Region::map(memory, size_of::<[u64; N]>(), Access::Write)?;
-    Words::new(region).ok_or_else(|| io::ErrorKind::InvalidData.into())
 }
 
 #[cfg(test)]

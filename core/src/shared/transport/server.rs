@@ -9,14 +9,16 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::connection::{GATHER, Line};
-use super::gather::{Gather, Gatherer, panicked};
+use super::connection::{GATHER, Line, MAILBOX};
+use super::gather::{Gather, Gatherer, GathererWaker, panicked};
 use super::greeting::Greeting;
 use super::link::{Inbox, Link};
+use super::mailbox::{Mailbox, Side};
 use super::wire::{Fields, Frame};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
-use crate::sys::StoreSocket;
+use crate::sys::words::Words;
+use crate::sys::{SharedMemory, StoreSocket};
 
 /// The pause after a connection could not be taken, for example because there are too many open
 /// files.
@@ -37,6 +39,8 @@ pub(crate) trait Serve: Send {
 /// What the client gets for a request.
 pub(crate) enum Reply {
     Answer(Frame),
+    /// `None` if the leader cannot share memory.
+    Memory(Option<SharedMemory>),
     Nothing,
 }
 
@@ -95,6 +99,10 @@ impl Server {
         Ok(())
     }
 
+    pub(crate) fn gatherer(&self) -> GathererWaker {
+        self.shared.gatherer.waker()
+    }
+
     /// Whether new clients cannot find the socket in the store's directory.
     pub(crate) fn lacks_socket(&self, directory: &Path) -> bool {
         self.listener.lock().as_ref().is_none_or(|it| it.socket.is_removed_from(directory))
@@ -144,30 +152,51 @@ impl Served {
 
     /// Answers requests until the connection ends, or until the gatherer takes it over.
     fn serve(&self, link: &Arc<Link>, client: &mut dyn Serve) -> Result<Line> {
-        let send = |answer: &mut Frame| {
-            let sent = link.send(answer.bytes(), || !self.ends.load(Ordering::Acquire));
-            sent.map_err(|source| Error::io("the answer cannot be sent", source))
-        };
-        let (mut inbox, mut has_agreed) = (Inbox::default(), false);
+        let stays = || !self.ends.load(Ordering::Acquire);
+        let unsent = |source| Error::io("the answer cannot be sent", source);
+        let mut inbox = Inbox::default();
         // Without a request, the client has gone.
-        while let Ok(Some(request)) = link.receive(&mut inbox, || true) {
-            if !has_agreed {
-                let mut answer;
-                (answer, has_agreed) = Greeting::own().answer(Fields(request))?;
-                send(&mut answer)?;
-                if !has_agreed {
-                    break;
+        let Ok(Some(greeting)) = link.receive(&mut inbox, || true) else { return Ok(Line::Calls) };
+        let (mut answer, has_agreed) = Greeting::own().answer(Fields(greeting))?;
+        link.send(answer.bytes(), stays).map_err(unsent)?;
+        let (mut mailbox, mut copy) = (None::<Mailbox>, Vec::new());
+        while has_agreed {
+            let request = match mailbox.as_mut().map(|it| it.receive(&mut copy)).transpose()? {
+                Some(true) => &copy,
+                _ => match link.receive(&mut inbox, || true) {
+                    Ok(Some(request)) => request,
+                    _ => break,
+                },
+            };
+            let is_busy = mailbox.as_ref().is_some_and(Mailbox::is_busy);
+            let reply = match request {
+                [GATHER] => {
+                    let taken = self.gatherer.take(Arc::clone(link)).map(|()| Line::Appends);
+                    return taken.map_err(|source| Error::io("appends cannot be gathered", source));
                 }
-            } else if request == [GATHER] {
-                let taken = self.gatherer.take(Arc::clone(link)).map(|()| Line::Appends);
-                return taken.map_err(|source| Error::io("appends cannot be gathered", source));
-            } else if let Reply::Answer(mut answer) = client.answer(Fields(request))? {
-                if let Err(error) = send(&mut answer) {
-                    client.take_back(Fields(request), Fields(answer.fields()))?;
-                    return Err(error);
+                [MAILBOX] => {
+                    let (words, memory) = Words::new_shared().ok().unzip();
+                    mailbox = words.map(|words| Mailbox::new(words, Side::Leader));
+                    Reply::Memory(memory)
                 }
-            } else if !inbox.has_frame() {
-                sleep(PAUSE_WITHOUT_ANSWER);
+                _ => client.answer(Fields(request))?,
+            };
+            match reply {
+                Reply::Answer(mut answer) => {
+                    // The end of the server shows only on the socket.
+                    let send = |it: &mut Mailbox| it.send(answer.fields(), is_busy && stays());
+                    if !mailbox.as_mut().is_some_and(send)
+                        && let Err(source) = link.send(answer.bytes(), stays)
+                    {
+                        client.take_back(Fields(request), Fields(answer.fields()))?;
+                        return Err(unsent(source));
+                    }
+                }
+                Reply::Memory(memory) => {
+                    link.send_files(0, &Vec::from_iter(&memory)).map_err(unsent)?;
+                }
+                Reply::Nothing if inbox.has_frame() => {}
+                Reply::Nothing => sleep(PAUSE_WITHOUT_ANSWER),
             }
         }
         Ok(Line::Calls)

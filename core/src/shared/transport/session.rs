@@ -16,7 +16,7 @@ use crate::files::lock::LockWait;
 use crate::log::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::progress::Callback;
-use crate::sys::{HeldDirectory, Origin};
+use crate::sys::{HeldDirectory, Origin, SharedMemory};
 use crate::types::status::Status;
 
 /// A number that no other process uses. Children made by `fork` have the same random state, so
@@ -167,6 +167,16 @@ impl Session {
             return Err(self.no_answer(&self.patience(limit)));
         }
         Ok(answer)
+    }
+
+    /// Sends a request for shared memory. `None` if the leader gives none.
+    pub(crate) fn ask_for_memory(&self, request: &mut Frame) -> Option<SharedMemory> {
+        let (limit, line) = (Limit::now(), Line::Calls);
+        let (mut connection, patience) = (self.take(line, limit).ok()?, self.patience(limit));
+        patience.wait_for(connection.link.process());
+        let (_, mut files) = connection.ask_for_memory(request, || patience.goes_on()).ok()?;
+        self.keep(connection);
+        files.pop()
     }
 
     /// Like [`Session::ask`], on a new connection that the caller keeps.

@@ -21,6 +21,13 @@ impl Frame {
         frame
     }
 
+    /// A frame that begins with this value.
+    pub(crate) fn of<'a>(value: &impl Wire<'a>) -> Self {
+        let mut frame = Self::new();
+        frame.put(value);
+        frame
+    }
+
     /// Makes room for so many more bytes.
     pub(super) fn reserve(&mut self, bytes: usize) {
         self.0.reserve(bytes);

@@ -4,7 +4,16 @@ use super::*;
 
 fn holder() -> Holder {
     let (thread, since) = (std::thread::current().id(), Instant::now());
-    Holder { member: 0, thread, since, due: None, is_listener: false, in_flight: None, lease: None }
+    Holder {
+        member: 0,
+        thread,
+        since,
+        due: None,
+        is_listener: false,
+        in_flight: None,
+        lease: None,
+        is_prefetched: false,
+    }
 }
 
 #[test]
@@ -30,7 +39,10 @@ fn each_thread_looks_at_all_queues() {
     let mut seen = [Vec::new(), Vec::new()];
     for number in world.group.round(id, world.now) {
         for places in &mut seen {
-            let Next::Turn(turn) = world.group.next_turn(id, number, world.now) else { panic!() };
+            let Next::Turn(turn) = world.group.next_turn(id, number, Purpose::Poll, world.now)
+            else {
+                panic!()
+            };
             places.push(turn.place);
             let read = Read { epoch: turn.epoch, range: 0..0, found: Vec::new() };
             world.group.end_turn(id, &turn, &read, world.now);

@@ -13,6 +13,13 @@ use crate::delivery::group::options::ConsumeOrder;
 use crate::delivery::group::position::{InterestId, MemberId, Position, Read, Taken};
 use crate::runtime::error::Error;
 
+/// Why a member reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::delivery::group) enum Purpose {
+    Poll,
+    Prefetch,
+}
+
 /// A part of a queue that a member reads now.
 #[derive(Debug)]
 pub(in crate::delivery::group) struct Turn {
@@ -20,6 +27,7 @@ pub(in crate::delivery::group) struct Turn {
     pub(in crate::delivery::group) place: usize,
     pub(in crate::delivery::group) key: Arc<QueueKey>,
     pub(in crate::delivery::group) filter: Filter,
+    pub(in crate::delivery::group) purpose: Purpose,
     interest: InterestId,
     pub(in crate::delivery::group) epoch: u32,
     pub(in crate::delivery::group) free: Range<u64>,
@@ -87,6 +95,7 @@ impl GroupState {
         &mut self,
         member: MemberId,
         step: Step,
+        purpose: Purpose,
         now: Instant,
     ) -> Next {
         if self.former.iter().any(|former| former.until <= now) {
@@ -98,15 +107,28 @@ impl GroupState {
         let number = step.1 % level.places.len().max(1);
         let Some(place) = level.places.get(number).copied() else { return Next::Nothing };
         level.turn = number + 1;
-        self.turn_at(member, place, now)
+        self.turn_at(member, place, purpose, now)
+    }
+
+    /// Limits and orders count what has started, which the group does not know of prefetched
+    /// messages.
+    fn may_prefetch(&self, member: MemberId) -> bool {
+        let is_plain = |member: &Member| member.limits.is_none() && member.levels.len() <= 1;
+        !self.is_orderly
+            && !self.limits.are_set()
+            && self.members.get(&member).is_some_and(is_plain)
     }
 
     pub(in crate::delivery::group) fn turn_at(
         &mut self,
         member: MemberId,
         place: usize,
+        purpose: Purpose,
         now: Instant,
     ) -> Next {
+        if purpose == Purpose::Prefetch && !self.may_prefetch(member) {
+            return Next::Nothing;
+        }
         let Some(allowed) = self.allowed(now) else { return Next::Busy };
         let (Some(state), Some(queue)) =
             (self.members.get_mut(&member), self.queues.get_mut(place))
@@ -138,10 +160,14 @@ impl GroupState {
             return Next::Nothing;
         }
         let Some(free) = queue.position.free(*interest) else { return Next::Nothing };
+        if purpose == Purpose::Prefetch && !queue.position.history().is_new_from(free.start) {
+            return Next::Nothing;
+        }
         let mut turn = Turn {
             place,
             key: Arc::clone(&queue.key),
             filter: filter.clone(),
+            purpose,
             interest: *interest,
             epoch: queue.position.epoch(),
             free,
@@ -173,7 +199,10 @@ impl GroupState {
         let Some(state) = self.members.get_mut(&member) else {
             return vec![None; read.found.len()];
         };
-        let holder = state.holder(member, turn.lease.clone(), now);
+        let mut holder = state.holder(member, turn.lease.clone(), now);
+        if turn.purpose == Purpose::Prefetch {
+            (holder.is_prefetched, holder.due) = (true, None);
+        }
         let taken = queue.position.take(read, &holder, turn.interest, &queue.interests);
         let count = taken.iter().flatten().count();
         self.limits.took(count, now);

@@ -1,0 +1,61 @@
+//! Messages that a member holds, although its consumer may not have started them.
+
+use std::time::Instant;
+
+use super::{InHand, MemberId, Position, Waiting};
+
+impl InHand {
+    fn is_prefetched_by(&self, member: MemberId) -> bool {
+        self.holder.is_prefetched && self.holder.member == member
+    }
+}
+
+impl Position {
+    /// Makes a prefetched message a running one, which times out at `due`.
+    pub(in crate::delivery::group) fn start(
+        &mut self,
+        member: MemberId,
+        (offset, epoch): (u64, u32),
+        (now, due): (Instant, Option<Instant>),
+    ) {
+        let message = self.in_hand.get_mut(offset).filter(|_| epoch == self.epoch);
+        let Some(InHand { holder, .. }) = message.filter(|it| it.is_prefetched_by(member)) else {
+            return;
+        };
+        (holder.is_prefetched, holder.since, holder.due) = (false, now, due);
+        holder.lease.iter().for_each(|lease| lease.extend(due));
+        self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
+        if holder.counts_crashes() {
+            self.save_crashes();
+        }
+    }
+
+    /// Makes prefetched messages ready, as if no member had had them. `offsets` are sorted.
+    pub(in crate::delivery::group) fn revoke(
+        &mut self,
+        member: MemberId,
+        offsets: impl DoubleEndedIterator<Item = u64>,
+        epoch: u32,
+    ) {
+        // The queue offset of the last one that was revoked.
+        let mut later = None;
+        for offset in offsets.rev() {
+            let is_held = |it: &InHand| epoch == self.epoch && it.is_prefetched_by(member);
+            let message = self.in_hand.remove_if(offset, is_held);
+            let Some(InHand { end, .. }) = message.filter(|it| it.end > self.stored) else {
+                continue;
+            };
+            if self.history.delivered == end {
+                self.history.delivered = offset;
+            }
+            // Neighbours form one range, because a read ends with its range.
+            let joined = later.filter(|it| *it == end).and_then(|it| self.waiting.remove(&it));
+            self.waiting.insert(offset, joined.unwrap_or(Waiting { end, ..Waiting::default() }));
+            self.looked.values_mut().for_each(|looked| *looked = (*looked).min(offset));
+            later = Some(offset);
+        }
+        if let Some(live) = &mut self.live {
+            live.store_delivered(self.history.delivered);
+        }
+    }
+}

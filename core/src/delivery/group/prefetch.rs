@@ -1,0 +1,66 @@
+//! Takes messages for a consumer before it asks for them, and takes back those that it has not
+//! started.
+//!
+//! Only first deliveries are prefetched. If the store's writer dies together with a consumer, it is
+//! unknown which ones that had started. Their crash then does not count, but each later one does.
+
+use super::consumer::Member;
+use super::delivery::{Delivery, Receipt};
+use super::local_consumer::LocalConsumer;
+use super::options::ConsumeMode;
+use super::state::Purpose;
+
+/// What a consumer has done with prefetched messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Used {
+    /// It has started so many, in their order.
+    pub(crate) started: usize,
+    /// A bit for each one.
+    pub(crate) acknowledged: u32,
+}
+
+impl LocalConsumer {
+    /// Takes up to `count` messages of one queue. [`LocalConsumer::settle`] must follow. An error
+    /// is left to the next poll.
+    pub(crate) fn prefetch(&self, count: usize) -> Vec<Receipt> {
+        let (member, options) = (&self.member, &self.member.options);
+        // A message with a higher priority can come at any time.
+        let is_ranked = |topic: &String| member.groups.priorities(topic).is_some_and(|it| it > 1);
+        if options.mode == ConsumeMode::Broadcasting
+            || options.subscriptions.keys().any(is_ranked)
+            || self.is_at_end()
+        {
+            return Vec::new();
+        }
+        let (count, now) = (count.min(options.prefetch), member.now());
+        let deadline = Some(member.reading.clock.real_time(now));
+        let found = self.take_for(Purpose::Prefetch, count, now, deadline);
+        found.iter().flatten().map(Delivery::receipt).collect()
+    }
+
+    /// Ends a prefetch. The timeouts of running messages begin now.
+    pub(crate) fn settle(&self, prefetched: &[Receipt], used: Used) {
+        let (member, id, now) = (&self.member, self.member.id, self.member.now());
+        let Some((place, _, epoch)) = prefetched.first().map(Receipt::address) else { return };
+        let (started, unused) = prefetched.split_at(used.started.min(prefetched.len()));
+        let (mut state, mut wakes) = (member.group.state.lock(), !unused.is_empty());
+        let due = state.due_of(id, now);
+        for (index, Receipt { offset, .. }) in started.iter().enumerate() {
+            if used.acknowledged >> index & 1 == 1 {
+                wakes |= state.finish(id, place, |position| position.finish(id, *offset, epoch)).1;
+            } else {
+                state.change(place, |position| position.start(id, (*offset, epoch), (now, due)));
+                // Other members must wake when it times out.
+                wakes = true;
+            }
+        }
+        if !unused.is_empty() {
+            let offsets = unused.iter().map(|one| one.offset);
+            state.change(place, |position| position.revoke(id, offsets, epoch));
+        }
+        member.unlock(state);
+        if wakes {
+            member.wake_others();
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! The messages that a consumer of a shared store has got.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::thread::ThreadId;
+use std::time::Instant;
+
+use crate::delivery::group::Receipt;
+use crate::shared::offer::Ticket;
+use crate::types::offset::QueueOffset;
+
+/// A queue and an offset in it.
+pub(super) type MessageKey = (String, i32, u64);
+
+pub(super) fn key_of(receipt: &Receipt) -> MessageKey {
+    (receipt.topic.clone(), receipt.queue_id, receipt.offset)
+}
+
+/// An unacknowledged message.
+#[derive(Debug)]
+pub(super) struct Held {
+    /// Of the present leader.
+    pub(super) receipt: Receipt,
+    /// Tells this delivery from a redelivery of the same message.
+    pub(super) number: u64,
+    /// The thread that has it.
+    pub(super) thread: ThreadId,
+    /// When the poll began that returned it.
+    pub(super) since: Instant,
+    /// When it times out, if the program has extended its time.
+    pub(super) until: Option<Instant>,
+    /// Whether its orderly queue may have gone back to an earlier message.
+    pub(super) is_in_doubt: bool,
+    /// `None` unless it was prefetched from the present leader.
+    pub(super) ticket: Option<Ticket>,
+}
+
+/// What a consumer brings along to the next leader. Never locked during a call.
+#[derive(Debug, Default)]
+pub(super) struct Messages {
+    pub(super) held: BTreeMap<MessageKey, Held>,
+    /// The number of the last delivery.
+    pub(super) received: u64,
+    /// What the program has acknowledged, until an answer shows that the leader knows it.
+    pub(super) done: BTreeMap<MessageKey, Receipt>,
+    /// Where a consumer with `broadcasting` is in each queue. `None` for others, and
+    /// before it has joined.
+    pub(super) next: Option<BTreeMap<(String, i32), QueueOffset>>,
+}
+
+impl Messages {
+    /// Forgets a message whose attempt has ended, unless its delivery is later than `received`.
+    /// Another thread can get the redelivery before this one has the answer of the leader.
+    pub(super) fn forget(&mut self, key: &MessageKey, received: u64) {
+        if self.held.get(key).is_some_and(|held| held.number <= received) {
+            self.held.remove(key);
+        }
+    }
+
+    /// Call this when the leader knows that these messages are done.
+    pub(super) fn confirm(&mut self, done: &[Receipt]) {
+        for receipt in done {
+            if let Entry::Occupied(found) = self.done.entry(key_of(receipt))
+                && found.get() == receipt
+            {
+                found.remove();
+            }
+        }
+    }
+}

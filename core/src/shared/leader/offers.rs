@@ -1,0 +1,150 @@
+//! Makes and settles the [offers](crate::shared::offer) to the consumers of clients.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Instant;
+
+use parking_lot::Mutex;
+
+use crate::delivery::group::{LocalConsumer, Member, Receipt};
+use crate::files::clock::Clock;
+use crate::runtime::service::{OnDemandThread, ServiceThread};
+use crate::shared::offer::{LIFETIME, Offer, OfferWord};
+use crate::sys::SharedMemory;
+
+/// The offers of one leader.
+#[derive(Debug)]
+pub(super) struct Offers {
+    clock: Arc<dyn Clock>,
+    prefetchers: Mutex<Vec<Weak<Prefetcher>>>,
+    /// The number of offers that are not settled.
+    open: AtomicUsize,
+    /// The number of living [`Pause`]s.
+    pauses: AtomicUsize,
+    /// Settles old offers. It sleeps while there are none.
+    thread: OnDemandThread,
+}
+
+/// A member that can get offers.
+#[derive(Debug)]
+pub(super) struct Prefetcher {
+    member: Arc<LocalConsumer>,
+    word: OfferWord,
+    /// Locked until the group knows of each change.
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// Of the last offer.
+    number: u64,
+    /// Its messages and its time, until it is settled.
+    open: Option<(Vec<Receipt>, Instant)>,
+}
+
+/// No message is prefetched until this is dropped.
+#[derive(Debug)]
+pub(super) struct Pause<'o>(&'o Offers);
+
+impl Drop for Pause<'_> {
+    fn drop(&mut self) {
+        self.0.pauses.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+impl Offers {
+    pub(super) fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
+        let (prefetchers, open, pauses, thread) = Default::default();
+        Arc::new(Self { clock, prefetchers, open, pauses, thread })
+    }
+
+    /// Lets a member get offers. `None` if the system cannot share memory.
+    pub(super) fn add(
+        &self,
+        member: &Arc<LocalConsumer>,
+    ) -> Option<(Arc<Prefetcher>, SharedMemory)> {
+        let (word, memory) = OfferWord::new().ok()?;
+        let (member, state) = (Arc::clone(member), Mutex::default());
+        let prefetcher = Arc::new(Prefetcher { member, word, state });
+        let mut all = self.prefetchers.lock();
+        all.retain(|known| known.strong_count() > 0);
+        all.push(Arc::downgrade(&prefetcher));
+        Some((prefetcher, memory))
+    }
+
+    /// Offers up to `count` messages, if there are any that can be prefetched.
+    pub(super) fn make(self: &Arc<Self>, to: &Prefetcher, count: usize) -> Option<Offer> {
+        let mut state = to.state.lock();
+        if state.open.is_some() || self.pauses.load(Ordering::SeqCst) > 0 {
+            return None;
+        }
+        let receipts = Some(to.member.prefetch(count)).filter(|found| !found.is_empty())?;
+        state.number = to.word.open(state.number);
+        state.open = Some((receipts.clone(), self.clock.now()));
+        self.open.fetch_add(1, Ordering::SeqCst);
+        let offer = Offer { number: state.number, receipts };
+        drop(state);
+        if self.wake_thread() {
+            return Some(offer);
+        }
+        self.settle(to);
+        None
+    }
+
+    /// Returns false if the thread cannot be started.
+    fn wake_thread(self: &Arc<Self>) -> bool {
+        let start = |signal| {
+            let offers = Arc::downgrade(self);
+            let work = move |_: &_| Ok(offers.upgrade().is_some_and(|it| it.settle_old()));
+            let failure = "offers cannot be settled";
+            ServiceThread::start_periodic("cairn-prefetch", signal, LIFETIME / 2, failure, work)
+        };
+        self.thread.wakeup(start).is_ok()
+    }
+
+    /// Returns whether offers are left.
+    fn settle_old(&self) -> bool {
+        let now = self.clock.now();
+        self.all().for_each(|one| self.settle_if(&one, |since| since + LIFETIME <= now));
+        self.are_open()
+    }
+
+    pub(super) fn are_open(&self) -> bool {
+        self.open.load(Ordering::SeqCst) > 0
+    }
+
+    pub(super) fn settle(&self, of: &Prefetcher) {
+        self.settle_if(of, |_| true);
+    }
+
+    pub(super) fn settle_group(&self, group: &str) {
+        if self.are_open() {
+            self.all().filter(|one| one.member.group() == group).for_each(|one| self.settle(&one));
+        }
+    }
+
+    /// Settles all offers.
+    pub(super) fn pause(&self) -> Pause<'_> {
+        self.pauses.fetch_add(1, Ordering::SeqCst);
+        self.all().for_each(|one| self.settle(&one));
+        Pause(self)
+    }
+
+    /// Settles all offers, and makes no more.
+    pub(super) fn close(&self) {
+        std::mem::forget(self.pause());
+        self.thread.stop_and_join();
+    }
+
+    fn all(&self) -> impl Iterator<Item = Arc<Prefetcher>> {
+        self.prefetchers.lock().iter().filter_map(Weak::upgrade).collect::<Vec<_>>().into_iter()
+    }
+
+    fn settle_if(&self, of: &Prefetcher, is_due: impl Fn(Instant) -> bool) {
+        let mut state = of.state.lock();
+        if let Some((receipts, _)) = state.open.take_if(|(_, since)| is_due(*since)) {
+            of.member.settle(&receipts, of.word.close());
+            self.open.fetch_sub(1, Ordering::SeqCst);
+        }
+    }
+}
