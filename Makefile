@@ -363,6 +363,12 @@ bench-failover:
 	python/run-tests.sh build
 	$(venv)/bin/python bench/programs/failover.py
 
+# Measures appends while the page cache is full and retention deletes files. Writes more than the
+# machine has memory.
+bench-steady:
+	python/run-tests.sh build
+	$(venv)/bin/python bench/programs/steady.py
+
 # Measures how evenly eight workers share jobs of uneven length, with and without the preset.
 bench-workers:
 	python/run-tests.sh build

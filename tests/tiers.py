@@ -87,5 +87,6 @@ TIERS: dict[str, tuple[Part, ...]] = {
 COMMANDS = (
     *("demo", "build", "install", "dist", "doc", "clean"),
     *("fmt", "generated", "header", "abi", "counts-bless", "counted", "picture"),
-    *("bench", "bench-quick", "bench-build", "bench-failover", "bench-workers", "growth", "peers"),
+    *("bench", "bench-quick", "bench-build", "peers"),
+    *("bench-failover", "bench-steady", "bench-workers", "growth"),
 )

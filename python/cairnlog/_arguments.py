@@ -50,6 +50,7 @@ class ConsumerOptions(TypedDict, total=False):
     start_from: Literal["last", "first"] | Moment
     competing: bool
     max_per_poll: int
+    prefetch: int
     max_in_hand: int
     max_in_flight: int
     max_per_second: int

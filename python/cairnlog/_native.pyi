@@ -1985,6 +1985,9 @@ class Store(ReadableStore):
           max_per_poll: How many messages one poll returns at most, whatever the program asks
               for. 0 means no limit. The preset `jobs` chooses 1, except for listeners;
               default 0
+          prefetch: How many messages a quick consumer that polls for one at a time fetches
+              ahead from the leader of a shared store. They stay ready for others until it
+              starts them. 0 means none. The preset `jobs` chooses 32; at most 32; default 0
           max_in_hand: How many unacknowledged messages of one queue the consumer can have; at
               least 1; default 1000
           max_in_flight: How many unacknowledged messages the consumer can have in all its

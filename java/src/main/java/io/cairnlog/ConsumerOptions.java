@@ -238,6 +238,15 @@ public final class ConsumerOptions {
     }
 
     /**
+     * How many messages a quick consumer that polls for one at a time fetches ahead from the leader
+     * of a shared store. They stay ready for others until it starts them. 0 means none. The preset
+     * {@code jobs} chooses 32. At most 32; default 0.
+     */
+    public Builder prefetch(int value) {
+      return set("prefetch", value);
+    }
+
+    /**
      * How many unacknowledged messages of one queue the consumer can have. At least 1; default
      * 1000.
      */
