@@ -1,10 +1,8 @@
 //! Lets the durable appends of all processes share their syncs.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
-
-use parking_lot::Mutex;
 
 use super::calls::APPEND;
 use super::service::Service;
@@ -21,16 +19,6 @@ use crate::types::offset::AppendResult;
 const SYNCS_ALONE: u32 = 2;
 /// How long an append of the leader waits for the gatherer, before it asks for a sync itself.
 const WAIT_FOR_GATHERER: Duration = Duration::from_millis(20);
-
-/// The appends of the leader's own process, as the gatherer knows them.
-#[derive(Debug, Default)]
-pub(super) struct OwnAppends {
-    pub(super) gatherer: OnceLock<GathererWaker>,
-    /// Whether clients wait for syncs at present, and this process does so, too.
-    are_gathered: AtomicBool,
-    /// The last one that waits for the gatherer.
-    last: Mutex<Option<AppendResult>>,
-}
 
 impl Service {
     /// Whether an append of this process leaves its sync to the gatherer.

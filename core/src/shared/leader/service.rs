@@ -1,13 +1,12 @@
 //! What the leader does for the processes of the store, including itself.
 
 use std::ops::Deref;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::gathering::OwnAppends;
 use super::members::ClientMembers;
 use super::offers::Pause;
 use crate::backend::{Appending, Appends, Backend, Consuming, Positions, Scheduling, Waiting};
@@ -18,9 +17,19 @@ use crate::options::Settings;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
 use crate::shared::settings::{self, OwnOptions};
-use crate::shared::transport::{AnswerWhen, Appended, MessageBytes, Sender};
+use crate::shared::transport::{AnswerWhen, Appended, GathererWaker, MessageBytes, Sender};
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
+
+/// The appends of the leader's own process, as the gatherer knows them.
+#[derive(Debug, Default)]
+pub(super) struct OwnAppends {
+    pub(super) gatherer: OnceLock<GathererWaker>,
+    /// Whether clients wait for syncs at present, and this process does so, too.
+    pub(super) are_gathered: AtomicBool,
+    /// The last one that waits for the gatherer.
+    pub(super) last: Mutex<Option<AppendResult>>,
+}
 
 /// The number of waiting messages, and the time and the physical offset of the first ones.
 pub(crate) type DelayedOffsets = (u64, Vec<(i64, u64)>);

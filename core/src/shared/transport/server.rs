@@ -159,8 +159,11 @@ impl Served {
         let Ok(Some(greeting)) = link.receive(&mut inbox, || true) else { return Ok(Line::Calls) };
         let (mut answer, has_agreed) = Greeting::own().answer(Fields(greeting))?;
         link.send(answer.bytes(), stays).map_err(unsent)?;
+        if !has_agreed {
+            return Ok(Line::Calls);
+        }
         let (mut mailbox, mut copy) = (None::<Mailbox>, Vec::new());
-        while has_agreed {
+        loop {
             let request = match mailbox.as_mut().map(|it| it.receive(&mut copy)).transpose()? {
                 Some(true) => &copy,
                 _ => match link.receive(&mut inbox, || true) {
