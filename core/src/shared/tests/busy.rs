@@ -17,8 +17,9 @@ use crate::{FlushMode, Message, ReadRequest, StoreOptions};
 fn each_append_of_a_busy_client_is_stored_once_also_if_the_leader_closes() {
     let directory = tempfile::tempdir().unwrap();
     let [leader, client] = [(); 2].map(|()| open(directory.path(), &[]));
-    let body =
-        |number: usize| vec![number as u8; if number % 97 == 0 { 70_000 } else { 1 + number }];
+    let body = |number: usize| {
+        vec![number as u8; if number.is_multiple_of(97) { 70_000 } else { 1 + number }]
+    };
     std::thread::scope(|scope| {
         for number in 0..2000 {
             let placed = client.append(&Message::new("t", &body(number))).unwrap();
