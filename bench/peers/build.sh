@@ -39,6 +39,8 @@ CARGO_TARGET_DIR=$output "${CARGO:-cargo}" build --release --locked \
 packages=$root/bench/peers/requirements-python.txt
 if ! cmp -s "$packages" "$output/python/installed.txt"; then
   rm -rf "$output/python"
+  # A package without a wheel is compiled, and the Makefile's settings for cairnlog do not fit it.
+  unset PYO3_NO_PYTHON PYO3_BUILD_EXTENSION_MODULE CARGO_TARGET_DIR
   if "${PYTHON:-python3}" -m pip install --quiet --root-user-action=ignore \
     --target "$output/python" --requirement "$packages"; then
     cp "$packages" "$output/python/installed.txt"
