@@ -72,7 +72,7 @@ impl Connection {
     fn send_in_memory(&mut self, request: &Frame, listens: bool) -> io::Result<bool> {
         let may_send = self.mailbox.as_ref().map_or(self.seat.is_some(), Mailbox::other_listens);
         if may_send {
-            // If the program has closed the socket, the request goes on a new connection. The
+            // If the program has closed the socket, the request is sent on a new connection. The
             // leader must not find it here, too.
             self.link.socket().get()?;
         }
