@@ -99,6 +99,16 @@ inline std::int64_t since_epoch(std::chrono::system_clock::time_point time) {
     return std::chrono::ceil<milliseconds>(time.time_since_epoch()).count();
 }
 
+using OwnedOptions = std::unique_ptr<cairn_options, void (*)(cairn_options *)>;
+
+inline OwnedOptions store_options(Options options) {
+    OwnedOptions given(cairn_options_new(), cairn_options_free);
+    for (const auto &[name, value] : options) {
+        run(cairn_options_set, given.get(), text(name), text(value));
+    }
+    return given;
+}
+
 } // namespace detail
 
 // A message to append. It refers to its texts, so they must exist until the append returns.
@@ -405,11 +415,7 @@ public:
     // Opens a store, or creates it.
     explicit Store(const std::string &path, Options options = {})
         : store_(nullptr, cairn_store_free) {
-        const std::unique_ptr<cairn_options, void (*)(cairn_options *)> given(
-            cairn_options_new(), cairn_options_free);
-        for (const auto &[name, value] : options) {
-            detail::run(cairn_options_set, given.get(), detail::text(name), detail::text(value));
-        }
+        const auto given = detail::store_options(options);
         store_.reset(detail::make<cairn_store>([&](auto **store, auto **error) {
             return cairn_store_open(detail::text(path), given.get(), store, error);
         }));
@@ -436,6 +442,9 @@ public:
     cairn_append_result append(std::string_view topic, std::string_view body) {
         return append(Message{topic, body});
     }
+
+    // Makes all messages durable that were appended before the call.
+    void flush() { detail::run(cairn_store_flush, get()); }
 
     // All messages, from the oldest one on.
     Messages messages() const {
@@ -623,6 +632,24 @@ private:
 
     std::unique_ptr<cairn_store, void (*)(cairn_store *)> store_;
 };
+
+// The result of backup.
+struct BackupReport {
+    // The physical offset at which the log of the copy ends.
+    std::int64_t end_offset;
+    // The number of bytes that this call copied.
+    std::uint64_t bytes_copied;
+};
+
+// Copies the store in directory `from` to directory `to`, also while a process writes to it. If
+// `to` has an older copy, it copies only the new data. Pass the options of the store if its log has
+// directories of its own. The comment of cairn_backup has the guarantees and the errors.
+inline BackupReport backup(const std::string &from, const std::string &to, Options options = {}) {
+    BackupReport report = {};
+    detail::run(cairn_backup, detail::text(from), detail::text(to),
+                detail::store_options(options).get(), &report.end_offset, &report.bytes_copied);
+    return report;
+}
 
 } // namespace cairnlog
 

@@ -1,4 +1,4 @@
-// The classes of cairnlog.hpp: append, read, follow, consume, and errors.
+// The classes of cairnlog.hpp: append, read, follow, consume, flush, back up, and errors.
 #include <cstdio>
 #include <cstdlib>
 #include <iostream>
@@ -18,12 +18,44 @@ static void check(bool holds, const char *text, int line) {
 }
 #define CHECK(condition) check((condition), #condition, __LINE__)
 
+// The status of the error that a call throws.
+template <typename Call> static cairn_status status_of(Call call) {
+    try {
+        call();
+    } catch (const cairnlog::Error &error) {
+        return error.status();
+    }
+    return CAIRN_STATUS_OK;
+}
+
+static void flush_and_back_up(const std::string &directory) {
+    const std::string from = directory + "/from", to = directory + "/to";
+    // With this interval, only flush makes the message durable.
+    cairnlog::Store store(from, {{"segment_size_bytes", "64K"}, {"flush_interval_ms", "1h"}});
+    const auto end = store.append("orders", "20 pears").end_offset;
+    CHECK(cairn_store_wait_durable(store.get(), end, 0, nullptr) == CAIRN_STATUS_WAIT_TIMEOUT);
+    store.flush();
+    CHECK(cairn_store_wait_durable(store.get(), end, 0, nullptr) == CAIRN_STATUS_OK);
+
+    const auto report = cairnlog::backup(from, to);
+    CHECK(report.end_offset == end && report.bytes_copied >= static_cast<std::uint64_t>(end));
+    const cairnlog::Store copy(to);
+    CHECK(copy.messages().begin()->body() == "20 pears");
+    CHECK(status_of([&] { cairnlog::backup(from, to); }) == CAIRN_STATUS_STORE_LOCKED);
+    const auto with_wrong_option = [&] { cairnlog::backup(from, to, {{"no_option", "1"}}); };
+    CHECK(status_of(with_wrong_option) == CAIRN_STATUS_INVALID_ARGUMENT);
+    store.close();
+    CHECK(status_of([&] { store.flush(); }) == CAIRN_STATUS_STORE_CLOSED);
+}
+
 int main(int argc, char **argv) {
     CHECK(argc == 2);
-    cairnlog::Store store(argv[1], {{"flush_mode", "sync"},
-                                    {"segment_size_bytes", "64K"},
-                                    {"sync_flush_timeout_ms", "60s"},
-                                    {"page_cache_busy_timeout_ms", "60s"}});
+    flush_and_back_up(argv[1]);
+    const std::string path = std::string(argv[1]) + "/store";
+    cairnlog::Store store(path, {{"flush_mode", "sync"},
+                                 {"segment_size_bytes", "64K"},
+                                 {"sync_flush_timeout_ms", "60s"},
+                                 {"page_cache_busy_timeout_ms", "60s"}});
     const auto placed = store.append("orders", "20 pears");
     CHECK(placed.queue_id == 0 && placed.queue_offset == 0);
     for (int number = 0; number < 600; number++) {
@@ -72,7 +104,7 @@ int main(int argc, char **argv) {
         CHECK(error.status() == CAIRN_STATUS_TOPIC_ILLEGAL && *error.what() != '\0');
     }
     try {
-        cairnlog::Store(argv[1], {{"no_option", "1"}});
+        cairnlog::Store(path, {{"no_option", "1"}});
         CHECK(false);
     } catch (const cairnlog::Error &error) {
         CHECK(error.status() == CAIRN_STATUS_INVALID_ARGUMENT);
