@@ -2,7 +2,7 @@
 //!
 //! A store is one directory, in the file format of RocketMQ 4.9 and 5.x. [`Store::open`] opens it
 //! and recovers it after a crash. [`Store::append`] adds a message, [`Store::scan`] and
-//! [`Store::read`] read messages without copying them, and [`Store::consumer`] hands them out to a
+//! [`Store::read`] read messages without copying them, and [`Store::consumer`] delivers them to a
 //! consumer group.
 //!
 //! ```
@@ -23,13 +23,13 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! What an acknowledged message survives:
+//! The durability of an acknowledged message depends on the options:
 //!
 //! | Store | `append` returns when the message is | It survives |
 //! |---|---|---|
 //! | [`FlushMode::Async`] (default) | in the page cache | a crash of the process |
 //! | the same with `transient_store_pool_enable` | in a private buffer | nothing until committed |
-//! | [`FlushMode::Sync`] | synced to the device | a power cut |
+//! | [`FlushMode::Sync`] | synced to the device | a power failure |
 //! | the same with `wait_store_ok` false | in the page cache | a crash of the process |
 //!
 //! There are two kinds of offset. A [`PhysicalOffset`] is a byte position in the log; a

@@ -65,7 +65,7 @@ pub struct BackupReport {
 /// had returned when the call began, and perhaps later ones, with topics and the offsets of groups.
 /// If the destination has an older copy of the store, only what is new is copied.
 ///
-/// If the call fails, or the process is killed, an older copy stays usable. Call again to go on.
+/// If the call fails, or the process is killed, an older copy stays usable. Call again to resume.
 ///
 /// Of the options, those matter that name the directories of the log, and those of queues and
 /// index. In the copy, the log is in `commitlog`.

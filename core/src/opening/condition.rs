@@ -12,7 +12,7 @@ use crate::runtime::metrics::{self, Metrics};
 use crate::sys::boot_id;
 use crate::sys::disk::{Disk, DiskUsage, OsDisk};
 
-/// What can be said of a store without reading its log, which may be damaged.
+/// The state of a store, as far as it is known without reading its log, which may be damaged.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Condition {
@@ -20,7 +20,7 @@ pub struct Condition {
     pub is_open: bool,
     /// Whether the last one has ended without closing the store.
     pub has_crashed: bool,
-    /// What that program measures. `None` for a broker, or if the store is not open.
+    /// The metrics of that program. `None` for a broker, or if the store is not open.
     pub metrics: Option<Metrics>,
     /// How far the clock was set when a store noticed that last, since the machine was started.
     pub clock_set_by_ms: Option<i64>,

@@ -1,5 +1,5 @@
-//! What a [`LogReader`] can say about the queues of a store: how far they have the messages of the
-//! log, and which messages wait for their next try.
+//! The state of a store's queues, as a [`LogReader`] sees it: how far they have the messages of the
+//! log, and which messages wait for a retry.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -72,9 +72,9 @@ impl LogReader {
         Ok((PhysicalOffset::new(last.unwrap_or(min).max(min)), false))
     }
 
-    /// The number of messages that consumer groups sent back and that wait for their next try, by
-    /// retry topic: `%RETRY%` and the name of the group. Messages that POP consumers had in hand
-    /// when a RocketMQ broker stopped count, too. Reads all delayed messages that wait.
+    /// The number of messages that consumer groups sent back and that wait for a retry, by retry
+    /// topic: `%RETRY%` and the name of the group. Messages that POP consumers had not yet
+    /// acknowledged when a RocketMQ broker stopped count, too. Reads all scheduled messages.
     ///
     /// # Errors
     ///

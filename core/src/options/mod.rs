@@ -66,7 +66,7 @@ pub struct OptionInfo {
     pub rocketmq: &'static str,
     /// The type of the field in Rust.
     pub kind: &'static str,
-    /// What the option does, in Markdown.
+    /// The description of the option, in Markdown.
     pub text: String,
     /// A value that [`StoreOptions::set`] takes.
     pub default: String,
@@ -213,7 +213,7 @@ options! {
     /// How long an append to a sync store waits. Then it fails with `FLUSH_TIMEOUT`, although the
     /// message is in the log and can still become durable.
     sync_flush_timeout_ms: u64 = 5000, "syncFlushTimeout", value::positive_ms, from 1;
-    /// How often an async store looks whether there is enough to sync.
+    /// How often an async store checks if there is enough to sync.
     flush_interval_ms: u64 = 500, "flushIntervalCommitLog", value::positive_ms, from 1;
     /// How many new pages of 4096 bytes are enough for a sync of an async store.
     flush_least_pages: u64 = 4, "flushCommitLogLeastPages", value::size;
@@ -270,7 +270,7 @@ options! {
     check_crc_on_recover: bool = true, "checkCRCOnRecover", value::switch;
     /// Verifies the CRC of each message that the store returns. `read_at` verifies it in any case.
     check_crc_on_read: bool = true, "", value::switch;
-    /// What opening does with a damaged record that has good records after it. `refuse` fails with
+    /// How opening treats a damaged record that has good records after it. `refuse` fails with
     /// `CORRUPTION` and changes nothing. `truncate` ends the log at the damage and keeps the
     /// removed bytes in `lost+found/`.
     damage_policy: DamagePolicy = DamagePolicy::Refuse, "", value::damage_policy;
@@ -287,8 +287,8 @@ options! {
     /// How many queue files the store keeps open at most. All stores and readers of a process
     /// together keep up to half of its descriptors (`ulimit -n`).
     max_open_queue_files: usize = 512, "", value::small, from 1;
-    /// How often the store syncs the queues and notes in `checkpoint` how far they are durable.
-    /// After a crash, opening goes on from there.
+    /// How often the store syncs the queues and records in `checkpoint` how far they are durable.
+    /// Crash recovery resumes there.
     flush_consume_queue_interval_ms: u64 = 1000,
         "flushIntervalConsumeQueue", value::positive_ms, from 1;
     /// Keeps the index, which finds messages by key.
@@ -305,16 +305,16 @@ options! {
     /// "uncommitted" means "not yet durable".
     read_uncommitted: bool = false, "readUnCommitted", value::switch;
     /// The delay of each level, as numbers with `s`, `m`, `h` or `d`. The first is level 1. A
-    /// change does not affect messages that already wait.
+    /// change does not affect scheduled messages.
     message_delay_level: String = DEFAULT_DELAY_LEVELS.to_owned(),
         "messageDelayLevel", value::text;
-    /// For how long a unique key keeps a topic from getting the same message again.
+    /// Deduplication window: how long a unique key blocks duplicates in a topic.
     dedup_window_ms: u64 = 3_600_000, "", value::ms;
     /// Delivers delayed messages when they are due. With `false` they wait until a program opens
     /// the store with `true`.
     schedule_enable: bool = true, "", value::switch;
-    /// How soon the store writes down which delayed messages it has delivered. After a crash,
-    /// opening searches the log for the later ones.
+    /// How soon the store records which delayed messages it has delivered. After a crash, opening
+    /// searches the log for the later ones.
     flush_delay_offset_interval_ms: u64 = 10_000,
         "flushDelayOffsetInterval", value::positive_ms, from 1;
     /// The age at which the store first asks the transaction checker about an open transaction.
@@ -328,35 +328,35 @@ options! {
     /// Deletes old log files while the store is open, and refuses appends when the disk is too
     /// full.
     retention_enable: bool = false, "", value::switch;
-    /// With `age`, log files go by their age and by the size of the log. With `jobs`, they go when
-    /// their jobs are finished, and no age, size or full disk deletes an unfinished job.
+    /// `age` deletes log files by their age and by the size of the log. `jobs` deletes them when
+    /// their jobs are finished: no age, size or full disk deletes an unfinished job.
     retention_rule: RetentionRule = RetentionRule::Age, "", value::retention_rule;
     /// With the rule `jobs`: how long the store keeps the messages of a topic that has no group.
     keep_unconsumed_hours: u64 = 720, "", value::hours, from 0 to 8_760_000;
     /// With the rule `jobs`: how long the store keeps a dead letter that is not retried or deleted.
     keep_dead_letters_hours: u64 = 720, "", value::hours, from 0 to 8_760_000;
-    /// The age at which a log file may go. The age is that of its newest message, so a copy of the
-    /// store does not become younger.
+    /// The age at which a log file expires. Its newest message counts, so a copy of the store does
+    /// not become younger.
     file_reserved_time_hours: u64 = 72, "fileReservedTime", value::hours, from 0 to 8_760_000;
     /// The hours of the day, in local time, in which the store deletes files that are old enough: 0
     /// to 23, separated by `;`. Empty means never.
     delete_when: String = "04".to_owned(), "deleteWhen", value::text;
-    /// The largest size of the log, or 0 for no limit. Above it the oldest files go at any hour,
-    /// but never the newest. With the rule `jobs`, the store only logs a warning.
+    /// The log's size limit, or 0 for none. Above it the oldest files are deleted at any hour, but
+    /// never the newest. With the rule `jobs`, the store only logs a warning.
     max_total_bytes: u64 = 0, "", value::size;
     /// How many files the store deletes at most each time.
     delete_file_batch_max: u64 = 10, "deleteFileBatchMax", value::positive, from 1;
-    /// The pause between two deleted files.
+    /// The delay between two deletions.
     delete_commit_log_files_interval_ms: u64 = 100, "deleteCommitLogFilesInterval", value::ms;
     /// How often the store measures the disk and deletes files.
     clean_resource_interval_ms: u64 = 10_000, "cleanResourceInterval", value::positive_ms, from 1;
     /// With `false`, the store ignores `disk_space_clean_forcibly_ratio`: a full disk does not make
     /// it delete young files.
     clean_file_forcibly_enable: bool = true, "cleanFileForciblyEnable", value::switch;
-    /// If the disk is fuller than this, files that are old enough go at any hour.
+    /// If the disk is fuller than this, expired files are deleted at any hour.
     disk_max_used_space_ratio: u32 = 75, "diskMaxUsedSpaceRatio", value::per_cent, from 10 to 95;
-    /// If the disk is fuller than this, the oldest files go, however young they are, if this can
-    /// bring it below the limit.
+    /// If the disk is fuller than this, the oldest files are deleted at any age, if this can bring
+    /// it below the limit.
     disk_space_clean_forcibly_ratio: u32 = 85,
         "diskSpaceCleanForciblyRatio", value::per_cent, from 30 to 85;
     /// If the disk is fuller than this, appends and new transactions fail with `DISK_USAGE_HIGH`.
@@ -398,8 +398,8 @@ impl StoreOptions {
     /// Calls `listen` with the progress of opening: at most ten times a second, and at the end of
     /// each [`RecoveryPhase`](crate::RecoveryPhase). Replaces an earlier listener.
     ///
-    /// The calls come on the thread that opens the store. Opening goes on when `listen` returns. If
-    /// it panics, opening goes on without it.
+    /// The thread that opens the store makes the calls. Opening continues when `listen` returns. If
+    /// it panics, opening continues without it.
     ///
     /// ```
     /// use cairnlog::StoreOptions;

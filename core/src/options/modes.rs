@@ -6,9 +6,9 @@ use std::fmt;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FlushMode {
     /// When the message is in the page cache. It then survives a crash of the process, and after
-    /// the next sync a power cut. RocketMQ's `ASYNC_FLUSH`.
+    /// the next sync a power failure. RocketMQ's `ASYNC_FLUSH`.
     Async,
-    /// When the message is synced to the device. It then survives a power cut. RocketMQ's
+    /// When the message is synced to the device. It then survives a power failure. RocketMQ's
     /// `SYNC_FLUSH`.
     Sync,
 }
@@ -24,7 +24,7 @@ pub enum AppendLockKind {
     Adaptive,
 }
 
-/// What opening a store does if a record is damaged and good records follow it.
+/// How opening a store treats a damaged record that has good records after it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DamagePolicy {
     /// It fails with [`Status::Corruption`] and changes nothing.

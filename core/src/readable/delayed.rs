@@ -1,4 +1,4 @@
-//! Lists the delayed messages that wait, from the files alone.
+//! Lists the scheduled messages, from the files alone.
 
 use std::borrow::Cow;
 
@@ -16,8 +16,8 @@ use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
 impl LogReader {
-    /// The messages that wait for their time or their delay level, and how many there are. Other
-    /// processes may have the store open.
+    /// The scheduled messages, with a due time or a delay level, and their number. Other processes
+    /// may have the store open.
     ///
     /// # Errors
     ///
@@ -33,8 +33,8 @@ impl LogReader {
 }
 
 impl StoreReader {
-    /// The messages that wait for their time or their delay level, and how many there are. Each
-    /// call opens the files of the store anew.
+    /// The scheduled messages, with a due time or a delay level, and their number. Each call opens
+    /// the files of the store anew.
     ///
     /// # Errors
     ///

@@ -33,10 +33,10 @@ use crate::types::status::Status;
 /// soon as the record is complete. It sees a message in a queue when the writer has dispatched it;
 /// in a store with [`FlushMode::Sync`](crate::FlushMode::Sync) the message is durable by then.
 ///
-/// Calls that wait look again after 0.2 ms. While the log does not grow, the pause doubles, up to
-/// 50 ms.
+/// Calls that wait poll again after 0.2 ms. While the log does not grow, the interval doubles, up
+/// to 50 ms.
 ///
-/// The writer can close the store, crash, and open it again; the reader goes on. These things can
+/// The writer can close the store, crash, and open it again; the reader continues. These things can
 /// happen:
 ///
 /// - Retention removes a file. The reader notices it within one second and can then no longer read
@@ -46,7 +46,7 @@ use crate::types::status::Status;
 ///   log. It waits for messages that the log has, until a writer has built the files again. It
 ///   skips only messages that the log does not have.
 /// - Another directory, such as a backup, takes the place of the store. If its log has everything
-///   that the reader has seen, the reader goes on there. Otherwise all reads fail with
+///   that the reader has seen, the reader continues there. Otherwise all reads fail with
 ///   [`Status::Corruption`] after a few seconds: open the reader again.
 /// - The writer cuts the log below what was read. It does so only after damage, with
 ///   `damage_policy = truncate`. Reads there fail with [`Status::Corruption`]: open the reader
@@ -141,7 +141,7 @@ impl StoreReader {
         })
     }
 
-    /// What the process measures that has the store open; see [`Store::metrics`]. `None` if there
+    /// The metrics of the process that has the store open; see [`Store::metrics`]. `None` if there
     /// is none, or if it is RocketMQ.
     ///
     /// # Errors
@@ -169,9 +169,9 @@ impl StoreReader {
     /// [`Store::remove_expired`](crate::Store::remove_expired) would remove now from a store with
     /// these options. Changes nothing.
     ///
-    /// Messages that still wait for their delivery can keep a file longer. With the retention rule
-    /// `jobs`, the list ends before the first file with an unfinished job. The store can remove
-    /// more, because it moves such jobs.
+    /// Scheduled messages can keep a file longer. With the retention rule `jobs`, the list ends
+    /// before the first file with an unfinished job. The store can remove more, because it moves
+    /// such jobs.
     ///
     /// # Errors
     ///

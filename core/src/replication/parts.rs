@@ -29,7 +29,7 @@ pub(crate) struct ReplicationParts {
     pub(crate) queues: Option<(Arc<Dispatcher>, Arc<Groups>)>,
 }
 
-/// What a broker needs to go on with a store.
+/// The settings that a broker needs to continue with a store.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct BrokerSettings {
@@ -41,7 +41,7 @@ pub struct BrokerSettings {
     pub progress: Vec<HiddenProgress>,
 }
 
-/// What the store knows about a group beyond its offsets. A broker does not read it.
+/// The progress of a group beyond its offsets. A broker does not read it.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct HiddenProgress {

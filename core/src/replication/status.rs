@@ -16,7 +16,7 @@ const STATUS_FILE: &str = "replication";
 /// The most bytes of that file.
 const MAX_BYTES: usize = 1 << 20;
 
-/// How far the copies of a log are: of a master its slaves, of a slave itself.
+/// The progress of replication. A master reports that of its slaves, and a slave its own.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ReplicationStatus {
     /// The role of this store.

@@ -58,8 +58,8 @@ impl Store {
         Ok(GroupBacklog::to_prometheus(&self.backlogs()?, store))
     }
 
-    /// Lets a group try one dead letter again, with all its retries. Returns whether there was one.
-    /// `id` is the one that the append of the job returned, or
+    /// Redelivers one dead letter to its group, with all its retries. Returns whether there was
+    /// one. `id` is the one that the append of the job returned, or
     /// [`Delivery::id`](crate::Delivery::id).
     ///
     /// If the call fails or the program ends before it returns, the job can be retried and also

@@ -40,9 +40,10 @@ impl Store {
         self.backend().job_state(group, id)
     }
 
-    /// Cancels the jobs of a topic that have a key or an id and are not running: those that wait
-    /// for their time, for a delay level or for a retry, and those that are ready. Returns their
-    /// number. [`Store::cancel`] takes only those that wait for their time.
+    /// Cancels the jobs of a topic that have a key or an id and are not running: those that are
+    /// ready, and those that are scheduled with a due time, with a delay level or for a retry.
+    /// Returns their number. [`Store::cancel`] cancels only those that are scheduled with a due
+    /// time.
     ///
     /// No group gets a cancelled job from then on, and neither does a group that begins later. Its
     /// unique key is free again. A job that is running in any group does not count. It finishes
@@ -62,9 +63,9 @@ impl Store {
     }
 
     /// Withdraws all jobs that were appended to a topic before this call, for all groups: scheduled
-    /// jobs, series, ready jobs, retries and dead letters. Their unique keys are free again. A
-    /// running job finishes, but is not retried if it fails. The purge is durable when this
-    /// returns.
+    /// jobs, recurring jobs, ready jobs, retries and dead letters. Their unique keys are free
+    /// again. A running job finishes, but is not retried if it fails. The purge is durable when
+    /// this returns.
     ///
     /// The messages stay in the log until retention deletes their files. Until then, reads that
     /// belong to no group still return them. Open transactions are not affected.

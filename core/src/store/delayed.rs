@@ -1,4 +1,4 @@
-//! Messages that wait for their time.
+//! Scheduled messages and recurring jobs.
 
 use super::Store;
 use crate::delivery::delay::{DelayQuery, DelayedMessages, Recurrence, Schedule};
@@ -9,7 +9,7 @@ use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
 impl Store {
-    /// The messages that wait for their time or their delay level, and how many there are.
+    /// The scheduled messages, with a due time or a delay level, and their number.
     ///
     /// ```
     /// use std::time::Duration;
@@ -34,9 +34,9 @@ impl Store {
         self.backend().delays(query)
     }
 
-    /// Cancels the messages of a topic that wait for their time and have this key. It can also be
+    /// Cancels the scheduled messages of a topic that have a due time and this key. It can also be
     /// the unique key (property `UNIQ_KEY`), or the id that the append returned. Returns how many
-    /// there were. [`Store::cancel_ready`] also takes messages that are ready, or that wait for a
+    /// there were. [`Store::cancel_ready`] also cancels messages that are ready, or that wait for a
     /// retry or a delay level.
     ///
     /// # Errors
@@ -47,15 +47,17 @@ impl Store {
         self.backend().cancel(topic, key)
     }
 
-    /// Appends a message again and again, at the times of a schedule. Topic and `key` name the
-    /// series: a call for the same ones with another schedule or message replaces it, and a call
-    /// with the same ones changes nothing. So a program can make this call at each start.
+    /// Creates a recurring job: appends a message at each time of a schedule. Topic and `key` name
+    /// the series: a call for the same ones with another schedule or message replaces it, and a
+    /// call with the same ones changes nothing. So the call is idempotent, and a program can make
+    /// it at each start.
     ///
-    /// The first message comes at the next time of the schedule. If the store is closed at some
-    /// times, one message comes for all of them after the next opening. Each message has the key as
-    /// its first one. [`Store::cancel`] with this key ends the series, and [`Store::delays`] shows
-    /// its next message. The result has the position of that one, where it waits. With
-    /// [`Message::no_overlap`], a time is skipped while the last message is unfinished.
+    /// The first message is due at the next time of the schedule. If the store is closed at some of
+    /// these times, it delivers one message for all of them after the next opening. Each message
+    /// has the key as its first one. [`Store::cancel`] with this key ends the series, and
+    /// [`Store::delays`] shows its next message. The result has the position of that scheduled
+    /// message. With [`Message::no_overlap`], a time is skipped while the last message is
+    /// unfinished.
     ///
     /// ```
     /// use std::time::Duration;

@@ -13,7 +13,7 @@ use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 
 impl Store {
-    /// Adds a consumer to a group. The program asks it for messages with [`Consumer::poll`].
+    /// Adds a consumer to a group. The program polls it for messages with [`Consumer::poll`].
     /// RocketMQ calls this a pull consumer.
     ///
     /// ```
@@ -98,7 +98,7 @@ impl Store {
         self.backend().group_progress(group)
     }
 
-    /// The queue offset at which a group goes on. `None` if it has committed none for this queue.
+    /// The queue offset at which a group resumes. `None` if it has committed none for this queue.
     ///
     /// # Errors
     ///
@@ -112,11 +112,11 @@ impl Store {
         self.backend().consumer_offset(group, topic, queue_id)
     }
 
-    /// Sets the queue offset at which a group goes on. For programs that read queues themselves.
+    /// Sets the queue offset at which a group resumes. For programs that read queues themselves.
     ///
     /// It is durable within `flush_consumer_offset_interval_ms`, or when [`Store::persist_offsets`]
-    /// returns. If the group has consumers, and the offset is before that of the group, they go
-    /// back to it: they get the messages from there on again.
+    /// returns. If the group has consumers, and the offset is before that of the group, they rewind
+    /// to it: the messages from there on are redelivered.
     ///
     /// # Errors
     ///
@@ -133,10 +133,10 @@ impl Store {
         self.backend().commit_offset(group, topic, queue_id, offset)
     }
 
-    /// Lets a group try its dead letters again, each with all its retries. Other groups do not get
+    /// Redelivers the dead letters of a group, each with all its retries. Other groups do not get
     /// them. Returns how many there were since the last call.
     ///
-    /// If the call fails or the program ends before it returns, the group can get some of them
+    /// If the call fails or the program ends before it returns, some of them can be redelivered
     /// twice.
     ///
     /// # Errors

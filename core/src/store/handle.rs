@@ -109,8 +109,8 @@ impl StoreHandle {
         }
     }
 
-    /// What the process measures that has the store open; see [`Store::metrics`]. `None` if this is
-    /// a reader and there is no such process.
+    /// The metrics of the process that has the store open; see [`Store::metrics`]. `None` if this
+    /// is a reader and there is no such process.
     ///
     /// # Errors
     ///
@@ -122,7 +122,7 @@ impl StoreHandle {
         }
     }
 
-    /// The messages that wait for their time; see [`Store::delays`].
+    /// The scheduled messages; see [`Store::delays`].
     ///
     /// # Errors
     ///
@@ -134,8 +134,8 @@ impl StoreHandle {
         }
     }
 
-    /// How far copies of the store are; see [`Store::replication_status`]. `None` if this is a
-    /// reader and no process shows it.
+    /// The progress of replication; see [`Store::replication_status`]. `None` if this is a reader
+    /// and no process shows it.
     ///
     /// # Errors
     ///

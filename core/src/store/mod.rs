@@ -53,7 +53,7 @@ const LISTENER_GRACE: Duration = Duration::from_secs(10);
 ///   appends several, and waits once. [`Store::append_async`] returns a future.
 /// - [`Store::scan`] reads all messages, [`Store::read`] those of a queue, and [`Store::tail`]
 ///   follows a queue.
-/// - [`Store::consumer`] shares messages with other workers, which ask for them.
+/// - [`Store::consumer`] shares messages with other workers, which poll for them.
 ///   [`Store::push_consumer`] does the same, and calls a function for them.
 ///
 /// Every method can be called from any thread. Call [`Store::close`] at the end. Dropping a store
@@ -292,7 +292,7 @@ impl Store {
         opening::plan(path.as_ref(), options)
     }
 
-    /// What [`Store::open`] found and did.
+    /// The findings and actions of recovery in [`Store::open`].
     #[must_use]
     pub fn recovery_report(&self) -> &RecoveryReport {
         self.backend().recovery_report()
@@ -337,7 +337,7 @@ impl Store {
         self.backend().positions().end
     }
 
-    /// The physical offset after the last byte that survives a power cut.
+    /// The physical offset after the last byte that survives a power failure.
     #[must_use]
     pub fn durable_offset(&self) -> PhysicalOffset {
         self.backend().positions().durable
@@ -356,7 +356,7 @@ impl Store {
         self.backend().stats()
     }
 
-    /// What the store has measured since it was opened: how long appends and syncs take, how many
+    /// The metrics of the store since it was opened: how long appends and syncs take, how many
     /// messages share a sync, and how late messages get to queues and consumers.
     ///
     /// Other processes can read the same with [`StoreReader::metrics`] and `cairnlog stats`.

@@ -8,7 +8,8 @@ use crate::runtime::error::Result;
 use crate::types::status::Status;
 
 impl Store {
-    /// The role of this store in replication, and how far its slaves are, or how far it is itself.
+    /// The role of this store in replication, and the progress of its slaves, or its own as a
+    /// slave.
     #[must_use]
     pub fn replication_status(&self) -> ReplicationStatus {
         self.backend().replication_status()
@@ -19,7 +20,7 @@ impl Store {
     /// From now on the store takes appends, delivers delayed messages, and listens for slaves. Its
     /// appends do not wait for them; see [`Store::promote_to`]. The next opening needs
     /// `role = async_master` or `sync_master`. Make sure that the old master does not come back as
-    /// one: its log and this one would grow apart.
+    /// one: its log and this one would diverge.
     ///
     /// # Errors
     ///
@@ -43,7 +44,7 @@ impl Store {
         self.backend().promote_to(role)
     }
 
-    /// The settings with which a broker can go on with this store. If the store delivers delayed
+    /// The settings with which a broker can continue with this store. If the store delivers delayed
     /// messages, this waits until a broker would repeat none after a close.
     #[doc(hidden)]
     pub fn settings_for_broker(&self) -> Result<BrokerSettings> {

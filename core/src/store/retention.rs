@@ -13,15 +13,16 @@ impl Store {
     /// the queues.
     ///
     /// It does so at any hour, and also when `retention_enable` is off. With the default options,
-    /// all files go whose newest message is older than 72 hours.
+    /// it removes all files whose newest message is older than 72 hours.
     ///
     /// With [`RetentionRule::Jobs`](crate::RetentionRule::Jobs), age and size do not count. The
     /// call then removes the files whose jobs are finished, and moves single unfinished ones.
     ///
-    /// First syncs the log, because only durable files can go. Only whole files are removed, the
-    /// oldest first. These files stay, and so do all after them: the newest file, and files that
-    /// are not dispatched or in a read-only directory. A [`MessageView`](crate::MessageView) into a
-    /// removed file stays valid and keeps the space on the disk.
+    /// First syncs the log, because only durable files can be removed. Only whole files are
+    /// removed, the oldest first. These files stay, and so do all after them: the newest file, and
+    /// files that are not dispatched or in a read-only directory. A
+    /// [`MessageView`](crate::MessageView) into a removed file stays valid and keeps the space on
+    /// the disk.
     ///
     /// # Errors
     ///
@@ -32,11 +33,11 @@ impl Store {
         self.backend().remove_expired()
     }
 
-    /// Removes the commit log files whose messages all groups have had. A file stays if it has a
-    /// message of a topic that no group consumes, or of a queue in which a group of the topic has
+    /// Removes the commit log files whose messages all groups have consumed. A file stays if it has
+    /// a message of a topic that no group consumes, or of a queue in which a group of the topic has
     /// no offset. The same files stay as with [`Store::remove_expired`].
     ///
-    /// Messages that were delivered and not yet acknowledged count as not had.
+    /// Unacknowledged messages do not count as consumed.
     ///
     /// # Errors
     ///

@@ -7,16 +7,16 @@ pub struct Backlog {
     /// The jobs that a consumer can get now. Jobs that the group's filters or an expiry will skip
     /// count, too.
     pub ready: u64,
-    /// The jobs that a consumer has, and has not acknowledged.
+    /// The jobs that were delivered to a consumer and are unacknowledged.
     pub running: u64,
-    /// The jobs that wait for their time or for a retry.
+    /// The jobs that wait for their due time or for a retry.
     pub scheduled: u64,
     /// The dead letters that were neither retried nor deleted.
     pub dead: u64,
 }
 
 impl Backlog {
-    /// The jobs that are ready, running or scheduled. A series always has a scheduled one.
+    /// The jobs that are ready, running or scheduled. A recurring job always has a scheduled one.
     #[must_use]
     pub fn unfinished(&self) -> u64 {
         self.ready + self.running + self.scheduled
@@ -40,11 +40,11 @@ pub struct GroupBacklog {
 pub enum JobState {
     /// The store does not have the job. It never had it, or retention has deleted it.
     Unknown,
-    /// The job waits for its time or for a retry.
+    /// The job waits for its due time or for a retry.
     Scheduled,
     /// A consumer can get the job now.
     Ready,
-    /// A consumer has the job, and has not acknowledged it.
+    /// The job was delivered to a consumer and is unacknowledged.
     Running,
     /// The group has acknowledged or skipped the job, or its dead letter was deleted.
     Finished,

@@ -44,7 +44,7 @@ pub struct Message<'a> {
     pub born_timestamp_ms: Option<i64>,
     /// The address of the producer. `None` for the store's own.
     pub born_host: Option<SocketAddr>,
-    /// How often consumers have already tried the message.
+    /// The number of earlier failed attempts of the message.
     pub reconsume_times: i32,
     /// For a committed transaction, the physical offset of its half message. Else 0.
     pub prepared_transaction_offset: i64,
@@ -58,18 +58,17 @@ pub struct Message<'a> {
     /// When consumers get the message. A message of a batch or a transaction, or one with a delay
     /// level, must have [`Due::Now`].
     pub due: Due,
-    /// How long consumers can get the message, from the time at which it is due. After that they
-    /// skip it (property `CAIRN_EXPIRES_MS`).
+    /// The time to live (TTL): how long consumers can get the message, from the time at which it is
+    /// due. After that they skip it (property `CAIRN_EXPIRES_MS`).
     pub expires: Option<Duration>,
-    /// How urgent the message is, in a topic of
+    /// The priority of the message, in a topic of
     /// [`create_priority_topic`](crate::Store::create_priority_topic). Consumers get messages with
     /// a higher number first. A number above the highest priority of the topic counts as that one.
     ///
     /// If it is not 0, it chooses the queue in place of `queue_id` (property `_SYS_MSG_PRIORITY_`).
     pub priority: u32,
-    /// A key against duplicates (property `UNIQ_KEY`). If the topic got a message with this key in
-    /// the last `dedup_window_ms`, nothing is appended. The result then has the position of that
-    /// one.
+    /// A deduplication key (property `UNIQ_KEY`). If the topic got a message with this key in the
+    /// last `dedup_window_ms`, nothing is appended. The result then has the position of that one.
     pub unique_key: Option<&'a str>,
     /// Whether `append` waits for the sync, in a store with
     /// [`FlushMode::Sync`](crate::FlushMode::Sync) (property `WAIT`).
@@ -138,35 +137,35 @@ impl<'a> Message<'a> {
         self
     }
 
-    /// Lets the message wait for this time before consumers get it.
+    /// Delays the delivery of the message by this time.
     #[must_use]
     pub const fn delay(mut self, delay: Duration) -> Self {
         self.due = Due::After(delay);
         self
     }
 
-    /// Lets the message wait until this time before consumers get it.
+    /// Schedules the delivery of the message for this time.
     #[must_use]
     pub const fn deliver_at(mut self, time: SystemTime) -> Self {
         self.due = Due::At(time);
         self
     }
 
-    /// Sets how long consumers can get the message, from the time at which it is due.
+    /// Sets the TTL: how long consumers can get the message, from the time at which it is due.
     #[must_use]
     pub const fn expires(mut self, after: Duration) -> Self {
         self.expires = Some(after);
         self
     }
 
-    /// Sets how urgent the message is.
+    /// Sets the priority.
     #[must_use]
     pub const fn priority(mut self, priority: u32) -> Self {
         self.priority = priority;
         self
     }
 
-    /// Sets the key against duplicates.
+    /// Sets the deduplication key.
     #[must_use]
     pub const fn unique_key(mut self, key: &'a str) -> Self {
         self.unique_key = Some(key);
@@ -217,11 +216,11 @@ impl<'a> Message<'a> {
         Self { due: Due::Now, expires: None, priority: 0, unique_key: None, ..self }
     }
 
-    /// Sets a key against duplicates that counts for as long as its job is unfinished.
+    /// Sets a deduplication key that counts for as long as its job is unfinished.
     ///
-    /// The append is repeated while an earlier job of the topic with this key is scheduled, ready
-    /// or running in any group, or while the topic has no group. A job that is finished, dead or
-    /// cancelled frees the key. The message cannot have a delay level.
+    /// The append is a duplicate, and stores nothing, while an earlier job of the topic with this
+    /// key is scheduled, ready or running in any group, or while the topic has no group. A job that
+    /// is finished, dead or cancelled frees the key. The message cannot have a delay level.
     ///
     /// This sets a bit in `sys_flag`, which is not stored. So set `sys_flag` first.
     #[must_use]
@@ -230,8 +229,7 @@ impl<'a> Message<'a> {
         self.unique_key(key)
     }
 
-    /// Lets the message replace the job of its topic that has this debounce key and still waits
-    /// for its time.
+    /// Lets the message replace the job of its topic that has this debounce key and is not yet due.
     ///
     /// A job that is ready already stays. The new job has its own id and its own time. It cannot
     /// have a delay level or a unique key.
@@ -261,10 +259,10 @@ impl<'a> Message<'a> {
     }
 }
 
-/// When consumers get a message. It can wait as long as you like.
+/// The due time of a message: when consumers get it. The delay can be as long as you like.
 ///
 /// It waits in the topic `rmq_sys_wheel_timer`, and [`AppendResult`](crate::AppendResult) has its
-/// position there. A message whose time has come already goes to its topic at once.
+/// position there. A message that is already due goes to its topic at once.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Due {
     /// At once.
@@ -303,8 +301,8 @@ pub(crate) fn milliseconds(duration: Duration) -> i64 {
 /// and the body, an i16 properties length and the properties.
 #[derive(Debug, Clone, Copy)]
 pub struct EncodedBatch<'a> {
-    /// What all messages share: topic, queue, system flag, addresses, tag, keys and properties. The
-    /// properties are added to those of each item. Body and flag are ignored.
+    /// The fields that all messages share: topic, queue, system flag, addresses, tag, keys and
+    /// properties. The properties are added to those of each item. Body and flag are ignored.
     pub shared: Message<'a>,
     /// The items, one after the other.
     pub items: &'a [u8],

@@ -92,7 +92,7 @@ pub struct StoreStats {
     /// Delayed messages that were due and can never get to a queue, because they name no possible
     /// queue, are damaged, or were removed by retention.
     pub delayed_undeliverable: u64,
-    /// Messages that consumers skipped, because nobody took them in time. Each group counts.
+    /// Messages that consumers skipped, because their TTL had expired. Each group counts.
     pub expired: u64,
     /// The messages and bytes of each topic, sorted by name.
     pub topics: Vec<TopicStats>,

@@ -197,11 +197,11 @@ numbers! {
         /// The batch has at least one message.
         Found = 0, "FOUND";
         /// The filter wants none of the messages that were read, or no message has the key or the
-        /// id. Go on at the next offset of the batch.
+        /// id. Continue at the batch's next offset.
         NoMatchedMessage = 1, "NO_MATCHED_MESSAGE";
-        /// Retention has removed these messages. Go on at the next offset of the batch.
+        /// Retention has removed these messages. Continue at the batch's next offset.
         MessageWasRemoving = 2, "MESSAGE_WAS_REMOVING";
-        /// The queue has no file for this queue offset. Go on at the next offset of the batch. In a
+        /// The queue has no file for this queue offset. Continue at the batch's next offset. In a
         /// reader beside the writer that can be the same queue offset: then the log still has these
         /// messages, and the writer is about to build the file again. Wait for it.
         OffsetFoundNull = 3, "OFFSET_FOUND_NULL";

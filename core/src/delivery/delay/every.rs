@@ -1,4 +1,4 @@
-//! When recurring messages are due: at the times of a cron expression, or after an interval.
+//! When recurring jobs are due: at the times of a cron expression, or after an interval.
 //!
 //! One message of a series waits. Its property `CAIRN_EVERY` has the schedule. Before it is
 //! delivered, the next one is appended with the same unique key. So a crash loses no message, and a
@@ -46,7 +46,7 @@ const OF_FIELDS: [&str; 10] = [
     PROPERTY_RULE,
 ];
 
-/// When a recurring message comes. [`Store::every`](crate::Store::every) takes one of these:
+/// The schedule of a recurring job. [`Store::every`](crate::Store::every) takes one of these:
 ///
 /// - an interval: a [`Duration`], or a text such as `"10m"`, `"1h30m"` or `"@every 1d"`. At least 1
 ///   second;

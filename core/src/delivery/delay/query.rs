@@ -8,11 +8,11 @@ use crate::log::commit_log::MessageView;
 /// Which delayed messages to list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DelayQuery<'a> {
-    /// The topic to which the messages will go. `None` for all topics.
+    /// The destination topic of the messages. `None` for all topics.
     pub topic: Option<&'a str>,
     /// A key that the messages have, or their unique key (property `UNIQ_KEY`). `None` for all.
     pub key: Option<&'a str>,
-    /// The most messages to return.
+    /// The maximum number of messages to return.
     pub limit: usize,
 }
 
@@ -22,25 +22,25 @@ impl Default for DelayQuery<'_> {
     }
 }
 
-/// The delayed messages that wait.
+/// The scheduled messages: delayed messages that are not yet delivered.
 #[derive(Debug, Clone)]
 pub struct DelayedMessages {
-    /// How many wait.
+    /// The number of scheduled messages.
     pub count: u64,
     /// Those that are due first.
     pub first: Vec<DelayedMessage>,
 }
 
-/// A delayed message that waits.
+/// A scheduled message: a delayed message that is not yet delivered.
 #[derive(Debug, Clone)]
 pub struct DelayedMessage {
     /// When it is due, in milliseconds since 1970.
     pub deliver_at_ms: i64,
-    /// The topic to which it will go.
+    /// Its destination topic.
     pub topic: String,
     /// The queue of this topic.
     pub queue_id: i32,
-    /// The schedule of a recurring message, with its time zone. `None` if it comes once.
+    /// The schedule of a recurring job, with its time zone. `None` for a one-time job.
     pub every: Option<String>,
     /// The message in the topic where it waits.
     pub message: MessageView,

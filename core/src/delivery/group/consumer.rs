@@ -11,7 +11,7 @@ use crate::runtime::error::Result;
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 
-/// A consumer of a group, which the program asks for messages.
+/// A consumer of a group, which the program polls for messages.
 ///
 /// Several threads can use it. Dropping it leaves the group, as [`Consumer::close`] does. During a
 /// panic, this is a crash of its messages for [`max_crashes`](crate::ConsumerOptions::max_crashes).
@@ -48,7 +48,7 @@ macro_rules! methods {
             fn retry_later(&self, delivery: &Delivery) -> Result<bool>;
             fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()>;
             fn give_back(&self, delivery: &Delivery) -> bool;
-            /// Ends all polls, also later ones. Messages in hand can still be acknowledged.
+            /// Ends all polls, also later ones. Delivered messages can still be acknowledged.
             fn stop_polls(&self);
         }
     };
@@ -59,7 +59,7 @@ impl Consumer {
         Self { readiness: OnceLock::new(), member }
     }
 
-    /// Ends all polls, also later ones. Messages in hand can still be acknowledged.
+    /// Ends all polls, also later ones. Delivered messages can still be acknowledged.
     pub(super) fn stop_polls(&self) {
         self.member.stop_polls();
     }
@@ -74,8 +74,8 @@ impl Consumer {
     ///
     /// # Errors
     ///
-    /// A queue that cannot be read keeps nobody from the messages of other queues: its error is
-    /// returned when there are none.
+    /// A queue that cannot be read does not block the other queues. The call returns its error when
+    /// they have no messages.
     ///
     /// - [`Status::StoreClosed`], [`Status::Forked`]: the store was closed, or it belongs to the
     ///   parent of this process.
@@ -125,46 +125,48 @@ impl Consumer {
         Ok(readiness.descriptor())
     }
 
-    /// Marks a message as done. Returns false if the consumer no longer has it in hand, because it
-    /// timed out or was acknowledged before, or if the store was closed.
+    /// Acknowledges a message: marks it as done. Returns false if the consumer no longer holds it,
+    /// because it timed out or was acknowledged before, or if the store was closed.
     pub fn acknowledge(&self, delivery: &Delivery) -> bool {
         !delivery.has_ended() && self.member.acknowledge(delivery)
     }
 
-    /// Hands a message out again later, because it could not be processed now.
+    /// Schedules a redelivery of a message that could not be processed now.
     ///
-    /// - With [`ConsumeOrder::Concurrent`], it goes to the retry topic of the group. It comes back
-    ///   after a delay that grows with each try.
-    /// - With [`ConsumeOrder::Orderly`], its queue pauses for `suspend_queue_ms` and then goes on
-    ///   with this message.
-    /// - After `max_reconsume_times` tries, it goes to the dead-letter topic of the group.
+    /// - With [`ConsumeOrder::Concurrent`], it goes to the retry topic of the group. It is
+    ///   redelivered after the backoff: `retry_delays`, or by default a delay that grows with each
+    ///   attempt.
+    /// - With [`ConsumeOrder::Orderly`], its queue pauses for the backoff (`retry_delays`, or by
+    ///   default `suspend_queue_ms`) and then resumes with this message.
+    /// - After `max_reconsume_times` retries, it goes to the dead-letter topic of the group.
     /// - With [`ConsumeMode::Broadcasting`], it is dropped.
     ///
-    /// Returns false if the consumer no longer has the message in hand.
+    /// Returns false if the consumer no longer holds the message.
     ///
     /// # Errors
     ///
     /// Those of [`Store::append`](crate::Store::append): the message cannot be appended to the
-    /// retry or dead-letter topic. It stays in hand.
+    /// retry or dead-letter topic. It stays unacknowledged.
     pub fn retry_later(&self, delivery: &Delivery) -> Result<bool> {
         Ok(!delivery.has_ended() && self.member.retry_later(delivery)?)
     }
 
     /// Like [`Consumer::retry_later`], for the messages of one call of a listener. If a message
-    /// cannot be appended, the group gets it again after a pause.
+    /// cannot be appended, it is redelivered after a delay.
     #[doc(hidden)]
     pub fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()> {
         let open: Vec<_> = deliveries.iter().filter(|one| !one.has_ended()).cloned().collect();
         self.member.retry_all_later(&open)
     }
 
-    /// Hands a message out again at once, as if this consumer had never had it. Use this if the
-    /// program is stopped while it works on the message: this is no failed try.
+    /// Releases a message for immediate redelivery, as if this consumer had never had it. Use this
+    /// if the program is stopped while it works on the message: this does not count as a failed
+    /// attempt.
     ///
-    /// With [`ConsumeOrder::Orderly`], the later messages of the queue that this consumer has in
-    /// hand are handed out again, too.
+    /// With [`ConsumeOrder::Orderly`], this consumer's later unacknowledged messages of the queue
+    /// are redelivered, too.
     ///
-    /// Returns false if the consumer no longer has the message in hand.
+    /// Returns false if the consumer no longer holds the message.
     pub fn give_back(&self, delivery: &Delivery) -> bool {
         !delivery.has_ended() && self.member.give_back(delivery)
     }
@@ -204,12 +206,12 @@ methods! {
     ///   parent of this process.
     commit() -> Result<()>;
 
-    /// Goes on at another queue offset, before or after the present one. Returns false if this
+    /// Continues at another queue offset, before or after the present one. Returns false if this
     /// consumer does not have the queue, or if the offset is after the end of the queue.
     seek(topic: &str, queue_id: i32, offset: QueueOffset) -> bool;
 
-    /// Leaves the group and ends all polls. Other consumers get the messages that this one has in
-    /// hand.
+    /// Leaves the group and ends all polls. Its unacknowledged messages are redelivered to other
+    /// consumers.
     close() -> ();
 
     /// Like [`Consumer::close`], for a program that ends because of an error. This is a crash of
@@ -221,7 +223,7 @@ methods! {
     #[must_use]
     is_closed() -> bool;
 
-    /// Whether the consumer gets no more messages. While the store closes, messages in hand can
+    /// Whether the consumer gets no more messages. While the store closes, delivered messages can
     /// still be acknowledged.
     #[must_use]
     is_at_end() -> bool;

@@ -23,7 +23,7 @@ const MAX_ERROR_BYTES: usize = 1024;
 /// The most errors that a consumer keeps. Those of messages that it acknowledges are never taken.
 const MAX_ERRORS: usize = 4096;
 
-/// A message that a consumer got.
+/// A message that was delivered to a consumer.
 #[derive(Debug, Clone)]
 pub struct Delivery {
     pub(super) message: MessageView,
@@ -57,31 +57,30 @@ impl Way {
 }
 
 impl Delivery {
-    /// The message. If it is tried again, its topic is the retry topic of the group; see
+    /// The message. If it is a retry, its topic is the retry topic of the group; see
     /// [`Delivery::topic`].
     #[must_use]
     pub fn message(&self) -> &MessageView {
         &self.message
     }
 
-    /// The topic to which the message was first appended, also if it is tried again or was given
-    /// up.
+    /// The topic to which the message was first appended, also if it is a retry or a dead letter.
     #[must_use]
     pub fn topic(&self) -> String {
         first_topic(&self.way.receiver.group, &self.way.queue.0, &self.message)
     }
 
-    /// The id of the message, which is the same for each try. A program that must not do the same
-    /// work twice can note it, and skip messages whose id it has noted.
+    /// The id of the message, which is the same for each attempt. To be idempotent, a program can
+    /// record the id, and skip messages whose id it has recorded.
     ///
     /// It is the id that the append returned. Only a message with a delay level, or one that a
-    /// broker has delivered, has the [`MessageView::offset_message_id`] of its first try.
+    /// broker has delivered, has the [`MessageView::offset_message_id`] of its first attempt.
     #[must_use]
     pub fn id(&self) -> String {
         first_id(&self.way.queue.0, &self.message)
     }
 
-    /// How often the message failed before.
+    /// The number of earlier failed attempts of the message.
     #[must_use]
     pub fn reconsume_times(&self) -> i32 {
         self.message.reconsume_times().saturating_add(self.tries)
@@ -112,7 +111,7 @@ impl Delivery {
     }
 
     /// Makes the message a dead letter at once, with the error of [`Delivery::note_error`]. Returns
-    /// false if the consumer no longer has the message.
+    /// false if the consumer no longer holds the message.
     ///
     /// A listener can call this. Its result then does not count for this message.
     ///
@@ -124,7 +123,8 @@ impl Delivery {
     }
 
     /// Redelivers the message at once, as [`Consumer::give_back`](crate::Consumer::give_back) does.
-    /// This is no failed attempt. Returns false if the consumer no longer has the message.
+    /// This does not count as a failed attempt. Returns false if the consumer no longer holds the
+    /// message.
     ///
     /// A listener can call this. Its result then does not count for this message.
     #[expect(clippy::must_use_candidate, reason = "false needs no action")]
@@ -146,20 +146,21 @@ impl Delivery {
         self.way.has_ended.load(Ordering::Acquire) && self.way.ended.lock().contains(&self.offset)
     }
 
-    /// Keeps the message in hand for this time from now on, in place of the time that is left of
-    /// [`consume_timeout_ms`](crate::ConsumerOptions::consume_timeout_ms). Call it again as often
-    /// as you like. If the message has no time limit, it still has none.
+    /// Extends the visibility timeout of the message to this time from now. This replaces the time
+    /// that is left of [`consume_timeout_ms`](crate::ConsumerOptions::consume_timeout_ms). Call it
+    /// again as often as you like. If the message has no visibility timeout, it still has none.
     ///
-    /// Returns false if the consumer no longer has the message in hand, or if the store was closed.
+    /// Returns false if the consumer no longer holds the message, or if the store was closed.
     #[must_use = "the message may no longer be in hand"]
     pub fn extend(&self, time: Duration) -> bool {
         let consumer = self.way.receiver.consumer.upgrade().filter(|_| !self.has_ended());
         consumer.is_some_and(|consumer| consumer.extend(&self.receipt(), time))
     }
 
-    /// Notes why this try fails. Call it before you ask for a retry. The retry or the dead letter
-    /// then has the first 1024 bytes of the text, as [`PROPERTY_ERROR`](crate::PROPERTY_ERROR).
-    /// The panic of a listener is noted without this call.
+    /// Records why this attempt fails. Call it before you ask for a retry. The retry or the dead
+    /// letter then has the first 1024 bytes of the text, as
+    /// [`PROPERTY_ERROR`](crate::PROPERTY_ERROR). The panic of a listener is recorded without this
+    /// call.
     pub fn note_error(&self, error: &str) {
         self.way.receiver.note_error(self.message.physical_offset(), error);
     }
@@ -207,7 +208,7 @@ impl Receiver {
 }
 
 /// The consumer of a message, as a [`Delivery`] needs it. Each method returns false if the consumer
-/// no longer has the message.
+/// no longer holds the message.
 pub(crate) trait Leaseholder: std::fmt::Debug + Send + Sync {
     /// Like [`Delivery::extend`].
     fn extend(&self, message: &Receipt, time: Duration) -> bool;

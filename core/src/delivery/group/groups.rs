@@ -50,7 +50,7 @@ pub struct GroupProgress {
     pub topic: String,
     /// The queue.
     pub queue_id: i32,
-    /// The queue offset at which the group goes on.
+    /// The committed queue offset, at which the group resumes.
     pub committed: QueueOffset,
     /// The queue offset of the queue's first message.
     pub min_offset: QueueOffset,
@@ -59,7 +59,7 @@ pub struct GroupProgress {
 }
 
 impl GroupProgress {
-    /// The number of messages in the queue that the group has not consumed.
+    /// The consumer lag: the number of messages in the queue that the group has not consumed.
     #[must_use]
     pub fn lag(&self) -> u64 {
         let from = self.committed.max(self.min_offset);

@@ -47,9 +47,9 @@ pub enum ConsumeMode {
 /// Whether a consumer gets several messages of one queue at the same time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConsumeOrder {
-    /// It can get more before the last ones are acknowledged.
+    /// It can get more before the previous ones are acknowledged.
     Concurrent,
-    /// It gets the next ones only when the last ones are acknowledged.
+    /// It gets the next ones only when the previous ones are acknowledged.
     Orderly,
 }
 
@@ -148,7 +148,7 @@ consumer_options! {
     /// (`broadcasting`). With `broadcasting` the store keeps no queue offsets, and does not retry.
     mode: ConsumeMode = ConsumeMode::Clustering, mode;
     /// Whether the consumer gets several messages of one queue at the same time. With `orderly` it
-    /// gets the next ones only when the last ones are acknowledged.
+    /// gets more only when the previous ones are acknowledged.
     order: ConsumeOrder = ConsumeOrder::Concurrent, order;
     /// Where the group begins with a topic that it never consumed. `last` skips all messages that
     /// are already there. Later queues of the topic begin with their first message. The preset
@@ -160,27 +160,27 @@ consumer_options! {
     /// How many messages one poll returns at most, whatever the program asks for. 0 means no limit.
     /// The preset `jobs` chooses 1, except for listeners.
     max_per_poll: usize = 0, value::count;
-    /// How many messages a quick consumer that polls for one at a time fetches ahead from the
-    /// leader of a shared store. They stay ready for others until it starts them. 0 means none. The
-    /// preset `jobs` chooses 32.
+    /// How many messages a fast consumer that polls for one at a time prefetches from the leader of
+    /// a shared store. They stay ready for others until it starts them. 0 means none. The preset
+    /// `jobs` chooses 32.
     prefetch: usize = 0, value::count, "at most 32" if |&count| count <= MAX_PREFETCH;
     /// How many unacknowledged messages of one queue the consumer can have.
     max_in_hand: usize = 1000, value::count, "at least 1" if |&most| most >= 1;
     /// How many unacknowledged messages the consumer can have in all its queues together. The
     /// threads of a listener share this limit. 0 means no limit.
     max_in_flight: usize = 0, value::count;
-    /// How many messages the consumer gets in any second at most. It gets the others later. 0 means
-    /// no limit.
+    /// The consumer's rate limit, in messages in any second. It gets the others later. 0 means no
+    /// limit.
     max_per_second: usize = 0, value::count;
     /// How many unacknowledged messages all consumers of the group can have together, in all
     /// processes. The lowest limit of the present consumers counts. 0 means no limit.
     group_max_in_flight: usize = 0, value::count;
-    /// How many messages all consumers of the group get in any period of a length, as in `10/m` or
-    /// `5/30s`. The lowest rate of the present consumers counts. Empty means no limit.
+    /// The rate limit of the whole group, in messages per sliding window, as in `10/m` or `5/30s`.
+    /// The lowest rate of the present consumers counts. Empty means no limit.
     group_rate: Option<Rate> = None, Rate::parse, "at least 1 in 1 ms to 100 years" if is_rate;
-    /// The visibility timeout: after it, the group gets an unacknowledged message again, and the
-    /// queues of a consumer that does nothing. For a listener this is a failed attempt; `orderly`
-    /// listeners are exempt. 0 means no limit.
+    /// The visibility timeout: after it, an unacknowledged message is redelivered, and an inactive
+    /// consumer loses its queues. For a listener this is a failed attempt; `orderly` listeners are
+    /// exempt. 0 means no limit.
     consume_timeout_ms: u64 = 900_000, value::ms;
     /// Extends the visibility timeout of the consumer's messages for as long as its process runs.
     auto_extend: bool = false, value::switch;
@@ -192,12 +192,12 @@ consumer_options! {
     /// the group's name. -1 means 16, and with `orderly` no limit.
     max_reconsume_times: i32 = 16, value::signed, "-1 or more" if |&times| times >= -1;
     /// The backoff: one delay for each retry, at most 100 years. The last one also counts for all
-    /// later retries. An `orderly` queue pauses for so long. Without any, RocketMQ's delays apply
-    /// (10 seconds to 2 hours), or `suspend_queue_ms`.
+    /// later retries. An `orderly` queue pauses that long. Without any, RocketMQ's delays apply (10
+    /// seconds to 2 hours), or `suspend_queue_ms`.
     retry_delays: Vec<Duration> = Vec::new(), value::durations;
-    /// Makes each delay of the backoff longer by a random part of at most so many per cent.
+    /// Jitter: lengthens each backoff delay by a random amount, at most this many per cent.
     retry_jitter_per_cent: usize = 0, jitter, "at most 100" if |&part| part <= 100;
-    /// How long an `orderly` queue pauses before a retry, if there are no `retry_delays`.
+    /// The backoff of an `orderly` queue before a retry, if there are no `retry_delays`.
     suspend_queue_ms: u64 = 1000, value::ms, "at most 100 years" if |&ms| ms <= MAX_PAUSE_MS;
 }
 

@@ -20,10 +20,10 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub enum ConsumeStatus {
     /// All of them are done.
     Success,
-    /// Hand them out again later, as [`Consumer::retry_later`] does.
+    /// Redeliver them later, as [`Consumer::retry_later`] does.
     RetryLater,
-    /// Hand them out again at once, as [`Consumer::give_back`] does, because the program stops.
-    /// This is no failed try.
+    /// Redeliver them at once, as [`Consumer::give_back`] does, because the program stops. This
+    /// does not count as a failed attempt.
     GiveBack,
 }
 
@@ -48,7 +48,7 @@ impl<F: Fn(&[Delivery]) -> ConsumeStatus + Send + Sync> MessageListener for F {
 pub struct PushOptions {
     /// How many threads call the listener. From 1 to 1024; default 4.
     pub threads: usize,
-    /// The most messages of one call. At least 1; default 1.
+    /// The maximum number of messages in one call. At least 1; default 1.
     pub max_batch: usize,
 }
 

@@ -10,7 +10,7 @@ use crate::options::values::{self as value, Parsed};
 /// one, so a rate is missed by at most one part in this many.
 const ENTRIES: u32 = 128;
 
-/// A limit of so many messages in any period of this length.
+/// A rate limit: a maximum number of messages in any period of a given length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rate {
     pub(super) count: usize,

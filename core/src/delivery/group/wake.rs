@@ -67,7 +67,7 @@ impl ConsumerWait {
         self
     }
 
-    /// When a pause or a visibility timeout ends, or another consumer of the group may stall. A
+    /// When a backoff or a visibility timeout ends, or another consumer of the group may stall. A
     /// future has no clock, so it is not ready then. `None` if there is no such time.
     #[must_use]
     pub fn due(&self) -> Option<Instant> {

@@ -57,7 +57,7 @@ impl AsyncTail {
         Self { tail, waiting: None }
     }
 
-    /// The queue offset after the last returned message. A later tail can go on there.
+    /// The queue offset after the last returned message. A later tail can resume there.
     #[must_use]
     pub fn offset(&self) -> QueueOffset {
         self.tail.offset()

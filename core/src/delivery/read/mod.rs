@@ -68,10 +68,11 @@ pub struct ReadRequest<'a> {
     pub queue_id: i32,
     /// The queue offset of the first wanted message. A negative one is before every message.
     pub offset: i64,
-    /// The most messages to return, and at least one. An inner batch in a batch queue is returned
-    /// as one message and counts as all that it holds. Default 32.
+    /// The maximum number of messages to return; at least one. An inner batch in a batch queue is
+    /// returned as one message and counts as all that it holds. Default 32.
     pub max_messages: usize,
-    /// The most bytes of records to return, but always at least one message. Default 128 MiB.
+    /// The maximum size of the returned records, in bytes. The first message is returned in any
+    /// case. Default 128 MiB.
     pub max_bytes: usize,
     /// Which messages are wanted. Default all.
     pub filter: Filter,
@@ -85,14 +86,15 @@ impl<'a> ReadRequest<'a> {
         Self { topic, queue_id, offset, max_messages: 32, max_bytes: 128 << 20, filter }
     }
 
-    /// Sets the most messages to return.
+    /// Sets the maximum number of messages to return.
     #[must_use]
     pub fn max_messages(mut self, max_messages: usize) -> Self {
         self.max_messages = max_messages;
         self
     }
 
-    /// Sets the most bytes of records to return. The first message is returned in any case.
+    /// Sets the maximum size of the returned records, in bytes. The first message is returned in
+    /// any case.
     #[must_use]
     pub fn max_bytes(mut self, max_bytes: usize) -> Self {
         self.max_bytes = max_bytes;
@@ -107,7 +109,7 @@ impl<'a> ReadRequest<'a> {
     }
 }
 
-/// Messages that were read from a queue, and where to go on.
+/// Messages that were read from a queue, and the offset of the next read.
 #[derive(Debug, Clone)]
 pub struct QueueBatch {
     outcome: ReadOutcome,
@@ -135,7 +137,7 @@ impl QueueBatch {
         self.messages
     }
 
-    /// The queue offset at which to go on reading.
+    /// The queue offset at which to continue reading.
     #[must_use]
     pub fn next_offset(&self) -> i64 {
         self.next_offset

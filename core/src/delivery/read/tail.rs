@@ -16,8 +16,8 @@ const READ_AHEAD: usize = 32;
 /// An iterator over the messages of a queue, which can wait for new ones.
 ///
 /// At the end of the queue, `next` returns `None`. Call it again when there is more, or wait with
-/// [`Tail::next_timeout`]. If retention removed messages, the tail goes on with the first one that
-/// is there.
+/// [`Tail::next_timeout`]. If retention removed messages, the tail continues with the first one
+/// that is there.
 #[derive(Debug)]
 pub struct Tail {
     reading: Reading,
@@ -43,7 +43,7 @@ impl Tail {
         Self { reading, topic, queue_id, filter, position, ahead: VecDeque::new() }
     }
 
-    /// The queue offset after the last returned message. A later tail can go on there.
+    /// The queue offset after the last returned message. A later tail can resume there.
     #[must_use]
     pub fn offset(&self) -> QueueOffset {
         let ahead = self.ahead.front().map(MessageView::queue_offset);

@@ -36,7 +36,7 @@ const MAX_SLEEP: Duration = Duration::from_secs(30);
 /// The shortest sleep. Checks that become due within it are made together.
 const MIN_SLEEP: Duration = Duration::from_millis(50);
 
-/// What the store does with an open transaction.
+/// The checker's decision about an open transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TransactionAnswer {
     /// Commit it: its message gets to its queue.

@@ -28,9 +28,9 @@ pub const PROPERTY_INNER_NUM: &str = "INNER_NUM";
 pub const PROPERTY_INNER_BASE: &str = "INNER_BASE";
 /// The property with the delay level, counted from 1. 0 or less means no delay.
 pub const PROPERTY_DELAY: &str = "DELAY";
-/// The property with the topic to which a delayed message or a half message goes in the end.
+/// The property with the topic to which a delayed message or a half message is finally delivered.
 pub const PROPERTY_REAL_TOPIC: &str = "REAL_TOPIC";
-/// The property with the queue to which a delayed message or a half message goes in the end.
+/// The property with the queue to which a delayed message or a half message is finally delivered.
 pub const PROPERTY_REAL_QUEUE_ID: &str = "REAL_QID";
 /// The property that marks a half message. The committed message has it, too.
 pub(crate) const PROPERTY_TRANSACTION_PREPARED: &str = "TRAN_MSG";
@@ -106,7 +106,7 @@ pub const PROPERTY_RECORD_CRC: &str = "__CRC32#";
 
 /// The property with the queue offsets of a message in RocketMQ's light queues.
 pub(crate) const PROPERTY_LIGHT_QUEUE_OFFSETS: &str = "INNER_MULTI_QUEUE_OFFSET";
-/// The property of a retry or a dead letter that says why the last try failed.
+/// The property of a retry or a dead letter that says why the last attempt failed.
 pub const PROPERTY_ERROR: &str = "CAIRN_ERROR";
 /// The property by which a process of a shared store finds the messages that it has sent.
 pub(crate) const PROPERTY_SENDER: &str = "__S";

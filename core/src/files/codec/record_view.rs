@@ -144,7 +144,7 @@ impl<'a> RecordView<'a> {
         self.host_at(at::BORN_HOST + self.born_host_bytes() + 8, self.store_host_bytes())
     }
 
-    /// How often consumers had tried the message when it was appended.
+    /// The number of failed attempts that the message had when it was appended.
     #[must_use]
     pub fn reconsume_times(&self) -> i32 {
         self.i32_at(self.layout.body_start as usize - 16)

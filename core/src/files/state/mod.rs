@@ -110,7 +110,7 @@ macro_rules! file_functions {
                 State::load(disk, store_path).map(Self)
             }
 
-            /// What is wrong with the file, if its older copy (`.bak`) was read instead.
+            /// The damage of the file, if its older copy (`.bak`) was read instead.
             #[must_use]
             pub fn damage(&self) -> Option<&crate::runtime::error::Error> {
                 self.0.damage.as_ref()

@@ -266,8 +266,8 @@ impl LogReader {
     /// Verifies all CRCs.
     ///
     /// Damage is an error. If the store is in use, it is first read again, because a writer may be
-    /// appending there. The iterator then goes on with the next good record, if there is one.
-    /// The last item is an error if the checkpoint names later messages as durable.
+    /// appending there. The iterator then continues with the next good record, if there is one. The
+    /// last item is an error if the checkpoint names later messages as durable.
     #[must_use]
     pub fn entries(&self, from: PhysicalOffset) -> Entries<'_> {
         Entries {
@@ -290,7 +290,8 @@ pub struct Entries<'a> {
 }
 
 impl Entries<'_> {
-    /// The physical offset at which the iterator goes on. After the last entry, the end of the log.
+    /// The physical offset at which the iterator continues. After the last entry, the end of the
+    /// log.
     #[must_use]
     pub fn offset(&self) -> PhysicalOffset {
         PhysicalOffset::new(self.walk.position())

@@ -47,7 +47,7 @@ const LOST_AND_FOUND_OF_ROOT: &str = "lost+found.log";
 /// The size of a page. Programs that copy files read whole pages.
 const PAGE_BYTES: u64 = 4096;
 
-/// What opening a store found and did.
+/// The findings and actions of recovery, when a store was opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecoveryReport {
     /// Whether there was no log file before.
@@ -65,7 +65,7 @@ pub struct RecoveryReport {
     pub min_offset: PhysicalOffset,
     /// The physical offset at which the log ends. The next record begins there.
     pub end_offset: PhysicalOffset,
-    /// What is wrong at the end of the log, if there are bytes after it, or if the store is a copy
+    /// The damage at the end of the log, if there are bytes after it, or if the store is a copy
     /// that was made while the store was open and lacks the newest messages.
     pub damage: Option<String>,
     /// How many bytes after the end were copied to `lost+found/` and then zeroed.

@@ -27,7 +27,7 @@ impl Batch {
         &self.messages
     }
 
-    /// The physical offset at which to go on reading.
+    /// The physical offset at which to continue reading.
     #[must_use]
     pub fn next_offset(&self) -> PhysicalOffset {
         self.next_offset
@@ -177,7 +177,7 @@ impl Scan {
         }
     }
 
-    /// The physical offset at which the scan goes on.
+    /// The physical offset at which the scan continues.
     #[must_use]
     pub fn offset(&self) -> PhysicalOffset {
         PhysicalOffset::new(self.cursor.position)

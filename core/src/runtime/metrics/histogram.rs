@@ -73,7 +73,7 @@ impl Histogram {
         self.max
     }
 
-    /// The value that a share of all values does not exceed: `quantile(0.99)` for 99 of 100. 0 if
+    /// The value that a share of all values does not exceed: `quantile(0.99)` is the p99. 0 if
     /// nothing was measured.
     #[must_use]
     pub fn quantile(&self, share: f64) -> u64 {

@@ -12,7 +12,7 @@ pub(crate) use recorder::{Measured, Recorder, RemoteWriter, is_metrics, read_fil
 
 use crate::types::status::Status;
 
-/// What a store has measured since it was opened. Times are in nanoseconds.
+/// The metrics of a store since it was opened. Times are in nanoseconds.
 ///
 /// ```
 /// # let directory = tempfile::tempdir()?;
@@ -63,7 +63,7 @@ impl Metrics {
         [append, lock_wait, sync, group_size, dispatch_lag, consumer_lag]
     }
 
-    /// What was measured since `earlier`, which comes from the same store.
+    /// The change in the metrics since `earlier`, which must be from the same store.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Self {
         let number = |now: u64, before: u64| now.saturating_sub(before);

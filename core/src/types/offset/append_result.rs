@@ -1,4 +1,4 @@
-//! What an append returns.
+//! The result of an append.
 
 use std::net::SocketAddr;
 
