@@ -6,7 +6,7 @@ KIND is `hup`, `reload`, `term`, `cron`, `kill`, `mail` or `together`; by defaul
 deployed 20 times; `together` gets so many signals, and with 400 of them takes about ten minutes.
 
 Every order that a client got an answer for must be in the store once. Each of them must be charged
-for exactly once, at the first try. Only the orders on which a killed worker was at work may be
+for exactly once, at the first attempt. Only the orders that a killed worker was running may be
 charged for again. Runs in a network that has only the loopback interface.
 
 SPDX-License-Identifier: Apache-2.0

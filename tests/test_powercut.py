@@ -1,4 +1,4 @@
-"""The engine syncs real files in the order that its power-cut tests assume.
+"""The engine syncs real files in the order that its power failure tests assume.
 
 core/src/tests/powercut cuts the power on a model of a disk, which cannot show whether the system
 calls are made. This test records them, with preload/calls.c.
@@ -23,7 +23,7 @@ MESSAGES = 14
 
 
 class Disk:
-    """What a power cut could still take."""
+    """What a power failure could still lose."""
 
     def __init__(self) -> None:
         self.data: set[Path] = set()
@@ -35,7 +35,7 @@ class Disk:
             self.names = {name for name in self.names if name.parent != path}
         elif call == "pwrite64" and path != ZEROS:
             self.data.add(path)
-        elif call in NAMES and path.suffix != ".live":  # does not count after a power cut
+        elif call in NAMES and path.suffix != ".live":  # ignored after a power failure
             assert call != "renameat" or path not in self.data, f"{path} is renamed unsynced"
             self.names.add(path)
 

@@ -1,4 +1,4 @@
-"""cairnlog and a broker 5.x go on with what the other has left, feature by feature.
+"""cairnlog and a broker 5.x resume from each other's stores, feature by feature.
 
 The table in docs/compatibility.md names the features.
 
@@ -42,7 +42,7 @@ def test_a_store_of_a_broker_is_continued(tmp_path: Path) -> None:
 
 
 def check_store_is_continued(root: Path, release: BrokerRelease) -> None:
-    """Two of five messages are in hand when the broker stops. cairnlog processes one of them."""
+    """Two of five messages are unacknowledged when the broker stops. cairnlog processes one."""
     with opened(root) as store:
         store.append("bills", "20 pears", tag="paid", keys=["pears"])
     # The broker makes them again. The index of 5.5.0 then also has the tag.

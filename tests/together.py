@@ -82,7 +82,7 @@ def wait_until_done(store: cairnlog.Store, group: str) -> None:
 
 def check_work(outputs: dict[Path, bool], stored: set[str]) -> None:
     """Checks that all orders are done, and that none began again except those that a killed worker
-    had in hand."""
+    had not acknowledged."""
     workers: dict[str, list[str]] = {}
     done = set()
     for output, was_killed in outputs.items():

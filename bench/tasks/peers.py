@@ -38,7 +38,7 @@ def handle(order: str) -> None:
 
 
 def charge(order: str) -> None:
-    """Stands for your own work. Fails for the first try."""
+    """Stands for your own work. Fails on the first attempt."""
     handled.append(order)
     if handled.count(order) == 1:
         raise CardError
@@ -66,7 +66,7 @@ def with_persist_queue() -> None:
             charge(order)
             queue.ack(order)
         except CardError:
-            queue.nack(order)  # comes again at once, for ever
+            queue.nack(order)  # redelivered at once, without a limit
 
     assert handled == ["20 pears"] * 2 and queue.size == 0
     queue.put("3 plums")

@@ -11,7 +11,7 @@ line that begins with `ok`. The first `ok` says that the process has started.
 | `append MESSAGE...` | `append` for one message, `append_many` for more | their positions |
 | `cancel KEY` | cancels delayed jobs | their number |
 | `join` | returns when the present leader knows the consumer | |
-| `close` | finishes the messages in hand, and closes the store | |
+| `close` | finishes its unacknowledged messages, and closes the store | |
 
 A message is `BODY,DELAY_MS,KEY,UNIQUE_KEY`, where only the body must not be empty. A position is
 `PHYSICAL_OFFSET,QUEUE_ID,QUEUE_OFFSET,IS_REPEATED`.

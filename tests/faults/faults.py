@@ -267,7 +267,7 @@ def device(directory: Path, mode: str, call: str) -> None:
 
 
 def device_of_one(directory: Path, mode: str, call: str) -> None:
-    """The log fails for one of two processes that share a store. The other one goes on."""
+    """The log fails for one of two processes that share a store. The other one continues."""
     library = calls_library(directory.with_suffix(".so"))
     failing = {"LD_PRELOAD": str(library), "CALLS_FAIL": f"{call} {directory}/commitlog/"}
     ledger, shared = Ledger(next=1000), ["shared=true"]

@@ -59,7 +59,7 @@ int main(int argc, char **argv) {
 
     int signal_number;
     sigwait(&stops, &signal_number);
-    cairn_push_consumer_free(worker); // waits for the order in hand
+    cairn_push_consumer_free(worker); // waits for the running order
     must(cairn_store_close(store, &error), error);
     cairn_store_free(store);
     return 0;

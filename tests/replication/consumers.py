@@ -113,8 +113,8 @@ def consumers_get_new_topics_and_retries(work: Path) -> None:
 
 
 def serve_consumers(release: BrokerRelease, work: Path) -> None:
-    """A new topic comes within a minute. A message that fails comes again, then becomes a dead
-    letter, and holds nothing back. Everything goes on after all programs were started again."""
+    """A new topic appears within a minute. A failed message is redelivered, then becomes a dead
+    letter, and blocks nothing. Everything resumes after a restart of all programs."""
     home, root = work / "stock", work / "data"
     options = (*SIZES, "stock_slave_address=127.0.0.1:10921", "message_delay_level=1s")
     ours = master(root, *options)

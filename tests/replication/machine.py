@@ -140,11 +140,11 @@ class Machine:
         return [self.store.read_at(half).text() for half in self.store.open_transactions()]
 
     def offset(self, group: str, topic: str, queue: str) -> int | None:
-        """Returns where a group goes on in a queue."""
+        """Returns the offset at which a group resumes in a queue."""
         return self.store.consumer_offset(group, topic, int(queue))
 
     def commit(self, group: str, topic: str, queue: str, offset: str) -> None:
-        """Sets where a group goes on in a queue."""
+        """Sets the offset at which a group resumes in a queue."""
         self.store.wait_dispatched(self.store.positions().max_offset, 60)
         self.store.commit_offset(group, topic, int(queue), int(offset))
 

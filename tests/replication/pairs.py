@@ -145,7 +145,7 @@ def a_slow_and_a_broken_network(work: Path) -> None:
 
 
 def a_stock_broker_is_followed(work: Path) -> None:
-    """The whole log is copied, not only the newest file, and the copy goes on where it was."""
+    """The whole log is copied, not only the newest file, and copying resumes where it stopped."""
     settings = {"listenPort": 10911, "haListenPort": 10912}
     tool = [built("cairnlog"), "follow-broker", "127.0.0.1", work / "copy", "--once"]
     config = work / "stock" / "config"
@@ -317,7 +317,7 @@ def the_page_is_true(work: Path) -> None:
 
 
 def a_full_disk_on_the_slave(work: Path) -> None:
-    """The slave says so, and goes on when there is space again. The master notices nothing."""
+    """The slave says so, and resumes when there is space again. The master notices nothing."""
     small = work / "small"
     if why := why_no_mount(work / "probe"):
         print(f"LEFT OUT: a slave with a full disk: {why}", flush=True)

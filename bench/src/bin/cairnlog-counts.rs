@@ -149,7 +149,7 @@ impl CompletionSink for Completed {
     fn complete(&self, group: Vec<Completion>) {
         let count = group.len() as u64;
         if self.left.fetch_sub(count, Ordering::AcqRel) == count {
-            // This fails only if nobody waits any more.
+            // This fails only if the receiver no longer waits.
             let _ = self.done.try_send(());
         }
     }

@@ -1,5 +1,5 @@
-//! What a member of a shared store sends to its writer: requests with any values, and bytes that
-//! are none. Whatever it is, other members go on, and find everything that was acknowledged.
+//! What a client of a shared store sends to its leader: requests with any values, and other bytes.
+//! For every input, other processes continue, and find everything that was acknowledged.
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
