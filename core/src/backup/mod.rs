@@ -229,7 +229,7 @@ fn options_of_copy(store: &Path, options: &StoreOptions, has_queues: bool) -> St
     }
 }
 
-/// A copy that is being written. Until it is finished, it looks like a store after a power cut.
+/// A copy that is being written. Until it is finished, it looks like a store after a power failure.
 struct Copy<'a> {
     path: &'a Path,
     fields: StoreCheckpoint,

@@ -103,8 +103,8 @@ impl Engine {
         Some(groups)
     }
 
-    /// Tells the next recovery to treat this shutdown like a power cut. After a failed sync, the
-    /// page cache can have bytes that are not on the disk, so recovery must not trust it.
+    /// Tells the next recovery to treat this shutdown like a power failure. After a failed sync,
+    /// the page cache can have bytes that are not on the disk, so recovery must not trust it.
     fn mark_cache_untrusted(&self, cause: &Error) {
         let noted = self.checkpoint.update(|_, notes| notes.boot_id = UNTRUSTED_CACHE);
         if let Err(error) = noted {

@@ -34,7 +34,7 @@ impl Engine {
         self.dead_letters(group)?.has(self.all_groups()?, id)
     }
 
-    /// A number that grows by one with each dead letter that the group tries again.
+    /// A number that grows by one with each dead letter that the group retries.
     pub(crate) fn dead_letters_passed(&self, group: &str) -> Result<u64> {
         self.dead_letters(group)?.passed(self.all_groups()?)
     }
@@ -58,7 +58,7 @@ impl Engine {
         Ok(JobSource { log, queues, jobs, schedule, dispatched })
     }
 
-    /// The number of messages that a group sent back and that wait for their next try.
+    /// The number of messages that a group sent back and that wait for a retry.
     fn waiting_retries(&self, group: &str) -> Result<u64> {
         self.commit_log();
         let dispatched = self.dispatching()?.dispatcher.dispatched().get();

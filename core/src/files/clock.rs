@@ -9,8 +9,8 @@
 //! 3. Waits in an open store use [`Clock::steady_ms`]. If there are only wall clock times,
 //!    [`ClockSteps`] says how far they are off.
 //!
-//! Consumer groups measure their timeouts, pauses and rate limits with [`Clock::now`]. The timeout
-//! of a call that blocks, such as a poll, is always real time.
+//! Consumer groups measure their timeouts, backoffs and rate limits with [`Clock::now`]. The
+//! timeout of a call that blocks, such as a poll, is always real time.
 
 mod steps;
 

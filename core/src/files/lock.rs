@@ -194,7 +194,7 @@ pub(crate) fn writer(disk: &dyn Disk, store_path: &Path) -> Option<i32> {
 /// A function of the caller. While it returns true, opening waits for the lock.
 pub(crate) type LockWait = dyn Fn() -> bool + Send + Sync;
 
-/// The time between two tries to take the lock.
+/// The time between two attempts to take the lock.
 const TRY_EVERY: Duration = Duration::from_millis(10);
 
 /// Limits the time for which one opening waits for the lock.
@@ -210,7 +210,7 @@ impl<'a> Patience<'a> {
         Self { until: Instant::now().checked_add(timeout), goes_on }
     }
 
-    /// Pauses until the next try. Returns false if the time is over, or if the caller gives up.
+    /// Pauses until the next attempt. Returns false if the time is over, or if the caller gives up.
     pub(crate) fn pause(&self) -> bool {
         let left = self.until.map(|until| until.saturating_duration_since(Instant::now()));
         let pause = left.map_or(TRY_EVERY, |left| left.min(TRY_EVERY));
@@ -270,7 +270,7 @@ impl AbortMarker {
 
     /// Removes the file, and syncs the directory. The store has then ended with a clean shutdown.
     pub(crate) fn clear(&self, disk: &dyn Disk) -> Result<()> {
-        // Somebody may have removed it already.
+        // It may have been removed already.
         disk.remove_durably(&self.0).or_fail("cannot remove", &self.0)
     }
 }

@@ -124,7 +124,7 @@ pub(crate) fn open<S, U: FnOnce()>(
     options.check_store(&path)?;
     let timeout = Duration::from_millis(options.lock_timeout_ms);
     let patience = Patience::new(timeout, options.lock_wait.0.as_deref());
-    // First without a try, because a writer changes the files at which this looks next.
+    // Wait before trying to lock, because a writer changes the files at which this looks next.
     while is_locked(&path) && patience.pause() {}
     // Look before creating any directory, so that nothing changes if there is no store to open.
     let found = StoreFiles::look(&path, options, environment)?;

@@ -135,7 +135,7 @@ fn read(text: &str, file: Option<&Path>) -> Result<(StoreOptions, Vec<String>)> 
     let mut unknown = Vec::new();
     let mut store = None;
     // The error that the options read so far give, with the line that caused it. A later line can
-    // mend it: a slave needs a master, for example.
+    // fix it: a slave needs a master, for example.
     let mut wrong: Option<(String, Error)> = None;
     for property in properties {
         let Property { line, name, value, .. } = &property;

@@ -93,8 +93,8 @@ impl DueTimes {
     /// When a new record of the schedule topic is due, in milliseconds since 1970. `None` if the
     /// record names no level.
     ///
-    /// This is the time of the clock that the record was stored with, also if somebody has set the
-    /// clock since then.
+    /// This is the time of the clock that the record was stored with, also if the clock was set
+    /// since then.
     pub(crate) fn due_ms(&self, record: &RecordView<'_>) -> Option<i64> {
         let delay = self.levels.delay_of(record)?;
         let offset = record.physical_offset().get();

@@ -498,7 +498,7 @@ impl ReadableStore {
     }
 
     /// The log. If another process writes it, looks for new messages first, and checks that the
-    /// reader can go on.
+    /// reader can continue.
     fn log_now(&self) -> Result<&Arc<MappedFileQueue>> {
         self.check()?;
         if let WrittenBy::OtherProcess(follower) = &self.written_by {

@@ -28,7 +28,7 @@ const FRAME_BYTES: usize = 256 << 10;
 /// After this time without anything to send, the slave gets an empty frame. RocketMQ's
 /// `haSendHeartbeatInterval`.
 const HEARTBEAT: Duration = Duration::from_secs(5);
-/// How long a sender gathers appends for which nobody waits. If each append woke it, this would
+/// How long a sender gathers appends for which no caller waits. If each append woke it, this would
 /// cost the appender more than the append itself.
 const GATHER: Duration = Duration::from_millis(5);
 
@@ -197,9 +197,9 @@ impl Senders {
         })
     }
 
-    /// Where a slave goes on whose log ends at `end`. An empty one gets everything. One that asks
-    /// from 1 on knows that the first byte is 0: RocketMQ would give a slave that asks from 0 on
-    /// only its newest file.
+    /// The position at which a slave resumes if its log ends at `end`. An empty one gets
+    /// everything. One that asks from 1 on knows that the first byte is 0: RocketMQ would give a
+    /// slave that asks from 0 on only its newest file.
     fn first_to_send(&self, end: u64) -> Result<u64> {
         let log = &self.parts.log;
         let (first, last) = (log.min_offset(), log.committed().get());

@@ -24,7 +24,7 @@ use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
-/// The pause before the next try to reach the master.
+/// The delay before the next attempt to reach the master.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// A slave reports the end of its log at least this often. After 20 seconds without a report, the
 /// master closes the connection.

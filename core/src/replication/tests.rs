@@ -156,7 +156,7 @@ fn a_log_that_differs_is_not_mixed_with_that_of_the_master() {
     master.append(150);
     connected(&master, (&slave, &Copier::new()), || ()).unwrap();
     let common = master.store.max_offset();
-    // Both go on by themselves, over the ends of two files.
+    // Both continue by themselves, over the ends of two files.
     let slave = slave.reopen(Role::None);
     slave.append(200);
     master.append(300);

@@ -42,7 +42,7 @@ pub(super) fn warn_of_missed<T>(
     removed
 }
 
-/// Calls `remove`, and warns of the removed dead letters that their group had not tried again.
+/// Calls `remove`, and warns of the removed dead letters that their group had not retried.
 fn warn_of_dead_letters<T>(
     groups: &Groups,
     queues: &ConsumeQueues,

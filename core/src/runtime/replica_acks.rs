@@ -28,7 +28,7 @@ pub(crate) struct ReplicaAcks {
     ready: AtomicUsize,
     /// The needed number of slaves has everything below this position.
     copied: Arc<Watermark>,
-    /// Why nobody waits for slaves any more.
+    /// Why no append waits for slaves any more.
     end: OnceLock<Error>,
 }
 

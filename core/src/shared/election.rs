@@ -95,7 +95,7 @@ impl Election {
         leader.filter(|leader| !leader.service.has_resigned())
     }
 
-    /// The service of this process, if it leads and will go on doing so.
+    /// The service of this process, if it leads and will continue to lead.
     #[inline]
     pub(super) fn service(&self) -> Option<&Service> {
         self.leader().map(|leader| &*leader.service).filter(|service| !service.must_resign())
@@ -169,7 +169,7 @@ impl Election {
         goes_on.is_none_or(|goes_on| catch_panic(goes_on) == Ok(true))
     }
 
-    /// Connects or leads. If neither works yet, returns why, and how long to go on at least.
+    /// Connects or leads. If neither works yet, returns why, and the minimum time to keep retrying.
     fn try_once(&self, limit: Limit) -> Result<Option<(Error, Duration)>> {
         if self.leader().is_some() {
             self.keepalive.wakeup();

@@ -88,7 +88,7 @@ impl Locate for HeldDisk {
     fn place<'a>(&self, path: &'a Path) -> Place<'a> {
         let unheld = Place { held: None, path };
         let Some(held) = self.0.get().and_then(Weak::upgrade) else { return unheld };
-        // Without a lock, nothing is written. Such a reader goes on by names if it must.
+        // Without a lock, nothing is written. Such a reader continues with path names if it must.
         if held.locked.is_empty() && !held.directories.iter().all(|(_, one)| one.is_own()) {
             return unheld;
         }

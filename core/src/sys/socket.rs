@@ -94,7 +94,7 @@ impl StoreSocket {
         }
     }
 
-    /// Ends the connections that nobody has taken. The other processes would wait for an answer as
+    /// Ends the connections that were not accepted. The other processes would wait for an answer as
     /// long as this one lives. Call this after [`StoreSocket::close`], when no thread accepts.
     pub(crate) fn end_waiting(&self) {
         // Elsewhere, the last connection was the one that ended `accept`.

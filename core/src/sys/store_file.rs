@@ -9,7 +9,8 @@ use super::disk::{Access, DiskFile};
 use super::own::{Alarm, Own};
 use super::region::Region;
 
-/// A file that nobody else in the program has closed. Otherwise its calls fail and raise the alarm.
+/// A file that no other code in the program has closed. Otherwise its calls fail and raise the
+/// alarm.
 #[derive(Debug)]
 pub(super) struct StoreFile {
     file: Own<File>,

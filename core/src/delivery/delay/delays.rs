@@ -130,8 +130,8 @@ impl Delays {
         self.service()?.map_or_else(|| Ok(DelayedList::default()), |service| service.list(query))
     }
 
-    /// The number of messages that a group sent back and that wait for their next try. All records
-    /// before the physical offset `dispatched` are in their queues.
+    /// The number of messages that a group sent back and that wait for a retry. All records before
+    /// the physical offset `dispatched` are in their queues.
     pub(crate) fn count_retries(&self, group: &str, dispatched: u64) -> Result<u64> {
         let Some(service) = self.service()? else {
             return Ok(0);

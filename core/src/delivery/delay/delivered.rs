@@ -2,10 +2,10 @@
 //! deliveries that the state files do not report: after a crash, without these files, or with files
 //! from another copy of the store.
 //!
-//! Clocks play no part in this, because somebody may have set them. cairnlog stores in each
-//! delivered message the physical offset of the record that waited, as its prepared transaction
-//! offset. Two kinds of records have -1 minus this offset there: waiting messages that were
-//! appended again, and messages that were delivered as an inner batch.
+//! Clocks play no part in this, because they may have been set. cairnlog stores in each delivered
+//! message the physical offset of the record that waited, as its prepared transaction offset. Two
+//! kinds of records have -1 minus this offset there: waiting messages that were appended again, and
+//! messages that were delivered as an inner batch.
 //!
 //! RocketMQ does not do this. A message of a delay level that RocketMQ delivered is recognised by
 //! the content that it shares with the waiting message. RocketMQ delivers the messages of a level

@@ -15,7 +15,7 @@ pub(super) struct Progress {
     pub(super) moved: bool,
     /// How often in a row the next unit failed.
     pub(super) failures: u32,
-    /// The monotonic time at which the next unit is tried again.
+    /// The monotonic time at which the next unit is retried.
     pub(super) retry_at_ms: u64,
     /// The physical offsets at which the runs were divided.
     bounds: BTreeSet<u64>,

@@ -182,7 +182,7 @@ mod tests {
         assert_eq!(runs.all(), [0..4, 4..6]);
     }
 
-    /// If somebody sets the clock, messages can be delivered before others of their run.
+    /// If the clock is set, messages can be delivered before others of their run.
     #[test]
     fn each_message_can_be_done_alone() {
         let mut runs = Runs::from(0);

@@ -205,7 +205,7 @@ impl ScheduleMessageService {
     /// Counts a failed delivery. Returns how long the level waits before it tries again.
     fn failed(&self, queue: &ConsumeQueue, progress: &mut Progress, error: &Error) -> Duration {
         let pause = FIRST_PAUSE_MS.checked_shl(progress.failures).unwrap_or(MAX_PAUSE_MS);
-        // After ten doublings the pause is above its limit, so a larger count changes nothing.
+        // After ten doublings the backoff is above its limit, so a larger count changes nothing.
         progress.failures = (progress.failures + 1).min(10);
         let pause = pause.min(MAX_PAUSE_MS);
         progress.retry_at_ms = self.parts.clock.monotonic_ms().saturating_add(pause);

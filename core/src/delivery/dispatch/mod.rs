@@ -4,7 +4,7 @@
 //! 1. There is one dispatcher per store. Every record before its position is in its queue and in
 //!    the index. The position is always the beginning of a record.
 //! 2. It dispatches only committed records, and in a synchronous store only durable ones. Otherwise
-//!    a consumer could see a message that a power cut then removes.
+//!    a consumer could see a message that a power failure then removes.
 //! 3. Only the thread that holds the `work` lock dispatches. This is the dispatcher thread, or a
 //!    reader that is waiting for messages.
 //! 4. If a write fails, the dispatcher stops at that record. It tries again every second and never
@@ -45,10 +45,10 @@ use read_ahead::{DispatchBatch, Reader};
 
 /// The most records in one batch.
 const MAX_BATCH_RECORDS: usize = 4096;
-/// The pause before a failed write is tried again.
+/// The delay before a failed write is retried.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// The time for which the dispatcher gathers appends while nobody reads. If each append woke it,
-/// this would cost the appender more than the append itself.
+/// The time for which the dispatcher gathers appends while no reader is active. If each append woke
+/// it, this would cost the appender more than the append itself.
 const GATHER: Duration = Duration::from_millis(20);
 /// The same while callers read without waiting. They dispatch what the thread has left, so this
 /// limits how long a read can take.
@@ -59,7 +59,7 @@ const GATHER_FOR_READERS: Duration = Duration::from_millis(1);
 pub(crate) enum DispatchLimit {
     /// Those that are in the page cache.
     Committed,
-    /// Those that survive a power cut.
+    /// Those that survive a power failure.
     Durable,
 }
 
@@ -126,7 +126,7 @@ pub(crate) struct Dispatcher {
 }
 
 impl Dispatcher {
-    /// Creates a dispatcher that goes on at `position`. The record before that has the store time
+    /// Creates a dispatcher that resumes at `position`. The record before that has the store time
     /// `timestamp_ms`.
     pub(crate) fn new(parts: DispatchParts, position: u64, timestamp_ms: i64) -> Self {
         let dispatched = Arc::<Watermark>::default();

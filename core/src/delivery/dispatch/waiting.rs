@@ -37,7 +37,7 @@ impl Drop for DispatchingReader<'_> {
             dispatcher.limit().interrupt();
         }
         if dispatcher.waiting_readers.load(Ordering::Relaxed) > 1 {
-            // The thread may still rest since a time when nobody waited.
+            // The thread may still rest since a time when no caller waited.
             dispatcher.signal.wakeup();
         }
     }

@@ -1,5 +1,5 @@
-//! A map for the messages in hand. Most of them come and go in the order of their queue offsets.
-//! With a `BTreeMap`, a consumer is 5 per cent slower.
+//! A map for the unacknowledged messages. Most of them come and go in the order of their queue
+//! offsets. With a `BTreeMap`, a consumer is 5 per cent slower.
 
 use std::collections::VecDeque;
 

@@ -97,7 +97,7 @@ impl Membership {
         self.unlock(state);
     }
 
-    /// Redelivers messages after a pause, because the store could not end them.
+    /// Redelivers messages after a delay, because the store could not end them.
     pub(super) fn postpone<'d>(&self, deliveries: impl Iterator<Item = &'d Delivery>) {
         let mut state = self.group.state.lock();
         for one in deliveries {

@@ -108,8 +108,8 @@ pub(crate) struct Groups {
 }
 
 impl Groups {
-    /// Lowers offsets that are after the end of their queue. A power cut can remove messages that
-    /// were consumed. New messages then get their queue offsets.
+    /// Lowers offsets that are after the end of their queue. A power failure can remove messages
+    /// that were consumed. New messages then get their queue offsets.
     pub(crate) fn new(
         offsets: ConsumerOffsets,
         topics: Topics,
@@ -153,7 +153,7 @@ impl Groups {
         }
     }
 
-    /// The position of a group in a queue, if it goes on at `next`.
+    /// The position of a group in a queue, if it resumes at `next`.
     fn position(&self, group: &Group, topic: &str, queue_id: i32, next: u64) -> Position {
         if !group.keeps_offsets {
             return Position::new(next);
@@ -239,7 +239,7 @@ impl Groups {
     }
 
     /// Adds a member to a group. For topics that are new to the group, saves where it begins before
-    /// any message is handed out. Otherwise the group would begin later if this process is killed,
+    /// any message is delivered. Otherwise the group would begin later if this process is killed,
     /// and skip messages.
     pub(super) fn join(
         &self,
@@ -293,7 +293,7 @@ impl Groups {
         Ok((group, member))
     }
 
-    /// Saves where a group begins. Syncs the log up to there first. Otherwise a power cut could
+    /// Saves where a group begins. Syncs the log up to there first. Otherwise a power failure could
     /// remove its end, and the group would skip the messages that are appended there later.
     fn save_begun(&self, group: &str, begun: &[(String, u64)], active: &Active) {
         let saved = if self.offsets.is_large() {
@@ -423,7 +423,7 @@ impl Groups {
         is_new
     }
 
-    /// Removes a member. A group without members is dropped from memory. Its next member goes on at
+    /// Removes a member. A group without members is dropped from memory. Its next member resumes at
     /// the saved offsets.
     pub(super) fn leave(&self, group: &Group, member: MemberId, now: Instant) {
         let mut active = self.active.lock();
@@ -495,7 +495,7 @@ impl Groups {
         Ok(was_known)
     }
 
-    /// The queue offset at which a group goes on.
+    /// The queue offset at which a group resumes.
     pub(crate) fn offset(&self, group: &str, topic: &str, queue_id: i32) -> Option<QueueOffset> {
         if let Some(group) = self.active.lock().get(group) {
             self.take_offsets(group, &mut group.state.lock());
@@ -503,7 +503,7 @@ impl Groups {
         self.offsets.get(group, topic, queue_id)
     }
 
-    /// Sets the queue offset at which a group goes on. If it has members, they go back to it.
+    /// Sets the queue offset at which a group resumes. If it has members, they go back to it.
     pub(crate) fn set_offset(&self, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) {
         let active = self.active.lock();
         // This comes first, because a member may find the queue at this moment.
@@ -531,8 +531,8 @@ impl Groups {
     }
 
     /// Saves offsets and topics durably if they changed. Syncs the log first. Otherwise offsets
-    /// could survive a power cut that removes messages they rely on: those in a retry topic, and
-    /// those that the program appended before it acknowledged others.
+    /// could survive a power failure that removes messages they rely on: those in a retry topic,
+    /// and those that the program appended before it acknowledged others.
     pub(crate) fn persist(&self) -> Result<()> {
         self.collect();
         self.write()
@@ -551,12 +551,12 @@ impl Groups {
         self.active.lock().get(group)?.state.lock().next_due(after)
     }
 
-    /// Whether the store is about to close, so that no message is handed out any more.
+    /// Whether the store is about to close, so that no message is delivered any more.
     pub(super) fn is_ending(&self) -> bool {
         self.is_ending.load(Ordering::Acquire)
     }
 
-    /// Stops handing out messages. `wake` must end the polls that wait.
+    /// Stops delivering messages. `wake` must end the polls that wait.
     pub(crate) fn stop(&self, wake: impl Fn()) {
         // If a listener closes the store, this must not wait for that listener.
         self.closers.lock().push(std::thread::current().id());

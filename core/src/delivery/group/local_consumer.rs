@@ -51,8 +51,8 @@ pub(crate) struct Origin {
 pub(crate) struct LocalConsumer {
     pub(super) member: Arc<Membership>,
     interrupts: Interrupts,
-    /// Sends back messages that the listener has had in hand for too long. `None` without a
-    /// listener or without a time limit.
+    /// Sends back messages that the listener has not acknowledged within the visibility timeout.
+    /// `None` without a listener or without a time limit.
     timeouts: Option<ServiceThread>,
     /// The version of the store's queues that the group knows.
     known: AtomicU64,
@@ -82,9 +82,9 @@ impl LocalConsumer {
             retries.push(format!("{RETRY_TOPIC_PREFIX}{group}"));
             options.subscriptions.extend(retries.into_iter().map(|topic| (topic, Filter::all())));
         }
-        // An orderly listener has no time limit, because handing a message out again would break
-        // the order. With broadcasting there is no other member that could get the message.
-        // In a shared store, a consumer with `auto_extend` must show that its process runs.
+        // An orderly listener has no time limit, because a redelivery would break the order. With
+        // broadcasting there is no other member that could get the message. In a shared store, a
+        // consumer with `auto_extend` must show that its process runs.
         let has_timeout = options.consume_timeout_ms > 0
             && (!options.auto_extend || session.is_some())
             && (!is_listener || is_clustering && options.order == ConsumeOrder::Concurrent);
@@ -138,8 +138,8 @@ impl LocalConsumer {
         Ok(consumer)
     }
 
-    /// Takes messages in hand that the consumer got from an earlier writer of the store. Returns
-    /// them as this writer knows them, without those that it cannot have.
+    /// Claims the unacknowledged messages that the consumer got from an earlier writer of the
+    /// store. Returns them as this writer knows them, without those that it cannot have.
     pub(crate) fn claim(&self, held: Vec<Receipt>) -> Vec<Receipt> {
         let claim = |one: Receipt| {
             let original = read_at(&self.member.reading.log, one.physical_offset).ok();

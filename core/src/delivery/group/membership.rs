@@ -29,7 +29,7 @@ use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::QueueOffset;
 use crate::types::status::ReadOutcome;
 
-/// The pause after a queue could not be read, or a message could not be appended to the retry
+/// The backoff after a queue could not be read, or a message could not be appended to the retry
 /// topic.
 pub(super) const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
 

@@ -22,7 +22,7 @@ const TOPIC: &str = "t";
 const TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_secs(1);
 const MAX_IN_HAND: usize = 5;
-/// The most messages of all queues that a member with a limit has in hand.
+/// The most unacknowledged messages that a member with a limit has in all queues.
 const MAX_IN_FLIGHT: usize = 3;
 /// What members want. The last one wants everything.
 const WISHES: [&str; 3] = ["a", "b", "*"];
@@ -90,7 +90,7 @@ struct World {
     ahead: Vec<Ahead>,
     /// How often the program let each queue begin anew.
     restarts: Vec<u32>,
-    /// Until when nobody reads each queue.
+    /// Until when no member reads each queue.
     paused: Vec<Instant>,
     /// On their way to the retry topic.
     returning: Vec<Got>,
@@ -218,7 +218,7 @@ impl World {
         self.look();
     }
 
-    /// Notes which messages nobody wants.
+    /// Notes which messages no member wants.
     fn look(&mut self) {
         self.former.retain(|(_, until)| *until > self.now);
         let wishes: Vec<_> = self.members.values().map(|member| member.wish).collect();
@@ -283,7 +283,7 @@ impl World {
         self.look();
     }
 
-    /// Whether a member can get a message: no member has it in hand, or one has kept it too long.
+    /// Whether a member can get a message: no member holds it, or its visibility timeout is over.
     /// Listeners keep theirs until they go to the retry topic.
     fn is_free(&self, message: &Message) -> bool {
         let is_free = message.holder.is_none_or(|(holder, due)| {
@@ -403,7 +403,7 @@ impl World {
         })
     }
 
-    /// Members that nobody has woken have nothing to do.
+    /// Members that were not woken have nothing to do.
     fn look_asleep(&mut self) {
         for id in self.members.keys().copied().collect::<Vec<_>>() {
             if self.members[&id].reading.is_none() && !self.is_awake(id) {
@@ -547,7 +547,7 @@ impl World {
         }
     }
 
-    /// Reads end, messages in hand are overdue, and pauses are over.
+    /// Reads end, unacknowledged messages are overdue, and backoffs are over.
     fn let_time_pass(&mut self) {
         for id in self.members.keys().copied().collect::<Vec<_>>() {
             self.end_read(id, MAX_IN_HAND);

@@ -1,4 +1,4 @@
-//! Messages that POP consumers of a RocketMQ broker had in hand when it stopped.
+//! Messages that POP consumers of a RocketMQ broker had not yet acknowledged when it stopped.
 //!
 //! For the messages that a consumer takes, the broker appends a *checkpoint*, and later an
 //! acknowledgement for each. Both wait in the timer until the consumer's time is over. Then the
@@ -66,7 +66,7 @@ struct Checkpoint {
     due_ms: Option<i64>,
 }
 
-/// The messages that POP consumers had in hand.
+/// The messages that POP consumers had not yet acknowledged.
 #[derive(Debug, Default)]
 pub(crate) struct Popped {
     checkpoints: BTreeMap<Name, Checkpoint>,

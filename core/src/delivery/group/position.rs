@@ -1,10 +1,10 @@
-//! How far a group has consumed one queue: which messages are in hand, which ones wait, and which
-//! come next.
+//! How far a group has consumed one queue: which messages are unacknowledged, which ones wait, and
+//! which come next.
 //!
-//! 1. No member has read the messages from `next` on. Each message before that is in hand, waits
-//!    for a member, or is done.
-//! 2. Waiting messages are handed out before new ones. A message waits if it was in hand for too
-//!    long, if its member left, or if the members that read it do not want it.
+//! 1. No member has read the messages from `next` on. Each message before that is unacknowledged,
+//!    waits for a member, or is done.
+//! 2. Waiting messages are delivered before new ones. A message waits if its visibility timeout has
+//!    ended, if its member left, or if the members that read it do not want it.
 //! 3. The offset of the group is that of its first message that is not done.
 //! 4. Whatever is done is stored at once where it survives the process ([`LivePosition`]). So are
 //!    the failed attempts of messages in an orderly queue, and the [`History`].
@@ -51,7 +51,7 @@ pub(super) struct Position {
     /// Counts the calls of [`Position::seek`]. Messages that were read before the last one do not
     /// count.
     epoch: u32,
-    /// Nothing in hand is overdue before this time.
+    /// No unacknowledged message is overdue before this time.
     overdue_from: Option<Instant>,
     /// `None` if the store does not keep the offsets of the group.
     live: Option<LivePosition>,
@@ -76,7 +76,7 @@ impl InHand {
     }
 }
 
-/// The member that has a message in hand.
+/// The member that holds an unacknowledged message.
 #[derive(Debug, Clone)]
 pub(super) struct Holder {
     pub(super) member: MemberId,
@@ -353,7 +353,7 @@ impl Position {
 
     /// The offset of the first message that is not done.
     pub(super) fn committed(&self) -> u64 {
-        // The program can store an offset that is after messages in hand.
+        // The program can store an offset that is after unacknowledged messages.
         let mut in_hand = self.in_hand.iter();
         let in_hand = in_hand.find(|(_, message)| message.end > self.stored);
         let in_hand = in_hand.map(|(offset, _)| offset);
@@ -374,7 +374,7 @@ impl Position {
         self.in_hand.len() > 0
     }
 
-    /// How many more messages a member can take in hand.
+    /// How many more unacknowledged messages a member can have.
     pub(super) fn room(&self, member: MemberId, most: usize) -> usize {
         if self.in_hand.len() < most {
             return most - self.in_hand.len();
@@ -576,7 +576,7 @@ impl Position {
         true
     }
 
-    /// Hands a message out again, if the member has it in hand.
+    /// Releases a message for redelivery, if the member holds it.
     pub(super) fn give_back(&mut self, member: MemberId, offset: u64, epoch: u32) {
         if self.holds(member, offset, epoch) {
             self.wait([offset], Cause::Release);
@@ -589,8 +589,8 @@ impl Position {
         message.is_some_and(|message| message.is_of(member))
     }
 
-    /// Lets a message stay in hand until `due`, unless it has no time limit. Returns false if the
-    /// member does not hold it.
+    /// Extends the visibility timeout of a message until `due`, unless it has none. Returns false
+    /// if the member does not hold it.
     pub(super) fn extend(
         &mut self,
         member: MemberId,
@@ -608,8 +608,8 @@ impl Position {
         is_held
     }
 
-    /// Call this before a message is appended to the retry topic. The message stays in hand until
-    /// [`Position::end_return`]. Returns false if the member does not hold it.
+    /// Call this before a message is appended to the retry topic. The message stays unacknowledged
+    /// until [`Position::end_return`]. Returns false if the member does not hold it.
     pub(super) fn begin_return(&mut self, member: MemberId, offset: u64, epoch: u32) -> bool {
         let is_held = self.holds(member, offset, epoch);
         if let Some(message) = self.in_hand.get_mut(offset).filter(|_| is_held) {
@@ -618,8 +618,8 @@ impl Position {
         is_held
     }
 
-    /// Call this after the append to the retry topic. If it failed, the message is in hand as
-    /// before.
+    /// Call this after the append to the retry topic. If it failed, the message is unacknowledged
+    /// as before.
     pub(super) fn end_return(&mut self, offset: u64, epoch: u32, arrived: bool) {
         if epoch != self.epoch {
             return;
@@ -637,8 +637,8 @@ impl Position {
         }
     }
 
-    /// Hands the messages out again, in their order, that the member has in hand from this offset
-    /// on. Those in `failed` have one more failed try.
+    /// Releases the member's unacknowledged messages from this offset on, for redelivery in their
+    /// order. Those in `failed` have one more failed attempt.
     pub(super) fn fail(&mut self, member: MemberId, from: u64, failed: &[u64]) {
         let is_behind = |offset, message: &InHand| {
             message.holder.member == member && offset >= from && !message.goes_back
@@ -656,7 +656,7 @@ impl Position {
         }
     }
 
-    /// Hands all messages out again that a member has in hand.
+    /// Releases all unacknowledged messages of a member for redelivery.
     pub(super) fn leave(&mut self, member: MemberId, cause: Cause) {
         self.wait_where(cause, |_, message| message.holder.member == member);
     }
@@ -683,7 +683,7 @@ impl Position {
         }
     }
 
-    /// Hands messages out again that members have had in hand for too long, except those of
+    /// Releases messages for redelivery whose visibility timeout has ended, except those of
     /// listeners. Returns whether there may have been any.
     pub(super) fn expire(&mut self, now: Instant) -> bool {
         if self.overdue_from.is_none_or(|first| first > now) {
@@ -714,8 +714,8 @@ impl Position {
         overdue
     }
 
-    /// When the next message in hand will be overdue. Some may be overdue already, because their
-    /// listener has not sent them back yet.
+    /// When the next unacknowledged message will be overdue. Some may be overdue already, because
+    /// their listener has not sent them back yet.
     pub(super) fn next_due(&self, now: Instant) -> Option<Instant> {
         if self.overdue_from.is_none_or(|first| first > now) {
             return self.overdue_from.filter(|_| self.is_in_hand());
@@ -730,13 +730,13 @@ impl Position {
         holders.filter(move |holder| holder.member == member).map(|holder| holder.due)
     }
 
-    /// Whether a listener has messages in hand, on other threads than these.
+    /// Whether a listener has unacknowledged messages, on other threads than these.
     pub(super) fn is_listened_to(&self, except: &[ThreadId]) -> bool {
         let mut held = self.in_hand.values().map(|message| &message.holder);
         held.any(|holder| holder.is_listener && !except.contains(&holder.thread))
     }
 
-    /// Continues at a queue offset. After this, no message is in hand.
+    /// Continues at a queue offset. After this, no member holds a message.
     pub(super) fn seek(&mut self, next: u64) {
         let live = self.live.take();
         if let Some(live) = &live {

@@ -12,8 +12,8 @@ impl ConsumerOffsets {
     /// How far a group has consumed each queue, sorted.
     ///
     /// `queues` returns the queues of a topic, each with the queue offset of its first message and
-    /// the one after its last. `waiting` is the number of the group's messages that wait for their
-    /// next try, as [`LogReader::waiting_retries`](crate::LogReader::waiting_retries) counts them.
+    /// the one after its last. `waiting` is the number of the group's messages that wait for a
+    /// retry, as [`LogReader::waiting_retries`](crate::LogReader::waiting_retries) counts them.
     /// They count as messages of the group's retry topic.
     ///
     /// # Errors

@@ -11,7 +11,7 @@ use crate::types::status::Status;
 
 /// How long one poll waits.
 const POLL: Duration = Duration::from_secs(3600);
-/// The pause of a thread whose poll failed, or whose listener gave messages back. It would
+/// The backoff of a thread whose poll failed, or whose listener gave messages back. It would
 /// otherwise get the same again at once.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -130,7 +130,7 @@ impl Drop for PushConsumer {
 }
 
 fn serve(consumer: &Consumer, listener: &dyn MessageListener, max_batch: usize, signal: &Signal) {
-    // A queue that cannot be read is tried again every second. Log its error only once.
+    // A queue that cannot be read is retried every second. Log its error only once.
     let mut told = None;
     while !consumer.is_at_end() {
         match consumer.poll(max_batch, POLL) {

@@ -1,4 +1,4 @@
-//! Appends failed messages to the retry topic of their group, and after the last try to its
+//! Appends failed messages to the retry topic of their group, and after the last attempt to its
 //! dead-letter topic. In the retry topic, each priority has its queue. The records are those of a
 //! RocketMQ broker. With retry delays of its own, a group has them as RocketMQ 5 delays messages:
 //! they wait in its timer.
@@ -64,8 +64,8 @@ pub(super) fn first_topic(group: &str, topic: &str, message: &MessageView) -> St
     pop_origin(group, topic).unwrap_or(topic).to_owned()
 }
 
-/// The `offsetMsgId` of the record that was first appended for a message. Each try of it has the
-/// same one. `topic` is the topic from which the group read the message.
+/// The `offsetMsgId` of the record that was first appended for a message. Each attempt of it has
+/// the same one. `topic` is the topic from which the group read the message.
 pub(crate) fn first_id(topic: &str, message: &MessageView) -> String {
     let origin = || message.property(PROPERTY_ORIGIN_MESSAGE_ID);
     let noted = message.property(PROPERTY_JOB);
@@ -108,9 +108,9 @@ struct Destination<'e> {
     /// The beginning of the topic's name. The name of the group follows.
     prefix: &'static str,
     wait: Option<Wait>,
-    /// How often the message was tried.
+    /// The number of failed attempts of the message.
     attempts: i32,
-    /// Why the last try failed, if the program has said it.
+    /// Why the last attempt failed, if the program has said it.
     error: Option<&'e str>,
     /// If retention moves the message: whether the group has delivered it.
     moved: Option<bool>,
@@ -137,7 +137,7 @@ pub(crate) struct SentBack<'m> {
     pub(crate) properties: &'m str,
     pub(crate) flag: i32,
     pub(crate) sys_flag: i32,
-    /// How often the message was tried.
+    /// The number of failed attempts of the message.
     pub(crate) attempts: i32,
     /// `None` if the client has not said it.
     pub(crate) most_retries: Option<i32>,
@@ -192,7 +192,7 @@ impl Retry<'_> {
     }
 
     /// Appends a message of a client to the retry topic, or to the dead-letter topic after its last
-    /// try.
+    /// attempt.
     pub(crate) fn take_sent(&self, writer: &Writer, sent: &SentBack<'_>) -> Result<AppendResult> {
         let is_dead = sent.attempts > sent.most_retries.unwrap_or(DEFAULT_TRIES);
         let prefix = if is_dead { DEAD_LETTER_TOPIC_PREFIX } else { RETRY_TOPIC_PREFIX };

@@ -5,8 +5,9 @@
 //!    member with another filter reads all queues, and gets the messages that the others left. If a
 //!    topic has priorities, all members read all its queues, the highest ones first. A competing
 //!    member always reads all queues.
-//! 2. Only one member at a time has a message in hand. Messages that no member wants are skipped.
-//! 3. If a member consumes in order, only one member at a time has messages of a queue in hand.
+//! 2. Only one member at a time holds a message. Messages that no member wants are skipped.
+//! 3. If a member consumes in order, only one member at a time has unacknowledged messages of a
+//!    queue.
 //! 4. A member that has stalled leaves its queues to the members with an equal filter.
 
 mod group_limits;
@@ -43,8 +44,8 @@ use crate::types::names::RETRY_TOPIC_PREFIX;
 /// How long messages wait after the only member that wants them has left. A new worker can take its
 /// place in that time.
 const REPLACEMENT: Duration = Duration::from_secs(60);
-/// A member that has so many messages in hand that it gets no more for this long has probably
-/// forgotten to acknowledge them.
+/// A member that has so many unacknowledged messages that it gets no more for this long has
+/// probably forgotten to acknowledge them.
 const FORGETFUL: Duration = Duration::from_secs(5);
 
 /// The interest of members that may join soon. No member has this number.
@@ -82,7 +83,7 @@ struct Member {
     levels: BTreeMap<Reverse<i32>, Level>,
     limits: Option<Limits>,
     activity: Activity,
-    /// Since when it has got nothing from a queue, because it has too many messages in hand.
+    /// Since when it has got nothing from a queue, because it has too many unacknowledged messages.
     full_since: Option<Instant>,
     /// Whether that was logged.
     is_told: bool,
@@ -122,7 +123,7 @@ impl Member {
         self.wants.consume_timeout.and_then(|limit| now.checked_add(limit))
     }
 
-    /// Whether it can take no more messages in hand, from whatever queue.
+    /// Whether it can take no more unacknowledged messages, from whatever queue.
     fn is_full(&self) -> bool {
         self.limits.as_ref().is_some_and(|limits| limits.room() == 0)
     }
@@ -187,7 +188,7 @@ pub(super) struct Moved {
     pub(super) ahead: Ahead,
 }
 
-/// A message that a listener has in hand for too long.
+/// A message that a listener has not acknowledged within the visibility timeout.
 #[derive(Debug)]
 pub(super) struct Overdue {
     pub(super) place: usize,
@@ -221,7 +222,7 @@ impl GroupState {
         id
     }
 
-    /// Removes a member. Other members get the messages that it had in hand.
+    /// Removes a member. Other members get its unacknowledged messages.
     pub(super) fn leave(&mut self, member: MemberId, now: Instant) {
         let Some(left) = self.members.remove(&member) else { return };
         self.take_back(member, Cause::Release);
@@ -620,7 +621,7 @@ impl GroupState {
         moved.map(position).collect()
     }
 
-    /// Whether a listener has messages in hand, on other threads than these.
+    /// Whether a listener has unacknowledged messages, on other threads than these.
     pub(super) fn is_listened_to(&self, except: &[ThreadId]) -> bool {
         self.queues.iter().any(|queue| queue.position.is_listened_to(except))
     }

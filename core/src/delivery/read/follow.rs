@@ -2,13 +2,12 @@
 //!
 //! The bytes after the end of the log are zero, and a writer stores the size of a record last. So
 //! the word at the end shows in memory whether there is a new record. A waiting thread looks at it
-//! in pauses that double while the log does not grow. Through the file `metrics`, the writer wakes
-//! it earlier.
-//! Directories are listed when the end reaches the end of the last known file, and about once per
-//! second. If the log was removed or replaced for three seconds, all calls fail. A copy of the same
-//! log, such as a restored backup, is followed. After a crash of the writer, everything that was
-//! read stays. Only if the next writer cuts the log (`damage_policy`), the reader may find damage,
-//! and must be opened again.
+//! at intervals that double while the log does not grow. Through the file `metrics`, the writer
+//! wakes it earlier. Directories are listed when the end reaches the end of the last known file,
+//! and about once per second. If the log was removed or replaced for three seconds, all calls fail.
+//! A copy of the same log, such as a restored backup, is followed. After a crash of the writer,
+//! everything that was read stays. Only if the next writer cuts the log (`damage_policy`), the
+//! reader may find damage, and must be opened again.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -184,7 +183,7 @@ impl Follower {
         writer.clone()
     }
 
-    /// Looks until `there` is true: when the writer tells of new messages, and in pauses that
+    /// Looks until `there` is true: when the writer tells of new messages, and at intervals that
     /// double while the log does not grow. False if the deadline passes or the reader is closed
     /// first.
     pub(super) fn wait(&self, deadline: Option<Instant>, there: impl Fn() -> bool) -> bool {
@@ -331,7 +330,7 @@ impl Follower {
             });
         }
         self.log.set_files(files);
-        // If all known files were removed, the log goes on at the first new one.
+        // If all known files were removed, the log continues at the first new one.
         self.log.follow_to(first.start);
         Ok(())
     }

@@ -1,9 +1,9 @@
 //! Gaps in the files of a queue, and whether the missing messages will be added.
 //!
-//! Some gaps are final, and reading goes on after them: RocketMQ's logs may skip queue offsets, and
-//! retention removes the first files of a queue. But files of a queue may also have been deleted by
-//! mistake, in any order. The next writer builds them again, so the reader waits for it. In that
-//! case the log still has the messages.
+//! Some gaps are final, and reading continues after them: RocketMQ's logs may skip queue offsets,
+//! and retention removes the first files of a queue. But files of a queue may also have been
+//! deleted by mistake, in any order. The next writer builds them again, so the reader waits for it.
+//! In that case the log still has the messages.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -45,8 +45,8 @@ impl Lacking {
 }
 
 impl Reading {
-    /// The queue offset at which a queue goes on after a gap at `index`. `None` if there is no gap.
-    /// `units` are the units that were read from `index` on.
+    /// The queue offset at which a queue continues after a gap at `index`. `None` if there is no
+    /// gap. `units` are the units that were read from `index` on.
     pub(super) fn index_behind_gap(
         &self,
         queue: &ConsumeQueue,
@@ -81,7 +81,7 @@ impl Reading {
         Ok(follower.find_in_log(queue, index, from)?.is_some())
     }
 
-    /// Whether reading a queue at a queue offset returns a message or goes on after a gap.
+    /// Whether reading a queue at a queue offset returns a message or continues after a gap.
     pub(super) fn brings(&self, topic: &str, queue_id: i32, index: u64) -> Result<bool> {
         let Some(queue) = self.queue(topic, queue_id)? else {
             return Ok(false);

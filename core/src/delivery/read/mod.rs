@@ -214,7 +214,7 @@ pub(crate) struct Follower {
 pub(crate) trait LeaderLog: std::fmt::Debug + Send + Sync {
     /// Reads through the engine if this process leads, which needs no look at the files.
     fn read_here(&self, request: &ReadRequest<'_>) -> Option<QueueBatch>;
-    /// The log goes on at least to this physical offset.
+    /// The log extends at least to this physical offset.
     fn known_end(&self) -> u64;
     /// The queues have at least the messages before this physical offset.
     fn dispatched(&self) -> u64;

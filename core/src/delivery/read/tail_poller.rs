@@ -1,6 +1,6 @@
 //! Lets async tasks wait for data that another process writes.
 //!
-//! The other process cannot wake them. So one thread looks for all tasks, in the same pauses as
+//! The other process cannot wake them. So one thread looks for all tasks, at the same intervals as
 //! [`Follower::wait`]. It ends soon after the last wait is over.
 
 use std::fmt;
@@ -19,9 +19,9 @@ use crate::sys::sync::Condvar;
 use crate::sys::without_signals;
 use crate::types::status::Status;
 
-/// The pause after the log has grown.
+/// The polling interval after the log has grown.
 pub(super) const LEAST_PAUSE: Duration = Duration::from_micros(200);
-/// The pause after the log has not grown for a while.
+/// The polling interval after the log has not grown for a while.
 pub(super) const MAX_PAUSE: Duration = Duration::from_millis(50);
 /// The thread rests at least this many times as long as it looks.
 const REST: u32 = 4;
@@ -36,7 +36,7 @@ pub(super) struct TailPoller {
 #[derive(Debug, Default)]
 struct State {
     awaited: Vec<Awaited>,
-    /// The pause before the next look.
+    /// The current polling interval.
     pause: Duration,
     /// Whether the thread looks.
     looks: bool,

@@ -4,7 +4,7 @@
 //!    count, and ends the older copy by an op message. So a check that crashes the process counts,
 //!    too.
 //! 2. When a store is opened, the times in the half messages and the wall clock decide when the
-//!    next check is due. After that only the steady clock counts, because nobody can set it.
+//!    next check is due. After that only the steady clock counts, because it cannot be set.
 //! 3. The thread starts when there is a checker and an open transaction. It sleeps until the next
 //!    check is due. While no transaction is open, it does not wake.
 
@@ -334,7 +334,7 @@ impl Transactions {
         if open.ask_at_ms > now_ms {
             return None;
         }
-        // Set this first, so that a check that fails is not tried again at once.
+        // Set this first, so that a check that fails is not retried at once.
         open.ask_at_ms = now_ms.saturating_add(self.interval_ms);
         let half = PhysicalOffset::new(offset);
         if offset < self.writer.log.queue().min_offset() {

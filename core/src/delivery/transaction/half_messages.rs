@@ -147,7 +147,7 @@ impl Transactions {
     fn open_half(&self, index: u64, message: &MessageView) -> OpenHalf {
         let times = message.property(PROPERTY_TRANSACTION_CHECK_TIMES);
         let times = times.and_then(|times| times.parse().ok()).unwrap_or(0);
-        // Nobody asks earlier because the clock was set ahead since then.
+        // If the clock was set ahead since then, the check must not be earlier.
         let set_by_ms = self.writer.jumps.since(message.physical_offset().get()).set_by_ms.max(0);
         let stored_ms = message.store_timestamp_ms().saturating_add(set_by_ms);
         let ask_at_ms = match times {
@@ -204,8 +204,8 @@ impl Transactions {
     }
 
     /// Saves where the oldest open transaction begins, so that the next recovery starts there. Call
-    /// this only when everything is durable. Otherwise a power cut could lose a commit or rollback,
-    /// and recovery would not find that this transaction is open.
+    /// this only when everything is durable. Otherwise a power failure could lose a commit or
+    /// rollback, and recovery would not find that this transaction is open.
     ///
     /// Reads the queues to find the open transactions, because a program can also append half
     /// messages without [`Store::begin_transaction`](super::Store::begin_transaction).

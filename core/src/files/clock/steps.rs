@@ -84,8 +84,8 @@ impl KnownClock {
         }
     }
 
-    /// How far the clock was set, if it is now this far ahead of the steady clock. `None` if nobody
-    /// set it.
+    /// How far the clock was set, if it is now this far ahead of the steady clock. `None` if it was
+    /// not set.
     fn jump_to(&self, ahead_ms: i64) -> Option<i64> {
         let by_ms = ahead_ms.saturating_sub(self.ahead_ms);
         (by_ms.unsigned_abs() >= LEAST_JUMP_MS).then_some(by_ms)

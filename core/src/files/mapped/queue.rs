@@ -309,7 +309,7 @@ impl MappedFileQueue {
         &self.committed
     }
 
-    /// Everything below this position survives a power cut.
+    /// Everything below this position survives a power failure.
     pub(crate) fn durable(&self) -> &Watermark {
         &self.durable
     }
@@ -433,8 +433,8 @@ impl MappedFileQueue {
     /// the newest file. Pins keep the file's bytes.
     ///
     /// If this fails, the file stays in the queue, and the caller may try again. Until that
-    /// succeeds, no newer file may be removed, because a power cut could then leave a gap in the
-    /// log. Only one thread at a time may call this.
+    /// succeeds, no newer file may be removed, because a power failure could then leave a gap in
+    /// the log. Only one thread at a time may call this.
     pub(crate) fn remove_first(&self) -> Result<()> {
         let Some([oldest, _]) = self.first_two() else {
             return Ok(());

@@ -129,7 +129,7 @@ impl StateFile {
         })
     }
 
-    /// Whether somebody removed the file after it was read or written.
+    /// Whether the file was removed after it was read or written.
     pub(super) fn is_lost(&self) -> bool {
         let had_content = self.good || self.damage.is_some();
         had_content && self.disk.find(&self.path).is_ok_and(|found| found.is_none())
@@ -163,7 +163,7 @@ impl StateFile {
             live.begin_write(mark);
         }
         self.replace(&temporary, &bytes).map_err(|source| {
-            // The disk may be full, and nobody needs this file. An error of this call is ignored,
+            // The disk may be full, and this file is not needed. An error of this call is ignored,
             // because the first error says what went wrong.
             let _ = self.disk.remove(&temporary);
             Error::io("cannot write", source).at_path(&self.path)

@@ -11,7 +11,7 @@
 //! blocks. The first word of a block is stored last, and has its length in words. There are three
 //! kinds:
 //!
-//! - A *position* has the key `topic@group`, the queue id, and the offset where the group goes on.
+//! - A *position* has the key `topic@group`, the queue id, and the offset where the group resumes.
 //!   It ends with the processes that consume the queue, for people who look at the store.
 //! - A *done block* belongs to a position. It has the messages after that offset that are done.
 //! - An *extra block* also belongs to a position. It has messages that are done and too far from
@@ -47,7 +47,7 @@ const HEAD_WORDS: usize = 8;
 /// offset is stored plus one, because zero means that the group has none.
 const QUEUE_AT: usize = 1;
 const OFFSET_AT: usize = 2;
-/// Whether the program has set the offset. Then a message that was done before may come again.
+/// Whether the program has set the offset. Then a message that was done before may be redelivered.
 const WAS_SET_AT: usize = 3;
 /// Where the done block is. Zero without one.
 const DONE_AT: usize = 4;
@@ -89,7 +89,7 @@ struct Table {
     is_full: bool,
 }
 
-/// Where one group goes on in one queue.
+/// Where one group resumes in one queue.
 #[derive(Debug)]
 pub(crate) struct LivePosition {
     positions: Arc<LivePositions>,
@@ -163,7 +163,7 @@ impl LivePositions {
         table.set_head(BOOT_AT, boot_id);
         table.set_head(MAGIC_AT, MAGIC);
         if mark != 0 {
-            // The store has groups. They must be able to go on if the disk gets full.
+            // The store has groups. They must be able to continue if the disk gets full.
             table.reserve(0);
         }
         Ok(Arc::new(Self { table: Mutex::new(table) }))
@@ -282,7 +282,7 @@ impl Table {
 }
 
 impl LivePosition {
-    /// Stores the offset at which the group goes on.
+    /// Stores the offset at which the group resumes.
     #[inline]
     pub(crate) fn store(&self, offset: u64) {
         if self.position.get(OFFSET_AT) != offset + 1 {
@@ -309,7 +309,7 @@ impl LivePosition {
         self.store(offset);
     }
 
-    /// Stores that messages are done, although the group goes on at `offset`, which is before them.
+    /// Stores that messages are done, although the group resumes at `offset`, which is before them.
     /// Messages that are too far from there for the largest ring are left out.
     pub(crate) fn store_done(&mut self, offset: u64, done: Range<u64>) {
         if self.done.is_none() {

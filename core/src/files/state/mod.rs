@@ -4,7 +4,7 @@
 //! - A file is always replaced as a whole. So the file or its `.bak` has complete content at every
 //!   moment, old or new. RocketMQ does not guarantee this when it writes (R11).
 //! - cairnlog keeps fields that it does not know, and writes them back.
-//! - cairnlog writes a file only when its content changed, or when somebody removed it.
+//! - cairnlog writes a file only when its content changed, or when the file was removed.
 //! - What must be durable at once can be saved without writing the whole file: as a line in a file
 //!   beside it (`.new`), until the next write.
 //! - What groups acknowledge between two writes survives the end of the process in `live.rs`.
@@ -121,9 +121,9 @@ macro_rules! file_functions {
                 self.0.to_json()
             }
 
-            /// Writes and syncs the file if the content changed since the last write, or if
-            /// somebody removed the file. Returns whether it did. Other threads can read and change
-            /// the content in the meantime. After an error, the next call tries again.
+            /// Writes and syncs the file if the content changed since the last write, or if the
+            /// file was removed. Returns whether it did. Other threads can read and change the
+            /// content in the meantime. After an error, the next call tries again.
             pub(crate) fn persist(&self) -> crate::runtime::error::Result<bool> {
                 self.0.persist_after(|| Ok(()))
             }
@@ -241,9 +241,9 @@ impl<T: Content> State<T> {
         stored.file.add(fields)
     }
 
-    /// Writes the file if the content changed since the last write, or if somebody removed the
-    /// file. Returns whether it did. The next call writes the changes that were made in the
-    /// meantime. After an error, it writes all changes.
+    /// Writes the file if the content changed since the last write, or if the file was removed.
+    /// Returns whether it did. The next call writes the changes that were made in the meantime.
+    /// After an error, it writes all changes.
     ///
     /// Calls `before` after copying the content and before writing it. If `before` fails, nothing
     /// is written.

@@ -39,10 +39,11 @@ impl Index {
     ///
     /// - Its header is implausible.
     /// - It has records at or after `log_end`, where the log was cut.
-    /// - There was a power cut, and it has records newer than the checkpoint's time.
+    /// - There was a power failure, and it has records newer than the checkpoint's time.
     ///
     /// The newest remaining file may have been written to when the process ended. So after a power
-    /// cut, its chains are checked, too. RocketMQ never rebuilds the files that it removes here.
+    /// failure, its chains are checked, too. RocketMQ never rebuilds the files that it removes
+    /// here.
     pub(crate) fn recover(&self, log_end: u64, stop: LastStop) -> Result<u64> {
         let mut writer = self.writer.lock();
         writer.last = None;

@@ -6,8 +6,8 @@
 //! The notes have their own sectors and a checksum. They change only when a store is opened or
 //! closed. If they cannot be read, they count as unknown.
 //!
-//! A copy has another checkpoint file than the one that the notes name. If somebody copies a backup
-//! over its own store, the file stays the same, so the store does not count as a copy.
+//! A copy has another checkpoint file than the one that the notes name. If an operator copies a
+//! backup over its own store, the file stays the same, so the store does not count as a copy.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;

@@ -525,7 +525,7 @@ impl LockedLog<'_> {
     }
 
     /// Makes sure that the current file has reserved space for `size` bytes and a blank. If it is
-    /// full, goes on to the next file.
+    /// full, moves to the next file.
     #[inline(always)]
     fn make_room(&mut self, size: u64) -> Result<()> {
         if self.has_room(size + u64::from(BLANK_BYTES)) { Ok(()) } else { self.wait_for_room(size) }
@@ -580,7 +580,7 @@ impl Drop for LockedLog<'_> {
     }
 }
 
-/// Ends the current file with a blank and goes on to the next one. Creates the next file first, so
+/// Ends the current file with a blank and moves to the next one. Creates the next file first, so
 /// that nothing changes if this fails. As a rule, the space for the blank was reserved with the
 /// record before.
 fn roll(parts: &CommitLogParts, state: &mut AppendState) -> Result<()> {

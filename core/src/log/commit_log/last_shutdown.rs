@@ -70,7 +70,7 @@ impl LastShutdown {
 
 /// Whether the record in `range` seems to be written only in part. No CRC covers its topic and
 /// properties, so this looks for missing bytes there. If other bytes follow the record, only a
-/// power cut can have caused this.
+/// power failure can have caused this.
 pub(crate) fn is_torn(
     record: &RecordView<'_>,
     before: &LastShutdown,

@@ -92,7 +92,7 @@ impl MessageView {
         store_timestamp_ms -> i64;
         /// The address of the store.
         store_host -> SocketAddr;
-        /// How often consumers had tried the message when it was appended.
+        /// The number of failed attempts that the message had when it was appended.
         reconsume_times -> i32;
         /// For a committed transaction, the physical offset of its half message. Else 0.
         prepared_transaction_offset -> i64;

@@ -86,8 +86,8 @@ pub(crate) fn read(
     Ok(same.then_some((noted.topics, noted.start)))
 }
 
-/// Removes the file without a sync. If a power cut brings it back, there is also an `abort` file,
-/// so the file is not used. When the store removes `abort`, it syncs the directory.
+/// Removes the file without a sync. If a power failure brings it back, there is also an `abort`
+/// file, so the file is not used. When the store removes `abort`, it syncs the directory.
 pub(crate) fn remove(disk: &dyn Disk, store_path: &Path) -> Result<()> {
     let path = path_of(store_path);
     disk.remove(&path).if_exists().or_fail("cannot remove", &path).map(|_| ())

@@ -34,7 +34,7 @@ use crate::types::status::Status;
 const MAX_LISTINGS: u32 = 64;
 /// How often a position that seems to be damaged is read again.
 const LOOKS: u32 = 3;
-/// The pause before each of these reads.
+/// The delay before each of these reads.
 const PAUSE: Duration = Duration::from_millis(2);
 
 /// A read-only view of the commit log, with the files that it has when it is opened.
@@ -322,7 +322,7 @@ impl Entries<'_> {
         Some(Err(error))
     }
 
-    /// Goes on with the next good record after damage or free space, or ends.
+    /// Continues with the next good record after damage or free space, or ends.
     fn resume(&mut self, damage: Option<Error>) -> Option<Result<LogEntry>> {
         let queue = &self.log.queue;
         let at = self.walk.position();

@@ -9,13 +9,13 @@
 //!   and zeroes them in the log.
 //! - A record is damaged, and good records follow it. The store then does not open, unless
 //!   `damage_policy` allows recovery to cut the log there.
-//! - A power cut left holes. This can happen only after the part of the log that was known to be
-//!   durable, and only if the machine may have been rebooted since. Recovery then cuts the log as
-//!   for a torn tail.
+//! - A power failure left holes. This can happen only after the part of the log that was known to
+//!   be durable, and only if the machine may have been rebooted since. Recovery then cuts the log
+//!   as for a torn tail.
 //!
 //! A failed sync can leave holes, too, and so can copying a store while it is open. So both are
-//! treated like a power cut. After a failed sync, recovery also writes the part of the log again
-//! that was not known to be durable.
+//! treated like a power failure. After a failed sync, recovery also writes the part of the log
+//! again that was not known to be durable.
 
 use std::io::ErrorKind;
 use std::ops::Range;
@@ -277,8 +277,8 @@ pub(crate) fn apply(
             doubtful.start = queue.min_offset();
         }
         // Sync the records that survived the crash, because they can be in the page cache only.
-        // Leave out files without such records, because a failed sync must not be tried again on
-        // the same pages.
+        // Leave out files without such records, because a failed sync must not be retried on the
+        // same pages.
         for file in queue.files() {
             let (start, end) = (doubtful.start.max(file.start()), doubtful.end.min(file.end()));
             if start < end {

@@ -100,7 +100,7 @@ impl<'q> Walk<'q> {
         Self { queue, cursor: Cursor::new(from, crc) }
     }
 
-    /// The physical offset at which the walk goes on.
+    /// The physical offset at which the walk continues.
     pub(crate) fn position(&self) -> u64 {
         self.cursor.position
     }

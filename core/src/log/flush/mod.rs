@@ -5,7 +5,7 @@
 //! `CommitRealTimeService` runs beside it.
 //!
 //! The first failure closes the fence. All waiting callers then get the error, and no write or sync
-//! is tried again.
+//! is retried.
 
 mod acknowledged;
 mod checkpoint;

@@ -100,7 +100,7 @@ pub(super) fn write(
         let json = serde_json::to_vec(&fields)?;
         disk.remove(&new).if_exists()?;
         disk.create_with(&new, &[LETTERS, &crc::sum(&json).to_be_bytes(), &json].concat())?;
-        // If a power cut keeps this name and loses that of a run, the table is rebuilt.
+        // If a power failure keeps this name and loses that of a run, the table is rebuilt.
         disk.rename(&new, &path)?;
         disk.sync_directory(directory)
     };

@@ -7,8 +7,9 @@
 //! 2. *Each end of a wait is one record*, which names the record that waited: a delivery, a marker,
 //!    a copy or a replacement. It is newer than that one, and files are deleted oldest first. So no
 //!    part at the end of the log revives a job.
-//! 3. *One lock covers a look-up and the appends that depend on it*, and whoever takes the lock
-//!    first reads the new records. So of a delivery and a cancellation, exactly one finds the job.
+//! 3. *One lock covers a look-up and the appends that depend on it*, and a thread that takes the
+//!    lock first reads the new records. So of a delivery and a cancellation, exactly one finds the
+//!    job.
 //! 4. *The files never pass the durable log.* If they are missing, damaged or of another log, the
 //!    table is rebuilt.
 //!
@@ -345,7 +346,7 @@ impl Jobs {
     }
 
     /// Saves the table, and then calls `last` with it. Call this when the log is durable to its
-    /// end. Nobody can use the table after that.
+    /// end. The table cannot be used after that.
     pub(crate) fn close(&self, mut last: impl FnMut(&mut Table) -> Result<()>) -> Result<()> {
         let is_slave = self.unread.lock().all_before == u64::MAX;
         let is_used = self.is_used();

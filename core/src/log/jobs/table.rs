@@ -256,7 +256,7 @@ pub(crate) struct Table {
     pub(super) writes: bool,
     /// Whether reading the log has failed, so that the table lacks records.
     pub(super) is_incomplete: bool,
-    /// After a failed flush: how full the memtable must be for the next try.
+    /// After a failed flush: how full the memtable must be for the next attempt.
     flush_above: usize,
 }
 

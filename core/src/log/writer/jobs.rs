@@ -23,7 +23,7 @@ impl Writer {
     }
 
     /// Calls `work` with the job table and the present time. The due times in the table, and those
-    /// that `work` appends, are by the same clock as this time, even if somebody sets it.
+    /// that `work` appends, are by the same clock as this time, even if the clock is set.
     pub(crate) fn with_jobs<T>(
         &self,
         mut work: impl FnMut(&mut Table, i64) -> Result<T>,

@@ -528,7 +528,7 @@ impl Writer {
         })
     }
 
-    /// Sends new records to slaves now, and not after the pause in which a sender gathers them. In
+    /// Sends new records to slaves now, and not after the delay in which a sender gathers them. In
     /// a sync store, each sync does this.
     fn hurry_copies(&self) {
         let Acknowledged { copies, waits_for_sync, .. } = &self.acknowledged;

@@ -211,7 +211,7 @@ impl RemoteWriter {
     }
 }
 
-/// Whether a file is one of this kind. After a power cut, it may have only zeros.
+/// Whether a file is one of this kind. After a power failure, it may have only zeros.
 pub(crate) fn is_metrics(content: &[u8]) -> bool {
     content.starts_with(&MAGIC.to_ne_bytes()) || content.starts_with(&[0; size_of::<u64>()])
 }

@@ -230,7 +230,7 @@ impl ClientConsumer {
         }
     }
 
-    /// Joins the present leader, unless that is done. Returns false if it must be tried again.
+    /// Joins the present leader, unless that is done. Returns false if it must be retried.
     pub(super) fn try_to_join_again(&self) -> Result<bool> {
         match self.try_call(Limit::NONE, |ask, member| ask.assigned(member))? {
             Ok(_) => Ok(true),

@@ -49,7 +49,7 @@ impl ClientConsumers {
         self.all.lock().iter().filter_map(Weak::upgrade).collect()
     }
 
-    /// Lets all consumers join the present leader. Returns false if that must be tried again.
+    /// Lets all consumers join the present leader. Returns false if that must be retried.
     pub(super) fn join_again(&self) -> Result<bool> {
         let joined: Vec<_> =
             self.all().iter().map(|consumer| consumer.try_to_join_again()).collect();

@@ -38,7 +38,7 @@ pub(crate) struct LogView {
     dispatched: AtomicU64,
     /// Whether the dispatcher was blocked when it was last asked to dispatch.
     is_blocked: AtomicBool,
-    /// The log goes on at least to this physical offset, which can be inside a record.
+    /// The log extends at least to this physical offset, which can be inside a record.
     readable_to: AtomicU64,
     /// The end of the last append of this process that returned without its sync.
     appended: AtomicU64,
@@ -126,7 +126,7 @@ impl LogView {
     }
 
     /// Syncs the log, and checks that it has these appends. If the sync of a leader fails, the next
-    /// one goes on with what is on the disk, and that may lack them.
+    /// one continues with what is on the disk, and that may lack them.
     pub(crate) fn flush_with(&self, appended: &[AppendResult], limit: Limit) -> Result<()> {
         let unsynced = self.unsynced();
         self.note(self.election.ask_within(limit).flush()?);
@@ -246,7 +246,7 @@ impl LeaderLog for LogView {
         }
     }
 
-    /// Beside a stalled leader, reads go on with what is in the queues.
+    /// Beside a stalled leader, reads continue with what is in the queues.
     fn dispatch(&self) -> bool {
         let asked = self.election.ask_within(Limit::now()).dispatch(self.appended());
         let is_blocked = asked.is_ok_and(|(positions, is_blocked)| {

@@ -1,7 +1,7 @@
 //! The calls that the leader answers for all processes.
 //!
-//! If the leader goes before it has answered, nobody knows whether it has done the work. So each
-//! call says what happens then:
+//! If the leader closes or dies before it has answered, the client cannot know whether it has done
+//! the work. So each call says what happens then:
 //!
 //! - `repeated`: the next leader is asked. Doing the work twice must change nothing.
 //! - `looked_up`: the caller gets [`Outcome::Lost`], and must find out what was done.

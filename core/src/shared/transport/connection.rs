@@ -231,7 +231,7 @@ mod tests {
         let mut good = join(&gatherer);
         for length in [0, 3, 65_528, 65_529, u32::MAX] {
             let mut bad = join(&gatherer);
-            // So that the gatherer sleeps, and nobody knows.
+            // So that the gatherer sleeps, and the clients do not know it.
             std::thread::sleep(std::time::Duration::from_millis(20));
             bad.seat.as_ref().unwrap().scribble(length);
             check_echo(&mut good, 10, 1);

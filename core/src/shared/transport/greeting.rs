@@ -94,7 +94,7 @@ mod tests {
         Greeting { oldest, newest, version: format!("0.{newest}.0") }
     }
 
-    /// Returns whether the leader goes on, and what the client makes of its answer.
+    /// Returns whether the leader continues, and what the client makes of its answer.
     fn meet(client: &Greeting, leader: &Greeting) -> (bool, Result<()>) {
         let (answer, goes_on) = leader.answer(Fields(client.request().fields())).unwrap();
         let answer = Fields(answer.fields()).take().unwrap();

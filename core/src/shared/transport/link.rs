@@ -12,7 +12,7 @@ use crate::sys::{
     uninterrupted,
 };
 
-/// How often a process that waits for another one checks whether to go on.
+/// How often a process that waits for another one checks whether to keep waiting.
 pub(crate) const CHECK_EVERY: Duration = Duration::from_millis(100);
 const LEAST_BUFFER_BYTES: usize = 16 << 10;
 /// The most memory that a connection keeps for the next frame.

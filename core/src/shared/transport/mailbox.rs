@@ -5,7 +5,7 @@
 //!
 //! 1. A frame goes through the mailbox only to a side that listens. One compare-and-swap decides
 //!    whether it arrives there, or whether the receiver has stopped and the socket must carry it.
-//! 2. So nobody sleeps on the mailbox. Timeouts and the end of a process show on the socket.
+//! 2. So neither side sleeps on the mailbox. Timeouts and the end of a process show on the socket.
 //! 3. Requests and answers take turns, and share the room for their fields.
 //! 4. The leader listens only while requests follow each other closely, and a client only for the
 //!    answer of a leader that has listened. So idle processes take no processor time.

@@ -1,7 +1,7 @@
 //! Requests of clients and answers of the leader, on a socket or in shared memory.
 //!
 //! 1. A request or an answer is a frame: its length (4 bytes) and its fields. A malformed frame
-//!    ends its connection, and harms nobody else.
+//!    ends its connection, and harms no other connection.
 //! 2. Each connection begins with a [greeting], in which both sides agree on a protocol.
 //! 3. A client sends one request on a connection, and waits for the answer. It keeps connections
 //!    that it does not use at the moment, so several threads can send at the same time. The leader

@@ -20,11 +20,11 @@ use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::words::Words;
 use crate::sys::{SharedMemory, StoreSocket};
 
-/// The pause after a connection could not be taken, for example because there are too many open
+/// The delay after a connection could not be taken, for example because there are too many open
 /// files.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
 
-/// The pause after a request without an answer. The next ones then come together, and the client
+/// The delay after a request without an answer. The next ones then come together, and the client
 /// does not have to wake the thread for each.
 const PAUSE_WITHOUT_ANSWER: Duration = Duration::from_millis(1);
 
@@ -32,7 +32,7 @@ const PAUSE_WITHOUT_ANSWER: Duration = Duration::from_millis(1);
 pub(crate) trait Serve: Send {
     /// Fails if the request is malformed.
     fn answer(&mut self, request: Fields<'_>) -> Result<Reply>;
-    /// Undoes what a request has handed out, because the client did not take the answer.
+    /// Undoes a request, such as a join or a poll, because the client did not take the answer.
     fn take_back(&mut self, request: Fields<'_>, answer: Fields<'_>) -> Result<()>;
 }
 

@@ -45,7 +45,7 @@ const MAX_PAUSE_MS: u64 = 60_000;
 /// Delivers the jobs of a store.
 #[derive(Debug, Default)]
 pub(super) struct Timer {
-    /// After a failure: the length of the pause, and the monotonic time at which it ends.
+    /// After a failure: the length of the backoff, and the monotonic time at which it ends.
     pause: Mutex<(u64, u64)>,
     export: Mutex<Export>,
     delivered: AtomicU64,

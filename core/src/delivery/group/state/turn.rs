@@ -218,7 +218,7 @@ impl GroupState {
         taken
     }
 
-    /// Ends a turn in which the queue could not be read. It is tried again after a pause.
+    /// Ends a turn in which the queue could not be read. It is retried after a delay.
     pub(in crate::delivery::group) fn fail_turn(
         &mut self,
         member: MemberId,
