@@ -134,7 +134,7 @@ fn a_forked_child_goes_on_with_a_shared_store() {
     assert_eq!(failed, None);
     let placed = store.append(&Message::new("t", b"parent again")).unwrap();
     assert_eq!(placed.queue_offset.get(), 2);
-    // The parent closes the store, and its child goes on alone.
+    // The parent closes the store, and its child continues alone.
     let (mut parent, mut child) = UnixStream::pair().unwrap();
     child.set_read_timeout(Some(LONG)).unwrap();
     let failed = std::thread::scope(|scope| {

@@ -182,8 +182,8 @@ fn start_in(test: &str, path: &Path, acknowledged: &Acknowledged) -> Member {
     Member { child, reader: Some(reader) }
 }
 
-/// Whichever process dies, also the one that writes, the others go on. Each acknowledged message is
-/// in the log once, and those of one process are in their order.
+/// Whichever process dies, also the one that writes, the others continue. Each acknowledged message
+/// is in the log once, and those of one process are in their order.
 #[test]
 fn killed_processes_lose_and_repeat_nothing() {
     if let Some(path) = std::env::var_os(STORE) {
@@ -245,7 +245,7 @@ fn groups_go_on_in_another_process() {
         assert_eq!(found.len(), 5);
         for (at, delivery) in found.into_iter().enumerate() {
             seen.push(delivery.message().text().unwrap().into_owned());
-            // The others are still in hand when the leader goes.
+            // The others are still unacknowledged at the failover.
             if at < 2 {
                 assert!(consumer.acknowledge(&delivery));
             } else if std::ptr::eq(consumer, &second) {
@@ -262,7 +262,7 @@ fn groups_go_on_in_another_process() {
             assert!(second.acknowledge(&delivery));
         }
     }
-    // Only what the closed store had in hand came again.
+    // Only the unacknowledged messages of the closed store were redelivered.
     assert_eq!(seen.len(), 43);
     seen.sort();
     seen.dedup();
@@ -320,8 +320,8 @@ fn a_broadcasting_consumer_goes_on_with_the_next_leader() {
     three.close().unwrap();
 }
 
-/// A consumer waits for messages while the leader closes the store. It does not get those that
-/// another one has in hand.
+/// A consumer waits for messages while the leader closes the store. It does not get the
+/// unacknowledged messages of another one.
 #[test]
 fn a_leader_that_closes_takes_nothing_out_of_hand() {
     let directory = tempfile::tempdir().unwrap();
@@ -467,7 +467,7 @@ fn nonsense_harms_nobody_else() {
     one.close().unwrap();
 }
 
-/// Nobody takes the store from a process that still lives.
+/// There is no failover while the leader's process is alive.
 #[test]
 fn a_stopped_leader_is_waited_for() {
     let directory = tempfile::tempdir().unwrap();
@@ -545,8 +545,8 @@ fn a_transaction_ends_with_the_next_leader() {
     two.close().unwrap();
 }
 
-/// Whichever consumer dies, each message is done once. Only what a dead process had in hand begins
-/// again.
+/// Whichever consumer dies, each message is done once. Only the unacknowledged messages of a dead
+/// process are redelivered.
 #[test]
 fn killed_consumers_leave_their_messages_to_others() {
     if let Some(path) = std::env::var_os(STORE) {
@@ -555,7 +555,7 @@ fn killed_consumers_leave_their_messages_to_others() {
     const TEST: &str = "killed_consumers_leave_their_messages_to_others";
     let directory = tempfile::tempdir().unwrap();
     let store = open_with_messages(directory.path(), 3000);
-    // The consumers go on without the process that has written so far.
+    // The consumers continue without the process that has written so far.
     let said = Acknowledged::default();
     let mut members: Vec<_> = (0..4).map(|_| start_in(TEST, directory.path(), &said)).collect();
     let mut dead = HashSet::new();
@@ -605,7 +605,7 @@ fn killed_workers_leave_their_prefetched_jobs_to_others() {
 }
 
 /// A consumer whose process gets no processor for a while joins late with the next leader. Until
-/// then, nobody else gets the messages that it has in hand.
+/// then, no other consumer gets its unacknowledged messages.
 #[test]
 fn a_late_consumer_keeps_its_messages() {
     if let Some(path) = std::env::var_os(STORE) {
@@ -677,8 +677,8 @@ fn wait_until_done(path: &Path) {
     }
 }
 
-/// Each message was done once. Only those began again that a dead process had in hand, and none
-/// that it had acknowledged.
+/// Each message was done once. Only the unacknowledged messages of a dead process were redelivered,
+/// and none that it had acknowledged.
 fn check_holders(said: &Acknowledged, count: usize, dead: &HashSet<String>) {
     let mut said = said.lock().unwrap();
     said.sort();

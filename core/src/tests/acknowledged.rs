@@ -1,5 +1,5 @@
-//! What a group has acknowledged does not come again: after a kill, after a clean shutdown, and
-//! when other consumers join.
+//! Acknowledged messages are not redelivered: after a kill, after a clean shutdown, and when other
+//! consumers join.
 
 use std::fs;
 use std::time::Duration;

@@ -61,8 +61,8 @@ fn a_clock_that_was_ahead_shortens_no_delay() {
     }
 }
 
-/// Somebody sets the clock while the store is open, and the process is killed. So the next opening
-/// has to know how far the clock was set. With `rebuild`, it also builds the queues again.
+/// The clock is set while the store is open, and the process is killed. So the next opening has to
+/// know how far the clock was set. With `rebuild`, it also builds the queues again.
 fn kill_after_jumps(jumps: &[i64], rebuild: bool) {
     let mut scene = Scene::new(FlushMode::Async);
     let mut expected = Vec::new();

@@ -87,7 +87,7 @@ fn physic_timestamp(scene: &Scene) -> i64 {
 }
 
 /// F15. RocketMQ's checkpoint has times of records that are dispatched but not synced. So recovery
-/// after a power cut could begin too late.
+/// after a power failure could begin too late.
 #[test]
 fn f15_the_checkpoint_is_never_newer_than_what_was_forced() {
     let scene = Scene::new(FlushMode::Async);

@@ -235,7 +235,7 @@ fn the_offsets_are_stored_again_when_the_log_has_grown() {
 }
 
 /// Q1. RocketMQ continues after a unit whose delivery throws an exception, so the message is lost.
-/// cairnlog tries the same unit again after growing pauses, and later units wait.
+/// cairnlog retries the same unit with a growing backoff, and later units wait.
 #[test]
 fn q1_a_put_that_fails_is_tried_again() {
     let scene = Scene::new(FlushMode::Async);

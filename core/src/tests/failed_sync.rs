@@ -116,7 +116,8 @@ fn f1_a_failed_background_force_fences_the_store_too() {
 
 /// After a failed sync, the kernel treats the pages as clean. They are in the page cache, but no
 /// later sync writes them. So opening must write all data again that is not known to be durable,
-/// and then sync it. Otherwise the store would acknowledge records that a power cut can still lose.
+/// and then sync it. Otherwise the store would acknowledge records that a power failure can still
+/// lose.
 #[test]
 fn f1_reopening_writes_again_what_a_failed_sync_may_have_dropped() {
     let scene = Scene::new(FlushMode::Async);
@@ -193,7 +194,7 @@ fn what_was_durable_is_not_written_again_after_a_kill() {
 
 /// After a failed sync, the kernel may drop some of the pages and keep others. This leaves a hole
 /// in the log with good records after it, even without a restart of the machine. Recovery then ends
-/// the log at the hole, as after a power cut, if the hole is after the durable part.
+/// the log at the hole, as after a power failure, if the hole is after the durable part.
 #[test]
 fn f1_a_hole_that_a_failed_sync_left_is_cut() {
     let scene = Scene::new(FlushMode::Async);
@@ -217,7 +218,7 @@ fn f1_a_hole_that_a_failed_sync_left_is_cut() {
 
 /// Recovery writes zeros over a torn tail and syncs them. If this sync fails, the page cache has
 /// the zeros, but the disk still has the tail. So the next open must write the zeros again.
-/// Otherwise a power cut could bring back old records after the new ones.
+/// Otherwise a power failure could bring back old records after the new ones.
 #[test]
 fn f1_reopening_zeroes_again_what_a_failed_sync_may_have_left() {
     let scene = Scene::new(FlushMode::Async);

@@ -153,8 +153,8 @@ fn what_does_no_harm_is_passed_over() {
     assert!(scene.path().join("notes.txt").exists());
 }
 
-/// File managers and network file systems create such files, and create them again if somebody
-/// deletes them.
+/// File managers and network file systems create such files, and create them again if they are
+/// deleted.
 #[test]
 fn files_that_a_system_leaves_are_passed_over() {
     let scene = three_files();
@@ -173,8 +173,8 @@ fn files_that_a_system_leaves_are_passed_over() {
     assert!(names.iter().all(|name| scene.path().join("commitlog").join(name).exists()));
 }
 
-/// The log of a DLedger group is beside the place of RocketMQ's log. Somebody may also name or copy
-/// it as the log of a store.
+/// The log of a DLedger group is beside the place of RocketMQ's log. An operator may also name or
+/// copy it as the log of a store.
 #[test]
 fn a_log_of_dledger_is_named() {
     let scene = three_files();

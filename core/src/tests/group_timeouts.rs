@@ -284,7 +284,7 @@ fn a_listener_gets_only_so_many_messages_in_a_second() {
     });
 }
 
-/// The next leader does not know how long the message stays in hand until the consumer says so.
+/// The next leader does not know the visibility timeout of the message until the consumer says so.
 #[test]
 fn a_message_stays_in_hand_for_longer_when_the_writer_goes() {
     let scene = Scene::new(FlushMode::Async);
@@ -304,7 +304,7 @@ fn a_message_stays_in_hand_for_longer_when_the_writer_goes() {
     store.close().unwrap();
 }
 
-/// A consumer that lives and has not joined the new leader may have messages in hand.
+/// A consumer that lives and has not joined the new leader may have unacknowledged messages.
 #[test]
 fn after_a_failover_a_group_waits_five_seconds_for_a_late_consumer() {
     let scene = Scene::new(FlushMode::Async);

@@ -268,7 +268,7 @@ fn an_opening_that_fails_leaves_nothing() {
     assert_unchanged(&before, &snapshot(place.0.path()));
 }
 
-/// Some containers hide the boot id. A power cut may have left a hole nevertheless.
+/// Some containers hide the boot id. A power failure may have left a hole nevertheless.
 #[test]
 fn a_hole_after_what_was_durable_is_cut_without_a_boot_id() {
     let scene = Scene::new(FlushMode::Async);

@@ -1,5 +1,5 @@
-//! A group gets the messages that its POP consumers had in hand when a RocketMQ broker stopped. The
-//! tests write the notes that a broker writes for POP consumers.
+//! A group gets the messages that its POP consumers had not yet acknowledged when a RocketMQ broker
+//! stopped. The tests write the notes that a broker writes for POP consumers.
 
 use std::time::{Duration, SystemTime};
 
@@ -19,7 +19,7 @@ fn note(store: &Store, tag: &str, more: &str, wait: Duration) {
 }
 
 /// Writes a store in which a POP consumer has taken the messages 1, 3 and 4 and has acknowledged
-/// message 3. The group goes on at the queue offset `next`.
+/// message 3. The group resumes at the queue offset `next`.
 fn write(scene: &Scene, wait: Duration, next: u64) {
     let mut options = scene.options.clone();
     options.schedule_enable = false;

@@ -1,4 +1,4 @@
-//! Consumers in a client prefetch jobs, and nobody can tell.
+//! Consumers in a client prefetch jobs, and the program sees no difference.
 //!
 //! The clock stands still, so each poll is quick and no offer gets old.
 
@@ -266,7 +266,7 @@ fn a_worker_can_append_its_job_again_as_soon_as_it_has_acknowledged_it() {
         let message = Message::new("jobs", b"0").unique_until_finished("again");
         assert!(!workers.client.append(&message).unwrap().is_repeated);
         let job = consumer.poll(1, PATIENCE).unwrap().remove(0);
-        // The leader reads the next acknowledgement only after a pause.
+        // The leader reads the next acknowledgement only after a delay.
         assert!(consumer.acknowledge(&job));
     }
 }

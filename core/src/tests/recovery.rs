@@ -127,8 +127,8 @@ fn r9_a_torn_tail_is_set_aside() {
     let (last, end) = (starts[3].get(), store.max_offset().get());
     let crashed = scene.copy();
     store.close().unwrap();
-    // The store writes the size of a record last, so after a kill it is zero. After a power cut any
-    // part of the record can be missing.
+    // The store writes the size of a record last, so after a kill it is zero. After a power failure
+    // any part of the record can be missing.
     for zeroed in [
         last..last + 4,
         last..last + 50,
@@ -281,8 +281,8 @@ fn damage_that_is_met_when_the_index_is_built_again_refuses() {
     assert_eq!(placed.queue_offset.get(), kept);
 }
 
-/// The same after a power cut that lost the newest index file. Recovery notices this only when it
-/// repairs the index, and the next open checks the whole log.
+/// The same after a power failure that lost the newest index file. Recovery notices this only when
+/// it repairs the index, and the next open checks the whole log.
 #[test]
 fn damage_that_is_met_when_a_lost_index_file_is_built_again_refuses() {
     let scene = Scene::new(FlushMode::Async);
@@ -391,9 +391,9 @@ fn a_store_may_not_enter_lost_and_found() {
     }
 }
 
-/// After a power cut, a page after the durable part may be missing although later pages are there.
-/// This is no corruption: the log ends at the hole, and the store keeps a copy of the rest. A hole
-/// in the durable part is corruption, and so is a hole without a restart of the machine.
+/// After a power failure, a page after the durable part may be missing although later pages are
+/// there. This is no corruption: the log ends at the hole, and the store keeps a copy of the rest.
+/// A hole in the durable part is corruption, and so is a hole without a restart of the machine.
 #[test]
 fn a_hole_is_cut_only_above_what_was_durable_and_after_a_reboot() {
     let scene = Scene::new(FlushMode::Async);
@@ -528,9 +528,9 @@ fn a_crash_while_a_crashed_store_is_opened_does_not_look_like_a_clean_stop() {
     assert!(!crash.path().join("abort.tmp").exists());
 }
 
-/// The CRC covers only the body. A power cut can lose a sector of the properties and keep the next
-/// one. Such a record is torn, and its keys would not be found. A zero byte inside a property does
-/// not make a record torn.
+/// The CRC covers only the body. A power failure can lose a sector of the properties and keep the
+/// next one. Such a record is torn, and its keys would not be found. A zero byte inside a property
+/// does not make a record torn.
 #[test]
 fn a_record_that_lost_a_sector_of_its_properties_is_torn() {
     let scene = Scene::new(FlushMode::Async);

@@ -337,7 +337,7 @@ fn what_is_not_durable_stays_in_a_store_without_queues() {
     assert_eq!(store.cleaner().remove_before(end).unwrap(), removed(2));
 }
 
-/// After a power cut, a queue must still have its end. Its newest file may exist without being
+/// After a power failure, a queue must still have its end. Its newest file may exist without being
 /// written or synced, so an older file must stay, too.
 #[test]
 fn the_next_index_of_a_queue_survives_a_power_cut() {

@@ -18,7 +18,7 @@ const MAX_MEMBERS: usize = 3;
 /// A group without members. The application commits its offsets.
 const PULL: &str = "pull";
 
-/// What a member does with a message in hand.
+/// A member's decision about an unacknowledged message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
     Acknowledged,
@@ -89,8 +89,8 @@ impl Pair {
         self.check_offsets(number);
     }
 
-    /// Lets a member leave. The others get the messages that it has in hand. After the last member
-    /// has left, the group continues from its offsets.
+    /// Lets a member leave. The others get its unacknowledged messages. After the last member has
+    /// left, the group continues from its offsets.
     pub(crate) fn leave(&mut self, number: usize, which: usize) {
         let group = &mut self.groups[number];
         if group.members.is_empty() {
@@ -129,7 +129,7 @@ impl Pair {
         }
     }
 
-    /// Polls as one of the members, and then decides about the messages that it has in hand.
+    /// Polls as one of the members, and then decides about its unacknowledged messages.
     pub(crate) fn poll(&mut self, number: usize, which: usize, most: usize, fates: u32) {
         if self.groups[number].members.is_empty() {
             self.join(number, which);
@@ -244,7 +244,7 @@ impl Pair {
         }
     }
 
-    /// Acknowledges, gives back or keeps what a member has in hand.
+    /// Acknowledges, gives back or keeps the unacknowledged messages of a member.
     fn decide(&mut self, number: usize, which: usize, fates: u32) {
         let in_hand = std::mem::take(&mut self.groups[number].members[which].in_hand);
         for (position, (epoch, delivery)) in in_hand.into_iter().enumerate() {
@@ -276,7 +276,7 @@ impl Pair {
         }
     }
 
-    /// Adds the retry or the dead letter of a message that was given back after some tries.
+    /// Adds the retry or the dead letter of a message that was given back after some attempts.
     fn failed(&mut self, number: usize, which: usize, record: &Record, tries: i32) {
         let group = &mut self.groups[number];
         let is_last = tries >= group.tries;

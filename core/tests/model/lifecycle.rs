@@ -1,4 +1,4 @@
-//! Clean shutdowns, crashes, power cuts, lost files and retention.
+//! Clean shutdowns, crashes, power failures, lost files and retention.
 
 use std::fs::OpenOptions;
 use std::ops::Range;
@@ -21,7 +21,7 @@ const PARTS: [&str; 6] =
 const NOTES_AT: usize = 2048;
 const BOOT_AT: usize = NOTES_AT + 24;
 const NOTES_BYTES: usize = 64;
-/// A power cut loses whole pages.
+/// A power failure loses whole pages.
 const PAGE: u64 = 4096;
 
 impl Pair {
@@ -40,8 +40,8 @@ impl Pair {
     }
 
     /// Copies the directory as it is now and continues with the copy. This is the state after a
-    /// kill. With `power`, it is the state after a power cut. All committed records must be there,
-    /// or after a power cut all durable ones. Further records follow them without a gap.
+    /// kill. With `power`, it is the state after a power failure. All committed records must be
+    /// there, or after a power failure all durable ones. Further records follow them without a gap.
     pub(crate) fn kill(&mut self, lost: Lost, power: Option<Power>) {
         let committed = self.store.committed_offset().get();
         let durable = self.store.durable_offset().get();
@@ -201,7 +201,7 @@ fn lose(directory: &Path, lost: Lost) {
     }
 }
 
-/// Fills a range of the log with zeros, as if it was not written before a power cut.
+/// Fills a range of the log with zeros, as if it was not written before a power failure.
 fn zero_log(directory: &Path, range: Range<u64>) {
     for entry in std::fs::read_dir(directory.join("commitlog")).unwrap() {
         let entry = entry.unwrap();

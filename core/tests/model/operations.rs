@@ -70,8 +70,8 @@ pub(crate) struct Lost {
     pub(crate) checkpoint: bool,
 }
 
-/// A power cut. `kept` is the share of the bytes after the durable ones that reached the disk, in
-/// thousandths.
+/// A power failure. `kept` is the share of the bytes after the durable ones that reached the disk,
+/// in thousandths.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Power {
     pub(crate) kept: u64,

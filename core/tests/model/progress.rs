@@ -31,7 +31,7 @@ pub(crate) struct GroupModel {
     order: ConsumeOrder,
     /// The number of retries of a message.
     pub(crate) tries: i32,
-    /// Whether the consume timeout of a message is over as soon as the next poll begins.
+    /// Whether the visibility timeout of a message is over as soon as the next poll begins.
     pub(crate) times_out: bool,
     pub(crate) members: Vec<Member>,
     pub(crate) joined: u64,
@@ -144,8 +144,8 @@ impl GroupModel {
         self.begun.len() > known
     }
 
-    /// Notes the messages that nobody wanted before this member joined. The group may have skipped
-    /// them.
+    /// Notes the messages that no member wanted before this member joined. The group may have
+    /// skipped them.
     pub(crate) fn wait_for(&mut self, subscription: usize, records: &[Record]) {
         if self.waited_for.contains(&subscription) {
             return;
@@ -180,7 +180,7 @@ impl GroupModel {
         Failed(self.queues.iter().map(|(queue, at)| (queue.clone(), of(at))).collect())
     }
 
-    /// Goes on from offsets, as the store does when the last member has left. Each is the range
+    /// Resumes from offsets, as the store does when the last member has left. Each is the range
     /// from there to the end of the queue. The group may skip the messages there that are finished.
     pub(crate) fn go_on_from(
         &mut self,
@@ -240,7 +240,7 @@ impl GroupModel {
         progress: &Progress,
         records: impl Iterator<Item = &'r Record>,
     ) -> u64 {
-        // With several filters, a message that nobody wants waits until each member has seen it.
+        // With several filters, a message that no member wants waits until each member has seen it.
         let skips = self.subscriptions.len() == 1;
         let mut least = progress.committed;
         for record in records.filter(|record| record.last() >= progress.committed) {
@@ -263,9 +263,9 @@ pub(crate) struct Progress {
     pub(crate) committed: u64,
     /// Messages from `committed` on that are done.
     done: BTreeSet<u64>,
-    /// Messages that were handed out and are not done.
+    /// Messages that were delivered and are not done.
     open: BTreeMap<u64, Open>,
-    /// Messages that the group may skip, because at some time nobody wanted them, or because an
+    /// Messages that the group may skip, because at some time no member wanted them, or because an
     /// earlier member was done with them.
     unwanted: BTreeSet<u64>,
     /// Increases when the program sets the offset. Earlier deliveries then do not count.
@@ -278,7 +278,7 @@ struct Open {
     holder: Option<u64>,
     /// How often the message failed in an orderly queue.
     tries: i32,
-    /// Its consume timeout is over. It is handed out again when a member next reads the queue.
+    /// Its visibility timeout is over. It is redelivered when a member next reads the queue.
     is_late: bool,
 }
 
@@ -295,7 +295,7 @@ impl Progress {
             && !self.open.get(&record.last()).is_some_and(is_held)
     }
 
-    /// Counts the messages that a member has in hand, or all members.
+    /// Counts the unacknowledged messages of a member, or of all members.
     pub(crate) fn count_held(&self, member: Option<u64>) -> usize {
         let held = self.open.values().filter(|open| open.holder.is_some() && !open.is_late);
         held.filter(|open| member.is_none_or(|member| open.holder == Some(member))).count()
@@ -310,8 +310,8 @@ impl Progress {
         (open.start, open.holder, open.is_late) = (record.queue_offset, Some(member), false);
     }
 
-    /// Whether a member has a message in hand. Returns `None` if its consume timeout is over,
-    /// because the answer then depends on whether a member has read the queue since.
+    /// Whether a member holds an unacknowledged message. Returns `None` if its visibility timeout
+    /// is over, because the answer then depends on whether a member has read the queue since.
     pub(crate) fn holds(&self, member: u64, record: &Record, epoch: u32) -> Option<bool> {
         let open = self.open.get(&record.last()).filter(|_| epoch == self.epoch);
         let is_held = open.is_some_and(|open| open.holder == Some(member));
@@ -323,8 +323,8 @@ impl Progress {
         self.done.insert(record.last());
     }
 
-    /// Notes that a message failed in an orderly queue. The member also loses the later messages
-    /// that it has in hand.
+    /// Notes that a message failed in an orderly queue. The member also loses its later
+    /// unacknowledged messages.
     pub(crate) fn fail(&mut self, record: &Record, member: u64) {
         for open in self.open.range_mut(record.last()..).map(|(_, open)| open) {
             open.holder = open.holder.filter(|holder| *holder != member);
@@ -332,34 +332,34 @@ impl Progress {
         self.open.entry(record.last()).or_default().tries += 1;
     }
 
-    /// Releases the messages that a member has in hand.
+    /// Releases the unacknowledged messages of a member.
     pub(crate) fn leave(&mut self, member: u64) {
         for open in self.open.values_mut() {
             open.holder = open.holder.filter(|holder| *holder != member);
         }
     }
 
-    /// Ends the consume timeout of all messages in hand.
+    /// Ends the visibility timeout of all unacknowledged messages.
     pub(crate) fn time_out(&mut self) {
         self.open.values_mut().for_each(|open| open.is_late = open.holder.is_some());
     }
 
-    /// A member has read the queue. This releases all messages whose consume timeout is over.
+    /// A member has read the queue. This releases all messages whose visibility timeout is over.
     pub(crate) fn expire(&mut self) {
         for open in self.open.values_mut().filter(|open| open.is_late) {
             (open.holder, open.is_late) = (None, false);
         }
     }
 
-    /// The first message in hand. The offset must not pass it. If its consume timeout is over, it
-    /// may be in hand no more, and retention may have removed it.
+    /// The first unacknowledged message. The offset must not pass it. If its visibility timeout is
+    /// over, the member may no longer hold it, and retention may have removed it.
     pub(crate) fn first_held(&self) -> Option<u64> {
         let mut open = self.open.range(self.committed..);
         let is_held = |open: &Open| open.holder.is_some() && !open.is_late;
         open.find(|(_, open)| is_held(open)).map(|(offset, _)| *offset)
     }
 
-    /// Moves the offset and forgets the messages before it. Messages in hand can still be
+    /// Moves the offset and forgets the messages before it. Delivered messages can still be
     /// acknowledged.
     pub(crate) fn advance(&mut self, committed: u64) {
         self.committed = committed;
@@ -368,8 +368,8 @@ impl Progress {
         self.open.retain(|last, open| *last >= committed || open.holder.is_some());
     }
 
-    /// The program stores an offset. The group goes back to it, or skips messages that are not in
-    /// hand. It forgets all failed attempts.
+    /// The program stores an offset. The group goes back to it, or skips messages that no member
+    /// holds. It forgets all failed attempts.
     pub(crate) fn store(&mut self, offset: u64) {
         self.open.values_mut().for_each(|open| open.tries = 0);
         if offset < self.committed {

@@ -347,7 +347,7 @@ fn a_copy_uses_the_same_file_with_group_offsets() {
     }
 }
 
-/// The copy has what waits in RocketMQ's files, so that a broker can go on with it, too.
+/// The copy has what waits in RocketMQ's files, so that a broker can continue with it, too.
 fn messages_that_wait_for_their_time_wait_in_the_copy() {
     let scene = Scene::new();
     let store = scene.open("store");

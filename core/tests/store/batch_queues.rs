@@ -274,8 +274,8 @@ fn queues_come_back_after_closing_killing_and_deleting() {
     check(path, Some(63));
 }
 
-/// After a power cut a queue can have units beyond the end of the log. Recovery cuts them off, and
-/// the queue continues after the remaining ones.
+/// After a power failure a queue can have units beyond the end of the log. Recovery cuts them off,
+/// and the queue continues after the remaining ones.
 fn units_behind_the_end_of_the_log_are_cut() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = small();

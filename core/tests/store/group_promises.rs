@@ -88,7 +88,7 @@ fn a_late_message_comes_again_alone() {
     // A waiting poll ends when the consume timeout of the message is over.
     let again = consumer.poll(10, LONG).unwrap();
     assert_eq!(again.iter().map(body).collect::<Vec<_>>(), ["b"]);
-    // If the member leaves with the message in hand, another member gets it.
+    // If the member leaves with the message unacknowledged, another member gets it.
     let other = store.consumer("g", first("t")).unwrap();
     drop(consumer);
     assert_eq!(drain(&other), ["b"]);
@@ -213,7 +213,7 @@ fn a_group_begins_once_with_a_topic() {
     let consumer = store.consumer("g", ConsumerOptions::of_topic("t")).unwrap();
     append(&store, 0, &["a"]);
     assert_eq!(consumer.poll(10, LONG).unwrap().len(), 1);
-    // The process is killed with the message in hand, before the store writes any offset.
+    // The process is killed with the message unacknowledged, before the store writes any offset.
     copy_directory(&path, &directory.path().join("killed"));
     let store = open(&directory.path().join("killed"));
     let consumer = store.consumer("g", ConsumerOptions::of_topic("t")).unwrap();

@@ -221,7 +221,8 @@ fn what_fails_is_tried_again_and_ends_in_the_dead_letter_topic() {
     assert_eq!(origin.as_deref(), Some(&*placed.offset_message_id()));
     wait_for_no_lag(&store);
 
-    // The group tries it again, with all its retries. Once put back, it is not put back again.
+    // It is redelivered to the group, with all its retries. Once put back, it is not put back
+    // again.
     assert_eq!(store.retry_dead_letters("g").unwrap(), 1);
     for attempt in 0..=2 {
         let delivery = consumer.poll(8, LONG).unwrap().remove(0);
@@ -299,8 +300,8 @@ fn a_message_that_is_given_up_takes_none_of_those_in_front_of_it_along() {
     assert_eq!(take(&store.consumer("undertaker", first("%DLQ%g")).unwrap(), 1), [1]);
 }
 
-/// A program that is stopped while it works gives its message back. That is no failed try, so even
-/// a group without retries gets the message again.
+/// A program that is stopped while it works gives its message back. That is not a failed attempt,
+/// so even a group without retries gets the message again.
 fn a_message_that_is_given_back_comes_again_at_once() {
     for (order, left) in
         [(ConsumeOrder::Concurrent, vec![1, 3]), (ConsumeOrder::Orderly, vec![1, 2, 3])]
@@ -315,7 +316,7 @@ fn a_message_that_is_given_back_comes_again_at_once() {
         assert!(consumer.acknowledge(&deliveries[0]));
         assert!(consumer.give_back(&deliveries[1]));
         assert!(!consumer.give_back(&deliveries[1]), "it is not in hand any more");
-        // An orderly queue goes on with the message that came back, and not after it.
+        // An orderly queue resumes with the redelivered message, and not after it.
         assert_eq!(consumer.acknowledge(&deliveries[2]), order == ConsumeOrder::Concurrent);
         let again = consumer.poll(1, LONG).unwrap();
         assert_eq!((number(&again[0]), again[0].reconsume_times()), (1, 0));

@@ -54,7 +54,7 @@ fn a_consumer_has_only_so_many_messages_of_all_queues_in_hand() {
             std::thread::sleep(ms(done % 3));
             let delivery = in_hand.remove(0);
             let is_free = match done % 4 {
-                // It comes again, as the last one.
+                // It is redelivered, as the last one.
                 3 => consumer.give_back(&delivery),
                 _ => consumer.acknowledge(&delivery),
             };

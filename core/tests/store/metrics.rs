@@ -112,7 +112,7 @@ fn a_read_finds_every_message_whose_append_has_returned() {
     }
 }
 
-/// Readers wait in the pauses of their own look-outs, or until the writer calls them.
+/// Readers sleep for their polling interval, or until the writer wakes them.
 fn a_reader_gets_each_message_that_it_waits_for() {
     let directory = tempfile::tempdir().unwrap();
     let options = options(FlushMode::Async);

@@ -55,7 +55,7 @@ fn each_member_of_a_group_takes_the_most_urgent_message() {
     append(&store, 2);
     assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     found.push((&members[0], next(&members[0])));
-    // It has as many in hand as it can have.
+    // It has as many unacknowledged messages as it can have.
     assert!(members[0].poll(1, Duration::ZERO).unwrap().is_empty());
     found.extend([1, 2, 1].map(|member| (&members[member], next(&members[member]))));
     let bodies: Vec<_> = found.iter().map(|(_, delivery)| body(delivery)).collect();

@@ -192,7 +192,7 @@ fn consumers_wait_as_tasks() {
         let found = delivery(&mine);
         store.append(&Message::new("t", b"y").queue_id(queue_id)).unwrap();
         assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
-        // The consumer may have only one message in hand, and it has one.
+        // The consumer may have only one unacknowledged message, and it has one.
         let wait = idle(&mine);
         assert!(mine.acknowledge(&found));
         output(wait);

@@ -131,7 +131,7 @@ fn repair_takes_a_killed_put_out() {
     }
 }
 
-/// After a power cut, each sector that was written since the last sync may be old or new.
+/// After a power failure, each sector that was written since the last sync may be old or new.
 #[test]
 fn after_a_power_cut_lost_sectors_are_noticed() {
     let mut random = Random::seeded();
@@ -177,7 +177,7 @@ fn after_a_power_cut_lost_sectors_are_noticed() {
     assert!(kept > 3 && removed > 3, "{kept} kept, {removed} removed");
 }
 
-/// Q4. After a power cut, RocketMQ removes the unfinished index file and never builds it again.
+/// Q4. After a power failure, RocketMQ removes the unfinished index file and never builds it again.
 #[test]
 fn files_newer_than_the_checkpoint_go_and_are_made_again() {
     let rows = random_rows(&mut Random(9), 100, 0, 1_700_000_000_000);
@@ -196,8 +196,8 @@ fn files_newer_than_the_checkpoint_go_and_are_made_again() {
     let from = index.recover(LOG_END, stop).unwrap();
     assert!(place.bytes()[..] == whole[..place.files().len()] && place.files().len() < count - 1);
     assert!(from <= rows[50].offset && Some(from) == index.end_offset());
-    // The newest file is removed first, and each removal is synced. So another power cut leaves no
-    // gap.
+    // The newest file is removed first, and each removal is synced. So another power failure leaves
+    // no gap.
     let removed = place.disk.calls(Call::Remove, "index");
     assert!(removed.windows(2).all(|pair| pair[0] > pair[1]));
     assert_eq!(place.disk.count(Call::SyncDirectory, "index"), removed.len());

@@ -1,4 +1,4 @@
-//! The key index: its format, searches, failing disks, kills, power cuts and damaged files.
+//! The key index: its format, searches, failing disks, kills, power failures and damaged files.
 
 mod damage;
 mod faults;

@@ -1,4 +1,4 @@
-//! Checks a store that was opened after a power cut.
+//! Checks a store that was opened after a power failure.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Tries power cuts in all scripts with several threads, and counts them.
+//! Simulates power failures in all scripts with several threads, and counts them.
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -18,14 +18,14 @@ pub(super) enum Node {
     Directory(usize),
 }
 
-/// A file that nobody changes. Missing pages are zeros.
+/// A file that never changes. Missing pages are zeros.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ImageFile {
     pub(super) length: u64,
     pub(super) pages: BTreeMap<usize, Page>,
 }
 
-/// A disk that nobody changes. The first directory is that of the store.
+/// A disk that never changes. The first directory is that of the store.
 #[derive(Debug, Clone)]
 pub(super) struct Image {
     pub(super) directories: Vec<BTreeMap<OsString, Node>>,
@@ -120,9 +120,9 @@ pub(super) enum Change {
 /// Something that a caller was told and may rely on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Promise {
-    /// The log before this physical offset survives a power cut.
+    /// The log before this physical offset survives a power failure.
     Durable(u64),
-    /// A group's offset in a queue survives a power cut.
+    /// A group's offset in a queue survives a power failure.
     Committed { queue_id: i32, offset: u64 },
 }
 

@@ -1,5 +1,5 @@
-//! Power cuts. Scripts run on a model of a disk. The test cuts the power after each operation, and
-//! opens the store on what is left. Synced data is left, and a random part of the rest.
+//! Power failures. Scripts run on a model of a disk. The test cuts the power after each operation,
+//! and opens the store on what is left. Synced data is left, and a random part of the rest.
 //!
 //! The model replaces the disk of `sys::disk`. It is stricter than a real file system:
 //!

@@ -20,7 +20,7 @@ impl Bench {
         Self { disk: ModelDisk::journaled(Path::new(ROOT), &Image::empty()) }
     }
 
-    /// Returns the bytes of a file after a power cut, or `None` if its name is lost.
+    /// Returns the bytes of a file after a power failure, or `None` if its name is lost.
     fn left(self, name: &str, how: Survival) -> Option<Vec<u8>> {
         self.all_left(name, [how]).pop().flatten()
     }

@@ -1,4 +1,4 @@
-//! The disk after a power cut. All synced data is left. A [`Survival`] decides about the rest.
+//! The disk after a power failure. All synced data is left. A [`Survival`] decides about the rest.
 
 use std::collections::BTreeMap;
 use std::collections::hash_map::DefaultHasher;

@@ -251,8 +251,8 @@ pub(super) fn pending_at(recorded: &Recorded, step: usize) -> Pending {
     pending
 }
 
-/// Runs a script after a power cut: opens the store, appends and closes. The power can also be cut
-/// during this open. Returns `None` if the store does not open, because the check of the cut
+/// Runs a script after a power failure: opens the store, appends and closes. The power can also be
+/// cut during this open. Returns `None` if the store does not open, because the check of the cut
 /// reports that.
 pub(super) fn record_again(recorded: &Recorded, step: usize, how: Survival) -> Option<Recorded> {
     let pending = pending_at(recorded, step);

@@ -39,7 +39,7 @@ pub(super) struct Crash {
 struct State {
     root: PathBuf,
     synced: Synced,
-    /// False in a run without power cuts, which need not know what is synced.
+    /// False in a run without power failures, which need not know what is synced.
     tracks_syncs: bool,
     /// The thread whose changes count, and how many of them come before the crash.
     countdown: Option<(ThreadId, u32)>,
@@ -62,8 +62,8 @@ impl CrashDisk {
         Self(Arc::new(Mutex::new(state)))
     }
 
-    /// Lets the crash happen after this many further changes by this thread. The calls go on
-    /// working, but [`Self::crash`] returns the files of that moment.
+    /// Lets the crash happen after this many further changes by this thread. The calls continue to
+    /// work, but [`Self::crash`] returns the files of that moment.
     pub(super) fn crash_after(&self, changes: u32) {
         self.0.lock().countdown = Some((thread::current().id(), changes));
     }
@@ -82,7 +82,8 @@ impl CrashDisk {
         state.synced = crash.synced;
     }
 
-    /// Leaves the files as a power cut does. Each directory keeps all its unsynced names, or none.
+    /// Leaves the files as a power failure does. Each directory keeps all its unsynced names, or
+    /// none.
     pub(super) fn cut_power(&self, Crash { mut image, synced }: Crash, luck: u8) {
         let root = self.0.lock().root.clone();
         let directory_of =
@@ -218,7 +219,7 @@ impl Disk for CrashDisk {
 struct CrashFile {
     disk: CrashDisk,
     file: Box<dyn DiskFile>,
-    /// `None` if the file was not created on this disk. Then a power cut does not change it.
+    /// `None` if the file was not created on this disk. Then a power failure does not change it.
     number: Option<usize>,
 }
 

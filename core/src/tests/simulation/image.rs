@@ -1,4 +1,4 @@
-//! The files of a directory in memory, and what a power cut leaves of them.
+//! The files of a directory in memory, and what a power failure leaves of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -52,8 +52,8 @@ impl Content {
         self.pages.get(&start).map_or(&ZEROS, |page| page)
     }
 
-    /// The content after a power cut: nothing that is new since `synced`, all, the first sectors,
-    /// or random pages.
+    /// The content after a power failure: nothing that is new since `synced`, all, the first
+    /// sectors, or random pages.
     pub(super) fn after_power_cut(&self, synced: &Self, random: &mut Random) -> Self {
         let starts: BTreeSet<u64> = self.pages.keys().chain(synced.pages.keys()).copied().collect();
         let sectors =

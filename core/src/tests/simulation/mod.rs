@@ -15,7 +15,7 @@
 //! | `CAIRNLOG_SEED` | Chooses the seeds: each value has a million of its own. |
 //! | `CAIRNLOG_SIMULATION_SEEDS` | How many seeds to run. The second model runs a fifth. |
 //! | `CAIRNLOG_SIMULATION_FIRST` | The first seed, in place of `CAIRNLOG_SEED`. |
-//! | `CAIRNLOG_SIMULATION_SURVEY` | Goes on after failures, and shrinks this many of each kind. |
+//! | `CAIRNLOG_SIMULATION_SURVEY` | Continues after failures, and shrinks this many of each kind. |
 
 mod appends;
 mod cancels;

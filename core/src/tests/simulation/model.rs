@@ -1,6 +1,6 @@
 //! What the store must hold. The model knows jobs and times, but no files.
 //!
-//! Only [`Model::apply`] changes it. So after a power cut it can be built again from the events
+//! Only [`Model::apply`] changes it. So after a power failure it can be built again from the events
 //! that survived.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -200,7 +200,7 @@ pub(super) enum Event {
     /// A group has a position in a topic: in one queue, or in all of them.
     Joined(Group, String, Option<i32>),
     Consumed(Group, u64, Done),
-    /// `is_known` is false if a power cut may have made the store forget this.
+    /// `is_known` is false if a power failure may have made the store forget this.
     ClockSet {
         by_ms: i64,
         is_known: bool,

@@ -1,6 +1,6 @@
 //! Ends the process, opens the store again, and gives the model what has survived.
 //!
-//! A kill loses nothing. After a power cut, the model accepts each end of the log that is not
+//! A kill loses nothing. After a power failure, the model accepts each end of the log that is not
 //! before what was durable, and forgets the events after it.
 
 use super::failure::{Checked, ensure};

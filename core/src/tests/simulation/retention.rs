@@ -125,7 +125,7 @@ impl Run {
     }
 
     fn may_be_unread(&self, ready: &Ready) -> bool {
-        // A dead letter is also needed until its own group has tried it again.
+        // A dead letter is also needed until its own group has retried it.
         let is_kept = |group: Group| {
             ready.topic == group.dead_letter_topic() && ready.done[group as usize] != Done::Yes
         };
