@@ -28,8 +28,8 @@ Reading. A queue of a topic has its own offsets. You can find messages by time
 ...         batch.outcome.name, batch.next_offset, [bytes(message.body) for message in batch]
 ('FOUND', 1, [b'20 pears'])
 
-Consumer groups. All members of a group together process each message once. They get a message with
-a ``delay`` or ``deliver_at`` later, and the message of a transaction
+Consumer groups. The members of a group share its messages, and each message is delivered at least
+once. They get a message with a ``delay`` or ``deliver_at`` later, and the message of a transaction
 (:meth:`Store.begin_transaction`) after its commit.
 
 Jobs. With ``preset="jobs"`` the store is a job queue for any number of processes.

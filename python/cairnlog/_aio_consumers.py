@@ -178,7 +178,7 @@ class AsyncConsumer:
         return (found, None, None) if found else self._native._poll_async(max_messages)
 
     def acknowledge(self, delivery: Delivery) -> bool:
-        """Reports that a message was processed. Returns False if it was not in hand."""
+        """Reports that a message was processed. Returns False if the attempt has ended."""
         return self._native.acknowledge(delivery)
 
     retry_later = in_thread(Consumer.retry_later)

@@ -12,7 +12,7 @@ from ._threads import new_thread, unpatched
 
 
 class Stopped(BaseException):
-    """Something stopped the listener while it worked on a message. This is no failed try."""
+    """The listener was stopped while it worked on a message. This is not a failed attempt."""
 
     def __repr__(self) -> str:
         return str(self)
@@ -51,7 +51,7 @@ class EventLoop:
 
 
 def is_in_event_loop() -> bool:
-    """Whether the caller runs in an event loop, which stands still until it returns."""
+    """Whether the caller runs in an event loop, which is blocked until it returns."""
     try:
         asyncio.get_running_loop()
     except RuntimeError:

@@ -12,7 +12,7 @@ from typing import Any
 
 
 class _Log(logging.LoggerAdapter[logging.Logger]):
-    """The logger ``cairnlog``, for threads that must go on if a handler of the program fails."""
+    """The logger ``cairnlog``, for threads that must continue if a handler of the program fails."""
 
     def process(
         self, msg: Any, kwargs: MutableMapping[str, Any]

@@ -178,11 +178,11 @@ class AsyncStoreReader(AsyncReadableStore):
         return cls(await asyncio.to_thread(Store.open_reader, path, **options))
 
     def metrics(self) -> Metrics | None:
-        """What the process measures that has the store open. None if there is none."""
+        """The metrics of the process that has the store open. None if there is none."""
         return self._reader.metrics()
 
     def replication_status(self) -> ReplicationStatus | None:
-        """The replication of the process that has the store open, or None."""
+        """The replication status of the process that has the store open, or None."""
         return self._reader.replication_status()
 
     @property
@@ -264,7 +264,7 @@ class AsyncStore(AsyncReadableStore):
 
         The message is in the log when this returns, also without ``await``. Await the result, or
         give it to a task, to know that it is safe: with ``flush_mode="sync"`` it then survives a
-        power cut. If the wait is cancelled, the message stays in the log.
+        power failure. If the wait is cancelled, the message stays in the log.
         """
         message = Message(
             topic,
@@ -356,8 +356,8 @@ class AsyncStore(AsyncReadableStore):
 
         The function gets a :class:`cairnlog.Delivery`, or with ``max_batch`` a list of them. At
         most ``concurrency`` calls run at the same time. All else is as with
-        :meth:`cairnlog.Store.subscribe`: a message is acknowledged when its call returns, and comes
-        again later when the call raises an exception or returns False.
+        :meth:`cairnlog.Store.subscribe`: a message is acknowledged when its call returns, and is
+        retried later when the call raises an exception or returns False.
         """
         if not callable(listener):
             raise TypeError(f"listener must be callable: found {listener!r}")
@@ -419,8 +419,7 @@ class AsyncStore(AsyncReadableStore):
         return self._store.recovery_report
 
     def replication_status(self) -> ReplicationStatus:
-        """The role of the store in replication, and how far its slaves are, or how far it is
-        itself."""
+        """The role of the store in replication, and the lag of its slaves, or its own lag."""
         return self._store.replication_status()
 
     promote = in_thread(Store.promote)
@@ -438,7 +437,7 @@ class AsyncStore(AsyncReadableStore):
         return self._store.stats()
 
     def metrics(self) -> Metrics:
-        """What the store has measured since it was opened."""
+        """The metrics of the store since it was opened."""
         return self._store.metrics()
 
     async def close(self) -> None:

@@ -131,7 +131,7 @@ class BusyError(StateError):
 
 class FlushTimeoutError(StateError, TimeoutError):
     """The message is in the log, at ``appended``, but its sync took too long, or too few slaves had
-    it in time. It may be lost in a power cut, or with this machine."""
+    it in time. It may be lost in a power failure, or with this machine."""
 
 
 class WaitTimeoutError(StateError, TimeoutError):

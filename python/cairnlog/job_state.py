@@ -15,7 +15,7 @@ class JobState(StrEnum):
     UNKNOWN = "unknown"
     """The store never had the job, or retention has deleted it."""
     SCHEDULED = "scheduled"
-    """The job waits for its time or for a retry."""
+    """The job is not due yet: it is delayed, or in the backoff before a retry."""
     READY = "ready"
     """A consumer can get the job now."""
     RUNNING = "running"

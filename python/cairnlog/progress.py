@@ -1,4 +1,4 @@
-"""Reports how far the opening of a store is."""
+"""Reports the progress of opening a store."""
 
 from __future__ import annotations
 

@@ -44,7 +44,7 @@ class StoreCollector:
         """
         frame = inspect.currentframe()
         caller = frame.f_back if frame else None
-        # A registry tells its collectors neither who it is, nor which others it has.
+        # A registry tells its collectors neither its identity, nor which others it has.
         registry = caller.f_locals.get("self") if caller else None
         del frame, caller
         registered = list(getattr(registry, "_collector_to_names", ()))

@@ -38,7 +38,7 @@ class PushConsumer:
 
     Use it in a ``with`` statement, or keep it and call :meth:`close`. If you drop it, it ends and
     logs a warning. Closing the store and the exit of Python wait up to 10 seconds for running
-    calls. The group gets the messages of longer calls again.
+    calls. The messages of longer calls are redelivered.
 
     The function can be an ``async def`` function. All its calls share an event loop, which is not
     the one of your program. A function can also return a future, for example from
@@ -87,8 +87,8 @@ class PushConsumer:
         call has ended. A second call does nothing.
 
         In a running event loop, it waits at most 10 seconds, because the calls may need that loop.
-        The group gets the messages of longer calls again. ``await asyncio.to_thread(push.close)``
-        waits for all of them. The same limit holds if the program is stopped (KeyboardInterrupt,
+        The messages of longer calls are redelivered. ``await asyncio.to_thread(push.close)`` waits
+        for all of them. The same limit holds if the program is stopped (KeyboardInterrupt,
         SystemExit) inside a ``with`` statement.
         """
         self._pool.stop()
@@ -239,7 +239,7 @@ class _Pool:
         except ClosedError:
             return False
         except Error:
-            # The group gets these messages again.
+            # These messages are redelivered.
             logger.exception("cannot send back %r for group %s", deliveries, self._group)
         return True
 
@@ -255,7 +255,7 @@ class _Pool:
             return False
 
     def _give_back(self, deliveries: list[Delivery], stop: BaseException) -> None:
-        """The listener was stopped, which is no failed try. The group gets the messages again."""
+        """The listener was stopped, which is not a failed attempt. The messages are redelivered."""
         self.consumer._give_back(deliveries)
         if repr(stop) != self._last_error:
             self._last_error = repr(stop)

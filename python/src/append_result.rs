@@ -8,8 +8,9 @@ use pyo3::types::{PyList, PyTuple, PyType};
 
 /// The position of an appended message or batch, in the log and in its queue.
 ///
-/// A delayed message waits in a queue of the topic "SCHEDULE_TOPIC_XXXX" first. Then `queue_id` and
-/// `queue_offset` are those of that queue.
+/// A delayed message is first stored in a queue of the topic "rmq_sys_wheel_timer", or of
+/// "SCHEDULE_TOPIC_XXXX" if it has a `delay_level`. Then `queue_id` and `queue_offset` are those of
+/// that queue.
 #[pyclass(frozen, eq, module = "cairnlog")]
 #[derive(Clone, PartialEq)]
 pub(crate) struct AppendResult(cairnlog::AppendResult);
@@ -139,8 +140,8 @@ impl AppendResult {
         self.0.offset_message_id()
     }
 
-    /// Whether nothing was appended, because an earlier message has the same `unique_key`. The
-    /// position is that of the earlier one.
+    /// Whether the append was deduplicated: nothing was appended, because an earlier message has
+    /// the same `unique_key`. The position is that of the earlier message.
     #[getter]
     fn repeated(&self) -> bool {
         self.0.is_repeated

@@ -49,7 +49,7 @@ impl BackupReport {
 /// The copy is a store of its own. It has all messages whose append had returned when the call
 /// began, with topics and the positions of groups. If `destination` has an older copy of the store,
 /// only what is new is copied. If the call fails, or the process is killed, an older copy stays
-/// usable. Call again to go on.
+/// usable. Call it again to resume.
 ///
 /// `options` are those of `Store.open`. You need them if the log has directories of its own
 /// (`commit_log_paths`). In the copy, the log is in `commitlog`.

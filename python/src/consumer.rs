@@ -24,11 +24,11 @@ use crate::wait::Wait;
 /// A member of a consumer group, from `Store.consumer`. Any thread may call any method. Use it in a
 /// `with` statement, or call `close`: both leave the group.
 ///
-/// A message that the consumer hands out is in hand until you call `acknowledge` or `retry_later`
-/// for it. The consumer never acknowledges a message by itself. The group gets a message again if
-/// the consumer closes with it in hand, or if `consume_timeout_ms` passes.
+/// A delivered message is unacknowledged until you call `acknowledge` or `retry_later` for it. The
+/// consumer never acknowledges a message by itself. An unacknowledged message is redelivered if the
+/// consumer closes, or if its visibility timeout (`consume_timeout_ms`) expires.
 ///
-/// Iterating hands out one message at a time and waits for the next one. It stops if no message
+/// Iterating yields one message at a time and waits for the next one. It stops if no message
 /// arrives within the `timeout` of `Store.consumer`, or after `interrupt`.
 ///
 /// >>> with cairnlog.Store.open(directory) as store:
@@ -203,7 +203,8 @@ impl Consumer {
     fn give_back(&self, py: Python<'_>, deliveries: &[cairnlog::Delivery]) {
         if !self.is_forked() {
             // The program is being stopped, so it does not wait for a stalled leader. Then the
-            // messages stay in hand until the consumer is closed or their time is over.
+            // messages stay unacknowledged until the consumer is closed or their visibility timeout
+            // expires.
             blocking::run_to_end(py, || {
                 for delivery in deliveries {
                     self.engine.give_back(delivery);
@@ -270,25 +271,26 @@ impl Consumer {
         blocking::run(py, || self.engine.descriptor()).or_raise(py)
     }
 
-    /// Reports that a message was processed, so that the group does not get it again.
+    /// Reports that a message was processed, so that it is not redelivered to the group.
     ///
-    /// Returns False if the message is not in hand any more: you acknowledged it or sent it back
-    /// before, or `consume_timeout_ms` has passed.
+    /// Returns False if the attempt has already ended: you acknowledged the message or sent it back
+    /// before, or its visibility timeout (`consume_timeout_ms`) has expired.
     fn acknowledge(&self, py: Python<'_>, delivery: &Delivery) -> PyResult<bool> {
         self.complete(py, &delivery.delivery)
     }
 
-    /// Reports that a message could not be processed, so that the group gets it again later.
+    /// Reports that a message could not be processed, so that the group retries it later.
     ///
-    /// With `order="concurrent"` the message returns through the group's retry topic, after a delay
-    /// that grows with each retry, or after those of `retry_delays`. With `order="orderly"` its
-    /// queue waits for `suspend_queue_ms`, or for these delays, and then hands it out again. After
-    /// `max_reconsume_times` retries the message goes to the topic "%DLQ%" + group. With
-    /// `mode="broadcasting"` there is no retry: the message is dropped.
+    /// With `order="concurrent"` the message is redelivered through the group's retry topic, after
+    /// a backoff: a delay that grows with each retry, or the delays of `retry_delays`. With
+    /// `order="orderly"` its queue waits for `suspend_queue_ms`, or for these delays, and then
+    /// redelivers it. After `max_reconsume_times` retries the message goes to the dead-letter
+    /// topic, "%DLQ%" + group. With `mode="broadcasting"` there is no retry: the message is
+    /// dropped.
     ///
     ///   delay: the delay of this retry, in seconds, or a timedelta; default None: as above
     ///
-    /// Returns False if the message is not in hand any more.
+    /// Returns False if the attempt has already ended.
     #[pyo3(signature = (delivery, *, delay=None))]
     fn retry_later(
         &self,
@@ -299,8 +301,8 @@ impl Consumer {
         self.send_back(py, &delivery.delivery, delay)
     }
 
-    /// Continues a queue at another queue offset, before or after the current one. Messages of this
-    /// queue are then no longer in hand.
+    /// Continues a queue at another queue offset, before or after the current one. The consumer
+    /// gives up its unacknowledged messages of this queue.
     ///
     /// Returns False if the queue is not assigned to this member, or if the offset is after the end
     /// of the queue.
@@ -337,8 +339,8 @@ impl Consumer {
         self.engine.is_closed() || self.store.get().engine().is_closed()
     }
 
-    /// Leaves the group. Other members get the messages in hand, and waiting polls end with
-    /// ClosedError. A second call does nothing.
+    /// Leaves the group. Its unacknowledged messages are redelivered to other members, and waiting
+    /// polls end with ClosedError. A second call does nothing.
     fn close(&self, py: Python<'_>) -> PyResult<()> {
         self.check_process(py)?;
         blocking::run_to_end(py, || self.engine.close());
@@ -383,8 +385,8 @@ impl Consumer {
         blocking::run(py, || self.engine.retry_all_later(&failed)).or_raise(py)
     }
 
-    /// Gives messages back that the program did not finish because it was stopped. This is no
-    /// failed try.
+    /// Gives messages back that the program did not finish because it was stopped. This does not
+    /// count as a failed attempt.
     fn _give_back(&self, py: Python<'_>, deliveries: Vec<PyRef<'_, Delivery>>) {
         let stopped: Vec<_> = deliveries.iter().map(|given| given.delivery.clone()).collect();
         self.give_back(py, &stopped);
@@ -395,7 +397,7 @@ impl Consumer {
         self.store.get().closing_seconds()
     }
 
-    /// Ends polls within 100 ms. Messages in hand can still be acknowledged.
+    /// Ends polls within 100 ms. Delivered messages can still be acknowledged.
     fn _stop(&self) {
         self.stopped.store(true, Ordering::Release);
     }
@@ -427,12 +429,12 @@ impl Consumer {
     }
 }
 
-/// A message that a consumer handed out. It keeps the consumer alive.
+/// A message that was delivered to a consumer. It keeps the consumer alive.
 ///
 /// At the end of a `with` statement, the message is acknowledged. If the block raises an
-/// `Exception`, the group gets the message again later, as after `retry_later`. If the program is
-/// stopped inside the block (KeyboardInterrupt, SystemExit, a cancelled task), the group gets the
-/// message again at once, and this is no failed try. The exception goes on.
+/// `Exception`, the group retries the message later, as after `retry_later`. If the program is
+/// stopped inside the block (KeyboardInterrupt, SystemExit, a cancelled task), the message is
+/// redelivered at once, and this does not count as a failed attempt. The exception propagates.
 ///
 /// If the block or a listener has called `acknowledge`, `retry_later`, `give_up` or `give_back`,
 /// that call decides.
@@ -456,14 +458,14 @@ impl Delivery {
         self.delivery.topic()
     }
 
-    /// The id of the message, which is the same for each try. Note it to avoid doing work twice.
-    /// The message's own `offset_message_id` is a new one for each try.
+    /// The id of the message, which is the same for each attempt. Record it to make your processing
+    /// idempotent. The message's own `offset_message_id` is a new one for each retry.
     #[getter]
     fn id(&self) -> String {
         self.delivery.id()
     }
 
-    /// How often the message was tried before.
+    /// The number of earlier attempts that failed.
     #[getter]
     fn reconsume_times(&self) -> i32 {
         self.delivery.reconsume_times()
@@ -476,21 +478,21 @@ impl Delivery {
         self.delivery.is_redelivery()
     }
 
-    /// Keeps the message in hand for longer, or shorter, than `consume_timeout_ms`. Call it again
+    /// Extends or shortens the message's visibility timeout (`consume_timeout_ms`). Call it again
     /// as often as you like.
     ///
-    ///   timeout: how long it stays in hand from now on, in seconds, or a timedelta; 0 or more
+    ///   timeout: the new visibility timeout, from now on, in seconds, or a timedelta; 0 or more
     ///
-    /// Returns False if the message is not in hand any more. If it has no time limit, it still has
-    /// none.
+    /// Returns False if the attempt has already ended. A message without a visibility timeout still
+    /// has none.
     fn extend(&self, py: Python<'_>, timeout: Timeout) -> PyResult<bool> {
         self.consumer.get().check_member(py)?;
         let time = time::limit(Some(timeout)).unwrap_or(Duration::MAX);
         blocking::run(py, || self.delivery.extend(time))
     }
 
-    /// Notes why this try fails. Call it before you ask for a retry. An exception in a `with`
-    /// statement or in a listener is noted without this call.
+    /// Records why this attempt failed. Call it before you ask for a retry. An exception in a
+    /// `with` statement or in a listener is recorded without this call.
     ///
     ///   text: the retry or the dead letter has its first 1024 bytes, as the property `CAIRN_ERROR`
     fn note_error(&self, text: &Bound<'_, PyString>) {
@@ -517,9 +519,9 @@ impl Delivery {
 
     /// Makes the message a dead letter at once, without further attempts.
     ///
-    ///   reason: a text, as for `note_error`; default None: the error that was noted
+    ///   reason: a text, as for `note_error`; default None: the recorded error
     ///
-    /// Returns False if the consumer does not have the message any more.
+    /// Returns False if the attempt has already ended.
     #[pyo3(signature = (reason=None))]
     fn give_up(&self, py: Python<'_>, reason: Option<&Bound<'_, PyString>>) -> PyResult<bool> {
         self.consumer.get().check_member(py)?;
@@ -529,9 +531,10 @@ impl Delivery {
         blocking::run(py, || self.delivery.give_up()).or_raise(py)
     }
 
-    /// Gives the message back, so that the group gets it again at once. This is no attempt.
+    /// Gives the message back, so that it is redelivered at once. This does not count as a failed
+    /// attempt.
     ///
-    /// Returns False if the consumer does not have the message any more.
+    /// Returns False if the attempt has already ended.
     fn give_back(&self, py: Python<'_>) -> PyResult<bool> {
         self.consumer.get().check_member(py)?;
         blocking::run(py, || self.delivery.give_back())

@@ -1,10 +1,10 @@
-//! The messages that wait for their time.
+//! Delayed messages that are not delivered yet.
 
 use pyo3::prelude::*;
 
 use crate::view::MessageView;
 
-/// The messages that wait for their time or their delay level, from `Store.delays`.
+/// The scheduled messages, with a delivery time or a delay level, from `Store.delays`.
 #[pyclass(frozen, get_all, module = "cairnlog")]
 pub(crate) struct DelayedMessages {
     /// How many messages match, also those after `limit`.
@@ -13,7 +13,7 @@ pub(crate) struct DelayedMessages {
     first: Vec<Py<DelayedMessage>>,
 }
 
-/// A message that waits, and when and where it will be delivered.
+/// A scheduled message, and when and where it will be delivered.
 #[pyclass(frozen, get_all, module = "cairnlog")]
 pub(crate) struct DelayedMessage {
     /// When consumers get the message, in milliseconds since the Unix epoch.
@@ -22,9 +22,9 @@ pub(crate) struct DelayedMessage {
     topic: String,
     /// The number of the queue inside the topic.
     queue_id: i32,
-    /// The schedule of a message from `Store.every`, or None if it comes once.
+    /// The schedule of a recurring job from `Store.every`, or None for any other message.
     every: Option<String>,
-    /// The message as it waits. Its own topic is one of RocketMQ's.
+    /// The message as it is stored until delivery. Its own topic is one of RocketMQ's.
     message: Py<MessageView>,
 }
 

@@ -51,7 +51,7 @@ pub(crate) fn without_patience<T>(call: impl FnOnce() -> T) -> T {
     call()
 }
 
-/// Whether the call on this thread goes on waiting.
+/// Whether the call on this thread continues to wait.
 pub(crate) fn goes_on() -> bool {
     if CALL.get() == Call::Running {
         // A handler can make calls of its own.

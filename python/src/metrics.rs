@@ -2,7 +2,7 @@
 
 use pyo3::prelude::*;
 
-/// How often values of each size were measured.
+/// The distribution of measured values.
 ///
 /// A value is known by its bucket, which is at most a quarter wide. So `quantile` can be up to a
 /// quarter too high, and `sum` an eighth off.
@@ -46,7 +46,7 @@ impl Histogram {
         self.0.buckets().collect()
     }
 
-    /// The value that a share of all values does not exceed: `quantile(0.99)` for 99 of 100; 0 if
+    /// The value that this share of all values does not exceed: `quantile(0.99)` is the p99. 0 if
     /// nothing was measured.
     fn quantile(&self, share: f64) -> u64 {
         self.0.quantile(share)
@@ -58,7 +58,7 @@ impl Histogram {
     }
 }
 
-/// What a store has measured since it was opened, from `Store.metrics`. Times are in nanoseconds.
+/// The metrics of a store since it was opened, from `Store.metrics`. Times are in nanoseconds.
 #[pyclass(frozen, eq, module = "cairnlog")]
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Metrics(cairnlog::Metrics);
@@ -91,38 +91,38 @@ impl From<cairnlog::Metrics> for Metrics {
 
 #[pymethods(crate = "crate::argument")]
 impl Metrics {
-    /// Messages, by the time that their append took, with the wait for a sync. If a store waits for
-    /// no sync, one append in 16 is measured, and counts for those before it.
+    /// The append latency of messages, including the wait for a sync. If a store waits for no sync,
+    /// one append in 16 is measured, and counts for those before it.
     #[getter]
     fn append(&self) -> Histogram {
         Histogram(self.0.append.clone())
     }
 
-    /// Appends that had to wait for others, by the time they waited.
+    /// The wait time of appends that had to wait for other appends.
     #[getter]
     fn lock_wait(&self) -> Histogram {
         Histogram(self.0.lock_wait.clone())
     }
 
-    /// Syncs of the log, by the time they took.
+    /// The latency of syncs of the log.
     #[getter]
     fn sync(&self) -> Histogram {
         Histogram(self.0.sync.clone())
     }
 
-    /// Syncs of the log, by the number of messages that they made durable.
+    /// The number of messages that each sync of the log made durable.
     #[getter]
     fn group_size(&self) -> Histogram {
         Histogram(self.0.group_size.clone())
     }
 
-    /// Messages, by the time from their append until their queue had them.
+    /// The time from the append of a message until it is dispatched to its queue.
     #[getter]
     fn dispatch_lag(&self) -> Histogram {
         Histogram(self.0.dispatch_lag.clone())
     }
 
-    /// Messages, by the time from their append until a consumer of a group got them.
+    /// The time from the append of a message until its delivery to a consumer of a group.
     #[getter]
     fn consumer_lag(&self) -> Histogram {
         Histogram(self.0.consumer_lag.clone())

@@ -11,7 +11,7 @@ use pyo3::sync::PyOnceLock;
 static PHASE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
 static TELL: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
 
-/// How far `Store.open` has come with the recovery of a store.
+/// The progress of recovery in `Store.open`.
 #[pyclass(frozen, eq, hash, module = "cairnlog")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct RecoveryProgress {
@@ -55,7 +55,7 @@ impl RecoveryProgress {
         PHASE.import(py, "cairnlog.progress", "RecoveryPhase")?.call1((self.phase.code(),))
     }
 
-    /// The bytes of the log that this phase has processed. Never falls within a phase.
+    /// The bytes of the log that this phase has processed. Never decreases within a phase.
     #[getter]
     fn bytes_done(&self) -> u64 {
         self.bytes_done

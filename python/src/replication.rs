@@ -1,4 +1,4 @@
-//! How far copies of a store are.
+//! The replication status of a store.
 
 use pyo3::prelude::*;
 
@@ -10,7 +10,7 @@ pub(crate) struct ReplicationPeer {
     pub(crate) address: Option<String>,
     /// The physical offset after the last byte that it has.
     pub(crate) end: u64,
-    /// How many bytes the slave lacks.
+    /// The replication lag of the slave, in bytes.
     pub(crate) lag_bytes: u64,
     /// How old the newest message is that the slave has, in seconds. 0 if it has them all.
     pub(crate) lag_seconds: f64,
@@ -24,7 +24,7 @@ impl ReplicationPeer {
     }
 }
 
-/// The role of a store in replication, and how far its copies are.
+/// The role of a store in replication, and the replication lag.
 #[pyclass(frozen, get_all, eq, module = "cairnlog")]
 #[derive(Clone, FromPyObject, PartialEq, Debug)]
 pub(crate) struct ReplicationStatus {

@@ -22,7 +22,7 @@ pub(crate) struct Positions {
     pub(crate) max_offset: u64,
     /// Everything before this physical offset survives a crash of the process.
     pub(crate) committed_offset: u64,
-    /// Everything before this physical offset survives a power cut.
+    /// Everything before this physical offset survives a power failure.
     pub(crate) durable_offset: u64,
 }
 
@@ -127,7 +127,7 @@ pub(crate) struct StoreStats {
     pub(crate) refused: u64,
     /// The number of syncs of the log.
     pub(crate) syncs: u64,
-    /// The number of appends by how long they took, in the 13 classes of RocketMQ's store
+    /// The number of appends by how long they took, in the 13 buckets of RocketMQ's store
     /// statistics.
     pub(crate) append_latency_counts: Vec<u64>,
     /// The duration of the slowest append, in milliseconds. If a message has only a body and waits
@@ -138,8 +138,8 @@ pub(crate) struct StoreStats {
     /// The number of delayed messages that were skipped when they were due, because they can never
     /// be appended to a queue.
     pub(crate) delayed_undeliverable: u64,
-    /// The number of messages that consumers skipped, because their `expires` had passed. Each
-    /// group counts.
+    /// The number of messages that consumers skipped, because their TTL (`expires`) had expired.
+    /// Each group counts.
     pub(crate) expired: u64,
     /// `TopicStats` by topic.
     pub(crate) topics: HashMap<String, TopicStats>,
@@ -225,7 +225,7 @@ pub(crate) struct Backlog {
     pub(crate) ready: u64,
     /// The jobs that a consumer has, and has not acknowledged.
     pub(crate) running: u64,
-    /// The jobs that wait for their time or for a retry.
+    /// The jobs that are not due yet: delayed jobs, and retries in their backoff.
     pub(crate) scheduled: u64,
     /// The dead letters that were neither retried nor deleted.
     pub(crate) dead: u64,

@@ -25,7 +25,7 @@ impl FromPyObject<'_, '_> for Timeout {
     }
 }
 
-/// How long a message waits, or consumers can get it, like [`Timeout`].
+/// The delay or the TTL of a message, like [`Timeout`].
 pub(crate) struct Delay(pub(crate) Duration);
 
 impl FromPyObject<'_, '_> for Delay {
@@ -39,7 +39,7 @@ impl FromPyObject<'_, '_> for Delay {
     }
 }
 
-/// When a recurring message comes: a text, or an interval like [`Delay`].
+/// The schedule of a recurring job: a text, or an interval like [`Delay`].
 pub(crate) struct Every(pub(crate) Schedule);
 
 impl FromPyObject<'_, '_> for Every {

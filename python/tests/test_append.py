@@ -341,7 +341,7 @@ def test_metrics_are_exported_to_prometheus(open_store: OpenStore) -> None:
             labels = {"store": name}
             assert registry.get_sample_value("cairnlog_messages_total", labels) == 3
             assert registry.get_sample_value("cairnlog_sync_seconds_count", labels) == 3
-        # Each name comes once, and no registry has the stores of another one.
+        # Each name occurs once, and no registry has the stores of another one.
         alone, only = CollectorRegistry(), StoreCollector(store, "alone")
         alone.register(only)
         names = [family.name for family in only.collect()]

@@ -170,11 +170,11 @@ def test_a_stop_is_no_failed_try(store: Store, stop: type[BaseException]) -> Non
         stopped, _ = consumer.poll(2, LONG)
         with pytest.raises(stop), stopped:
             raise stop
-        # The group gets it again at once, and in the order of the queue.
+        # It is redelivered at once, and in the order of the queue.
         (again,) = consumer.poll(1, LONG)
         assert (number(again), again.reconsume_times) == (0, 0)
         with pytest.raises(stop), again:
-            # Then there is nothing to give back, and the exception goes on all the same.
+            # Then there is nothing to give back, and the exception still propagates.
             consumer.close()
             raise stop
     assert take(store.consumer("billing", "orders"), 3) == [0, 1, 2]

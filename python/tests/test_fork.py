@@ -1,4 +1,4 @@
-"""A child made by fork() goes on with a shared store. It cannot use others, nor damage them."""
+"""A child made by fork() can still use a shared store. It cannot use others, nor damage them."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ with cairnlog.Store.open(sys.argv[1], segment_size_bytes="1M") as store:
     # Without a timeout gevent finds nothing to wait for, and raises LoopExit.
     assert store.append_async("orders", "2").result({limit}).queue_offset == 1
     with store.subscribe("billing", "orders", charge, start_from="first"):
-        # The greenlets of the program go on while threads wait for the store.
+        # The greenlets of the program keep running while threads wait for the store.
         while len(got) < 2:
             gevent.sleep(0.01)
     appends = [gevent.spawn(store.append, "orders", "x") for _ in range(20)]

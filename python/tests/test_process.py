@@ -77,7 +77,7 @@ def test_a_process_whose_sockets_were_closed_appends_once(
         assert [message.body for message in store.scan()] == [b"before", b"after"]
 
 
-# A program that goes on in the background. Any library may still print something.
+# A program that keeps running in the background. Any library may still print something.
 SILENT = """
 import os, sys, cairnlog
 store = cairnlog.Store.open(sys.argv[1], segment_size_bytes="64K")

@@ -321,7 +321,7 @@ def test_a_failed_coroutine_gets_its_messages_again(
 
     with store.subscribe("billing", "orders", listen, max_batch=5, **FIRST):
         wait_until(lambda: len(tried) == 4)
-    # The second call was stopped, which is no failed try.
+    # The second call was stopped, which is not a failed attempt.
     assert tried == [0, 1, 1, 2]
     logged = [record for record in caplog.records if "listener of group" in record.getMessage()]
     assert [record.exc_info is not None for record in logged] == [True, False]

@@ -1,4 +1,4 @@
-"""Messages that come again and again."""
+"""Recurring jobs."""
 
 from __future__ import annotations
 

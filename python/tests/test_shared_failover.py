@@ -1,4 +1,4 @@
-"""The processes of a shared store go on when their leader closes it or dies."""
+"""The processes of a shared store fail over when their leader closes it or dies."""
 
 from __future__ import annotations
 
@@ -110,7 +110,7 @@ jobs = [cairnlog.Message("jobs", str(n)) if n % 20 else cairnlog.Message("later"
 def test_append_many_stores_each_message_once(
     open_store: OpenStore, start: Start, tmp_path: Path
 ) -> None:
-    """The next leader appends copies of the delayed messages before the sender goes on."""
+    """The next leader appends copies of the delayed messages before the sender continues."""
     wanted = [str(number) for number in range(COUNT) if number % 20]
     paths = (tmp_path / str(number) for number in range(1000))
 

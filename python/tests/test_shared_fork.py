@@ -9,7 +9,7 @@ from processes import Start
 
 # The child answers in place of its parent. At the end of its input it exits in the normal way.
 CHILD_GOES_ON = "if os.fork(): os._exit(os.waitstatus_to_exitcode(os.wait()[1]))"
-# The same, but the parent closes the store before the child goes on.
+# The same, but the parent closes the store before the child continues.
 CHILD_IS_ALONE = """
 closed, has_closed = os.pipe()
 if os.fork():

@@ -44,7 +44,7 @@ PREPARE = """
 store.append("jobs", "x")
 consumer = store.consumer("workers", "jobs", start_from="first")
 (delivery,) = consumer.poll(1, LONG)
-# Now only the leader knows whether the message is still in hand.
+# Now only the leader knows whether the message is still unacknowledged.
 assert delivery.extend(LONG)
 message = cairnlog.Message("jobs", "x")
 transaction, queue = store.begin_transaction(message), store.queue("jobs", 0)
@@ -98,7 +98,7 @@ def test_one_ctrl_c_leaves_a_block(start: Start, block: str) -> None:
 def test_a_call_without_a_time_limit_waits_until_the_leader_runs_again(start: Start) -> None:
     leader, client = start().open(), start().open()
     leader.stop()
-    # A handler that raises nothing does not end the call. It sees that nobody has written.
+    # A handler that raises nothing does not end the call. It sees that no process has written.
     client.run(f"""
 def resume():
     assert store.max_offset == 0
@@ -171,7 +171,7 @@ def test_a_worker_that_polls_keeps_its_orderly_queue(open_store: OpenStore, star
     options: dict[str, Any] = {"start_from": "first", "order": "orderly", "consume_timeout_ms": 500}
     worker = start().open()
     worker.run(f"consumer = store.consumer('workers', 'jobs', **{options})")
-    # On a slow machine the message can time out first. Then it comes again.
+    # On a slow machine the message can time out first. Then it is redelivered.
     worker.run("while not (in_hand := consumer.poll(1, LONG)[0]).extend(LONG): pass")
     worker.begin("[delivery.message.text() for delivery in consumer.poll(1, 1.5)]")
     with store.consumer("workers", "jobs", **options) as consumer:

@@ -239,7 +239,7 @@ def test_an_offset_without_a_queue(store: Store) -> None:
 
 
 def test_a_busy_queue_does_not_hold_up_others(store: Store) -> None:
-    """The tail looks at all queues again before it goes on in one of them."""
+    """The tail looks at all queues again before it continues in one of them."""
     with store.tail("orders") as tail:
         for _ in range(100):
             store.append("orders", "0", queue_id=0)

@@ -74,7 +74,7 @@ def test_a_duration_can_be_a_timedelta(open_store: OpenStore) -> None:
         assert consumer.poll(timeout=short) == []
     late: Any = {"consume_timeout_ms": short, "suspend_queue_ms": HOUR}
     with store.consumer("billing", "orders", **late) as consumer:
-        # It is handed out again after a millisecond.
+        # It is redelivered after a millisecond.
         assert [len(consumer.poll(timeout=HOUR)) for _ in range(2)] == [1, 1]
 
 

@@ -1,4 +1,4 @@
-//! The methods of a store that find and withdraw jobs.
+//! The methods of a store that find and cancel jobs.
 
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
@@ -26,14 +26,14 @@ impl Store {
         JOB_STATE.import(py, "cairnlog.job_state", "JobState")?.call1((state.name(),))
     }
 
-    /// Cancels the messages of a topic that wait for their time and have this key. Consumers never
-    /// get them. Returns how many there were.
+    /// Cancels the delayed messages of a topic that have this key and are not delivered yet.
+    /// Consumers never get them. Returns how many there were.
     ///
     ///   key: one of the message's `keys`, or the `offset_message_id` of the append's result
     ///   ready: also cancel jobs that are ready or wait for a retry, in all groups. A running job
     ///       is not counted: it continues, but gets no retry; default False
     ///
-    /// A message that waits for its delay level cannot be cancelled.
+    /// A message with a delay level cannot be cancelled.
     #[pyo3(signature = (topic, key, *, ready=false))]
     fn cancel(&self, py: Python<'_>, topic: &str, key: &str, ready: bool) -> PyResult<u64> {
         let cancel = || match ready {
@@ -43,14 +43,14 @@ impl Store {
         blocking::run(py, cancel).or_raise(py)
     }
 
-    /// Lets a group try its dead letters again, each with all its retries. Other groups do not get
-    /// them. Returns how many there were since the last call.
+    /// Retries the dead letters of a group, each with its full number of retries. Other groups do
+    /// not get them. Returns how many there were since the last call.
     fn retry_dead_letters(&self, py: Python<'_>, group: &str) -> PyResult<u64> {
         blocking::run(py, || self.engine.retry_dead_letters(group)).or_raise(py)
     }
 
-    /// Lets a group try one dead letter again, with all its retries. Returns False if the group has
-    /// no dead letter with this id.
+    /// Retries one dead letter of a group, with its full number of retries. Returns False if the
+    /// group has no dead letter with this id.
     ///
     ///   id: the id of the job, as for `job_state`
     fn retry_dead_letter(&self, py: Python<'_>, group: &str, id: &str) -> PyResult<bool> {
@@ -64,7 +64,7 @@ impl Store {
         blocking::run(py, || self.engine.delete_dead_letter(group, id)).or_raise(py)
     }
 
-    /// Withdraws all jobs of a topic, in all groups: scheduled and recurring ones, ready ones,
+    /// Removes all jobs of a topic, in all groups: scheduled and recurring ones, ready ones,
     /// retries and dead letters. Frees their unique keys. Running jobs continue, but get no retry.
     fn purge_topic(&self, py: Python<'_>, topic: &str) -> PyResult<()> {
         blocking::run(py, || self.engine.purge_topic(topic)).or_raise(py)

@@ -99,7 +99,7 @@ impl ReadableStore {
     ///
     ///   topic, queue_id: the queue
     ///   offset: queue offset of the first message
-    ///   max_messages: how many messages to return at most; at least one comes; default 32
+    ///   max_messages: how many messages to return at most; at least one is returned; default 32
     ///   max_bytes: size of their records in bytes, beyond the first message; default 128 MiB
     ///   filter: a Filter, or text with tags, such as "new || urgent"; default None: all messages
     ///
@@ -233,7 +233,7 @@ impl ReadableStore {
         Ok(found.or_raise(py)?.map(MessageView::from))
     }
 
-    /// Returns the messages that wait for their time or their delay level.
+    /// Returns the scheduled messages: those with a delivery time or a delay level.
     ///
     ///   topic: only those that will go to this topic; default None: all
     ///   key: only those with this key or unique key; default None: all

@@ -55,14 +55,14 @@ impl StoreReader {
 
 #[pymethods(crate = "crate::argument")]
 impl StoreReader {
-    /// What the process measures that has the store open; see `Store.metrics`. None if there is
+    /// The metrics of the process that has the store open; see `Store.metrics`. None if there is
     /// none, or if it is RocketMQ.
     fn metrics(&self, py: Python<'_>) -> PyResult<Option<Metrics>> {
         let metrics = blocking::run(py, || self.engine.metrics()).or_raise(py)?;
         Ok(metrics.map(Metrics::from))
     }
 
-    /// The replication of the process that has the store open, or None; see
+    /// The replication status of the process that has the store open, or None; see
     /// `Store.replication_status`, which this shows up to a second later.
     fn replication_status(&self, py: Python<'_>) -> PyResult<Option<ReplicationStatus>> {
         let status = blocking::run(py, || self.engine.replication_status()).or_raise(py)?;

@@ -50,7 +50,7 @@ impl Store {
         let listening = listen(&mut options, on_recovery_progress)?;
         shutdown::check_child().or_raise(py)?;
         diagnostics::start(py)?;
-        // After Ctrl-C, the thread that opens the store must not go on to wait.
+        // After Ctrl-C, the thread that opens the store must not start to wait.
         let given_up = Arc::new(AtomicBool::new(false));
         let is_wanted = {
             let given_up = Arc::clone(&given_up);
@@ -368,12 +368,12 @@ impl Store {
     ///   threads: number of threads that call it; 1 to 1024; default 4
     ///   max_batch: longest list; at least 1; default None: one Delivery without a list
     ///
-    /// The other arguments are those of `Store.consumer`. If a call takes longer than
-    /// `consume_timeout_ms`, its messages count as failed. With `order="orderly"` it can take as
-    /// long as it needs.
+    /// The other arguments are those of `Store.consumer`. If a call takes longer than the
+    /// visibility timeout (`consume_timeout_ms`), its messages count as failed. With
+    /// `order="orderly"` it can take as long as it needs.
     ///
     /// If the function returns, its messages are acknowledged. If it raises an exception or returns
-    /// False, the group gets them again later. Exceptions go to the logger "cairnlog". The function
+    /// False, the group retries them later. Exceptions go to the logger "cairnlog". The function
     /// can be an `async def` function, or return a future: its result counts.
     ///
     /// Keep the returned object. The subscription ends when you close or drop it.
@@ -438,8 +438,8 @@ impl Store {
     }
 
     /// Sets the queue offset of the next message for a group. This is for programs that read queues
-    /// themselves. If the offset is before that of the group, its members get the messages from
-    /// there on again.
+    /// themselves. If the offset is before that of the group, the messages from there on are
+    /// redelivered to its members.
     ///
     /// The position is durable after `flush_consumer_offset_interval_ms`, or when `persist_offsets`
     /// returns. Raises OffsetError if the offset is after the end of the queue.
@@ -460,8 +460,8 @@ impl Store {
         blocking::run(py, || self.engine.persist_offsets()).or_raise(py)
     }
 
-    /// Stores a message that consumers see only after you commit the transaction. A delay of the
-    /// message begins with the commit.
+    /// Stores a message that consumers see only after you commit the transaction. If the message
+    /// has a `delay_level`, its delay begins with the commit.
     fn begin_transaction(
         slf: &Bound<'_, Self>,
         message: &crate::message::Message,
@@ -483,20 +483,20 @@ impl Store {
         blocking::run(py, || self.engine.rollback_transaction(half)).or_raise(py)
     }
 
-    /// The role of the store in replication, and how far its slaves are, or how far it is itself.
+    /// The role of the store in replication, and the lag of its slaves, or its own lag.
     fn replication_status(&self, py: Python<'_>) -> PyResult<ReplicationStatus> {
         self.check_open(py)?;
         Ok(blocking::run(py, || self.engine.replication_status())?.into())
     }
 
-    /// Makes a slave the master, because its old master is gone for good. From now on the store
-    /// takes appends.
+    /// Promotes a slave to master, for a failover after the permanent loss of its master. From now
+    /// on the store takes appends.
     ///
     ///   role: with "sync_master", appends wait for slaves, and fail until there are enough. A
     ///     store that was promoted to an async master can get this role by a second call
     ///
     /// The next opening needs `role="async_master"` or `role="sync_master"`. Make sure that the old
-    /// master does not come back as one.
+    /// master does not restart as a master.
     #[pyo3(signature = (role="async_master"))]
     fn promote(&self, py: Python<'_>, role: &str) -> PyResult<()> {
         blocking::run(py, || self.engine.promote_to(cairnlog::Role::named(role)?)).or_raise(py)
@@ -513,7 +513,7 @@ impl Store {
     /// all but None are logged. A check that SystemExit or a cancelled task stops does not count.
     ///
     /// After `transaction_check_max` checks the store ends the transaction and appends its message
-    /// to queue 0 of the topic "TRANS_CHECK_MAX_TIME_TOPIC". It goes on counting when the store is
+    /// to queue 0 of the topic "TRANS_CHECK_MAX_TIME_TOPIC". The count continues when the store is
     /// opened again.
     ///
     /// The function runs on one thread of the store. It may use the store, but must not close it.
@@ -541,8 +541,8 @@ impl Store {
         Ok(removed.or_raise(py)?.into())
     }
 
-    /// Deletes log files whose messages all groups have had, in the same way as `remove_expired`. A
-    /// file stays if it has a message of a topic that no group consumes.
+    /// Deletes log files whose messages all groups have consumed, in the same way as
+    /// `remove_expired`. A file stays if it has a message of a topic that no group consumes.
     fn remove_consumed(&self, py: Python<'_>) -> PyResult<RemovedFiles> {
         let engine = Arc::clone(&self.engine);
         let removed = blocking::run_apart(py, move || engine.remove_consumed())?;
@@ -601,8 +601,8 @@ impl Store {
         Ok(blocking::run(py, || self.engine.stats())?.into())
     }
 
-    /// What the store has measured since it was opened: how long appends and syncs take, how many
-    /// messages share a sync, and how late messages get to queues and consumers.
+    /// The metrics since the store was opened: append and sync latency, messages per sync, dispatch
+    /// lag and consumer lag.
     ///
     /// >>> with cairnlog.Store.open(directory, flush_mode="sync") as store:
     /// ...     placed = store.append("orders", b"20 pears")
