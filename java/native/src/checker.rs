@@ -3,7 +3,7 @@
 //! The engine's thread stores a check and waits for the answer. A thread of the Java package takes
 //! the check and answers it. So no engine thread is ever attached to the virtual machine.
 //!
-//! When the engine drops its side, the Java thread ends. If the Java thread ends first, nobody
+//! When the engine drops its side, the Java thread ends. If the Java thread ends first, no thread
 //! answers any more. Checks without an answer do not count.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};

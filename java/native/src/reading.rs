@@ -216,7 +216,7 @@ pub(crate) fn batch_note_error<'local>(
     Ok(())
 }
 
-/// The id that each try of a message has. It is made only for a program that asks.
+/// The id that each attempt of a message has. It is made only for a program that asks.
 pub(crate) fn batch_delivery_id<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,

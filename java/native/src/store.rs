@@ -302,7 +302,7 @@ pub(crate) fn store_stats<'local>(
     byte_array(env, |writer| write_stats(writer, &stats))
 }
 
-/// Null if the store is open for reading only and nobody writes to it.
+/// Null if the store is open for reading only and no process writes to it.
 pub(crate) fn store_metrics<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
@@ -314,7 +314,7 @@ pub(crate) fn store_metrics<'local>(
     }
 }
 
-/// Null if the store is open for reading only and nobody shows its replication.
+/// Null if the store is open for reading only and no process publishes its replication status.
 pub(crate) fn store_replication<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,

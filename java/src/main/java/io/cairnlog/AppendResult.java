@@ -139,8 +139,8 @@ public final class AppendResult {
   }
 
   /**
-   * Returns whether nothing was appended, because an earlier message has the same {@link
-   * Message.Builder#uniqueKey}. The position is that of the earlier one.
+   * Returns whether the append was deduplicated: nothing was appended, because an earlier message
+   * has the same {@link Message.Builder#uniqueKey}. The position is that of the earlier message.
    */
   public boolean repeated() {
     return repeated;

@@ -30,7 +30,10 @@ public final class Backlog {
     return running;
   }
 
-  /** Returns how many jobs wait for their time or for a retry. A series counts as one. */
+  /**
+   * Returns how many jobs are not due yet: delayed jobs, and retries in their backoff. A recurring
+   * job counts as one.
+   */
   public long scheduled() {
     return scheduled;
   }

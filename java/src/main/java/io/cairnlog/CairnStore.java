@@ -26,7 +26,7 @@ import java.util.concurrent.Executor;
  * {@link #createPriorityTopic createPriorityTopic}, {@link #queue queue}, {@link #appendBatch
  * appendBatch}, {@link #appendInnerBatch appendInnerBatch}, {@link #beginTransaction
  * beginTransaction}, {@link #transactions transactions}
- * <li>Withdrawing jobs: {@link #cancel(String, String, boolean) cancel}, {@link #purgeTopic
+ * <li>Removing jobs: {@link #cancel(String, String, boolean) cancel}, {@link #purgeTopic
  * purgeTopic}, {@link #deleteTopic deleteTopic}
  * <li>Waiting: {@link #flush flush}, {@link #waitDurable waitDurable}, {@link #waitDispatched
  * waitDispatched}
@@ -38,7 +38,8 @@ import java.util.concurrent.Executor;
  * <li>Finding messages, and reading in the order of the log: see {@link ReadableStore}
  * </ul>
  *
- * <p>Only one such object at a time can exist for a directory, in all processes together.
+ * <p>Only one such object at a time can exist for a directory, in all processes together, unless
+ * the store is {@link StoreOptions.Builder#shared shared}.
  *
  * <p>Close it when you are done. Otherwise it is closed when it is garbage collected, and failures
  * are then only logged. Messages that you have read stay valid after closing.
@@ -134,7 +135,7 @@ public final class CairnStore extends ReadableStore {
    * <p>The copy is a store of its own. It has all messages whose append had returned when the call
    * began, with topics and the positions of groups. If the destination has an older copy of the
    * store, only what is new is copied. If the call fails, or the process is killed, an older copy
-   * stays usable. Call again to go on.
+   * stays usable. Call it again to resume.
    *
    * @param destination the directory of the copy, in which the log is in {@code commitlog}
    * @param options the options of the store, of which those count that name the paths of the log
@@ -180,14 +181,14 @@ public final class CairnStore extends ReadableStore {
   }
 
   /**
-   * Appends a message again and again, at the times of a schedule. Topic and key name the series: a
-   * call for the same ones with another schedule or message replaces it. A call with the same ones
-   * changes nothing, and its result is {@link AppendResult#repeated}. So a program can make this
-   * call at each start.
+   * Creates a recurring job: appends a message at each time of a schedule. Topic and key name the
+   * job: a call for the same ones with another schedule or message replaces it. The call is
+   * idempotent: with the same arguments it changes nothing, and its result is {@link
+   * AppendResult#repeated}. So a program can make this call at each start.
    *
-   * <p>The first message comes at the next time of the schedule. If the store is closed at some
-   * times, one message comes for all of them after the next opening. {@link #cancel} with the key
-   * ends the series.
+   * <p>The first run is at the next time of the schedule. Runs that are missed while the store is
+   * closed become one run after the next opening. {@link #cancel} with the key ends the recurring
+   * job.
    *
    * @param schedule an interval of at least 1 second, such as {@code 10m} or {@code 1d}, or a cron
    *     expression of five fields, such as {@code 0 9 * * mon-fri}; a time zone can follow the
@@ -195,7 +196,7 @@ public final class CairnStore extends ReadableStore {
    *     of this call
    * @param key the first key of each message
    * @param message the message, without a delay, a time and a unique key
-   * @return the position of the message that waits
+   * @return the position of the scheduled message
    */
   public AppendResult every(String schedule, String key, Message message) {
     byte[] scheduleBytes = Wire.utf8(schedule);
@@ -210,8 +211,7 @@ public final class CairnStore extends ReadableStore {
   }
 
   /**
-   * Appends a message again and again, after each interval, as {@link #every(String, String,
-   * Message)} does.
+   * Creates a recurring job with a fixed interval, as {@link #every(String, String, Message)} does.
    *
    * @param interval the interval, at least 1 second
    */
@@ -367,8 +367,8 @@ public final class CairnStore extends ReadableStore {
   }
 
   /**
-   * Cancels the messages of a topic that wait for their time and have this key. Consumers never get
-   * them. A message that waits for its delay level cannot be cancelled.
+   * Cancels the delayed messages of a topic that have this key and are not delivered yet. Consumers
+   * never get them. A message with a delay level cannot be cancelled.
    *
    * @param key one of the message's keys, or {@link MessageView#offsetMessageId}
    * @return how many messages there were
@@ -392,7 +392,7 @@ public final class CairnStore extends ReadableStore {
   }
 
   /**
-   * Withdraws all jobs of a topic, for all groups: scheduled and ready ones, series, retries and
+   * Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries and
    * dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
    *
    * @throws CairnException as {@link #append}
@@ -450,8 +450,8 @@ public final class CairnStore extends ReadableStore {
   }
 
   /**
-   * Deletes the log files whose messages all groups have had. A file stays if it has a message of a
-   * topic that no group consumes. Otherwise like {@link #removeExpired}.
+   * Deletes the log files whose messages all groups have consumed. A file stays if it has a message
+   * of a topic that no group consumes. Otherwise like {@link #removeExpired}.
    */
   public RemovedFiles removeConsumed() {
     return call(store -> new RemovedFiles(Native.storeRemoveConsumed(store)));
@@ -499,8 +499,8 @@ public final class CairnStore extends ReadableStore {
   }
 
   /**
-   * Waits until everything before a physical offset is durable, so that it survives a power cut.
-   * With the role {@code sync_master}, also waits until enough slaves have it.
+   * Waits until everything before a physical offset is durable, so that it survives a power
+   * failure. With the role {@code sync_master}, also waits until enough slaves have it.
    *
    * @param endOffset the physical offset, from {@link AppendResult#endOffset()}
    * @param limit the longest time to wait
@@ -545,11 +545,11 @@ public final class CairnStore extends ReadableStore {
   }
 
   /**
-   * Makes a slave the master, because its old master is gone for good. From now on the store takes
-   * appends.
+   * Promotes a slave to master, for a failover after the permanent loss of its master. From now on
+   * the store takes appends.
    *
    * <p>The next opening needs the role {@link Role#ASYNC_MASTER} or {@link Role#SYNC_MASTER}. Make
-   * sure that the old master does not come back as one.
+   * sure that the old master does not restart as a master.
    */
   public void promote() {
     promoteTo(Role.ASYNC_MASTER);

@@ -6,6 +6,6 @@ package io.cairnlog;
 public enum ConsumeOrder {
   /** Yes. Several threads can process one queue at the same time. */
   CONCURRENT,
-  /** No. All messages of one poll must be done before the queue goes on. */
+  /** No. All messages of one poll must be done before the queue continues. */
   ORDERLY
 }

@@ -4,11 +4,11 @@ package io.cairnlog;
 public enum ConsumeStatus {
   /** All messages are done. */
   SUCCESS,
-  /** The messages failed. The group gets them again, as after {@link Consumer#retryLater}. */
+  /** The messages failed. The group retries them, as after {@link Consumer#retryLater}. */
   RETRY_LATER,
   /**
-   * The program stops before the work is done. The group gets the messages again at once, as after
-   * {@link Consumer#giveBack}. This is no failed try.
+   * The program stops before the work is done. The messages are redelivered at once, as after
+   * {@link Consumer#giveBack}. This does not count as a failed attempt.
    */
   GIVE_BACK
 }

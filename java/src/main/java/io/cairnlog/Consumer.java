@@ -11,7 +11,7 @@ import java.util.concurrent.CancellationException;
  * A member of a consumer group that polls for messages.
  *
  * <p>A group gets each message at least once. If a consumer closes or is garbage collected with
- * messages in hand, the group gets them again.
+ * unacknowledged messages, they are redelivered.
  */
 public final class Consumer extends NativeHandle {
   /** Keeps the store from being garbage collected, which would close it. */
@@ -44,8 +44,8 @@ public final class Consumer extends NativeHandle {
 
   /**
    * Returns the next messages of one of this consumer's queues. Waits for them if there are none
-   * yet. The consumer then has the messages in hand: call {@link #acknowledge} or {@link
-   * #retryLater} for each.
+   * yet. The messages are then unacknowledged: call {@link #acknowledge} or {@link #retryLater} for
+   * each.
    *
    * <p>An interrupt during the call ends the wait, and the thread stays interrupted. The next call
    * then returns a message if there is one. Otherwise it throws, so that a loop of polls ends when
@@ -124,8 +124,8 @@ public final class Consumer extends NativeHandle {
    * Tells the group that a message is done.
    *
    * @param delivery a message that this consumer got
-   * @return false if the consumer no longer has it in hand, because the time ran out or it was
-   *     acknowledged before
+   * @return false if the attempt has already ended, because the visibility timeout expired or the
+   *     message was acknowledged before
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if another consumer got the message
    */
   public boolean acknowledge(Delivery delivery) {
@@ -135,26 +135,28 @@ public final class Consumer extends NativeHandle {
   /**
    * Tells the group that a message failed.
    *
-   * <p>The group gets it again after a delay that grows with each attempt, through its retry topic.
-   * After {@link ConsumerOptions.Builder#maxReconsumeTimes} retries the message goes to the
-   * dead-letter topic. With {@link ConsumeOrder#ORDERLY}, the queue pauses and then begins again
-   * with this message. With {@link ConsumeMode#BROADCASTING}, the message is dropped.
+   * <p>The message is redelivered through the group's retry topic, after a backoff that grows with
+   * each attempt. After {@link ConsumerOptions.Builder#maxReconsumeTimes} retries the message goes
+   * to the dead-letter topic. With {@link ConsumeOrder#ORDERLY}, the queue waits for the backoff
+   * and then resumes with this message. With {@link ConsumeMode#BROADCASTING}, the message is
+   * dropped.
    *
    * @param delivery a message that this consumer got
-   * @return false if the consumer no longer has it in hand
+   * @return false if the attempt has already ended
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if another consumer got the message; as
-   *     {@link CairnStore#append} if the retry cannot be stored, and the message then stays in hand
+   *     {@link CairnStore#append} if the retry cannot be stored, and the message then stays
+   *     unacknowledged
    */
   public boolean retryLater(Delivery delivery) {
     return callWith(delivery, Native::consumerRetryLater);
   }
 
   /**
-   * Hands a message out again at once, because your program stops before the work is done. This is
-   * no failed try.
+   * Gives a message back for immediate redelivery, because your program stops before the work is
+   * done. This does not count as a failed attempt.
    *
    * @param delivery a message that this consumer got
-   * @return false if the consumer no longer has it in hand
+   * @return false if the attempt has already ended
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if another consumer got the message
    */
   public boolean giveBack(Delivery delivery) {
@@ -194,8 +196,8 @@ public final class Consumer extends NativeHandle {
   }
 
   /**
-   * Sets the queue offset at which the group goes on, forwards or backwards. The consumer then no
-   * longer has messages of this queue in hand.
+   * Sets the queue offset at which the group continues, forwards or backwards. The consumer gives
+   * up its unacknowledged messages of this queue.
    *
    * @param offset the queue offset, at least 0
    * @return false if the queue is not assigned to this consumer, or if the offset is after the end

@@ -32,7 +32,7 @@ public final class ConsumerGroups {
     return consumer(options, false);
   }
 
-  /** Joins a group. With {@code forListener}, a message that is in hand for too long has failed. */
+  /** Joins a group. With {@code forListener}, an expired visibility timeout is a failed attempt. */
   Consumer consumer(ConsumerOptions options, boolean forListener) {
     byte[] request = options.toBytes();
     long consumer = store.call(handle -> Native.consumerOpen(handle, request, forListener));
@@ -117,7 +117,7 @@ public final class ConsumerGroups {
   }
 
   /**
-   * Returns the queue offset at which a group goes on. Empty if the group has none.
+   * Returns the queue offset at which a group resumes. Empty if the group has none.
    *
    * @throws CairnException as {@link #names}
    */
@@ -130,8 +130,9 @@ public final class ConsumerGroups {
   }
 
   /**
-   * Sets the queue offset at which a group goes on. Use it if your program reads queues itself. If
-   * the offset is before that of the group, its consumers get the messages from there on again.
+   * Sets the queue offset at which a group resumes. Use it if your program reads queues itself. If
+   * the offset is before that of the group, the messages from there on are redelivered to its
+   * consumers.
    *
    * @param offset the queue offset, at least 0. It is on disk within 5 seconds, or after {@link
    *     #persistOffsets}
@@ -146,8 +147,8 @@ public final class ConsumerGroups {
   }
 
   /**
-   * Lets a group try its dead letters again, each with all its retries. Other groups do not get
-   * them.
+   * Retries the dead letters of a group, each with its full number of retries. Other groups do not
+   * get them.
    *
    * @return how many there were since the last call
    * @throws CairnException as {@link #names}, and as {@link CairnStore#append}
@@ -158,7 +159,7 @@ public final class ConsumerGroups {
   }
 
   /**
-   * Lets a group try one dead letter again, with all its retries.
+   * Retries one dead letter of a group, with its full number of retries.
    *
    * @param id the id of the job, as for {@link #jobState}
    * @return false if the group has no such dead letter

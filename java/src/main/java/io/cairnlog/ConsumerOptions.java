@@ -134,7 +134,8 @@ public final class ConsumerOptions {
     }
 
     /**
-     * Sets how long the consumer can have a message in hand, like {@link #consumeTimeoutMs}.
+     * Sets the visibility timeout: how long a message may stay unacknowledged. Like {@link
+     * #consumeTimeoutMs}.
      *
      * @param timeout the time; zero for no limit
      */
@@ -143,11 +144,11 @@ public final class ConsumerOptions {
     }
 
     /**
-     * Sets how long a message waits before each retry. With {@link ConsumeOrder#ORDERLY}, its queue
-     * pauses for so long.
+     * Sets the backoff: the delay before each retry. With {@link ConsumeOrder#ORDERLY}, the whole
+     * queue waits for so long.
      *
-     * @param delays the first one follows the first failed try, and the last one also all later
-     *     tries; each at least 0 and at most 100 years. Without any, which is the default, the
+     * @param delays the first one follows the first failed attempt, and the last one also all later
+     *     attempts; each at least 0 and at most 100 years. Without any, which is the default, the
      *     delays are those of RocketMQ, from 10 seconds to 2 hours
      */
     public Builder retryDelays(Duration... delays) {
@@ -159,7 +160,7 @@ public final class ConsumerOptions {
     }
 
     /**
-     * Sets how long a queue pauses after a message has failed, like {@link #suspendQueueMs}.
+     * Sets the backoff of an orderly queue after a failed attempt, like {@link #suspendQueueMs}.
      *
      * @param pause the time, not negative
      */

@@ -4,7 +4,7 @@ import java.nio.ByteBuffer;
 import java.time.Instant;
 import java.util.Optional;
 
-/** A message that waits, and when and where it will be delivered. */
+/** A scheduled message, and when and where it will be delivered. */
 public final class DelayedMessage {
   private final Instant deliverAt;
   private final String topic;
@@ -36,12 +36,15 @@ public final class DelayedMessage {
     return queueId;
   }
 
-  /** Returns the schedule of a message from {@link CairnStore#every}. Empty if it comes once. */
+  /**
+   * Returns the schedule of a recurring job from {@link CairnStore#every}. Empty for any other
+   * message.
+   */
   public Optional<String> every() {
     return Optional.ofNullable(every);
   }
 
-  /** Returns the message as it waits. Its own topic is one of RocketMQ's. */
+  /** Returns the message as it is stored until delivery. Its own topic is one of RocketMQ's. */
   public MessageView message() {
     return message;
   }

@@ -6,7 +6,7 @@ import java.util.Collections;
 import java.util.List;
 
 /**
- * The messages that wait for their time or their delay level.
+ * The scheduled messages: those with a delivery time or a delay level.
  *
  * <p>It keeps its log files mapped until you close it or it is garbage collected.
  */

@@ -49,14 +49,14 @@ public final class Delivery {
   }
 
   /**
-   * Returns the id of the message, which is the same for each try. If your program must not do the
-   * same work twice, note it, and skip messages whose id you have noted.
+   * Returns the id of the message, which is the same for each attempt. To make your processing
+   * idempotent, record the id, and skip messages whose id you have recorded.
    */
   public String id() {
     return new String(batch.call(given -> Native.batchDeliveryId(given, index)), UTF_8);
   }
 
-  /** Returns how often the message failed before. */
+  /** Returns the number of earlier attempts that failed. */
   public int reconsumeTimes() {
     return reconsumeTimes;
   }
@@ -74,7 +74,7 @@ public final class Delivery {
    * Consumer#retryLater}. It works in a listener, too.
    *
    * @param delay the time until the retry, in milliseconds; at least zero
-   * @return false if the attempt had ended before
+   * @return false if the attempt has already ended
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if {@code delay} is negative; otherwise
    *     as {@link Consumer#retryLater}
    */
@@ -88,7 +88,7 @@ public final class Delivery {
    * Makes the message a dead letter at once, with the text of {@link #noteError}. It works in a
    * listener, too.
    *
-   * @return false if the attempt had ended before
+   * @return false if the attempt has already ended
    * @throws CairnException as {@link Consumer#retryLater}
    */
   public boolean giveUp() {
@@ -96,22 +96,22 @@ public final class Delivery {
   }
 
   /**
-   * Lets the group deliver the message again at once. This is no failed attempt. It works in a
-   * listener, too.
+   * Gives the message back for immediate redelivery. This does not count as a failed attempt. It
+   * works in a listener, too.
    *
-   * @return false if the attempt had ended before
+   * @return false if the attempt has already ended
    */
   public boolean giveBack() {
     return consumer.callWith(this, (member, given, at) -> Native.batchGiveBack(given, at));
   }
 
   /**
-   * Keeps the message in hand for this time from now on, in place of the time that is left of
-   * {@link ConsumerOptions.Builder#consumeTimeout}. Call it again as often as you like. A message
-   * without a time limit still has none.
+   * Sets the message's visibility timeout to this time from now on, in place of the time that is
+   * left of {@link ConsumerOptions.Builder#consumeTimeout}. Call it again as often as you like. A
+   * message without a visibility timeout still has none.
    *
    * @param time at least zero
-   * @return false if the consumer no longer has the message in hand
+   * @return false if the attempt has already ended
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if {@code time} is negative
    */
   public boolean extend(Duration time) {
@@ -119,8 +119,8 @@ public final class Delivery {
   }
 
   /**
-   * Notes why this try fails. Call it before you ask for a retry. An exception of a listener is
-   * noted without this call.
+   * Records why this attempt failed. Call it before you ask for a retry. An exception of a listener
+   * is recorded without this call.
    *
    * @param text the retry or the dead letter has its first 1024 bytes, as the property {@code
    *     CAIRN_ERROR}

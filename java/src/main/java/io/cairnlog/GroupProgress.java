@@ -31,7 +31,7 @@ public final class GroupProgress {
     return queueId;
   }
 
-  /** Returns the queue offset at which the group goes on. */
+  /** Returns the queue offset at which the group resumes. */
   public long committed() {
     return committed;
   }

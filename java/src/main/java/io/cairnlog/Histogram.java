@@ -3,7 +3,7 @@ package io.cairnlog;
 import java.nio.ByteBuffer;
 
 /**
- * How often values of each size were measured.
+ * The distribution of measured values.
  *
  * <p>A value is known by its bucket, which is at most a quarter wide. So {@link #quantile} can be
  * up to a quarter too high, and {@link #sum} an eighth off.
@@ -47,7 +47,7 @@ public final class Histogram {
   /**
    * Returns the value that a share of all values does not exceed.
    *
-   * @param share for example 0.99 for 99 of 100
+   * @param share for example 0.99 for the p99
    * @return 0 if nothing was measured
    */
   public long quantile(double share) {

@@ -4,7 +4,7 @@ package io.cairnlog;
 public enum JobState {
   /** The store never had the job, or retention has deleted it. */
   UNKNOWN,
-  /** The job waits for its time or for a retry. */
+  /** The job is not due yet: it is delayed, or in the backoff before a retry. */
   SCHEDULED,
   /** A consumer can get the job now. */
   READY,

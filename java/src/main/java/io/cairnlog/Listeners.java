@@ -38,8 +38,8 @@ final class Listeners {
       try {
         consumer.store().groups().persistOffsets();
       } catch (CairnException failure) {
-        // If another hook closed the store, the offsets are on disk. If the write failed, the
-        // groups get some messages again.
+        // If another hook closed the store, the offsets are on disk. If the write failed, some
+        // messages are redelivered.
       }
     }
   }

@@ -8,7 +8,7 @@ import java.util.Optional;
 /**
  * Reads the log message by message. For one thread at a time. It need not be closed.
  *
- * <p>In a {@code for} loop it ends at the last message of the log. Later loops go on with new
+ * <p>In a {@code for} loop it ends at the last message of the log. Later loops continue with new
  * messages. {@link #next(Duration)} waits for new messages instead. Messages that you have read
  * stay valid, and keep their log files mapped while you use them.
  */
@@ -27,8 +27,8 @@ public final class LogScan implements Iterator<MessageView>, Iterable<MessageVie
   }
 
   /**
-   * Returns the physical offset at which to go on after a restart: that of the next message, or the
-   * end of the log if there is none yet.
+   * Returns the physical offset at which to resume after a restart: that of the next message, or
+   * the end of the log if there is none yet.
    */
   public long offset() {
     return batch != null && index < batch.size() ? batch.get(index).physicalOffset() : nextOffset;

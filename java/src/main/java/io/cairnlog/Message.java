@@ -346,7 +346,7 @@ public final class Message {
     }
 
     /**
-     * Sets a key against duplicates (property {@code UNIQ_KEY}).
+     * Sets a deduplication key (property {@code UNIQ_KEY}).
      *
      * <p>If the topic got a message with this key within {@link
      * StoreOptions.Builder#dedupWindowMs}, nothing is appended. The result then has the position of
@@ -360,7 +360,7 @@ public final class Message {
     }
 
     /**
-     * Sets a key against duplicates that counts until the job is finished, dead or cancelled.
+     * Sets a deduplication key that counts until the job is finished, dead or cancelled.
      * Otherwise like {@link #uniqueKey}.
      *
      * @param key the key, not empty
@@ -402,8 +402,8 @@ public final class Message {
     }
 
     /**
-     * Sets how long consumers can get the message. After that they skip it. Messages of a batch or
-     * a transaction, or with a {@link #delayLevel}, cannot have an end.
+     * Sets the TTL of the message. After it has expired, consumers skip the message. Messages of a
+     * batch or a transaction, or with a {@link #delayLevel}, cannot have a TTL.
      *
      * @param after the time from the moment at which the message is due, in milliseconds; by
      *     default consumers can always get it
@@ -419,7 +419,7 @@ public final class Message {
     }
 
     /**
-     * Sets how urgent the message is, in a topic of {@link CairnStore#createPriorityTopic}.
+     * Sets the priority of the message, in a topic of {@link CairnStore#createPriorityTopic}.
      * Consumers get messages with a higher number first. Messages of a batch or a transaction must
      * have 0.
      *

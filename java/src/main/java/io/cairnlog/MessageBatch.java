@@ -79,8 +79,8 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
   }
 
   /**
-   * Returns where to go on reading: a queue offset, or a physical offset after reading the log. -1
-   * after a search by key.
+   * Returns where to continue reading: a queue offset, or a physical offset after reading the log.
+   * -1 after a search by key.
    */
   public long nextOffset() {
     return nextOffset;

@@ -9,10 +9,10 @@ import java.util.Optional;
  * Reads a queue, or a whole topic, message by message. For one thread at a time, but any thread can
  * close it.
  *
- * <p>In a {@code for} loop it ends at the last message. Later loops go on with new
- * messages. {@link #next(Duration)} waits for new messages instead. Messages that retention has
- * deleted are skipped. Messages that you have read stay valid, and keep their log files mapped
- * while you use them.
+ * <p>In a {@code for} loop it ends at the last message. Later loops continue with new messages.
+ * {@link #next(Duration)} waits for new messages instead. Messages that retention has deleted are
+ * skipped. Messages that you have read stay valid, and keep their log files mapped while you use
+ * them.
  */
 public final class MessageTail extends NativeHandle
     implements Iterator<MessageView>, Iterable<MessageView> {
@@ -37,7 +37,7 @@ public final class MessageTail extends NativeHandle
   }
 
   /**
-   * Returns the offset at which to go on after a restart: the one after the last message that was
+   * Returns the offset at which to resume after a restart: the one after the last message that was
    * returned. It is a queue offset after {@link ReadableStore#tail}, and a physical offset after
    * {@link ReadableStore#follow(String)}.
    */

@@ -88,8 +88,8 @@ final class NativeLoader {
   }
 
   /**
-   * Returns how to cure a refusal, if it is that of a directory without programs: a mount with the
-   * option noexec. The C libraries glibc and musl say it in different words.
+   * Returns how to fix a failed load, if the cause is a directory that is mounted with the option
+   * noexec. The C libraries glibc and musl say it in different words.
    */
   static String cureFor(String reason) {
     if (!reason.contains("failed to map segment") && !reason.contains("Operation not permitted")) {

@@ -178,7 +178,7 @@ public final class PushConsumer implements AutoCloseable {
     if (status == ConsumeStatus.GIVE_BACK) {
       deliveries.forEach(consumer::giveBack);
       // Clear an interrupt, which would end the pause. Without it, this thread could get the same
-      // messages again and again until the program has ended.
+      // messages repeatedly until the program has ended.
       Thread.interrupted();
       pause();
       return;
@@ -188,7 +188,7 @@ public final class PushConsumer implements AutoCloseable {
     } catch (StoreClosedException closed) {
       throw closed;
     } catch (CairnException failure) {
-      // The group gets these messages again.
+      // These messages are redelivered.
       String group = consumer.group();
       Diagnostics.report("a message of group " + group + " cannot be sent back", failure);
     }

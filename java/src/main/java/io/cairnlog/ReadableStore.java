@@ -120,7 +120,7 @@ public abstract class ReadableStore extends NativeHandle {
    * <p>A store finds every message whose append has returned. With {@link FlushMode#SYNC} it must
    * also be durable, unless {@link StoreOptions.Builder#readUncommitted} is set.
    *
-   * @return the messages, the outcome, and where to go on
+   * @return the messages, the outcome, and where to continue
    * @throws CairnException {@link Status#INVALID_ARGUMENT} for a negative limit, and in a store
    *     without queues
    * @throws CorruptionException if the queue points to something that is not its message
@@ -175,7 +175,7 @@ public abstract class ReadableStore extends NativeHandle {
   }
 
   /**
-   * Lists the messages that wait for their time or their delay level.
+   * Lists the scheduled messages: those with a delivery time or a delay level.
    *
    * @param maxMessages the largest number of messages in the list, at least 0
    * @throws StorageException if a file cannot be read
@@ -185,7 +185,7 @@ public abstract class ReadableStore extends NativeHandle {
   }
 
   /**
-   * Lists the messages that wait and will go to a topic.
+   * Lists the scheduled messages for a topic.
    *
    * @param maxMessages the largest number of messages in the list, at least 0
    * @throws StorageException if a file cannot be read
@@ -195,8 +195,8 @@ public abstract class ReadableStore extends NativeHandle {
   }
 
   /**
-   * Lists the messages that wait, will go to a topic and have a key. The key is one of the
-   * message's keys, or its unique key.
+   * Lists the scheduled messages for a topic that have a key. The key is one of the message's keys,
+   * or its unique key.
    *
    * @param maxMessages the largest number of messages in the list, at least 0
    * @throws StorageException if a file cannot be read
@@ -330,9 +330,9 @@ public abstract class ReadableStore extends NativeHandle {
   }
 
   /**
-   * Returns what the store has measured since it was opened: how long appends and syncs take, how
-   * many messages share a sync, and how late messages get to queues and consumers. For a {@link
-   * StoreReader}, this comes from the process that writes the store.
+   * Returns the metrics since the store was opened: append and sync latency, messages per sync,
+   * dispatch lag and consumer lag. For a {@link StoreReader}, this comes from the process that
+   * writes the store.
    *
    * @return null if the store is open for reading only, and no process writes it with cairnlog
    */
@@ -354,9 +354,8 @@ public abstract class ReadableStore extends NativeHandle {
   }
 
   /**
-   * Returns the role of the store in replication, and how far its slaves are, or how far it is
-   * itself. For a {@link StoreReader}, this comes from the process that writes the store, up to a
-   * second later.
+   * Returns the role of the store in replication, and the lag of its slaves, or its own lag. For a
+   * {@link StoreReader}, this comes from the process that writes the store, up to a second later.
    *
    * @return null if the store is open for reading only, and no process has it open with a role
    */

@@ -8,7 +8,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
 
-/** The role of a store in replication, and how far its copies are. */
+/** The role of a store in replication, and the replication lag. */
 public final class ReplicationStatus {
   private final Role role;
   private final long end;
@@ -82,7 +82,7 @@ public final class ReplicationStatus {
       return end;
     }
 
-    /** Returns how many bytes the slave lacks. */
+    /** Returns the replication lag of the slave, in bytes. */
     public long lagBytes() {
       return lagBytes;
     }

@@ -1,7 +1,7 @@
 package io.cairnlog;
 
 /**
- * An earlier write or sync failed, so the store refuses writes. Reading goes on. Close the store
+ * An earlier write or sync failed, so the store refuses writes. Reads still work. Close the store
  * and open it again.
  */
 public final class StoreFencedException extends CairnException {

@@ -2,7 +2,7 @@ package io.cairnlog;
 
 import java.nio.ByteBuffer;
 
-/** What a store has measured since it was opened. Times are in nanoseconds. */
+/** The metrics of a store since it was opened. Times are in nanoseconds. */
 public final class StoreMetrics {
   private final long messages;
   private final long bytes;
@@ -45,34 +45,34 @@ public final class StoreMetrics {
   }
 
   /**
-   * Returns messages by the time that their append took, with the wait for a sync. If a store waits
-   * for no sync, one append in 16 is measured, and counts for those before it.
+   * Returns the append latency of messages, including the wait for a sync. If a store waits for no
+   * sync, one append in 16 is measured, and counts for those before it.
    */
   public Histogram append() {
     return append;
   }
 
-  /** Returns appends that had to wait for others, by the time they waited. */
+  /** Returns the wait time of appends that had to wait for other appends. */
   public Histogram lockWait() {
     return lockWait;
   }
 
-  /** Returns syncs of the log, by the time they took. */
+  /** Returns the latency of syncs of the log. */
   public Histogram sync() {
     return sync;
   }
 
-  /** Returns syncs of the log, by the number of messages that they made durable. */
+  /** Returns the number of messages that each sync of the log made durable. */
   public Histogram groupSize() {
     return groupSize;
   }
 
-  /** Returns messages by the time from their append until their queue had them. */
+  /** Returns the time from the append of a message until it is dispatched to its queue. */
   public Histogram dispatchLag() {
     return dispatchLag;
   }
 
-  /** Returns messages by the time from their append until a consumer of a group got them. */
+  /** Returns the time from the append of a message until its delivery to a consumer of a group. */
   public Histogram consumerLag() {
     return consumerLag;
   }

@@ -42,12 +42,12 @@ public interface StoreMetricsMXBean {
       return histogram.count();
     }
 
-    /** Returns what half of the values do not exceed. */
+    /** Returns the median (p50). */
     public long getP50() {
       return histogram.quantile(0.5);
     }
 
-    /** Returns what 99 of 100 values do not exceed. */
+    /** Returns the 99th percentile (p99). */
     public long getP99() {
       return histogram.quantile(0.99);
     }

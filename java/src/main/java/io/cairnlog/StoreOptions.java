@@ -44,7 +44,7 @@ public final class StoreOptions {
     return mode.toUpperCase(Locale.ROOT).startsWith("SYNC");
   }
 
-  /** Who is told how far opening is; null for nobody. */
+  /** The listener for the progress of opening, or null. */
   RecoveryProgressListener recoveryProgressListener() {
     return recoveryProgressListener;
   }
@@ -135,7 +135,7 @@ public final class StoreOptions {
     }
 
     /**
-     * Sets a listener that gets how far opening is. It replaces an earlier one. {@link
+     * Sets a listener for the progress of opening. It replaces an earlier one. {@link
      * CairnStore#planRecovery} has only {@link RecoveryPhase#LOG}, and {@link
      * CairnStore#openReader} does not call it.
      *

@@ -24,7 +24,7 @@ public final class StorePositions {
 
   /**
    * Returns the physical offset before which everything is synced to the device, and survives a
-   * power cut.
+   * power failure.
    */
   public long durableOffset() {
     return durableOffset;

@@ -81,15 +81,15 @@ public final class StoreStats {
   }
 
   /**
-   * Returns the number of messages that consumers skipped, because their {@link
-   * Message.Builder#expires} had passed. Each group counts.
+   * Returns the number of messages that consumers skipped, because their TTL ({@link
+   * Message.Builder#expires}) had expired. Each group counts.
    */
   public long expired() {
     return expired;
   }
 
   /**
-   * Returns the number of appends by duration, including the wait for the sync. The classes are
+   * Returns the number of appends by duration, including the wait for the sync. The buckets are
    * RocketMQ's: up to 0, 10, 50, 100, 200, 500 ms, 1, 2, 3, 4, 5, 10 s, and longer.
    *
    * @return a copy of the numbers

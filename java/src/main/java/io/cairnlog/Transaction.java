@@ -1,8 +1,8 @@
 package io.cairnlog;
 
 /**
- * An open transaction, from {@link CairnStore#beginTransaction}. Closing it rolls it back if nobody
- * called {@link #commit}. For one thread at a time.
+ * An open transaction, from {@link CairnStore#beginTransaction}. Closing it rolls it back unless
+ * you have called {@link #commit}. For one thread at a time.
  *
  * <pre>{@code
  * try (Transaction transaction = store.beginTransaction(paid)) {

@@ -17,8 +17,8 @@ public final class Transactions {
   }
 
   /**
-   * Begins a transaction: stores its message, which is then called the half message. A delay of the
-   * message begins with the commit.
+   * Begins a transaction: stores its message, which is then called the half message. If the message
+   * has a delay level, its delay begins with the commit.
    *
    * @return the position of the half message. {@link #commit} and {@link #rollback} take its {@link
    *     AppendResult#physicalOffset()}
@@ -70,7 +70,7 @@ public final class Transactions {
    * CHECK_IMMUNITY_TIME_IN_SECONDS}. While the answer is {@link TransactionAnswer#UNKNOWN}, it asks
    * again every {@code transaction_check_interval_ms}, at most {@code transaction_check_max} times.
    * Then it ends the transaction and puts the half message into queue 0 of the topic {@code
-   * TRANS_CHECK_MAX_TIME_TOPIC}. The count goes on after the store is closed and opened again.
+   * TRANS_CHECK_MAX_TIME_TOPIC}. The count continues after the store is closed and opened again.
    *
    * @param checker the checker. If it refers to the store, the store is never garbage collected,
    *     and you must close it

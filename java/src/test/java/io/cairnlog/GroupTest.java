@@ -108,7 +108,7 @@ class GroupTest extends StoreTestCase {
           assertEquals(7, number(delivery));
           assertEquals(ids.computeIfAbsent(7, any -> delivery.id()), delivery.id());
           assertTrue(consumer.retryLater(delivery));
-          assertFalse(consumer.retryLater(delivery), "not in hand any more");
+          assertFalse(consumer.retryLater(delivery), "the attempt has ended");
           assertFalse(consumer.acknowledge(delivery));
         }
         assertTrue(store.waitMessage("%DLQ%g", 0, 0, LONG));
@@ -140,7 +140,7 @@ class GroupTest extends StoreTestCase {
         assertEquals("g", consumer.group());
         List<Delivery> deliveries = consumer.poll(100, LONG);
         assertEquals(List.of(0, 1, 2, 3), numbers(deliveries));
-        assertEquals(List.of(), consumer.poll(100, SHORT), "four in hand are enough");
+        assertEquals(List.of(), consumer.poll(100, SHORT), "four unacknowledged are the limit");
         assertTrue(consumer.acknowledge(deliveries.get(0)));
         assertEquals(OptionalLong.of(1), closed.consumerOffset("g", TOPIC, 0));
         consumer.commit();
@@ -170,7 +170,7 @@ class GroupTest extends StoreTestCase {
     try (CairnStore store = openSmall()) {
       fill(store, 1, 0, 5);
       Instant start = Instant.ofEpochMilli(System.currentTimeMillis() + 3);
-      eventually("time stands still", () -> Instant.now().isAfter(start.plusMillis(1)));
+      eventually("the clock is stuck", () -> Instant.now().isAfter(start.plusMillis(1)));
       ConsumerOptions.Builder last =
           ConsumerOptions.builder("last").subscribe(TOPIC, Filter.tags("t1"));
       try (Consumer consumer = store.groups().consumer(last.build())) {
@@ -266,7 +266,7 @@ class GroupTest extends StoreTestCase {
     }
   }
 
-  /** Otherwise a loop of polls would go on for ever after {@code shutdownNow}. */
+  /** Otherwise a loop of polls would run forever after {@code shutdownNow}. */
   @Test
   void anInterruptedThreadGetsWhatIsThereAndCannotWait() {
     try (CairnStore store = openSmall();
@@ -305,7 +305,7 @@ class GroupTest extends StoreTestCase {
           first("g").consumeTimeout(Duration.ofMillis(1)).suspendQueue(Duration.ofDays(1)).build();
       try (Consumer consumer = store.groups().consumer(options)) {
         Delivery late = consumer.poll(1, LONG).get(0);
-        assertEquals(late.id(), consumer.poll(1, LONG).get(0).id(), "it stays in hand");
+        assertEquals(late.id(), consumer.poll(1, LONG).get(0).id(), "it stays unacknowledged");
       }
       Instant seconds = Instant.ofEpochMilli(Instant.now().getEpochSecond());
       refused(
@@ -335,7 +335,7 @@ class GroupTest extends StoreTestCase {
         Delivery other = consumer.poll(1, LONG).get(0);
         assertEquals(List.of(), consumer.poll(8, SHORT), "two are enough");
         assertTrue(consumer.retryLater(one));
-        assertFalse(one.extend(Duration.ZERO), "not in hand any more");
+        assertFalse(one.extend(Duration.ZERO), "the attempt has ended");
         refused(Status.INVALID_ARGUMENT, () -> other.extend(Duration.ofMillis(-1)));
         assertTrue(consumer.acknowledge(other));
         for (int left = 2; left > 0; left--) {

@@ -169,7 +169,7 @@ class PushConsumerTest extends StoreTestCase {
       PushConsumer consumer = push(store, "g", listener);
       own.set(consumer);
       known.countDown();
-      eventually("it goes on", consumer::isClosed);
+      eventually("it is still open", consumer::isClosed);
       consumer.close();
       assertEquals(0, threads("g"));
       assertEquals(0, GroupTest.lag(store, "g"), "what was answered is acknowledged");

@@ -26,7 +26,9 @@ import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 
-/** A client of a shared store goes on when its leader closes, and can give up if it is stopped. */
+/**
+ * A client of a shared store fails over when its leader closes, and can give up if it is stopped.
+ */
 class SharedTest extends StoreTestCase {
   private static CairnStore openShared(Path directory) {
     return CairnStore.open(directory, small().shared(true).build());
@@ -174,7 +176,7 @@ class SharedTest extends StoreTestCase {
         Consumer consumer = store.groups().consumer(GroupTest.first("billing").build())) {
       store.append(message("0"));
       Delivery delivery = consumer.poll(1, LONG).get(0);
-      // Now only the leader knows whether the message is still in hand.
+      // Now only the leader knows whether the message is still unacknowledged.
       assertTrue(delivery.extend(NEVER));
       leader.stop();
       assertEquals(List.of(), consumer.poll(1, GroupTest.SHORT));

@@ -16,7 +16,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 
-/** A program that is stopped loses and repeats nothing, and this is no failed try. */
+/** A program that is stopped loses and repeats nothing, and this is not a failed attempt. */
 class StopTest extends StoreTestCase {
   private static final int DEPLOYMENTS = 20;
   private static final int WORKERS = 3;
@@ -42,7 +42,7 @@ class StopTest extends StoreTestCase {
         eventually("the workers are idle", () -> acknowledged.size() > done + 20);
         workers.shutdownNow();
         assertTrue(
-            workers.awaitTermination(LONG.toSeconds(), TimeUnit.SECONDS), "a worker goes on");
+            workers.awaitTermination(LONG.toSeconds(), TimeUnit.SECONDS), "a worker still runs");
       }
     }
     try (CairnStore store = openSmall()) {
@@ -74,7 +74,7 @@ class StopTest extends StoreTestCase {
         }
       }
     } catch (InterruptedException | CancellationException stop) {
-      // The consumer has left the group, which gets the rest again.
+      // The consumer has left the group, so the rest is redelivered.
     }
   }
 

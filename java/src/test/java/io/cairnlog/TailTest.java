@@ -120,7 +120,7 @@ class TailTest extends StoreTestCase {
     assertTrue(waiter.isAlive(), "the wait did not wait: " + thrown.get());
     disturbance.of(waiter);
     waiter.join(LONG.toMillis());
-    assertFalse(waiter.isAlive(), "the wait goes on");
+    assertFalse(waiter.isAlive(), "the wait has not ended");
     return thrown.get();
   }
 
