@@ -40,8 +40,8 @@ use crate::template::{Template, parse_template};
 /// Sizes can have a unit: 64K, 64MiB, "1 GB". All units are powers of 1024.
 ///
 /// Times can be a date (2026-12-18), a date with the time of day ("2026-12-18 12:00" or
-/// 20261218120000), a distance ("1h ago"), or seconds or milliseconds since 1970. They are local
-/// times unless they name a time zone (2026-12-18T12:00Z).
+/// 20261218120000), a relative time ("1h ago"), or seconds or milliseconds since 1970. They are
+/// local times unless they name a time zone (2026-12-18T12:00Z).
 #[derive(Debug, Parser)]
 #[command(name = "cairnlog", version, disable_help_flag = true, max_term_width = 80)]
 pub(crate) struct Arguments {
@@ -88,22 +88,21 @@ pub(crate) enum Command {
     /// Prints the bodies, one per line, in the order of the log. Reads the key index.
     /// Changes nothing; the store may be in use.
     Query(Query),
-    /// Print the messages that a consumer group has not had yet
+    /// Print the messages that a consumer group has not consumed yet
     ///
     /// Prints the bodies, one per line. A message is consumed when it is printed, and
-    /// the group continues after it next time. If the output is a pipe, the message must
-    /// also be read from it: what is left when the reader ends comes again next time.
-    /// After a crash the group can get some messages again, too.
+    /// the group resumes after it next time. If the output is a pipe, the message must also be read
+    /// from it: messages that are unread when the reader ends are redelivered next time. A crash
+    /// can also cause redeliveries.
     ///
     /// Other programs can use the store at the same time if they open it with `shared`.
     /// Delayed messages that are due are delivered meanwhile.
     Consume(Consume),
     /// Keep a store open for other programs
     ///
-    /// Programs that open the store with `shared` then work through this process, which
-    /// ends with Ctrl-C. Without it, the program that comes first does this work. While
-    /// the command runs, delayed messages are delivered, and old ones deleted if
-    /// retention is on.
+    /// The first process that opens a store with `shared` is its leader, and the others are its
+    /// clients. Start this command first to make it the leader. It ends with Ctrl-C. While the
+    /// command runs, delayed messages are delivered, and old ones deleted if retention is on.
     Serve(Serve),
     /// List topics and their queues, or purge or delete one
     ///
@@ -120,9 +119,8 @@ pub(crate) enum Command {
     /// Show or change the positions, jobs and dead letters of groups
     ///
     /// Prints one line per group and queue: group, topic, queue id, queue offset that
-    /// the group consumes next, first and next queue offset of the queue, and the
-    /// number of messages that the group has not had. Unknown values are "-", in JSON
-    /// null.
+    /// the group consumes next, first and next queue offset of the queue, and the lag: the number
+    /// of messages that the group has not consumed. Unknown values are "-", in JSON null.
     ///
     /// With --backlog, it prints one line per group and topic, with the number of jobs in
     /// each state. A topic that has jobs but no group has the group "-". A terminal
@@ -132,51 +130,50 @@ pub(crate) enum Command {
     /// the same time only if they open it with `shared`. Without them the command changes
     /// nothing, and the store may be in use.
     Groups(Groups),
-    /// Show which delayed messages wait
+    /// Show delayed messages that are not delivered yet
     ///
     /// Prints one line per level: level, delay in milliseconds, queue offset that is
-    /// delivered next, number of waiting messages, and the time when the next one is
-    /// due in milliseconds since 1970. Unknown values are "-", in JSON null. The levels
-    /// are those of --conf, or else RocketMQ's.
+    /// delivered next, number of scheduled messages, and the time when the next one is due in
+    /// milliseconds since 1970. Unknown values are "-", in JSON null. The levels are those of
+    /// --conf, or else RocketMQ's.
     ///
     /// Changes nothing; the store may be in use.
     Delays(Delays),
-    /// Cancel messages that wait for their time
+    /// Cancel delayed messages before their delivery
     ///
-    /// Consumers never get them. The exit status is 1 if no message with this key waits. A
-    /// message that waits for its delay level cannot be cancelled. With --ready, a job that is
-    /// running is not counted: it finishes, but is not retried.
+    /// Consumers never get them. The exit status is 1 if no undelivered delayed message has this
+    /// key. A message with a delay level cannot be cancelled. With --ready, a job that is running
+    /// is not counted: it finishes, but is not retried.
     Cancel(Cancel),
-    /// Show how fast a running program appends and syncs
+    /// Show the append and sync metrics of a running program
     ///
-    /// Prints one line per measured value since the program opened the store: how often
-    /// it was measured, and what half of the values, 99 of 100 and all of them do not
-    /// exceed. With --follow, one line per second.
+    /// Prints one line per metric, with count, p50, p99 and maximum since the program opened the
+    /// store. With --follow, one line per second.
     ///
     /// Changes nothing, and costs the program nothing.
     Stats(Stats),
     /// Show a store in the browser
     ///
-    /// Prints an address, and serves a page there until Ctrl-C: speed, problems, groups,
-    /// topics and messages. The address gives access to all messages.
+    /// Prints an address, and serves a page there until Ctrl-C: throughput, latency, problems,
+    /// groups, topics and messages. The address gives access to all messages.
     ///
     /// Without --allow-changes the command changes nothing. The store may be in use or
     /// damaged.
     Web(Web),
-    /// Show how far the copies of a store on other machines are
+    /// Show the replication status and lag of a store
     ///
     /// Prints one line per connected slave, or one about the master of a slave: the role of
-    /// the store, the end of its log, address and end of the other machine, and how far the slave
-    /// is behind, in bytes and milliseconds. Unknown values are "-", in JSON null.
+    /// the store, the end of its log, address and end of the other machine, and the lag of the
+    /// slave, in bytes and milliseconds. Unknown values are "-", in JSON null.
     ///
     /// Changes nothing. A program must have the store open with the option role.
     Replication(List),
     /// Keep a copy of the store of a running RocketMQ broker
     ///
     /// Copies the whole log, then what is new, until you press Ctrl-C. If you start it again,
-    /// it goes on where it was. All commands can read the copy meanwhile.
+    /// it resumes where it stopped. All commands can read the copy meanwhile.
     FollowBroker(FollowBroker),
-    /// Prepare a store for a broker of RocketMQ, which then goes on with it
+    /// Prepare a store so that a RocketMQ broker can continue with it
     ///
     /// Writes broker.conf to the store, with the sizes of its files, and the settings of
     /// its topics and groups. Prints how to start the broker. The way back needs no command.
@@ -213,7 +210,7 @@ pub(crate) enum Command {
     /// DEST becomes a store of its own, with all messages whose append had returned when the
     /// copying began, with topics and the positions of groups. If DEST has an older copy, only what
     /// is new is copied. If the command fails or is stopped, an older copy stays usable; run it
-    /// again to go on.
+    /// again to resume.
     ///
     /// Changes nothing in DIR; the store may be in use. To restore, copy the copy back to a path
     /// that does not exist.
@@ -325,17 +322,17 @@ pub(crate) struct Append {
     /// Deliver after the delay of a level: 0 at once, 1 after 1s, 18 after 2h
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = parse_delay_level)]
     pub(crate) delay_level: u32,
-    /// Append the message again and again: "0 9 * * mon-fri", "@daily Europe/Berlin" or 10m
+    /// Make it a recurring job (cron or interval): "0 9 * * mon-fri", "@daily Europe/Berlin" or 10m
     ///
-    /// The first of --keys names the series. The same command changes nothing, and
-    /// another schedule or message replaces it. `cairnlog cancel` ends it.
+    /// The first of --keys names the job. The command is idempotent, and another schedule or
+    /// message replaces the job. `cairnlog cancel` ends it.
     #[arg(long, value_name = "SCHEDULE",
           conflicts_with_all = ["delay", "deliver_at", "delay_level", "unique_key"])]
     pub(crate) every: Option<String>,
     /// With --every: skip a run while the last one is unfinished
     #[arg(long, requires = "every")]
     pub(crate) no_overlap: bool,
-    /// Append nothing if the topic got a message with this key in the last hour
+    /// Deduplicate: append nothing if the topic got a message with this key in the last hour
     #[arg(long, value_name = "K")]
     pub(crate) unique_key: Option<String>,
     /// How long a unique key counts; default window
@@ -344,7 +341,7 @@ pub(crate) struct Append {
     /// Replace the scheduled job of the topic that was appended with this key
     #[arg(long, value_name = "K", conflicts_with_all = ["every", "unique_key"])]
     pub(crate) debounce_key: Option<String>,
-    /// Let consumers skip a message this long after it is due, for example 1h
+    /// TTL: consumers skip a message this long after it is due, for example 1h
     #[arg(long, value_name = "TIME", value_parser = parse_expires, conflicts_with = "delay_level")]
     pub(crate) expires: Option<Duration>,
     /// Priority: consumers get messages with a higher number first
@@ -537,7 +534,7 @@ pub(crate) struct Retain {
     /// Delete files that end at or before this physical offset
     #[arg(long, value_name = "OFFSET")]
     pub(crate) before: Option<u64>,
-    /// Delete files whose messages all groups have had
+    /// Delete files whose messages all groups have consumed
     #[arg(long, conflicts_with = "dry_run")]
     pub(crate) consumed: bool,
     /// Only report; change nothing

@@ -23,7 +23,7 @@ pub(crate) enum Failure {
     Damage,
     /// Ctrl-C: exit status 130.
     Interrupted,
-    /// Nobody reads the output any more. The command ends without an error: exit status 0.
+    /// No process reads the output any more. The command ends without an error: exit status 0.
     ClosedPipe,
 }
 

@@ -38,7 +38,7 @@ impl Pipe {
         output.file_type().is_fifo().then(|| Self { id, seen: (0, Instant::now()) })
     }
 
-    /// The bytes that nobody has read yet.
+    /// The bytes that the reader has not read yet.
     pub(crate) fn unread(&mut self) -> io::Result<Unread> {
         let has_reader = has_reader()?;
         // Count the bytes after this check, because without a reader their number no longer
@@ -67,8 +67,8 @@ impl Pipe {
     }
 }
 
-/// Fails if nobody can read the output. A waiting command would otherwise notice that only when it
-/// prints the next message.
+/// Fails if no process can read the output. A waiting command would otherwise notice that only when
+/// it prints the next message.
 pub(crate) fn check_reader() -> Outcome {
     match has_reader() {
         Ok(true) => Ok(()),

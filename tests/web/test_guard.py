@@ -1,4 +1,4 @@
-"""Only who has the address gets an answer, and only the second address allows changes.
+"""Only a client with the address gets an answer, and only the second address allows changes.
 
 SPDX-License-Identifier: Apache-2.0
 """

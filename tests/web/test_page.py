@@ -67,7 +67,7 @@ def problem(page, text):
 
 def test_now_shows_speed_and_what_fills_the_disk(page, site):
     go(page, site.address, "now")
-    for title in ("Appends a second", "Consumed a second", "Append, 99"):
+    for title in ("Appends per second", "Consumed per second", "Append latency, p99"):
         expect(page.locator("figure", has_text=title).locator("b")).to_have_text(
             re.compile(r"^[1-9]|^0\.")
         )
@@ -93,14 +93,14 @@ def test_groups_are_those_of_the_command(page, site):
         expected = shown(printed, "topic", "ready", "running", "scheduled", "dead")
         assert rows(page, "Topic", "Ready", "Running", "Scheduled", "Dead") == expected
     error = [("1", f"ValueError: {site.markup}")]
-    assert rows(page, "Tries", "Last error", below="Retries that wait") == error
+    assert rows(page, "Attempts", "Last error", below="Scheduled retries") == error
     go(page, site.address, "group", group="billing")
-    assert rows(page, "Tries", "Last error", below="Dead letters") == [("2", error[0][1])]
+    assert rows(page, "Attempts", "Last error", below="Dead letters") == [("2", error[0][1])]
     go(page, site.address, "group", group="archive")
     [first] = shown(
         tool("cat", site.store, "-t", "orders", "-q", "0", "--max", "1"), "store_timestamp"
     )
-    assert ("0", *first) in rows(page, "Queue", "Oldest waiting", below="Queues")
+    assert ("0", *first) in rows(page, "Queue", "Oldest unconsumed", below="Queues")
     go(page, site.address, "group", group="statistics")
     clicks = page.locator("tr", has_text="clicks").locator("[data-label=Processes]")
     expect(clicks).to_have_text(str(site.pid))
@@ -186,12 +186,12 @@ def test_a_body_has_several_forms(page, site, key, forms):
 def test_the_life_of_a_message(page, site):
     def life(offset):
         go(page, site.address, "message", offset=offset)
-        found = rows(page, "Group", "What", "Last error", below="Life")
+        found = rows(page, "Group", "Event", "Last error", below="History")
         return [tuple(filter(None, event)) for event in found if event[0] != "guest"]
 
-    error, waits = f"ValueError: {site.markup}", ("archive", "Waits, or is in hand")
-    tried = [("billing", "Try 1 failed", error), ("billing", "Try 2 failed", error)]
-    mail = [("mail", "Try 1 failed", error), ("mail", "Next try")]
+    error, waits = f"ValueError: {site.markup}", ("archive", "Ready or running")
+    tried = [("billing", "Attempt 1 failed", error), ("billing", "Attempt 2 failed", error)]
+    mail = [("mail", "Attempt 1 failed", error), ("mail", "Next attempt")]
     expected = [("Stored",), waits, *tried, ("billing", "Dead letter"), *mail]
     [letter] = tool("cat", site.store, "-t", "%DLQ%billing")
     assert life(failed_order(site)) == life(letter["physical_offset"]) == expected
@@ -276,7 +276,7 @@ def test_an_act_says_what_it_will_do_and_then_does_it(page, tmp_path):
 
     def confirm(will, done):
         expect(page.locator("dialog[open]")).to_contain_text(will)
-        press(page, "Do it")
+        press(page, "Confirm")
         expect(page.get_by_role("status")).to_contain_text(done)
 
     with shop(tmp_path) as program, web(tmp_path, "--allow-changes") as [_, address]:
@@ -288,12 +288,12 @@ def test_an_act_says_what_it_will_do_and_then_does_it(page, tmp_path):
         expect(page.locator("dialog[open]")).to_have_count(0)
         assert lag("billing") == 0
         press(page, "Retry dead letters")
-        confirm("will get its dead letters again", "gets again: 1")
+        confirm("will retry its dead letters", "retries: 1")
         assert lag("billing") == 1
 
         go(page, address, "delayed", key="tomorrow")
         press(page, "Cancel")
-        confirm("will never come to orders", "cancelled")
+        confirm("will never be delivered to orders", "cancelled")
         assert tool("delays", tmp_path, "--list", "--key", "tomorrow") == []
 
         go(page, address, "group", group="archive")
@@ -326,7 +326,7 @@ def test_one_dead_letter_is_retried_or_deleted(page, tmp_path):
             for body, button in (("first", "Retry"), ("third", "Delete")):
                 row = page.locator("tr", has_text=body)
                 row.get_by_role("button", name=button).click()
-                page.get_by_role("button", name="Do it").click()
+                page.get_by_role("button", name="Confirm").click()
                 expect(row).to_have_count(0)
             assert rows(page, "Topic", "Body", below="Dead letters") == [("mails", "second")]
             [counts] = tool("groups", tmp_path, "-g", "g", "--backlog")

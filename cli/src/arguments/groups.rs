@@ -100,10 +100,10 @@ pub(crate) struct Groups {
     #[arg(long, value_name = "first|last|OFFSET|@TIME", group = "action", requires = "group",
           requires = "topic", value_parser = parse_reset)]
     pub(crate) reset_to: Option<ResetTo>,
-    /// Let the group try its dead letters again
+    /// Retry the group's dead letters
     #[arg(long, group = "action", requires = "group")]
     pub(crate) retry_dead_letters: bool,
-    /// Let the group try the dead letter with this id again
+    /// Retry the dead letter with this id
     #[arg(long, value_name = "ID", group = "action", requires = "group", conflicts_with = "topic")]
     pub(crate) retry_dead_letter: Option<String>,
     /// Delete the dead letter with this id

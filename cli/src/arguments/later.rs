@@ -52,12 +52,12 @@ pub(crate) struct Cancel {
     pub(crate) lock: LockTimeout,
 }
 
-/// How long a message waits.
+/// The delay of a message.
 pub(crate) fn parse_delay(text: &str) -> Result<Due, String> {
     parse_expires(text).map(Due::After)
 }
 
-/// How long consumers can get a message: seconds, or a duration with a unit.
+/// The TTL of a message: seconds, or a duration with a unit.
 pub(crate) fn parse_expires(text: &str) -> Result<Duration, String> {
     let seconds: Option<f64> = text.parse().ok().or_else(|| total(text, Unit::Second));
     seconds

@@ -2,8 +2,8 @@
 //! group.
 //!
 //! A message is consumed when standard output has taken it. If standard output is a pipe, its
-//! reader must also have read the message. However the command ends, the group gets all other
-//! messages again.
+//! reader must also have read the message. However the command ends, all other messages are
+//! redelivered.
 //!
 //! In a store with the preset `jobs`, the command takes the next job only when the last one is
 //! read. Otherwise jobs would wait in the pipe while other workers idle.
@@ -27,7 +27,7 @@ const LOOK: Duration = Duration::from_millis(50);
 /// The pause between two checks of a pipe that has unread bytes. It doubles up to its limit.
 const FIRST_PIPE_LOOK: Duration = Duration::from_micros(50);
 const PIPE_LOOK: Duration = Duration::from_millis(5);
-/// How long a message can stay unread before the group gets it again from this command.
+/// How long a message can stay unread before this command redelivers it.
 const MAX_UNREAD_MS: u64 = 365 * 24 * 3_600_000;
 
 pub(crate) fn run(command: &Consume, options: &StoreOptions) -> Outcome {
@@ -160,7 +160,7 @@ impl Printed {
         !self.unread.is_empty()
     }
 
-    /// Acknowledges the messages that were read. Fails if there are others and nobody can read
+    /// Acknowledges the messages that were read. Fails if there are others and no process can read
     /// them.
     fn acknowledge(&mut self, consumer: &Consumer) -> Outcome {
         if !self.is_unread() {

@@ -69,7 +69,7 @@ impl Report {
     }
 }
 
-/// Deletes files although the user gave no rule. Asks first, or prints a warning if nobody can
+/// Deletes files although the user gave no rule. Asks first, or prints a warning if no user can
 /// answer.
 fn remove_by_default(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
     let mut rule = format!("older than {} hours", options.file_reserved_time_hours);

@@ -14,7 +14,7 @@ use crate::{broker, interrupt};
 
 /// How often to look whether the broker was started.
 const LOOK: Duration = Duration::from_millis(500);
-/// Files in `config/` without which a broker serves nobody.
+/// Files in `config/` without which a broker serves no client.
 const SETTINGS: [&str; 2] = ["topics.json", "subscriptionGroup.json"];
 const BROKER_CONF: &str = "broker.conf";
 const NAME_SERVER_CONF: &str = "namesrv.conf";

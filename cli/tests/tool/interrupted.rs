@@ -37,7 +37,7 @@ fn status(mut child: Child) -> Option<i32> {
 fn one_ctrl_c_ends_a_wait_for_a_pipe() {
     let (directory, store) = new_store();
     let pipe = make_pipe(&directory);
-    // Nobody opens the other end.
+    // No process opens the other end.
     let append = ["append", &store, "-t", "T", "--segment-size", "64K"];
     for extra in [&["--acks", &pipe][..], &[&pipe]] {
         let child = cairnlog([&append, extra].concat()).stdout(Stdio::null()).spawn().unwrap();

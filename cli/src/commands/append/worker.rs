@@ -63,7 +63,7 @@ pub(crate) struct Worker {
     pub(crate) store: Arc<Store>,
     pub(crate) shared: Shared,
     pub(crate) format: Format,
-    /// The schedule on which each message comes again.
+    /// The schedule that makes each message a recurring job.
     pub(crate) every: Option<String>,
     /// The most appends in flight at the same time.
     pub(crate) inflight: usize,
@@ -167,7 +167,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Appends the message of a series.
+    /// Appends the message of a recurring job.
     fn append_every(&self, schedule: &str, message: &Message<'_>, line: &Line) -> Outcome {
         let key = message.keys.first().copied();
         let key = key.ok_or_else(|| wrong(line, "--every needs a key (--keys KEY)".to_owned()))?;

@@ -25,7 +25,8 @@ use crate::rocketmq::RETRY_TOPIC_PREFIX;
 use crate::{broker, conf, open};
 
 const CONF: &str = "broker.conf";
-/// Where RocketMQ 5.4 and later keep notes about delayed messages that go on by themselves.
+/// Where RocketMQ 5.4 and later keep their own state of delayed messages. Stale state would deliver
+/// messages again.
 const ROCKSDB: &str = "rocksdbstore";
 
 /// `conf` is the file of `--conf`.
@@ -70,7 +71,7 @@ pub(crate) fn run(command: &Handover, conf: Option<&Path>) -> Outcome {
         output.line("  mqnamesrv")?;
         broker::print_start(&mut output, "mqbroker", (&root, CONF), paths.are_ascii)?;
     }
-    // The warnings also matter if nobody reads the output.
+    // The warnings also matter if no process reads the output.
     let flushed = output.flush();
     plan.warnings().iter().for_each(|warning| report(&format!("warning: {warning}")));
     flushed

@@ -32,7 +32,7 @@ struct Missed {
     messages: u64,
 }
 
-/// The number of deleted dead letters that a group has not tried again.
+/// The number of deleted dead letters that a group has not retried.
 #[derive(Debug, Serialize)]
 struct DeadLetters {
     group: String,
@@ -73,7 +73,7 @@ impl Positions {
         positions.with_dead_letters(store)
     }
 
-    /// Adds the dead letters of groups that have never tried any again, and so have no offset.
+    /// Adds the dead letters of groups that have never retried any, and so have no offset.
     fn with_dead_letters(mut self, store: &ReadableStore) -> Result<Self, Failure> {
         for topic in store.topics()? {
             let Some(group) = topic.strip_prefix(DEAD_LETTER_TOPIC_PREFIX) else { continue };

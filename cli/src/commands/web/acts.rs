@@ -40,19 +40,19 @@ fn retry(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
     let Some(store) = store else {
         let count = site.queues()?.reader.dead_letters(group)?.len();
         let will = format!(
-            "Group {group} will get its dead letters again, with all retries. Now it has {count}."
+            "Group {group} will retry its dead letters, each with all retries. Now it has {count}."
         );
         return Ok(json!({ "will": will }));
     };
     let count = store.retry_dead_letters(group)?;
-    Ok(json!({ "done": format!("Dead letters that group {group} gets again: {count}.") }))
+    Ok(json!({ "done": format!("Dead letters that group {group} retries: {count}.") }))
 }
 
 fn retry_one(_: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
     let (group, id) = (asked.needed("group")?, asked.needed("id")?);
     match store.map(|store| store.retry_dead_letter(group, id)).transpose()? {
-        None => Ok(json!({ "will": format!("Group {group} will get job {id} again.") })),
-        Some(true) => Ok(json!({ "done": format!("Group {group} gets the job again.") })),
+        None => Ok(json!({ "will": format!("Group {group} will retry job {id}.") })),
+        Some(true) => Ok(json!({ "done": format!("Group {group} will retry the job.") })),
         Some(false) => Err(jobs::no_dead_letter(group, id)),
     }
 }
@@ -60,7 +60,7 @@ fn retry_one(_: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
 fn delete_one(_: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
     let (group, id) = (asked.needed("group")?, asked.needed("id")?);
     match store.map(|store| store.delete_dead_letter(group, id)).transpose()? {
-        None => Ok(json!({ "will": format!("Group {group} will never get job {id} again.") })),
+        None => Ok(json!({ "will": format!("Group {group} will never retry job {id}.") })),
         Some(true) => Ok(json!({ "done": "The dead letter is deleted." })),
         Some(false) => Err(jobs::no_dead_letter(group, id)),
     }
@@ -72,12 +72,12 @@ fn cancel(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
     let Some(store) = store else {
         let keys = message.record().keys().join(" ");
         let keys = if keys.is_empty() { keys } else { format!(" with the keys {keys}") };
-        let series = message.property("CAIRN_EVERY").map(|_| " Its series will end.");
-        let will = format!("This message{keys} will never come to {topic}.");
+        let series = message.property("CAIRN_EVERY").map(|_| " The recurring job will end.");
+        let will = format!("This message{keys} will never be delivered to {topic}.");
         return Ok(json!({ "will": will + series.unwrap_or_default() }));
     };
     match store.cancel(&topic, &message.offset_message_id())? {
-        0 => Err(Failure::failed(topic, "the message no longer waits for its time")),
+        0 => Err(Failure::failed(topic, "the message is no longer scheduled")),
         _ => Ok(json!({ "done": "The message is cancelled." })),
     }
 }
@@ -111,7 +111,7 @@ fn reset(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
     }
     let will = format!(
         "Group {group} will get a new position in {topic}. Messages that it skips: {skipped}. \
-         Messages that it gets again: {again}."
+         Messages that are redelivered: {again}."
     );
     Ok(json!({ "will": will, "targets": json!(targets).to_string() }))
 }

@@ -1,4 +1,4 @@
-//! Who may ask, and what the browser may do with an answer.
+//! Which requests are allowed, and what the browser may do with an answer.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,7 +1,7 @@
-//! One message, and its life: when it was stored and delivered, and what each group did with it.
+//! One message, and its history: when it was stored and delivered, and what each group did with it.
 //!
 //! The store keeps no list of this. A delivered message names the record in which it waited, and a
-//! retry names the first try. The positions of the groups tell what is done.
+//! retry names the first attempt. The positions of the groups tell what is done.
 
 use std::time::{Duration, Instant};
 
@@ -144,21 +144,21 @@ impl Life<'_> {
         tries.sort_by_key(MessageView::physical_offset);
         let failed = |copy: &MessageView| match copy.reconsume_times() {
             _ if copy.property("CAIRN_MOVED").is_some() => Event::of("Moved by retention", copy),
-            0 => Event::of("Taken from the dead letters", copy),
-            times => Event::of(format!("Try {times} failed"), copy),
+            0 => Event::of("Dead letter retried", copy),
+            times => Event::of(format!("Attempt {times} failed"), copy),
         };
         let mut events: Vec<_> = tries.iter().map(failed).collect();
         let last = tries.last().unwrap_or(first);
         let is_dead = !tries.is_empty() && last.topic().starts_with(DEAD_LETTER_TOPIC_PREFIX);
         let is_done = offsets.is_done(group, &last.topic(), last.queue_id(), last.queue_offset());
         let (what, time) = if waits(last) {
-            ("Next try", Some(self.due_ms(last)))
+            ("Next attempt", Some(self.due_ms(last)))
         } else if is_dead {
             (if is_done { "Dead letter, deleted" } else { "Dead letter" }, None)
         } else if !is_done {
-            ("Waits, or is in hand", None)
+            ("Ready or running", None)
         } else if is_cut {
-            ("Acknowledged, skipped or sent back: there are too many retries to tell", None)
+            ("Acknowledged, skipped or retried: there are too many retries to tell", None)
         } else {
             ("Acknowledged or skipped", None)
         };

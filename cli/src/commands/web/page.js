@@ -135,7 +135,7 @@ function chart(title, points, format = number) {
   const values = points.map(([, value]) => value);
   const seconds = Math.round((now.time - (now.seconds[0]?.time ?? now.time)) / 1000);
   const caption = make("figcaption", {}, title, make("b", {}, format(values.at(-1) ?? 0)));
-  const most = `at most ${format(Math.max(0, ...values))} in the last ${seconds} s`;
+  const most = `peak ${format(Math.max(0, ...values))} in the last ${seconds} s`;
   return make("figure", {}, caption, line(points), make("small", {}, most));
 }
 
@@ -241,10 +241,10 @@ function body({ message, decompressed_base64: decompressed, is_cut: isCut }) {
     : `${bytes(content.length)}${decompressed == null ? "" : ", decompressed"}`;
   const cut =
     (isCut || content.length > SHOWN_BYTES) &&
-    note("This is its beginning. `cairnlog query` prints all.");
+    note("The body is truncated. `cairnlog query` prints all of it.");
   return [
     heading(`Body (${size})`),
-    make("nav", { "aria-label": "Forms" }, ...buttons),
+    make("nav", { "aria-label": "Formats" }, ...buttons),
     shown,
     cut,
   ];
@@ -253,7 +253,7 @@ function body({ message, decompressed_base64: decompressed, is_cut: isCut }) {
 // Views
 
 /** @type {Columns} */
-const FAILED = { Tries: (row) => row.reconsume_times, "Last error": (row) => row.error };
+const FAILED = { Attempts: (row) => row.reconsume_times, "Last error": (row) => row.error };
 /** @type {Columns} */
 const COUNTS = {
   Ready: (row) => row.ready,
@@ -296,8 +296,8 @@ function deadLetters(group, answer) {
 }
 
 /**
- * A view has the labels of its search, and makes its content. That of a live view is made again
- * and again.
+ * A view has the labels of its search, and makes its content. A live view is refreshed
+ * periodically.
  * @typedef {{labels?: Fields, isLive?: boolean, content(fields: Fields): Promise<Child[]>}} View
  */
 
@@ -317,19 +317,19 @@ const VIEWS = {
         );
       const charts = [
         chart(
-          "Appends a second",
+          "Appends per second",
           over((row) => row.stats.messages / row.seconds),
         ),
         chart(
-          "Consumed a second",
+          "Consumed per second",
           over((row) => row.consumed),
         ),
         chart(
-          "Syncs a second",
+          "Syncs per second",
           over((row) => row.stats.syncs / row.seconds),
         ),
-        latency("Append, 99 of 100 within", "append_p99_us"),
-        latency("Sync, 99 of 100 within", "sync_p99_us"),
+        latency("Append latency, p99", "append_p99_us"),
+        latency("Sync latency, p99", "sync_p99_us"),
       ].slice(0, now.state.includes("broker") ? 2 : undefined);
       const { log_bytes: all = 0, read_bytes: read = 0, topics = [] } = now.survey ?? {};
       /** @param {Json} found */
@@ -339,7 +339,7 @@ const VIEWS = {
       };
       return [
         ...(now.problems.length > 0 ? now.problems.map(told) : [note("No problem was found.")]),
-        heading("Speed"),
+        heading("Throughput and latency"),
         make("div", { class: "charts" }, ...charts),
         heading("Disk"),
         note(
@@ -364,7 +364,7 @@ const VIEWS = {
         Group: groupLink,
         ...COUNTS,
         "Over time": (row) => line(row.history),
-        "Oldest waiting": (row) => time(row.oldest),
+        "Oldest unconsumed": (row) => time(row.oldest),
       });
       const alone = [heading("Topics without a group"), ...backlogs(answer.topics)];
       const more = rest(answer, "those with the most unfinished jobs");
@@ -391,12 +391,12 @@ const VIEWS = {
           Position: (row) => row.next_consumed,
           End: (row) => row.next_offset,
           Lag: (row) => row.lag,
-          "Oldest waiting": (row) =>
+          "Oldest unconsumed": (row) =>
             row.damage ?? (row.oldest && messageLink(row.oldest[0], row.oldest[1])),
           Processes: (row) => now.state !== "closed" && row.processes.join(", "),
         }),
         rest(answer, "those with the largest lag"),
-        heading("Retries that wait"),
+        heading("Scheduled retries"),
         ...delayed(waiting, FAILED),
         heading("Dead letters"),
         ...deadLetters(group, letters),
@@ -451,10 +451,10 @@ const VIEWS = {
         table(Object.entries(values), { Name: ([name]) => name, Value: ([, value]) => `${value}` });
       return [
         ...body(answer),
-        heading("Life"),
+        heading("History"),
         answer.life_failure && problem(answer.life_failure),
         table(answer.life, {
-          What: (row) => row.what,
+          Event: (row) => row.what,
           Time: (row) =>
             row.physical_offset == null
               ? time(row.time)

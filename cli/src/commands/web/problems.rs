@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::site::{Group, Seen};
 
-/// A group stands still if it has not moved in a queue for this long, although messages wait.
+/// A group is stalled if its position in a queue has not moved for this long, despite a backlog.
 const STILL_MS: i64 = 30_000;
 /// The disk counts as nearly full this many per cent before the store refuses appends.
 const NEARLY: u32 = 5;
@@ -93,7 +93,7 @@ fn of_group(group: &Group, condition: &Condition) -> impl Iterator<Item = Proble
     });
     let dead = (counts.dead > 0).then(|| {
         let what = format!("Group {name} has dead letters: {}.", counts.dead);
-        (what, "Fix the cause of their errors, then let the group try them again.")
+        (what, "Fix the cause of their errors, then retry them.")
     });
     let problem = |(what, advice)| Problem { what, advice, group: Some(name.clone()) };
     [blocked, still, dead].into_iter().flatten().map(problem)

@@ -1,4 +1,4 @@
-//! Finds messages, the newest first. A search ends soon, and tells where the next one goes on.
+//! Finds messages, the newest first. A search ends soon, and tells where the next one resumes.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 const PIECE_BYTES: u64 = 256 << 10;
 
 pub(super) struct Search<'a> {
-    /// Only messages before this physical offset. Falls while the search goes on.
+    /// Only messages before this physical offset. Decreases as the search continues.
     pub(super) before: u64,
     /// The first and the last store time.
     pub(super) times: (i64, i64),
@@ -45,7 +45,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Takes the next older message, if it counts. Returns whether to go on.
+    /// Takes the next older message, if it counts. Returns whether to continue.
     pub(super) fn look_at(&mut self, message: MessageView, counts: bool) -> bool {
         let (offset, time) = (message.physical_offset().get(), message.store_timestamp_ms());
         if offset >= self.before {

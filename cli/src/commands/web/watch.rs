@@ -1,5 +1,5 @@
-//! Threads that read the store again and again: for the lines over time, and for what would take
-//! too long in a request.
+//! Threads that read the store periodically: for the charts, and for what would take too long in a
+//! request.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
