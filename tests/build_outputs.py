@@ -34,12 +34,13 @@ def calls_library(library: Path) -> Path:
 
 
 def c_program(source: Path, folder: Path) -> list[str]:
-    """Compiles a program in C that uses the library. Returns the command that runs it."""
+    """Compiles a program in C or C++ that uses the library. Returns the command that runs it."""
     # Programs look for the library under its soname.
     for name in ("libcairnlog.so", "libcairnlog.so.0"):
         shutil.copy(built("libcairnlog.so"), folder / name)
     program = folder / source.stem
-    command = ["cc", "-std=c11", "-O2", "-Wall", "-Wextra", "-Werror", f"-I{CHECKOUT / 'include'}"]
+    compiler = ["c++", "-std=c++17"] if source.suffix == ".cc" else ["cc", "-std=c11"]
+    command = [*compiler, "-O2", "-Wall", "-Wextra", "-Werror", f"-I{CHECKOUT / 'include'}"]
     command += ["-o", str(program), str(source), f"-L{folder}", "-lcairnlog", "-pthread"]
     subprocess.run([*command, f"-Wl,-rpath,{folder}"], check=True)
     return [str(program)]

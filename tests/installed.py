@@ -117,7 +117,7 @@ def page() -> str:
 
 def commands(language: str) -> list[str]:
     """Returns the commands for a language from the first table."""
-    row = re.search(rf"^\| {re.escape(language)}[^|]*\| (.*) \|$", page(), re.MULTILINE)
+    row = re.search(rf"^\| \[?{re.escape(language)}[^|]*\| (.*) \|$", page(), re.MULTILINE)
     assert row, f"{PAGE} has no row for {language}"
     return re.findall(r"`([^`]+)`", row[1])
 

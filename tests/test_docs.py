@@ -26,23 +26,44 @@ import pytest
 
 from build_outputs import CHECKOUT, built
 
-PROGRAMS = {"rust", "python", "java", "c", "cpp"}
+PROGRAMS = {"rust", "python", "java", "c", "cpp", "go", "js"}
 NOT_RUN = {"text", "json", "properties", "xml", "toml", "cmake"}
 # Other tests run the programs in these directories.
 TESTED = (
     "core/examples/",
     "ffi/examples/",
     "python/examples/",
+    "java/examples/",
     "java/src/test/java/io/cairnlog/examples/",
 )
+# The page of each language's tasks, and the beginnings of the files that have its public names.
+PUBLIC_NAMES = {
+    "docs/python.md": ("python/cairnlog/",),
+    "docs/java.md": ("java/src/main/",),
+    "docs/c.md": ("include/",),
+    "docs/rust.md": ("core/src/store/", "core/src/types/", "core/src/delivery/", "core/src/read"),
+}
+NAMES_OF_OTHERS = {"ofMinutes", "ofSeconds", "mapToLong", "web_application", "web_application_async"}
+# Paraphrases, and the standard terms that readers search for.
+TERMS = {
+    "in hand": "unacknowledged",
+    "comes? (?:again|twice)": "is redelivered",
+    "failed tr(?:y|ies)": "failed attempt",
+    "power cuts?": "power failure",
+    "go(?:es)? on(?! by name)": "resume, continue",
+    "safe to repeat": "idempotent",
+    "99 of 100": "p99",
+    "mend(?:s|ed)?": "fix",
+    "whoever|somebody": "the name of the actor",
+}
 # A page that is longer should be shortened or divided.
 MAX_LINES = {
     "README.md": 150,
-    "docs/guide.md": 820,
-    "docs/cli.md": 450,
+    "docs/c.md": 480,
+    "docs/java.md": 330,
+    "docs/python.md": 330,
     "docs/design.md": 360,
     "docs/formats.md": 340,
-    "docs/jobs.md": 380,
 }
 MAX_LINES_OF_OTHERS = 300
 MAX_COLUMNS = 132
@@ -61,7 +82,6 @@ def tracked() -> set[str]:
 
 
 FILES = tracked()
-GUIDE = CHECKOUT / "docs" / "guide.md"
 PAGES = sorted(
     name for name in FILES if re.fullmatch(r"(?:(?:docs|python|tests)/)?[\w-]+\.md", name)
 )
@@ -105,16 +125,24 @@ def test_snippets_are_parts_of_programs_that_are_tested(page: str) -> None:
         assert found, f"{name} has no such lines:\n{block.text}"
 
 
-def test_calls_in_tables_are_parts_of_programs_that_are_tested() -> None:
-    """Checks the tables of the guide that have a call for each language."""
-    examples = dict(zip(("Rust", "C", "Python", "Java"), TESTED, strict=True))
-    rows = re.findall(r"^\| (Rust|C|Python|Java)\b.*? \| (.*) \|$", prose(GUIDE), re.MULTILINE)
-    assert len(rows) > 10
-    for language, calls in rows:
-        programs = [path.read_text() for path in (CHECKOUT / examples[language]).iterdir()]
-        text = re.sub(r"\s", "", "".join(programs))
-        for call in re.findall(r"`(.*?)`", calls):
-            assert re.sub(r"\s", "", call) in text, f"no example has {call}"
+@pytest.mark.parametrize("page", PUBLIC_NAMES)
+def test_calls_in_tables_exist(page: str) -> None:
+    """Checks the names of functions and arguments, and all names with an underscore."""
+    sources = [(CHECKOUT / name).read_text() for name in FILES if name.startswith(PUBLIC_NAMES[page])]
+    known = set(re.findall(r"\w+", " ".join(sources)))
+    rows = re.findall(r"^\|.*\|$", prose(CHECKOUT / page), re.MULTILINE)
+    code = " ".join(re.findall(r"`([^`]*)`", re.sub(r'".*?"', "", "\n".join(rows))))
+    names = set(re.findall(r"\w+(?=[(=])|\w+_\w+", code))
+    assert len(names) > 20
+    assert names - known - NAMES_OF_OTHERS == set()
+
+
+@pytest.mark.parametrize("page", PAGES)
+def test_a_page_uses_the_standard_terms(page: str) -> None:
+    text = " ".join(prose(CHECKOUT / page).split())
+    for paraphrase, term in TERMS.items():
+        found = re.search(rf"\b(?:{paraphrase})\b", text, re.IGNORECASE)
+        assert not found, f"write {term!r} in place of {found[0]!r}"
 
 
 @pytest.mark.parametrize("page", PAGES)

@@ -1,4 +1,4 @@
-//! Jobs that wait for their time, come again, run once, are dropped after a time, or are urgent.
+//! Jobs that are delayed, recurring or deduplicated, or have a TTL or a priority.
 //!
 //! ```sh
 //! cargo run --example jobs -- DIRECTORY

@@ -52,7 +52,7 @@ fn read_queue(store: &Store) -> Outcome {
     for message in &mut tail {
         handle(&message?);
     }
-    store.commit_offset("report", "orders", 0, tail.offset())?; // begin here next time
+    store.commit_offset("report", "orders", 0, tail.offset())?; // resume here next time
 
     let next = tail.offset();
     println!("next time from {next}");
@@ -60,7 +60,7 @@ fn read_queue(store: &Store) -> Outcome {
 
     let mut tail = store.tail("orders", 0, next, Filter::all())?;
     while let Some(message) = tail.next_timeout(Duration::from_secs(1))? {
-        handle(&message); // until nothing comes for a second
+        handle(&message); // until no message arrives for a second
     }
 
     println!("nothing for a second; next time from {}", tail.offset());

@@ -21,7 +21,7 @@ static CHARGED: AtomicUsize = AtomicUsize::new(0);
 fn main() -> Outcome {
     let directory = std::env::args().nth(1).ok_or("usage: work_in_group DIRECTORY")?;
     let mut options = StoreOptions::default();
-    // Here failed messages come again at once. By default the first retry comes after 10 seconds.
+    // Retries have no delay here. By default the first retry is due after 10 seconds.
     options.message_delay_level = "0s 0s 0s".to_owned();
     let store = Store::open(directory, &options)?;
     for order in ["20 pears", "3 plums", "1 fig"] {
@@ -41,9 +41,9 @@ fn running() -> bool {
 
 /// Fails for the last order, once.
 fn charge(order: &[u8]) -> Result<(), String> {
-    static TRIES: AtomicUsize = AtomicUsize::new(0);
+    static ATTEMPTS: AtomicUsize = AtomicUsize::new(0);
     let order = String::from_utf8_lossy(order);
-    if TRIES.fetch_add(1, Ordering::Relaxed) == 2 {
+    if ATTEMPTS.fetch_add(1, Ordering::Relaxed) == 2 {
         println!("cannot charge: {order}");
         return Err("the card is refused".to_owned());
     }

@@ -58,12 +58,6 @@ fn jobs() {
 }
 
 #[test]
-fn workers() {
-    let counts = "0 ready, 0 running, 0 scheduled, 0 dead\n";
-    assert_eq!(run("workers"), ["sent: {\"order\": 42}\n", counts].concat());
-}
-
-#[test]
 fn delay_and_commit() {
     assert_eq!(run("delay_and_commit"), "remind me\n20 pears, paid\n3 plums, paid\n");
 }

@@ -1,4 +1,4 @@
-// What is common to all functions: errors, ownership, and where to go on reading.
+// What is common to all functions: errors, ownership, and where to resume reading.
 //
 //     conventions DIRECTORY
 #include <stdio.h>

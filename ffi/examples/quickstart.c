@@ -66,7 +66,7 @@ int main(int argc, char **argv) {
     cairn_error *error = NULL;
     cairn_store *store = NULL;
     cairn_options *options = cairn_options_new();
-    // Acknowledge a message only once it survives a power cut.
+    // Acknowledge a message only once it survives a power failure.
     cairn_status status = cairn_options_set_flush_mode(options, CAIRN_FLUSH_MODE_SYNC);
     if (status == CAIRN_STATUS_OK) {
         status = cairn_store_open(cairn_str_from(argv[1]), options, &store, &error);

@@ -43,7 +43,7 @@ static void handle(const cairn_batch *batch) {
 
 static bool print(const cairn_message_view *message, void *next) {
     printf("%.*s\n", (int)message->body.length, (const char *)message->body.data);
-    *(int64_t *)next = message->end_offset; // where a later scan can go on
+    *(int64_t *)next = message->end_offset; // where a later scan can resume
     return true;                            // false ends the scan
 }
 
@@ -61,7 +61,7 @@ static int64_t read_all(const cairn_store *store) {
 static void follow(const cairn_store *store, int64_t next) {
     cairn_error *error = NULL;
 
-    // until nothing comes for 1000 ms
+    // until no message arrives for 1000 ms
     must(cairn_store_scan(store, CAIRN_STR("orders"), next, 1000, print, &next, &error), &error);
 }
 
@@ -77,7 +77,7 @@ static void read_queue(cairn_store *store) {
     must(cairn_tail_open(store, orders, 0, saved < 0 ? 0 : saved, NULL, &tail, &error), &error);
     must(cairn_tail_next(tail, 1000, 0, &batch, &error), &error); // again, until it is empty
     handle(batch);
-    saved = cairn_tail_offset(tail); // begin here next time
+    saved = cairn_tail_offset(tail); // resume here next time
     must(cairn_store_commit_offset(store, report, orders, 0, saved, &error), &error);
 
     cairn_batch_free(batch);

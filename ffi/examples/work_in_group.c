@@ -93,7 +93,7 @@ int main(int argc, char **argv) {
     cairn_error *error = NULL;
     cairn_store *store = NULL;
     cairn_options *options = cairn_options_new();
-    // Here failed messages come again at once. By default the first retry comes after 10 seconds.
+    // Retries have no delay here. By default the first retry is due after 10 seconds.
     cairn_str delays = CAIRN_STR("0s 0s 0s");
     must(cairn_options_set(options, CAIRN_STR("message_delay_level"), delays, &error), &error);
     must(cairn_store_open(cairn_str_from(argv[1]), options, &store, &error), &error);

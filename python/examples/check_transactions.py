@@ -1,4 +1,4 @@
-"""Says what is to become of transactions that nobody ended."""
+"""Decides about transactions that the program has left open."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""Jobs that wait, come again, run once, are dropped after a time, or are urgent."""
+"""Jobs that are delayed, recurring or deduplicated, or have a TTL or a priority."""
 
 import sys
 from datetime import date, datetime, time, timedelta

@@ -28,7 +28,7 @@ with cairnlog.Store.open(directory) as store:
     tail = store.tail("orders", 0, saved, timeout=0)
     for message in tail:
         handle(message)
-    store.commit_offset("report", "orders", 0, tail.offset)  # begin here next time
+    store.commit_offset("report", "orders", 0, tail.offset)  # resume here next time
 
     print("next time from", store.consumer_offset("report", "orders", 0))
     next_offset = tail.offset
@@ -36,7 +36,7 @@ with cairnlog.Store.open(directory) as store:
     store.wait_dispatched(store.max_offset)
 
     for message in store.tail("orders", 0, next_offset, timeout=1):
-        handle(message)  # until nothing comes for a second
+        handle(message)  # until no message arrives for a second
 
     reader = cairnlog.Store.open_reader(directory)
     for message in reader.scan():

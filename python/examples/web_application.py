@@ -15,7 +15,7 @@ store.create_topic("orders", 8)  # the workers divide these queues among them
 
 
 def charge(delivery: cairnlog.Delivery) -> None:
-    """Does the work of one order. If this raises, the order comes again later."""
+    """Does the work of one order. If this raises, the order gets a retry."""
     print(f"charged: {delivery.message.text()}", flush=True)
 
 

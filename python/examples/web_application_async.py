@@ -15,7 +15,7 @@ Send = Callable[[dict[str, Any]], Awaitable[None]]
 
 
 async def charge(delivery: cairnlog.Delivery) -> None:
-    """Does the work of one order. If this raises, the order comes again later."""
+    """Does the work of one order. If this raises, the order gets a retry."""
     print(f"charged: {delivery.message.text()}", flush=True)
 
 

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 import cairnlog
 
-# Here failed messages come again at once. By default the first retry comes after 10 seconds.
+# Retries have no delay here. By default the first retry is due after 10 seconds.
 store = cairnlog.Store.open(sys.argv[1], message_delay_level="0s 0s 0s")
 for order in (b"20 pears", b"3 plums", b"1 fig"):
     store.append("orders", order, properties={"customer": "Ada"})
@@ -26,7 +26,7 @@ def charge(order: str) -> None:
 
 with store.consumer("billing", "orders", start_from="first", timeout=2) as consumer:
     for delivery in consumer:  # ends after 2 seconds without a message; without timeout, never
-        with suppress(CardError), delivery:  # if charge raises, the message comes again later
+        with suppress(CardError), delivery:  # if charge raises, the message gets a retry
             charge(delivery.message.text())
 
 print("waiting:", sum(queue.lag for queue in store.group_progress("billing")))
@@ -41,7 +41,7 @@ shipped = threading.Semaphore(0)
 
 
 def ship(delivery: cairnlog.Delivery) -> None:
-    shipped.release()  # if this function raises, the message comes again later
+    shipped.release()  # if this function raises, the message gets a retry
 
 
 shipping = store.subscribe("shipping", "orders", ship, start_from="first")

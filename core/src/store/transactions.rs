@@ -12,7 +12,7 @@ impl Store {
     /// Begins a transaction: stores a message that gets to its queue only when the transaction is
     /// committed.
     ///
-    /// The call ignores the transaction bits in `sys_flag`. A delay begins with the commit.
+    /// The call ignores the transaction bits in `sys_flag`. A delay level begins with the commit.
     ///
     /// # Errors
     ///

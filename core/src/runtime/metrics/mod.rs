@@ -22,7 +22,7 @@ use crate::types::status::Status;
 /// store.append(&cairnlog::Message::new("orders", b"20 pears"))?;
 /// let metrics = store.metrics();
 /// assert_eq!(metrics.append.count(), 1);
-/// println!("99 of 100 appends took at most {} ns", metrics.append.quantile(0.99));
+/// println!("p99 of appends: {} ns", metrics.append.quantile(0.99));
 /// print!("{}", metrics.to_prometheus("orders"));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```

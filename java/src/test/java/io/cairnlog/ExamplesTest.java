@@ -9,7 +9,6 @@ import io.cairnlog.examples.Details;
 import io.cairnlog.examples.Jobs;
 import io.cairnlog.examples.ReadMessages;
 import io.cairnlog.examples.WorkInGroup;
-import io.cairnlog.examples.Workers;
 import org.junit.jupiter.api.Test;
 
 /** The examples print what they should, and the JVM's check of JNI reports nothing. */
@@ -55,12 +54,6 @@ class ExamplesTest extends StoreTestCase {
   void jobs() throws Exception {
     String waiting = "2 jobs wait\nremind Ada\nremind Bob\n1 cancelled\n";
     assertEquals(waiting + "appended\nrepeated\n", run(Jobs.class));
-  }
-
-  @Test
-  void workers() throws Exception {
-    String counts = "0 ready, 0 running, 0 scheduled, 0 dead\n";
-    assertEquals("sent: {\"order\": 42}\n" + counts, run(Workers.class));
   }
 
   @Test

@@ -11,7 +11,7 @@ import java.time.Instant;
 import java.time.LocalTime;
 import java.time.ZonedDateTime;
 
-/** Jobs that wait, come again, run once, are dropped after a time, or are urgent. */
+/** Jobs that are delayed, recurring or deduplicated, or have a TTL or a priority. */
 public final class Jobs {
   private Jobs() {}
 

@@ -76,7 +76,7 @@ public final class ReadMessages {
     long saved = store.groups().consumerOffset("report", "orders", 0).orElse(0);
     try (MessageTail tail = store.tail("orders", 0, saved, Filter.all())) {
       tail.forEach(message -> handle(message));
-      store.groups().commitOffset("report", "orders", 0, tail.offset()); // begin here next time
+      store.groups().commitOffset("report", "orders", 0, tail.offset()); // resume here next time
     }
 
     long next = store.groups().consumerOffset("report", "orders", 0).orElseThrow();

@@ -31,7 +31,7 @@ public final class WorkInGroup {
    * @throws InterruptedException never
    */
   public static void main(String[] arguments) throws InterruptedException {
-    // Retries have no delay here. By default the first retry comes after 10 seconds.
+    // Retries have no delay here. By default the first retry is due after 10 seconds.
     StoreOptions options = StoreOptions.builder().messageDelayLevel("0s 0s 0s").build();
     try (CairnStore store = CairnStore.open(Path.of(arguments[0]), options)) {
       for (String order : new String[] {"20 pears", "3 plums", "1 fig"}) {
