@@ -38,7 +38,8 @@
 // * Text and bytes are a pointer and a length, without a terminator. Text is UTF-8. A path has the
 //   bytes that the operating system uses.
 // * Initialize a struct that begins with struct_size with its CAIRN_..._INIT. Your program then
-//   also works with a library that has more or fewer fields.
+//   also works with a library that has more or fewer fields. In a language without the macros,
+//   call cairn_struct_init. docs/go-and-node.md lists the functions that replace macros.
 //
 // Pointers
 //
@@ -52,7 +53,7 @@
 //   cairn_options, cairn_consumer_options and cairn_batch_items: use them on one thread at a time.
 // * Free an object last: no other call may use it during or after the call that frees it. Objects
 //   that you got from a store can be freed after the store.
-// * After fork(), the child can go on with a store that was opened with shared=true, but needs
+// * After fork(), the child can still use a store that was opened with shared=true, but needs
 //   consumers and a transaction checker of its own. With other stores it gets CAIRN_STATUS_FORKED,
 //   also when it opens one for writing. It can open every store for reading.
 // * A callback gets the user_data that you passed with it. Its other arguments are valid only
@@ -341,7 +342,7 @@ typedef int32_t cairn_consume_order;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
-// What a `cairn_consume_callback` returns.
+// The result of a `cairn_consume_callback`.
 enum cairn_consume_status
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
   : int32_t
@@ -349,10 +350,11 @@ enum cairn_consume_status
  {
     // All messages are done.
     CAIRN_CONSUME_STATUS_SUCCESS = 0,
-    // The messages failed. The group gets them again, as after `cairn_delivery_retry_later`.
+    // The messages failed. The group redelivers them after the backoff, as after
+    // `cairn_delivery_retry_later`.
     CAIRN_CONSUME_STATUS_RETRY_LATER = 1,
-    // Your program stops before the work is done. The group gets the messages again at once, as
-    // after `cairn_delivery_give_back`. This is no failed try.
+    // Your program stops before the work is done. The group redelivers the messages at once, as
+    // after `cairn_delivery_give_back`. This does not count as a failed attempt.
     CAIRN_CONSUME_STATUS_GIVE_BACK = 2,
 };
 #ifndef __cplusplus
@@ -389,9 +391,9 @@ enum cairn_flush_mode
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
  {
     // When the record is in the page cache. It then survives a crash of the process, and after the
-    // next flush also a power cut. RocketMQ's `ASYNC_FLUSH`. The default.
+    // next flush also a power failure. RocketMQ's `ASYNC_FLUSH`. The default.
     CAIRN_FLUSH_MODE_ASYNC = 0,
-    // When the record is synced to the device. It then survives a power cut. RocketMQ's
+    // When the record is synced to the device. It then survives a power failure. RocketMQ's
     // `SYNC_FLUSH`.
     CAIRN_FLUSH_MODE_SYNC = 1,
 };
@@ -411,11 +413,11 @@ enum cairn_job_state
  {
     // The store never had the job, or retention has deleted it.
     CAIRN_JOB_STATE_UNKNOWN = 0,
-    // The job waits for its time or for a retry.
+    // The job is scheduled: it waits for its time or for a retry.
     CAIRN_JOB_STATE_SCHEDULED = 1,
-    // A consumer can get the job now.
+    // The job is ready: a consumer can get it now.
     CAIRN_JOB_STATE_READY = 2,
-    // A consumer has the job, and has not acknowledged it.
+    // The job is running: a consumer has it, and has not acknowledged it.
     CAIRN_JOB_STATE_RUNNING = 3,
     // The group has acknowledged or skipped the job, or its dead letter was deleted.
     CAIRN_JOB_STATE_FINISHED = 4,
@@ -440,9 +442,9 @@ enum cairn_log_level
  {
     // No messages. Only for `max_level`.
     CAIRN_LOG_LEVEL_OFF = 0,
-    // Something failed, and somebody must act.
+    // Something failed, and an operator must act.
     CAIRN_LOG_LEVEL_ERROR = 1,
-    // Something is wrong, but the store goes on.
+    // Something is wrong, but the store continues to work.
     CAIRN_LOG_LEVEL_WARN = 2,
     // A step that an operator wants to know, such as opening, recovery and closing.
     CAIRN_LOG_LEVEL_INFO = 3,
@@ -459,7 +461,7 @@ typedef int32_t cairn_log_level;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
-// What a store measures.
+// The kinds of values that a store measures.
 enum cairn_measured
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
   : int32_t
@@ -506,7 +508,7 @@ typedef int32_t cairn_preset;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
-// What a read found. To find nothing is not an error. The numbers below 100 are RocketMQ's.
+// The outcome of a read. To find nothing is not an error. The numbers below 100 are RocketMQ's.
 //
 // docs/c-abi.md lists the next offset for each outcome.
 enum cairn_read_outcome
@@ -517,11 +519,11 @@ enum cairn_read_outcome
     // The batch has at least one message.
     CAIRN_READ_OUTCOME_FOUND = 0,
     // The filter wants none of the messages that were read, or no message has the key or the id.
-    // Go on at the next offset of the batch.
+    // Continue at the batch's next offset.
     CAIRN_READ_OUTCOME_NO_MATCHED_MESSAGE = 1,
-    // Retention has removed these messages. Go on at the next offset of the batch.
+    // Retention has removed these messages. Continue at the batch's next offset.
     CAIRN_READ_OUTCOME_MESSAGE_WAS_REMOVING = 2,
-    // The queue has no file for this queue offset. Go on at the next offset of the batch. In a
+    // The queue has no file for this queue offset. Continue at the batch's next offset. In a
     // reader beside the writer that can be the same queue offset: then the log still has these
     // messages, and the writer is about to build the file again. Wait for it.
     CAIRN_READ_OUTCOME_OFFSET_FOUND_NULL = 3,
@@ -606,7 +608,7 @@ typedef int32_t cairn_time_boundary;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
-// What to do with an open transaction.
+// The answer of a transaction checker about an open transaction.
 enum cairn_transaction_answer
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
   : int32_t
@@ -636,7 +638,7 @@ enum cairn_wait_mode
   : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
  {
-    // It waits. When it returns, the message survives a power cut. The default.
+    // It waits. When it returns, the message survives a power failure. The default.
     CAIRN_WAIT_MODE_STORE_OK = 0,
     // It does not wait. When it returns, the message survives a crash of the process. RocketMQ's
     // property `WAIT` with the value `false`.
@@ -667,8 +669,8 @@ typedef struct cairn_consumer cairn_consumer;
 // open more consumers with them.
 typedef struct cairn_consumer_options cairn_consumer_options;
 
-// Messages that wait for their time or their delay level. Later changes of the store do not change
-// it. It keeps the log files of its messages mapped until you free it.
+// Scheduled messages, which wait for their time or their delay level. Later changes of the store
+// do not change it. It keeps the log files of its messages mapped until you free it.
 typedef struct cairn_delays cairn_delays;
 
 // Why a call failed. Free it with `cairn_error_free`.
@@ -681,13 +683,13 @@ typedef struct cairn_error cairn_error;
 // threads at once. You can free it while tails or consumers still use it.
 typedef struct cairn_filter cairn_filter;
 
-// How far a group has come in each queue. Later changes of the store do not change it.
+// The progress of a group in each queue. Later changes of the store do not change it.
 typedef struct cairn_group_progress cairn_group_progress;
 
 // A list of consumer groups. Later changes of the store do not change it.
 typedef struct cairn_groups cairn_groups;
 
-// What a store has measured since it was opened. Later changes of the store do not change it.
+// The metrics of a store since it was opened. Later changes of the store do not change it.
 typedef struct cairn_metrics cairn_metrics;
 
 // A list of open transactions. Later changes of the store do not change it.
@@ -713,7 +715,7 @@ typedef struct cairn_record cairn_record;
 // What opening a store found and did.
 typedef struct cairn_recovery cairn_recovery;
 
-// How far the copies of a store are. Later changes do not change this object.
+// The state of a store's replication. Later changes do not change this object.
 typedef struct cairn_replication cairn_replication;
 
 // The statistics of a store. Later changes of the store do not change them.
@@ -751,14 +753,14 @@ typedef struct cairn_positions {
     // Everything before this is in the page cache. It can be read and survives a crash of the
     // process.
     int64_t committed_offset;
-    // Everything before this is synced to the device and survives a power cut. -1 in a reader.
+    // Everything before this is synced to the device and survives a power failure. -1 in a reader.
     int64_t durable_offset;
     // Everything before this is in the queues and the key index. `min_offset` in a store without
     // queues. -1 in a reader.
     int64_t dispatched_offset;
 } cairn_positions;
 
-// How far opening a store is. A newer library can add fields at the end.
+// The progress of opening a store. A newer library can add fields at the end.
 typedef struct cairn_recovery_progress {
     // The size of this struct in the library, at least as large as in your header.
     uint32_t struct_size;
@@ -772,7 +774,7 @@ typedef struct cairn_recovery_progress {
     uint64_t bytes_total;
 } cairn_recovery_progress;
 
-// Gets how far opening a store is: at most ten times a second, and at the end of each phase.
+// Gets the progress of opening a store: at most ten times a second, and at the end of each phase.
 //
 // It runs on the thread that opens the store, and opening waits for it. It must not change or free
 // the options with which the store is opened.
@@ -783,7 +785,7 @@ typedef void (*cairn_recovery_progress_callback)(const struct cairn_recovery_pro
 // thread.
 typedef void (*cairn_release_callback)(void *user_data);
 
-// Bytes, without a terminator.
+// Bytes, without a terminator. `CAIRN_BYTES` and `cairn_bytes_from` make them from a text.
 typedef struct cairn_bytes {
     // The first byte. NULL if there are no bytes.
     const uint8_t *data;
@@ -840,7 +842,7 @@ typedef struct cairn_message {
     int64_t born_timestamp_ms;
     // The producer's address. The store's address if `address_length` is 0.
     struct cairn_host born_host;
-    // How often the message was consumed before.
+    // The number of earlier attempts that failed.
     int32_t reconsume_times;
     // A `cairn_wait_mode`.
     int32_t wait_mode;
@@ -871,9 +873,9 @@ typedef struct cairn_message {
     // appended. The result then has the position of that message, and its `repeated` is 1.
     // Messages of a batch or a transaction cannot have such a key.
     struct cairn_str unique_key;
-    // How long consumers can get the message, in milliseconds from the time at which it is due.
-    // After that they skip it. 0 for no limit. Messages of a batch or a transaction, or with a
-    // `delay_level`, cannot have one.
+    // The TTL: how long consumers can get the message, in milliseconds from the time at which it
+    // is due. After that they skip it. 0 for no limit. Messages of a batch or a transaction, or
+    // with a `delay_level`, cannot have one.
     uint64_t expires_ms;
     // How urgent the message is, in a topic of `cairn_store_create_priority_topic`. Consumers get
     // messages with a higher number first. If it is not 0, it takes the place of `queue_id`.
@@ -975,7 +977,7 @@ typedef struct cairn_message_view {
     int32_t flag;
     // RocketMQ's system flags.
     int32_t sys_flag;
-    // How often the message was consumed before.
+    // The number of earlier attempts that failed.
     int32_t reconsume_times;
     // The producer's address.
     struct cairn_host born_host;
@@ -983,7 +985,7 @@ typedef struct cairn_message_view {
     struct cairn_host store_host;
 } cairn_message_view;
 
-// What to read from a queue. Only the topic is required.
+// A request to read from a queue. Only the topic is required.
 typedef struct cairn_read_request {
     // Set by `CAIRN_READ_REQUEST_INIT`.
     uint32_t struct_size;
@@ -1002,7 +1004,7 @@ typedef struct cairn_read_request {
     const struct cairn_filter *filter;
 } cairn_read_request;
 
-// Gets a message of `cairn_store_scan`. Returns whether the scan goes on.
+// Gets a message of `cairn_store_scan`. Returns whether the scan continues.
 typedef bool (*cairn_scan_callback)(const struct cairn_message_view *message, void *user_data);
 
 // When and where a message will be delivered.
@@ -1036,12 +1038,12 @@ typedef struct cairn_assigned_queue {
 // `cairn_delivery_give_back`.
 //
 // It runs on threads of the push consumer, on several at once if there are several. A message can
-// come more than once. Do not free `batch`.
+// be redelivered. Do not free `batch`.
 //
 // The callback can append and wait. It must not close or free a store or a push consumer.
 typedef int32_t (*cairn_consume_callback)(const struct cairn_batch *batch, void *user_data);
 
-// How far a group has come in one queue.
+// The progress of a group in one queue.
 typedef struct cairn_queue_progress {
     // Set by `CAIRN_QUEUE_PROGRESS_INIT`.
     uint32_t struct_size;
@@ -1049,7 +1051,7 @@ typedef struct cairn_queue_progress {
     int32_t queue_id;
     // The topic. Valid until you free the `cairn_group_progress`.
     struct cairn_str topic;
-    // The queue offset at which the group goes on.
+    // The queue offset at which the group resumes.
     int64_t committed;
     // The queue offset of the queue's first message.
     int64_t min_offset;
@@ -1066,7 +1068,7 @@ typedef struct cairn_backlog {
     uint32_t struct_size;
     // Always 0.
     uint32_t reserved;
-    // The jobs that a consumer can get now. Jobs that the group's filters or an expiry will skip
+    // The jobs that a consumer can get now. Jobs that the group's filters or a TTL will skip
     // count, too.
     uint64_t ready;
     // The jobs that a consumer has, and has not acknowledged.
@@ -1140,7 +1142,7 @@ typedef struct cairn_replication_peer {
     uint64_t lag_ms;
 } cairn_replication_peer;
 
-// What opening a store found and did, in numbers.
+// The result of recovery, in numbers.
 typedef struct cairn_recovery_report {
     // Set by `CAIRN_RECOVERY_REPORT_INIT`.
     uint32_t struct_size;
@@ -1198,7 +1200,8 @@ typedef struct cairn_store_stats {
     // Delayed messages that the store has given up when they were due: they are damaged, retention
     // has deleted them, or their topic or queue cannot exist.
     uint64_t delayed_undeliverable;
-    // Messages that consumers skipped, because their `expires_ms` had passed. Each group counts.
+    // Messages that consumers skipped, because their TTL (`expires_ms`) had passed. Each group
+    // counts.
     uint64_t expired;
 } cairn_store_stats;
 
@@ -1229,13 +1232,13 @@ typedef struct cairn_distribution {
     uint64_t sum;
     // The highest value.
     uint64_t max;
-    // Half of the values do not exceed this.
+    // The median (p50): half of the values do not exceed this.
     uint64_t p50;
-    // 9 of 10 values do not exceed this.
+    // The 90th percentile (p90).
     uint64_t p90;
-    // 99 of 100 values do not exceed this.
+    // The 99th percentile (p99).
     uint64_t p99;
-    // 999 of 1000 values do not exceed this.
+    // The 99.9th percentile (p99.9).
     uint64_t p999;
 } cairn_distribution;
 
@@ -1306,7 +1309,7 @@ cairn_status cairn_store_append_async(struct cairn_store *store,
                                       struct cairn_error **out_error);
 
 // Calls `callback` on this thread for each message of a topic, from all its queues, in the order
-// in which they got there. At the end it waits for more. It returns when none comes for
+// in which they got there. At the end it waits for more. It returns when none arrives for
 // `timeout_ms`, or when the callback returns false.
 //
 // An empty `topic` means the whole log, also with messages that consumers do not see.
@@ -1326,7 +1329,8 @@ cairn_status cairn_store_scan(const struct cairn_store *store,
                               struct cairn_error **out_error);
 
 // Reads messages of a queue from a queue offset on. Does not wait. If it finds nothing, the batch
-// is empty: `cairn_batch_outcome` gives the reason, and `cairn_batch_next_offset` where to go on.
+// is empty: `cairn_batch_outcome` gives the reason, and `cairn_batch_next_offset` where to
+// continue.
 //
 // Fewer messages than `max_messages` do not mean the end of the queue. One call looks at no more
 // than 800 messages, or `max_messages` if that is more, and at one file of the queue.
@@ -1628,8 +1632,8 @@ CAIRN_MUST_CHECK
 cairn_status cairn_options_set_read_uncommitted(struct cairn_options *options,
                                                 int32_t value);
 
-// Sets the function that gets how far opening a store is. It replaces an earlier one. NULL for
-// none.
+// Sets the function that gets the progress of opening a store. It replaces an earlier one. NULL
+// for none.
 //
 // `cairn_plan_recovery` has only `CAIRN_RECOVERY_PHASE_LOG`. `cairn_store_open_reader` does not
 // call the function.
@@ -1648,8 +1652,8 @@ void cairn_options_free(struct cairn_options *options);
 
 // ---- Appending ----
 
-// Appends a message again and again, at the times of a schedule. Topic and `key` name the series.
-// A call for the same ones with another schedule or message replaces it. A call with the same ones
+// Appends a recurring message, at the times of a schedule. Topic and `key` name the series. A call
+// for the same ones with another schedule or message replaces it. A call with the same ones
 // changes nothing, and sets `repeated` of the result to 1. So a program can make this call at each
 // start.
 //
@@ -1657,9 +1661,10 @@ void cairn_options_free(struct cairn_options *options);
 // five fields, such as `0 9 * * mon-fri`. A time zone can follow the fields, as in
 // `0 9 * * * Europe/Berlin`. Without one, they mean the local time zone of this call.
 //
-// The first message comes at the next time of the schedule. If the store is closed at some times,
-// one message comes for all of them after the next opening. `cairn_store_cancel` with the key ends
-// the series. `out_result` is the position of the message that waits. It can be NULL.
+// The first message is due at the next time of the schedule. If the store is closed at some of
+// these times, it delivers one message for all of them after the next opening.
+// `cairn_store_cancel` with the key ends the series. `out_result` is the position of the scheduled
+// message. It can be NULL.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_every(struct cairn_store *store,
                                struct cairn_str schedule,
@@ -1771,7 +1776,7 @@ cairn_status cairn_store_read_at(const struct cairn_store *store,
 // there is none yet, waits for the first one.
 //
 // Returns at most `max_messages` and at most `max_bytes` of records, but at least one message.
-// Begin with `min_offset` of `cairn_store_positions`, and go on with `cairn_batch_next_offset`.
+// Begin with `min_offset` of `cairn_store_positions`, and continue with `cairn_batch_next_offset`.
 // When the time runs out or another thread closes the store, the batch is empty with
 // `CAIRN_READ_OUTCOME_END_OF_LOG`.
 CAIRN_MUST_CHECK
@@ -1789,7 +1794,7 @@ int32_t cairn_batch_outcome(const struct cairn_batch *batch);
 // Returns the number of messages.
 size_t cairn_batch_len(const struct cairn_batch *batch);
 
-// Returns where to go on reading: a queue offset, or a physical offset after
+// Returns where to continue reading: a queue offset, or a physical offset after
 // `cairn_store_read_log` and `cairn_store_read_at`. -1 for messages found by key or id, and for
 // those of a consumer.
 int64_t cairn_batch_next_offset(const struct cairn_batch *batch);
@@ -2030,7 +2035,7 @@ cairn_status cairn_tail_next(const struct cairn_tail *tail,
                              struct cairn_batch **out_batch,
                              struct cairn_error **out_error);
 
-// Returns the queue offset at which the next call goes on. Keep it to open a tail there after a
+// Returns the queue offset at which the next call continues. Keep it to open a tail there after a
 // restart. Never waits: during a call of `cairn_tail_next` it gives the offset from before that
 // call. NULL gives -1.
 int64_t cairn_tail_offset(const struct cairn_tail *tail);
@@ -2038,7 +2043,7 @@ int64_t cairn_tail_offset(const struct cairn_tail *tail);
 // Frees a tail. Its batches stay valid.
 void cairn_tail_free(struct cairn_tail *tail);
 
-// Lists the messages that wait, sorted by their time: at most `max_messages`, and only those of a
+// Lists the scheduled messages, sorted by their time: at most `max_messages`, and only those of a
 // topic or with a key, if these are not empty. The key is one of the message's keys or its id
 // (property `UNIQ_KEY`).
 CAIRN_MUST_CHECK
@@ -2065,12 +2070,12 @@ cairn_status cairn_delays_get(const struct cairn_delays *delays,
                               struct cairn_delay *out_delay,
                               struct cairn_message_view *out_message);
 
-// Frees a list of messages that wait.
+// Frees a list of scheduled messages.
 void cairn_delays_free(struct cairn_delays *delays);
 
-// Cancels the messages of a topic that wait for their time and have this key. It can also be their
-// unique key, or the id that `cairn_append_result_message_id` writes. Consumers never get these
-// messages. `*out_count` is their number, and can be NULL.
+// Cancels the scheduled messages of a topic that have this key. It can also be their unique key,
+// or the id that `cairn_append_result_message_id` writes. Consumers never get these messages.
+// `*out_count` is their number, and can be NULL.
 //
 // To cancel none is no error: the message was delivered before, or there was none. A message that
 // waits for its delay level stays.
@@ -2096,8 +2101,8 @@ cairn_status cairn_consumer_options_subscribe(struct cairn_consumer_options *opt
 
 // Sets any option except the topics by its name, from text, for example `max_per_second` to `10`.
 // docs/options.md lists them. Counts and times have the units of `cairn_options_set`.
-// `retry_delays` is a list of times with units, as in `30s,5m,1h`, and replaces all earlier
-// delays. `group_rate` is a count and a time, as in `10/m`.
+// `retry_delays` is the backoff: a list of times with units, as in `30s,5m,1h`, and replaces all
+// earlier delays. `group_rate` is a count and a time, as in `10/m`.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT`, and changes nothing, if the option does not exist or
 // cannot have this value.
@@ -2130,14 +2135,15 @@ cairn_status cairn_consumer_options_set_start_from(struct cairn_consumer_options
                                                    int32_t start_from,
                                                    int64_t timestamp_ms);
 
-// Sets how many messages of one queue the consumer can have in hand. A message is in hand from the
-// poll until it is acknowledged, sent back, or its time runs out. At least 1; default 1000.
+// Sets how many unacknowledged messages of one queue the consumer can have. A message counts from
+// the poll until it is acknowledged or sent back, or until its visibility timeout ends. At least
+// 1; default 1000.
 CAIRN_MUST_CHECK
 cairn_status cairn_consumer_options_set_max_in_hand(struct cairn_consumer_options *options,
                                                     size_t messages);
 
-// Sets how many messages the consumer can have in hand in all its queues together. 0 means no
-// limit, which is the default.
+// Sets how many unacknowledged messages the consumer can have in all its queues together. 0 means
+// no limit, which is the default.
 CAIRN_MUST_CHECK
 cairn_status cairn_consumer_options_set_max_in_flight(struct cairn_consumer_options *options,
                                                       size_t messages);
@@ -2148,22 +2154,22 @@ CAIRN_MUST_CHECK
 cairn_status cairn_consumer_options_set_max_per_second(struct cairn_consumer_options *options,
                                                        size_t messages);
 
-// Sets how long the consumer can have a message in hand, in milliseconds. Then the group gets this
-// message again. If a listener has it, it counts as failed. 0 means no limit; default 900000 (15
-// minutes).
+// Sets the visibility timeout: how long a message can stay unacknowledged, in milliseconds. Then
+// the group redelivers it. For a push consumer, this counts as a failed attempt. 0 means no limit;
+// default 900000 (15 minutes).
 CAIRN_MUST_CHECK
 cairn_status cairn_consumer_options_set_consume_timeout_ms(struct cairn_consumer_options *options,
                                                            uint64_t timeout_ms);
 
-// Sets how often the group gets a failed message again before it goes to the dead-letter topic
-// `%DLQ%` followed by the group's name. At least 0; default 16. -1 means 16, and with
+// Sets how many retries a failed message gets before it goes to the dead-letter topic `%DLQ%`
+// followed by the group's name. At least 0; default 16. -1 means 16, and with
 // `CAIRN_CONSUME_ORDER_ORDERLY` no limit.
 CAIRN_MUST_CHECK
 cairn_status cairn_consumer_options_set_max_reconsume_times(struct cairn_consumer_options *options,
                                                             int32_t times);
 
-// Adds a time that a message waits before a retry, in milliseconds. The first one follows the
-// first failed try, the second one the second, and the last one all later tries. With
+// Adds a delay to the backoff, in milliseconds. The first delay follows the first failed attempt,
+// the second one the second, and the last one all later attempts. With
 // `CAIRN_CONSUME_ORDER_ORDERLY`, the queue pauses for so long. Without any, the delays are those
 // of RocketMQ, from 10 seconds to 2 hours.
 CAIRN_MUST_CHECK
@@ -2180,7 +2186,7 @@ cairn_status cairn_consumer_options_set_suspend_queue_ms(struct cairn_consumer_o
 void cairn_consumer_options_free(struct cairn_consumer_options *options);
 
 // Gives the next messages of one of the consumer's queues, at most `max_messages`. If there is
-// none yet, waits for the first one only. The consumer then has the messages in hand: call
+// none yet, waits for the first one only. The messages are then unacknowledged: call
 // `cairn_delivery_acknowledge` or `cairn_delivery_retry_later` for each.
 //
 // When the time runs out, or another thread closes the consumer or the store, the batch is empty
@@ -2217,9 +2223,9 @@ cairn_status cairn_consumer_descriptor(const struct cairn_consumer *consumer,
 // does not come from a consumer. Valid until you free the batch.
 struct cairn_str cairn_delivery_topic(const struct cairn_batch *batch, size_t index);
 
-// Returns the id of a message, which is the same for each try. If your program must not do the
-// same work twice, note it, and skip messages whose id you have noted. Empty if the batch does not
-// come from a consumer. Valid until you free the batch.
+// Returns the id of a message, which is the same for each attempt. To make your work idempotent,
+// record the id, and skip messages whose id you have recorded. Empty if the batch does not come
+// from a consumer. Valid until you free the batch.
 struct cairn_str cairn_delivery_id(const struct cairn_batch *batch, size_t index);
 
 // Returns whether the group may have delivered a message before, for example to a worker that then
@@ -2229,8 +2235,8 @@ bool cairn_delivery_is_redelivery(const struct cairn_batch *batch, size_t index)
 // Tells the group that a message is done. `index` is its index in the batch, which must come from
 // `consumer`.
 //
-// `*out_done` is false if the consumer no longer has the message in hand, because the time ran out
-// or it was acknowledged before. `out_done` can be NULL.
+// `*out_done` is false if the consumer no longer holds the message, because its visibility timeout
+// ended or it was acknowledged before. `out_done` can be NULL.
 CAIRN_MUST_CHECK
 cairn_status cairn_delivery_acknowledge(const struct cairn_consumer *consumer,
                                         const struct cairn_batch *batch,
@@ -2238,13 +2244,13 @@ cairn_status cairn_delivery_acknowledge(const struct cairn_consumer *consumer,
                                         bool *out_done,
                                         struct cairn_error **out_error);
 
-// Tells the group that a message failed. The group gets it again after a delay that grows with
-// each attempt, through its retry topic. After `max_reconsume_times` retries the message goes to
+// Tells the group that a message failed. The group redelivers it through its retry topic, after a
+// backoff that grows with each attempt. After `max_reconsume_times` retries the message goes to
 // the dead-letter topic.
 //
 // With `CAIRN_CONSUME_ORDER_ORDERLY`, the queue pauses and then begins again with this message.
 // With `CAIRN_CONSUME_MODE_BROADCASTING`, the message is dropped. The arguments are those of
-// `cairn_delivery_acknowledge`. If this call fails, the message stays in hand.
+// `cairn_delivery_acknowledge`. If this call fails, the message stays unacknowledged.
 CAIRN_MUST_CHECK
 cairn_status cairn_delivery_retry_later(const struct cairn_consumer *consumer,
                                         const struct cairn_batch *batch,
@@ -2252,13 +2258,13 @@ cairn_status cairn_delivery_retry_later(const struct cairn_consumer *consumer,
                                         bool *out_done,
                                         struct cairn_error **out_error);
 
-// Keeps a message in hand for this time from now on, in place of the time that is left of
-// `consume_timeout_ms`. Call it again as often as you like. A message without a time limit still
-// has none.
+// Lets the visibility timeout of a message end after this time from now, in place of the time that
+// is left of `consume_timeout_ms`. Call it again as often as you like. A message without a
+// visibility timeout still has none.
 //
 // `index` is the index of the message in the batch, which comes from `cairn_consumer_poll` or is
-// the argument of a `cairn_consume_callback`. `*out_done` is false if the consumer no longer has
-// the message in hand, or was closed. `out_done` can be NULL.
+// the argument of a `cairn_consume_callback`. `*out_done` is false if the consumer no longer holds
+// the message, or was closed. `out_done` can be NULL.
 CAIRN_MUST_CHECK
 cairn_status cairn_delivery_extend(const struct cairn_batch *batch,
                                    size_t index,
@@ -2266,8 +2272,8 @@ cairn_status cairn_delivery_extend(const struct cairn_batch *batch,
                                    bool *out_done,
                                    struct cairn_error **out_error);
 
-// Notes why this try of a message fails. Call it before you ask for a retry. The retry or the dead
-// letter then has the first 1024 bytes of `text`, as the property `CAIRN_ERROR`. `batch` and
+// Notes why this attempt of a message fails. Call it before you ask for a retry. The retry or the
+// dead letter then has the first 1024 bytes of `text`, as the property `CAIRN_ERROR`. `batch` and
 // `index` are those of `cairn_delivery_extend`.
 CAIRN_MUST_CHECK
 cairn_status cairn_delivery_note_error(const struct cairn_batch *batch,
@@ -2294,8 +2300,8 @@ cairn_status cairn_delivery_give_up(const struct cairn_batch *batch,
                                     bool *out_done,
                                     struct cairn_error **out_error);
 
-// Lets the group deliver a message again at once, for example because your program stops before
-// the work is done. This is no failed attempt. The arguments are those of
+// Lets the group redeliver a message at once, for example because your program stops before the
+// work is done. This does not count as a failed attempt. The arguments are those of
 // `cairn_delivery_acknowledge`. In a `cairn_consume_callback`, pass NULL as `consumer`.
 CAIRN_MUST_CHECK
 cairn_status cairn_delivery_give_back(const struct cairn_consumer *consumer,
@@ -2304,8 +2310,8 @@ cairn_status cairn_delivery_give_back(const struct cairn_consumer *consumer,
                                       bool *out_done,
                                       struct cairn_error **out_error);
 
-// Sets the queue offset at which the group goes on, forwards or backwards. The consumer then no
-// longer has messages of this queue in hand.
+// Sets the queue offset at which the group resumes, forwards or backwards. The consumer then no
+// longer holds its unacknowledged messages of this queue.
 //
 // `*out_moved` is false, and nothing changes, if the queue is not assigned to this consumer or the
 // offset is after the end of the queue. `out_moved` can be NULL.
@@ -2344,8 +2350,8 @@ cairn_status cairn_assigned_queues_get(const struct cairn_assigned_queues *queue
 void cairn_assigned_queues_free(struct cairn_assigned_queues *queues);
 
 // Leaves the group. Calls of `cairn_consumer_poll` that wait return. Other consumers get the
-// messages in hand. If the group has none, the next one begins each queue with the oldest of these
-// messages. You must still call `cairn_consumer_free`.
+// unacknowledged messages. If the group has no other consumer, the next one begins each queue with
+// the oldest of these messages. You must still call `cairn_consumer_free`.
 CAIRN_MUST_CHECK
 cairn_status cairn_consumer_close(const struct cairn_consumer *consumer,
                                   struct cairn_error **out_error);
@@ -2383,7 +2389,7 @@ struct cairn_str cairn_groups_get(const struct cairn_groups *groups, size_t inde
 // Frees a list of groups.
 void cairn_groups_free(struct cairn_groups *groups);
 
-// Gives how far a group has come in each queue for which it has an offset. There are none if the
+// Gives the progress of a group in each queue for which it has an offset. There are none if the
 // group is not known.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_group_progress(const struct cairn_store *store,
@@ -2397,7 +2403,7 @@ size_t cairn_group_progress_len(const struct cairn_group_progress *progress);
 // Returns how many messages wait for the group: the sum of `lag` over all queues.
 uint64_t cairn_group_progress_lag(const struct cairn_group_progress *progress);
 
-// Gives how far the group has come in one queue. `index` counts from 0.
+// Gives the progress of the group in one queue. `index` counts from 0.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an index after the last queue.
 CAIRN_MUST_CHECK
@@ -2408,8 +2414,8 @@ cairn_status cairn_group_progress_get(const struct cairn_group_progress *progres
 // Frees the progress of a group.
 void cairn_group_progress_free(struct cairn_group_progress *progress);
 
-// Lets a group try its dead letters again, each with all its retries. Other groups do not get
-// them. `*out_count` is their number since the last call, and can be NULL.
+// Redelivers the dead letters of a group, each with all its retries. Other groups do not get them.
+// `*out_count` is their number since the last call, and can be NULL.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_retry_dead_letters(struct cairn_store *store,
                                             struct cairn_str group,
@@ -2425,7 +2431,7 @@ cairn_status cairn_store_delete_group(struct cairn_store *store,
                                       struct cairn_str group,
                                       struct cairn_error **out_error);
 
-// Gives the queue offset at which a group goes on, or -1 if it has none.
+// Gives the queue offset at which a group resumes, or -1 if it has none.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_consumer_offset(const struct cairn_store *store,
                                          struct cairn_str group,
@@ -2434,8 +2440,8 @@ cairn_status cairn_store_consumer_offset(const struct cairn_store *store,
                                          int64_t *out_offset,
                                          struct cairn_error **out_error);
 
-// Sets the queue offset at which a group goes on. Use it if your program reads queues itself. If
-// the offset is before that of the group, its consumers get the messages from there on again.
+// Sets the queue offset at which a group resumes. Use it if your program reads queues itself. If
+// the offset is before that of the group, the group redelivers the messages from there on.
 //
 // The offset is on disk within `flush_consumer_offset_interval_ms`, or after
 // `cairn_store_persist_offsets`. Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` for an offset after the
@@ -2500,7 +2506,7 @@ cairn_status cairn_store_cancel_ready(struct cairn_store *store,
                                       uint64_t *out_count,
                                       struct cairn_error **out_error);
 
-// Lets a group try one dead letter again, with all its retries. `id` is that of
+// Redelivers one dead letter to its group, with all its retries. `id` is that of
 // `cairn_store_job_state`. `*out_found` is false if the group has no such dead letter. `out_found`
 // can be NULL.
 CAIRN_MUST_CHECK
@@ -2595,7 +2601,7 @@ void cairn_open_transactions_free(struct cairn_open_transactions *transactions);
 // the seconds in its property `CHECK_IMMUNITY_TIME_IN_SECONDS`. While the answer is unknown, it
 // asks again every `transaction_check_interval_ms`, at most `transaction_check_max` times. Then it
 // ends the transaction and puts the half message into queue 0 of the topic
-// `TRANS_CHECK_MAX_TIME_TOPIC`. The count goes on after the store is closed and opened again.
+// `TRANS_CHECK_MAX_TIME_TOPIC`. The count continues after the store is closed and opened again.
 //
 // `release` can be NULL. It is called when `callback` is not called again, because another one was
 // set or the store was closed. It is not called if this function fails.
@@ -2658,7 +2664,7 @@ cairn_status cairn_store_promote_to(struct cairn_store *store,
 // The copy is a store of its own. It has all messages whose append had returned when the call
 // began, with topics and the positions of groups. If `destination` has an older copy of the store,
 // only what is new is copied. If the call fails, or the process is killed, an older copy stays
-// usable. Call again to go on.
+// usable. Call again to resume.
 //
 // `options` can be NULL for all defaults. Pass those of the store if its log has directories of
 // its own. In the copy, the log is in `commitlog`. `*out_end_offset` is the physical offset at
@@ -2711,7 +2717,7 @@ cairn_status cairn_store_remove_before(struct cairn_store *store,
                                        uint64_t *out_bytes,
                                        struct cairn_error **out_error);
 
-// ---- What a store has done ----
+// ---- Recovery, statistics and diagnostics ----
 
 // Gives what opening a store would do. Only reads, takes no lock and changes nothing. `options`
 // can be NULL for all defaults. Fails like `cairn_store_open`.
@@ -2791,7 +2797,7 @@ cairn_status cairn_set_log_callback(cairn_log_callback callback,
                                     void *user_data,
                                     int32_t max_level);
 
-// ---- Errors, texts and versions ----
+// ---- Errors, texts, structs and versions ----
 
 // Returns the status that the failed call returned. NULL gives `CAIRN_STATUS_OK`.
 CAIRN_MUST_CHECK cairn_status cairn_error_status(const struct cairn_error *error);
@@ -2834,12 +2840,53 @@ const char *cairn_status_name(int32_t status);
 // `text` stays valid for as long as you use the result, which points into it.
 struct cairn_str cairn_str_from(const char *text);
 
+// Makes a `cairn_bytes` from a text that ends with a zero byte, which is not included. NULL gives
+// no bytes. For binary data, set `data` and `length` yourself.
+//
+// `text` stays valid for as long as you use the result, which points into it. Do not pass the
+// result to `cairn_bytes_free`.
+struct cairn_bytes cairn_bytes_from(const char *text);
+
+// Initializes any struct that begins with `struct_size`, like its macro `CAIRN_..._INIT`. Sets
+// `struct_size` to `size`, and all other bytes to 0.
+//
+// `size` is the size of the struct in your program, in bytes. Gives
+// `CAIRN_STATUS_INVALID_ARGUMENT`, and writes nothing, if it is not from 4 to 4096.
+//
+// `out_struct` has room for `size` bytes.
+CAIRN_MUST_CHECK
+cairn_status cairn_struct_init(void *out_struct,
+                               size_t size,
+                               struct cairn_error **out_error);
+
+// Initializes a message with a topic and a body, like the macro `CAIRN_MESSAGE`. All other fields
+// get their defaults. The message points to `topic` and `body`, so keep both until the append
+// returns. The append checks their content.
+//
+// `size` is the size of `cairn_message` in your program, in bytes. Gives
+// `CAIRN_STATUS_INVALID_ARGUMENT`, and writes nothing, if it leaves no room for the field `body`
+// or is above 4096.
+//
+// `out_message` has room for `size` bytes.
+CAIRN_MUST_CHECK
+cairn_status cairn_message_init(struct cairn_message *out_message,
+                                size_t size,
+                                struct cairn_str topic,
+                                struct cairn_bytes body,
+                                struct cairn_error **out_error);
+
 // Returns the version of the loaded library, to compare with `CAIRN_VERSION_NUMBER`: major times
 // 1000000, plus minor times 1000, plus patch.
 uint32_t cairn_version_number(void);
 
 // Returns the version of the loaded library, for example `"0.1.0"`. The text is never freed.
 const char *cairn_version_string(void);
+
+// Returns the `CAIRN_ABI_VERSION` of the loaded library, for example for an error message.
+//
+// Do not pass it to `cairn_abi_check`, because that check could never fail. A program without the
+// header passes the number of the header from which it took its declarations.
+uint32_t cairn_abi_version(void);
 
 // Checks that the loaded library fits this header. Pass `CAIRN_ABI_VERSION`.
 //

@@ -130,7 +130,8 @@ struct Message {
     // A key against duplicates. If the topic has a message with it, nothing is appended, and
     // `repeated` in the result is 1.
     std::string_view unique_key = {};
-    // How long consumers can get the message, from the time at which it is due. 0 for no limit.
+    // The TTL: how long consumers can get the message, from the time at which it is due. 0 for no
+    // limit.
     std::chrono::milliseconds expires = {};
     // How urgent the message is, in a topic with priorities. It takes the place of queue_id.
     std::uint32_t priority = 0;
@@ -222,15 +223,15 @@ struct DelayedMessages {
     std::vector<DelayedMessage> first;
 };
 
-// A message that a consumer handed out. Call acknowledge or retry_later when your work is done.
-// The methods that end an attempt or extend it return false if the attempt had ended before.
+// A message that was delivered to a consumer. Call acknowledge or retry_later when your work is
+// done. The methods that end an attempt or extend it return false if the attempt had ended before.
 class Delivery : public MessageView {
 public:
     Delivery(std::shared_ptr<cairn_consumer> consumer, std::shared_ptr<cairn_batch> batch,
              std::size_t index)
         : MessageView(std::move(batch), index), consumer_(std::move(consumer)) {}
 
-    // The same for each attempt. A program that must not do its work twice can note it.
+    // The same for each attempt. Record it to make your work idempotent.
     std::string_view id() const { return detail::view(cairn_delivery_id(batch_.get(), index_)); }
 
     // The topic to which the message was first appended. topic() of a retry is the retry topic.
@@ -238,7 +239,7 @@ public:
         return detail::view(cairn_delivery_topic(batch_.get(), index_));
     }
 
-    // How often the message failed before.
+    // The number of earlier attempts that failed.
     std::int32_t reconsume_times() const { return get().reconsume_times; }
 
     // False only if the group has surely never delivered this message.
@@ -260,12 +261,12 @@ public:
         detail::run(cairn_delivery_note_error, batch_.get(), index_, detail::text(text));
     }
 
-    // The attempt failed. The group gets the message again after the delay of its backoff.
+    // The attempt failed. The group redelivers the message after its backoff.
     void retry_later() const {
         detail::run(cairn_delivery_retry_later, consumer_.get(), batch_.get(), index_, nullptr);
     }
 
-    // The attempt failed. The group gets the message again after this delay.
+    // The attempt failed. The group redelivers the message after this delay.
     bool retry_after(std::chrono::milliseconds delay) const {
         return detail::ask<bool>(cairn_delivery_retry_after, batch_.get(), index_,
                                  detail::milliseconds(delay));
@@ -274,7 +275,7 @@ public:
     // The message becomes a dead letter at once.
     bool give_up() const { return detail::ask<bool>(cairn_delivery_give_up, batch_.get(), index_); }
 
-    // The group gets the message again at once. This is no failed attempt.
+    // The group redelivers the message at once. This does not count as a failed attempt.
     bool give_back() const {
         return detail::ask<bool>(cairn_delivery_give_back, consumer_.get(), batch_.get(), index_);
     }
@@ -536,12 +537,12 @@ public:
         return static_cast<cairn_job_state>(ask<std::int32_t>(cairn_store_job_state, group, id));
     }
 
-    // Lets a group try all its dead letters again, and returns their number.
+    // Redelivers all dead letters of a group, and returns their number.
     std::uint64_t retry_dead_letters(std::string_view group) {
         return ask<std::uint64_t>(cairn_store_retry_dead_letters, group);
     }
 
-    // Lets a group try one dead letter again. Returns false if it has none with this id.
+    // Redelivers one dead letter to its group. Returns false if the group has none with this id.
     bool retry_dead_letter(std::string_view group, std::string_view id) {
         return ask<bool>(cairn_store_retry_dead_letter, group, id);
     }

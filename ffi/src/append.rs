@@ -63,8 +63,8 @@ pub unsafe extern "C" fn cairn_store_append(
     })
 }
 
-/// Appends a message again and again, at the times of a schedule. Topic and `key` name the series.
-/// A call for the same ones with another schedule or message replaces it. A call with the same ones
+/// Appends a recurring message, at the times of a schedule. Topic and `key` name the series. A call
+/// for the same ones with another schedule or message replaces it. A call with the same ones
 /// changes nothing, and sets `repeated` of the result to 1. So a program can make this call at each
 /// start.
 ///
@@ -72,9 +72,10 @@ pub unsafe extern "C" fn cairn_store_append(
 /// five fields, such as `0 9 * * mon-fri`. A time zone can follow the fields, as in
 /// `0 9 * * * Europe/Berlin`. Without one, they mean the local time zone of this call.
 ///
-/// The first message comes at the next time of the schedule. If the store is closed at some times,
-/// one message comes for all of them after the next opening. `cairn_store_cancel` with the key ends
-/// the series. `out_result` is the position of the message that waits. It can be NULL.
+/// The first message is due at the next time of the schedule. If the store is closed at some of
+/// these times, it delivers one message for all of them after the next opening.
+/// `cairn_store_cancel` with the key ends the series. `out_result` is the position of the scheduled
+/// message. It can be NULL.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_every(
@@ -153,7 +154,7 @@ pub unsafe extern "C" fn cairn_store_append_many(
 ///
 /// # Safety
 ///
-/// - Nobody changes the elements during the call, and what they point to is readable.
+/// - The elements do not change during the call, and the data that they point to is readable.
 unsafe fn append_array(
     store: &Store,
     array: &StructArray<cairn_message>,

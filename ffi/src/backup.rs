@@ -12,7 +12,7 @@ use crate::text::cairn_str;
 /// The copy is a store of its own. It has all messages whose append had returned when the call
 /// began, with topics and the positions of groups. If `destination` has an older copy of the store,
 /// only what is new is copied. If the call fails, or the process is killed, an older copy stays
-/// usable. Call again to go on.
+/// usable. Call again to resume.
 ///
 /// `options` can be NULL for all defaults. Pass those of the store if its log has directories of
 /// its own. In the copy, the log is in `commitlog`. `*out_end_offset` is the physical offset at

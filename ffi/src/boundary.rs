@@ -62,8 +62,8 @@ macro_rules! value {
 /// [`OutStruct`](crate::open_struct::OutStruct).
 macro_rules! require {
     (mut $pointer:ident) => {
-        // SAFETY: the exported function's contract says that the argument is null or live, and
-        // that nobody else uses it during the call.
+        // SAFETY: the exported function's contract says that the argument is null or live, and that
+        // no other code uses it during the call.
         unsafe { $crate::boundary::borrow_mut($pointer, stringify!($pointer)) }?
     };
     (out $pointer:ident) => {
@@ -162,7 +162,7 @@ impl<T> Out<*mut T> {
 ///
 /// # Safety
 ///
-/// - `pointer` is null, or live and not changed by anyone during the call.
+/// - `pointer` is null, or live and not changed during the call.
 pub(crate) unsafe fn borrow<'a, T>(pointer: *const T, name: &'static str) -> Result<&'a T> {
     // SAFETY: the caller guarantees that this is null or live.
     unsafe { pointer.as_ref() }.ok_or_else(|| null_argument(name))
@@ -172,7 +172,7 @@ pub(crate) unsafe fn borrow<'a, T>(pointer: *const T, name: &'static str) -> Res
 ///
 /// # Safety
 ///
-/// - `pointer` is null, or live and used by nobody else during the call.
+/// - `pointer` is null, or live and used by no other code during the call.
 pub(crate) unsafe fn borrow_mut<'a, T>(pointer: *mut T, name: &'static str) -> Result<&'a mut T> {
     // SAFETY: the caller guarantees that the pointer is null, or live and used by nothing else.
     unsafe { pointer.as_mut() }.ok_or_else(|| null_argument(name))
@@ -183,7 +183,7 @@ pub(crate) unsafe fn borrow_mut<'a, T>(pointer: *mut T, name: &'static str) -> R
 /// # Safety
 ///
 /// - `pointer` is null, or came from [`Out::give`] and was not freed before.
-/// - Nobody uses it now or later.
+/// - No code uses it now or later.
 pub(crate) unsafe fn free<T>(pointer: *mut T) {
     if pointer.is_null() {
         return;

@@ -112,7 +112,7 @@ pub unsafe extern "C" fn cairn_consumer_open(
 }
 
 /// Gives the next messages of one of the consumer's queues, at most `max_messages`. If there is
-/// none yet, waits for the first one only. The consumer then has the messages in hand: call
+/// none yet, waits for the first one only. The messages are then unacknowledged: call
 /// `cairn_delivery_acknowledge` or `cairn_delivery_retry_later` for each.
 ///
 /// When the time runs out, or another thread closes the consumer or the store, the batch is empty
@@ -201,9 +201,9 @@ pub unsafe extern "C" fn cairn_delivery_topic(
     value!(cairn_str::ABSENT, |batch| cairn_str::of(batch.delivered(index)?.topic.as_bytes()))
 }
 
-/// Returns the id of a message, which is the same for each try. If your program must not do the
-/// same work twice, note it, and skip messages whose id you have noted. Empty if the batch does not
-/// come from a consumer. Valid until you free the batch.
+/// Returns the id of a message, which is the same for each attempt. To make your work idempotent,
+/// record the id, and skip messages whose id you have recorded. Empty if the batch does not come
+/// from a consumer. Valid until you free the batch.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_delivery_id(batch: *const cairn_batch, index: usize) -> cairn_str {
     value!(cairn_str::ABSENT, |batch| cairn_str::of(batch.delivered(index)?.id().as_bytes()))
@@ -222,8 +222,8 @@ pub unsafe extern "C" fn cairn_delivery_is_redelivery(
 /// Tells the group that a message is done. `index` is its index in the batch, which must come from
 /// `consumer`.
 ///
-/// `*out_done` is false if the consumer no longer has the message in hand, because the time ran out
-/// or it was acknowledged before. `out_done` can be NULL.
+/// `*out_done` is false if the consumer no longer holds the message, because its visibility timeout
+/// ended or it was acknowledged before. `out_done` can be NULL.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_delivery_acknowledge(
@@ -246,13 +246,13 @@ pub unsafe extern "C" fn cairn_delivery_acknowledge(
     })
 }
 
-/// Tells the group that a message failed. The group gets it again after a delay that grows with
-/// each attempt, through its retry topic. After `max_reconsume_times` retries the message goes to
+/// Tells the group that a message failed. The group redelivers it through its retry topic, after a
+/// backoff that grows with each attempt. After `max_reconsume_times` retries the message goes to
 /// the dead-letter topic.
 ///
 /// With `CAIRN_CONSUME_ORDER_ORDERLY`, the queue pauses and then begins again with this message.
 /// With `CAIRN_CONSUME_MODE_BROADCASTING`, the message is dropped. The arguments are those of
-/// `cairn_delivery_acknowledge`. If this call fails, the message stays in hand.
+/// `cairn_delivery_acknowledge`. If this call fails, the message stays unacknowledged.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_delivery_retry_later(
@@ -275,13 +275,13 @@ pub unsafe extern "C" fn cairn_delivery_retry_later(
     })
 }
 
-/// Keeps a message in hand for this time from now on, in place of the time that is left of
-/// `consume_timeout_ms`. Call it again as often as you like. A message without a time limit still
-/// has none.
+/// Lets the visibility timeout of a message end after this time from now, in place of the time that
+/// is left of `consume_timeout_ms`. Call it again as often as you like. A message without a
+/// visibility timeout still has none.
 ///
 /// `index` is the index of the message in the batch, which comes from `cairn_consumer_poll` or is
-/// the argument of a `cairn_consume_callback`. `*out_done` is false if the consumer no longer has
-/// the message in hand, or was closed. `out_done` can be NULL.
+/// the argument of a `cairn_consume_callback`. `*out_done` is false if the consumer no longer holds
+/// the message, or was closed. `out_done` can be NULL.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_delivery_extend(
@@ -302,8 +302,8 @@ pub unsafe extern "C" fn cairn_delivery_extend(
     })
 }
 
-/// Notes why this try of a message fails. Call it before you ask for a retry. The retry or the dead
-/// letter then has the first 1024 bytes of `text`, as the property `CAIRN_ERROR`. `batch` and
+/// Notes why this attempt of a message fails. Call it before you ask for a retry. The retry or the
+/// dead letter then has the first 1024 bytes of `text`, as the property `CAIRN_ERROR`. `batch` and
 /// `index` are those of `cairn_delivery_extend`.
 #[unsafe(no_mangle)]
 #[must_use]
@@ -372,8 +372,8 @@ pub unsafe extern "C" fn cairn_delivery_give_up(
     })
 }
 
-/// Lets the group deliver a message again at once, for example because your program stops before
-/// the work is done. This is no failed attempt. The arguments are those of
+/// Lets the group redeliver a message at once, for example because your program stops before the
+/// work is done. This does not count as a failed attempt. The arguments are those of
 /// `cairn_delivery_acknowledge`. In a `cairn_consume_callback`, pass NULL as `consumer`.
 #[unsafe(no_mangle)]
 #[must_use]
@@ -404,8 +404,8 @@ pub unsafe extern "C" fn cairn_delivery_give_back(
     })
 }
 
-/// Sets the queue offset at which the group goes on, forwards or backwards. The consumer then no
-/// longer has messages of this queue in hand.
+/// Sets the queue offset at which the group resumes, forwards or backwards. The consumer then no
+/// longer holds its unacknowledged messages of this queue.
 ///
 /// `*out_moved` is false, and nothing changes, if the queue is not assigned to this consumer or the
 /// offset is after the end of the queue. `out_moved` can be NULL.
@@ -506,8 +506,8 @@ pub unsafe extern "C" fn cairn_assigned_queues_free(queues: *mut cairn_assigned_
 }
 
 /// Leaves the group. Calls of `cairn_consumer_poll` that wait return. Other consumers get the
-/// messages in hand. If the group has none, the next one begins each queue with the oldest of these
-/// messages. You must still call `cairn_consumer_free`.
+/// unacknowledged messages. If the group has no other consumer, the next one begins each queue with
+/// the oldest of these messages. You must still call `cairn_consumer_free`.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_consumer_close(

@@ -89,8 +89,8 @@ pub unsafe extern "C" fn cairn_consumer_options_subscribe(
 
 /// Sets any option except the topics by its name, from text, for example `max_per_second` to `10`.
 /// docs/options.md lists them. Counts and times have the units of `cairn_options_set`.
-/// `retry_delays` is a list of times with units, as in `30s,5m,1h`, and replaces all earlier
-/// delays. `group_rate` is a count and a time, as in `10/m`.
+/// `retry_delays` is the backoff: a list of times with units, as in `30s,5m,1h`, and replaces all
+/// earlier delays. `group_rate` is a count and a time, as in `10/m`.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT`, and changes nothing, if the option does not exist or
 /// cannot have this value.
@@ -180,8 +180,9 @@ pub unsafe extern "C" fn cairn_consumer_options_set_start_from(
     })
 }
 
-/// Sets how many messages of one queue the consumer can have in hand. A message is in hand from the
-/// poll until it is acknowledged, sent back, or its time runs out. At least 1; default 1000.
+/// Sets how many unacknowledged messages of one queue the consumer can have. A message counts from
+/// the poll until it is acknowledged or sent back, or until its visibility timeout ends. At least
+/// 1; default 1000.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_consumer_options_set_max_in_hand(
@@ -198,8 +199,8 @@ pub unsafe extern "C" fn cairn_consumer_options_set_max_in_hand(
     })
 }
 
-/// Sets how many messages the consumer can have in hand in all its queues together. 0 means no
-/// limit, which is the default.
+/// Sets how many unacknowledged messages the consumer can have in all its queues together. 0 means
+/// no limit, which is the default.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_consumer_options_set_max_in_flight(
@@ -226,9 +227,9 @@ pub unsafe extern "C" fn cairn_consumer_options_set_max_per_second(
     })
 }
 
-/// Sets how long the consumer can have a message in hand, in milliseconds. Then the group gets this
-/// message again. If a listener has it, it counts as failed. 0 means no limit; default 900000 (15
-/// minutes).
+/// Sets the visibility timeout: how long a message can stay unacknowledged, in milliseconds. Then
+/// the group redelivers it. For a push consumer, this counts as a failed attempt. 0 means no limit;
+/// default 900000 (15 minutes).
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_consumer_options_set_consume_timeout_ms(
@@ -241,8 +242,8 @@ pub unsafe extern "C" fn cairn_consumer_options_set_consume_timeout_ms(
     })
 }
 
-/// Sets how often the group gets a failed message again before it goes to the dead-letter topic
-/// `%DLQ%` followed by the group's name. At least 0; default 16. -1 means 16, and with
+/// Sets how many retries a failed message gets before it goes to the dead-letter topic `%DLQ%`
+/// followed by the group's name. At least 0; default 16. -1 means 16, and with
 /// `CAIRN_CONSUME_ORDER_ORDERLY` no limit.
 #[unsafe(no_mangle)]
 #[must_use]
@@ -261,8 +262,8 @@ pub unsafe extern "C" fn cairn_consumer_options_set_max_reconsume_times(
     })
 }
 
-/// Adds a time that a message waits before a retry, in milliseconds. The first one follows the
-/// first failed try, the second one the second, and the last one all later tries. With
+/// Adds a delay to the backoff, in milliseconds. The first delay follows the first failed attempt,
+/// the second one the second, and the last one all later attempts. With
 /// `CAIRN_CONSUME_ORDER_ORDERLY`, the queue pauses for so long. Without any, the delays are those
 /// of RocketMQ, from 10 seconds to 2 hours.
 #[unsafe(no_mangle)]

@@ -11,8 +11,8 @@ use crate::status::cairn_status;
 use crate::store::cairn_store;
 use crate::text::cairn_str;
 
-/// Messages that wait for their time or their delay level. Later changes of the store do not change
-/// it. It keeps the log files of its messages mapped until you free it.
+/// Scheduled messages, which wait for their time or their delay level. Later changes of the store
+/// do not change it. It keeps the log files of its messages mapped until you free it.
 pub struct cairn_delays {
     found: DelayedMessages,
 }
@@ -39,7 +39,7 @@ unsafe impl OpenStruct for cairn_delay {
     const MIN_SIZE: usize = size_of::<cairn_delay>();
 }
 
-/// Lists the messages that wait, sorted by their time: at most `max_messages`, and only those of a
+/// Lists the scheduled messages, sorted by their time: at most `max_messages`, and only those of a
 /// topic or with a key, if these are not empty. The key is one of the message's keys or its id
 /// (property `UNIQ_KEY`).
 #[unsafe(no_mangle)]
@@ -110,16 +110,16 @@ pub unsafe extern "C" fn cairn_delays_get(
     })
 }
 
-/// Frees a list of messages that wait.
+/// Frees a list of scheduled messages.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_delays_free(delays: *mut cairn_delays) {
     // SAFETY: the caller gives the same guarantee.
     unsafe { boundary::free(delays) }
 }
 
-/// Cancels the messages of a topic that wait for their time and have this key. It can also be their
-/// unique key, or the id that `cairn_append_result_message_id` writes. Consumers never get these
-/// messages. `*out_count` is their number, and can be NULL.
+/// Cancels the scheduled messages of a topic that have this key. It can also be their unique key,
+/// or the id that `cairn_append_result_message_id` writes. Consumers never get these messages.
+/// `*out_count` is their number, and can be NULL.
 ///
 /// To cancel none is no error: the message was delivered before, or there was none. A message that
 /// waits for its delay level stays.

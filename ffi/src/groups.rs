@@ -15,12 +15,12 @@ pub struct cairn_groups {
     names: Vec<String>,
 }
 
-/// How far a group has come in each queue. Later changes of the store do not change it.
+/// The progress of a group in each queue. Later changes of the store do not change it.
 pub struct cairn_group_progress {
     queues: Vec<GroupProgress>,
 }
 
-/// How far a group has come in one queue.
+/// The progress of a group in one queue.
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct cairn_queue_progress {
@@ -30,7 +30,7 @@ pub struct cairn_queue_progress {
     pub queue_id: i32,
     /// The topic. Valid until you free the `cairn_group_progress`.
     pub topic: cairn_str,
-    /// The queue offset at which the group goes on.
+    /// The queue offset at which the group resumes.
     pub committed: i64,
     /// The queue offset of the queue's first message.
     pub min_offset: i64,
@@ -82,7 +82,7 @@ pub unsafe extern "C" fn cairn_groups_free(groups: *mut cairn_groups) {
     unsafe { boundary::free(groups) }
 }
 
-/// Gives how far a group has come in each queue for which it has an offset. There are none if the
+/// Gives the progress of a group in each queue for which it has an offset. There are none if the
 /// group is not known.
 #[unsafe(no_mangle)]
 #[must_use]
@@ -114,7 +114,7 @@ pub unsafe extern "C" fn cairn_group_progress_lag(progress: *const cairn_group_p
     value!(0, |progress| progress.queues.iter().map(GroupProgress::lag).sum())
 }
 
-/// Gives how far the group has come in one queue. `index` counts from 0.
+/// Gives the progress of the group in one queue. `index` counts from 0.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an index after the last queue.
 #[unsafe(no_mangle)]
@@ -151,8 +151,8 @@ pub unsafe extern "C" fn cairn_group_progress_free(progress: *mut cairn_group_pr
     unsafe { boundary::free(progress) }
 }
 
-/// Lets a group try its dead letters again, each with all its retries. Other groups do not get
-/// them. `*out_count` is their number since the last call, and can be NULL.
+/// Redelivers the dead letters of a group, each with all its retries. Other groups do not get them.
+/// `*out_count` is their number since the last call, and can be NULL.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_retry_dead_letters(
@@ -191,7 +191,7 @@ pub unsafe extern "C" fn cairn_store_delete_group(
     })
 }
 
-/// Gives the queue offset at which a group goes on, or -1 if it has none.
+/// Gives the queue offset at which a group resumes, or -1 if it has none.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_consumer_offset(
@@ -214,8 +214,8 @@ pub unsafe extern "C" fn cairn_store_consumer_offset(
     })
 }
 
-/// Sets the queue offset at which a group goes on. Use it if your program reads queues itself. If
-/// the offset is before that of the group, its consumers get the messages from there on again.
+/// Sets the queue offset at which a group resumes. Use it if your program reads queues itself. If
+/// the offset is before that of the group, the group redelivers the messages from there on.
 ///
 /// The offset is on disk within `flush_consumer_offset_interval_ms`, or after
 /// `cairn_store_persist_offsets`. Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` for an offset after the

@@ -18,7 +18,7 @@ pub struct cairn_backlog {
     pub struct_size: u32,
     /// Always 0.
     pub reserved: u32,
-    /// The jobs that a consumer can get now. Jobs that the group's filters or an expiry will skip
+    /// The jobs that a consumer can get now. Jobs that the group's filters or a TTL will skip
     /// count, too.
     pub ready: u64,
     /// The jobs that a consumer has, and has not acknowledged.
@@ -40,11 +40,11 @@ unsafe impl OpenStruct for cairn_backlog {
 pub enum cairn_job_state {
     /// The store never had the job, or retention has deleted it.
     Unknown = 0,
-    /// The job waits for its time or for a retry.
+    /// The job is scheduled: it waits for its time or for a retry.
     Scheduled = 1,
-    /// A consumer can get the job now.
+    /// The job is ready: a consumer can get it now.
     Ready = 2,
-    /// A consumer has the job, and has not acknowledged it.
+    /// The job is running: a consumer has it, and has not acknowledged it.
     Running = 3,
     /// The group has acknowledged or skipped the job, or its dead letter was deleted.
     Finished = 4,
@@ -181,7 +181,7 @@ pub unsafe extern "C" fn cairn_store_cancel_ready(
     })
 }
 
-/// Lets a group try one dead letter again, with all its retries. `id` is that of
+/// Redelivers one dead letter to its group, with all its retries. `id` is that of
 /// `cairn_store_job_state`. `*out_found` is false if the group has no such dead letter. `out_found`
 /// can be NULL.
 #[unsafe(no_mangle)]

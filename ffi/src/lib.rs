@@ -80,7 +80,7 @@ pub mod backup;
 
 pub mod retention;
 
-// What a store has done
+// Recovery, statistics and diagnostics
 
 pub mod recovery;
 
@@ -92,13 +92,15 @@ pub mod metrics;
 
 pub mod log;
 
-// Errors, texts and versions
+// Errors, texts, structs and versions
 
 pub mod error;
 
 pub mod status;
 
 pub mod text;
+
+pub mod init;
 
 pub mod version;
 

@@ -20,9 +20,9 @@ use crate::text::cairn_str;
 pub enum cairn_log_level {
     /// No messages. Only for `max_level`.
     Off = 0,
-    /// Something failed, and somebody must act.
+    /// Something failed, and an operator must act.
     Error = 1,
-    /// Something is wrong, but the store goes on.
+    /// Something is wrong, but the store continues to work.
     Warn = 2,
     /// A step that an operator wants to know, such as opening, recovery and closing.
     Info = 3,

@@ -13,7 +13,7 @@ use crate::text::{array, cairn_bytes, cairn_host, cairn_property, cairn_str};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 pub enum cairn_wait_mode {
-    /// It waits. When it returns, the message survives a power cut. The default.
+    /// It waits. When it returns, the message survives a power failure. The default.
     StoreOk = 0,
     /// It does not wait. When it returns, the message survives a crash of the process. RocketMQ's
     /// property `WAIT` with the value `false`.
@@ -56,7 +56,7 @@ pub struct cairn_message {
     pub born_timestamp_ms: i64,
     /// The producer's address. The store's address if `address_length` is 0.
     pub born_host: cairn_host,
-    /// How often the message was consumed before.
+    /// The number of earlier attempts that failed.
     pub reconsume_times: i32,
     /// A `cairn_wait_mode`.
     pub wait_mode: i32,
@@ -87,9 +87,9 @@ pub struct cairn_message {
     /// appended. The result then has the position of that message, and its `repeated` is 1.
     /// Messages of a batch or a transaction cannot have such a key.
     pub unique_key: cairn_str,
-    /// How long consumers can get the message, in milliseconds from the time at which it is due.
-    /// After that they skip it. 0 for no limit. Messages of a batch or a transaction, or with a
-    /// `delay_level`, cannot have one.
+    /// The TTL: how long consumers can get the message, in milliseconds from the time at which it
+    /// is due. After that they skip it. 0 for no limit. Messages of a batch or a transaction, or
+    /// with a `delay_level`, cannot have one.
     pub expires_ms: u64,
     /// How urgent the message is, in a topic of `cairn_store_create_priority_topic`. Consumers get
     /// messages with a higher number first. If it is not 0, it takes the place of `queue_id`.

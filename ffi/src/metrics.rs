@@ -10,7 +10,7 @@ use crate::status::cairn_status;
 use crate::store::cairn_store;
 use crate::text::cairn_str;
 
-/// What a store measures.
+/// The kinds of values that a store measures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 pub enum cairn_measured {
@@ -29,7 +29,7 @@ pub enum cairn_measured {
     ConsumerLag = 5,
 }
 
-/// What a store has measured since it was opened. Later changes of the store do not change it.
+/// The metrics of a store since it was opened. Later changes of the store do not change it.
 pub struct cairn_metrics {
     metrics: Metrics,
     /// Ends with a NUL byte.
@@ -51,13 +51,13 @@ pub struct cairn_distribution {
     pub sum: u64,
     /// The highest value.
     pub max: u64,
-    /// Half of the values do not exceed this.
+    /// The median (p50): half of the values do not exceed this.
     pub p50: u64,
-    /// 9 of 10 values do not exceed this.
+    /// The 90th percentile (p90).
     pub p90: u64,
-    /// 99 of 100 values do not exceed this.
+    /// The 99th percentile (p99).
     pub p99: u64,
-    /// 999 of 1000 values do not exceed this.
+    /// The 99.9th percentile (p99.9).
     pub p999: u64,
 }
 

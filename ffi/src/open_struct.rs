@@ -16,7 +16,7 @@ use engine::Result;
 use crate::arguments::{invalid, null_argument, refusal};
 
 /// All structs are smaller than this. A larger `struct_size` was not initialized.
-const MAX_STRUCT_SIZE: usize = 4096;
+pub(crate) const MAX_STRUCT_SIZE: usize = 4096;
 
 /// A C struct that begins with `uint32_t struct_size`.
 ///

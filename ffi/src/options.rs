@@ -36,9 +36,9 @@ pub enum cairn_preset {
 #[repr(i32)]
 pub enum cairn_flush_mode {
     /// When the record is in the page cache. It then survives a crash of the process, and after the
-    /// next flush also a power cut. RocketMQ's `ASYNC_FLUSH`. The default.
+    /// next flush also a power failure. RocketMQ's `ASYNC_FLUSH`. The default.
     Async = 0,
-    /// When the record is synced to the device. It then survives a power cut. RocketMQ's
+    /// When the record is synced to the device. It then survives a power failure. RocketMQ's
     /// `SYNC_FLUSH`.
     Sync = 1,
 }
@@ -403,8 +403,8 @@ pub unsafe extern "C" fn cairn_options_set_read_uncommitted(
     change!(options.read_uncommitted = boolean(value)?)
 }
 
-/// Sets the function that gets how far opening a store is. It replaces an earlier one. NULL for
-/// none.
+/// Sets the function that gets the progress of opening a store. It replaces an earlier one. NULL
+/// for none.
 ///
 /// `cairn_plan_recovery` has only `CAIRN_RECOVERY_PHASE_LOG`. `cairn_store_open_reader` does not
 /// call the function.

@@ -17,16 +17,17 @@ use crate::status::cairn_status;
 use crate::store::cairn_store;
 use crate::text::cairn_str;
 
-/// What a `cairn_consume_callback` returns.
+/// The result of a `cairn_consume_callback`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 pub enum cairn_consume_status {
     /// All messages are done.
     Success = 0,
-    /// The messages failed. The group gets them again, as after `cairn_delivery_retry_later`.
+    /// The messages failed. The group redelivers them after the backoff, as after
+    /// `cairn_delivery_retry_later`.
     RetryLater = 1,
-    /// Your program stops before the work is done. The group gets the messages again at once, as
-    /// after `cairn_delivery_give_back`. This is no failed try.
+    /// Your program stops before the work is done. The group redelivers the messages at once, as
+    /// after `cairn_delivery_give_back`. This does not count as a failed attempt.
     GiveBack = 2,
 }
 
@@ -36,7 +37,7 @@ pub enum cairn_consume_status {
 /// `cairn_delivery_give_back`.
 ///
 /// It runs on threads of the push consumer, on several at once if there are several. A message can
-/// come more than once. Do not free `batch`.
+/// be redelivered. Do not free `batch`.
 ///
 /// The callback can append and wait. It must not close or free a store or a push consumer.
 pub type cairn_consume_callback =

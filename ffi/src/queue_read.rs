@@ -11,7 +11,7 @@ use crate::status::cairn_status;
 use crate::store::cairn_store;
 use crate::text::cairn_str;
 
-/// What to read from a queue. Only the topic is required.
+/// A request to read from a queue. Only the topic is required.
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct cairn_read_request {
@@ -61,7 +61,8 @@ impl cairn_read_request {
 }
 
 /// Reads messages of a queue from a queue offset on. Does not wait. If it finds nothing, the batch
-/// is empty: `cairn_batch_outcome` gives the reason, and `cairn_batch_next_offset` where to go on.
+/// is empty: `cairn_batch_outcome` gives the reason, and `cairn_batch_next_offset` where to
+/// continue.
 ///
 /// Fewer messages than `max_messages` do not mean the end of the queue. One call looks at no more
 /// than 800 messages, or `max_messages` if that is more, and at one file of the queue.

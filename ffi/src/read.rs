@@ -64,7 +64,7 @@ impl Delivered {
         Self { topic: delivery.topic(), delivery, id: OnceLock::new() }
     }
 
-    /// The id that each try of the message has. It is made when a program first asks for it.
+    /// The id that each attempt of the message has. It is made when a program first asks for it.
     pub(crate) fn id(&self) -> &str {
         self.id.get_or_init(|| self.delivery.id())
     }
@@ -206,7 +206,7 @@ pub struct cairn_message_view {
     pub flag: i32,
     /// RocketMQ's system flags.
     pub sys_flag: i32,
-    /// How often the message was consumed before.
+    /// The number of earlier attempts that failed.
     pub reconsume_times: i32,
     /// The producer's address.
     pub born_host: cairn_host,
@@ -283,7 +283,7 @@ pub unsafe extern "C" fn cairn_store_read_at(
 /// there is none yet, waits for the first one.
 ///
 /// Returns at most `max_messages` and at most `max_bytes` of records, but at least one message.
-/// Begin with `min_offset` of `cairn_store_positions`, and go on with `cairn_batch_next_offset`.
+/// Begin with `min_offset` of `cairn_store_positions`, and continue with `cairn_batch_next_offset`.
 /// When the time runs out or another thread closes the store, the batch is empty with
 /// `CAIRN_READ_OUTCOME_END_OF_LOG`.
 #[unsafe(no_mangle)]
@@ -361,7 +361,7 @@ pub unsafe extern "C" fn cairn_batch_len(batch: *const cairn_batch) -> usize {
     value!(0, |batch| batch.len())
 }
 
-/// Returns where to go on reading: a queue offset, or a physical offset after
+/// Returns where to continue reading: a queue offset, or a physical offset after
 /// `cairn_store_read_log` and `cairn_store_read_at`. -1 for messages found by key or id, and for
 /// those of a consumer.
 #[unsafe(no_mangle)]
@@ -403,7 +403,7 @@ pub unsafe extern "C" fn cairn_batch_get(
             .ok_or_else(|| invalid(format!("the batch has no message {index}")))?;
         let mut view = cairn_message_view::from(message);
         if let Some(given) = batch.delivered(index) {
-            // Tries that left the message in its queue are not in the record.
+            // Attempts that left the message in its queue are not in the record.
             view.reconsume_times = given.delivery.reconsume_times();
         }
         out_view.write(view);
@@ -507,7 +507,7 @@ pub unsafe extern "C" fn cairn_bytes_free(bytes: cairn_bytes) {
     if !bytes.data.is_null() {
         let content = std::ptr::slice_from_raw_parts_mut(bytes.data.cast_mut(), bytes.length);
         // SAFETY: the caller guarantees that these bytes come from one of these functions, which
-        // leaked a box of this length.
+        // leaked a box of this length. An empty box owns no memory, so its address does not matter.
         drop(unsafe { Box::from_raw(content) });
     }
 }

@@ -24,7 +24,7 @@ impl From<RecoveryReport> for cairn_recovery {
     }
 }
 
-/// What opening a store found and did, in numbers.
+/// The result of recovery, in numbers.
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct cairn_recovery_report {

@@ -17,7 +17,7 @@ pub enum cairn_recovery_phase {
     Queues = 1,
 }
 
-/// How far opening a store is. A newer library can add fields at the end.
+/// The progress of opening a store. A newer library can add fields at the end.
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct cairn_recovery_progress {
@@ -33,7 +33,7 @@ pub struct cairn_recovery_progress {
     pub bytes_total: u64,
 }
 
-/// Gets how far opening a store is: at most ten times a second, and at the end of each phase.
+/// Gets the progress of opening a store: at most ten times a second, and at the end of each phase.
 ///
 /// It runs on the thread that opens the store, and opening waits for it. It must not change or free
 /// the options with which the store is opened.

@@ -10,7 +10,7 @@ use crate::status::cairn_status;
 use crate::store::cairn_store;
 use crate::text::cairn_str;
 
-/// How far the copies of a store are. Later changes do not change this object.
+/// The state of a store's replication. Later changes do not change this object.
 pub struct cairn_replication {
     status: ReplicationStatus,
     addresses: Vec<String>,

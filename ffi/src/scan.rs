@@ -14,13 +14,13 @@ use crate::text::cairn_str;
 /// The most messages that a scan reads before it passes them on.
 const READ_AHEAD: usize = 256;
 
-/// Gets a message of `cairn_store_scan`. Returns whether the scan goes on.
+/// Gets a message of `cairn_store_scan`. Returns whether the scan continues.
 pub type cairn_scan_callback = Option<
     unsafe extern "C" fn(message: *const cairn_message_view, user_data: *mut c_void) -> bool,
 >;
 
 /// Calls `callback` on this thread for each message of a topic, from all its queues, in the order
-/// in which they got there. At the end it waits for more. It returns when none comes for
+/// in which they got there. At the end it waits for more. It returns when none arrives for
 /// `timeout_ms`, or when the callback returns false.
 ///
 /// An empty `topic` means the whole log, also with messages that consumers do not see.

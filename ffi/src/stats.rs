@@ -47,7 +47,8 @@ pub struct cairn_store_stats {
     /// Delayed messages that the store has given up when they were due: they are damaged, retention
     /// has deleted them, or their topic or queue cannot exist.
     pub delayed_undeliverable: u64,
-    /// Messages that consumers skipped, because their `expires_ms` had passed. Each group counts.
+    /// Messages that consumers skipped, because their TTL (`expires_ms`) had passed. Each group
+    /// counts.
     pub expired: u64,
 }
 

@@ -68,7 +68,7 @@ pub struct cairn_positions {
     /// Everything before this is in the page cache. It can be read and survives a crash of the
     /// process.
     pub committed_offset: i64,
-    /// Everything before this is synced to the device and survives a power cut. -1 in a reader.
+    /// Everything before this is synced to the device and survives a power failure. -1 in a reader.
     pub durable_offset: i64,
     /// Everything before this is in the queues and the key index. `min_offset` in a store without
     /// queues. -1 in a reader.

@@ -189,7 +189,7 @@ pub unsafe extern "C" fn cairn_tail_next(
     })
 }
 
-/// Returns the queue offset at which the next call goes on. Keep it to open a tail there after a
+/// Returns the queue offset at which the next call continues. Keep it to open a tail there after a
 /// restart. Never waits: during a call of `cairn_tail_next` it gives the offset from before that
 /// call. NULL gives -1.
 #[unsafe(no_mangle)]

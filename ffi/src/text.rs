@@ -17,7 +17,7 @@ pub struct cairn_str {
     pub length: usize,
 }
 
-/// Bytes, without a terminator.
+/// Bytes, without a terminator. `CAIRN_BYTES` and `cairn_bytes_from` make them from a text.
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct cairn_bytes {
@@ -50,10 +50,17 @@ pub struct cairn_host {
     pub port: u32,
 }
 
+/// The address that the caller gets for these bytes. An empty slice can have the address 1, and
+/// Go's runtime ends the process if it finds such a pointer on a stack.
+#[inline(always)]
+fn address_of(bytes: &[u8]) -> *const u8 {
+    if bytes.is_empty() { c"".as_ptr().cast() } else { bytes.as_ptr() }
+}
+
 impl cairn_str {
     /// A view of text that something else owns.
     pub(crate) fn of(text: &[u8]) -> Self {
-        Self { data: text.as_ptr().cast(), length: text.len() }
+        Self { data: address_of(text).cast(), length: text.len() }
     }
 
     /// No text.
@@ -105,7 +112,7 @@ impl cairn_str {
 impl cairn_bytes {
     /// A view of bytes that something else owns.
     pub(crate) fn of(bytes: &[u8]) -> Self {
-        Self { data: bytes.as_ptr(), length: bytes.len() }
+        Self { data: address_of(bytes), length: bytes.len() }
     }
 
     /// The bytes.
@@ -204,8 +211,21 @@ pub unsafe extern "C" fn cairn_str_from(text: *const c_char) -> cairn_str {
         }
         // SAFETY: the text is not null, so the caller guarantees that it has a terminator.
         let text = unsafe { CStr::from_ptr(text) };
-        Some(cairn_str::of(text.to_bytes()))
+        Some(cairn_str { data: text.as_ptr(), length: text.count_bytes() })
     })
+}
+
+/// Makes a `cairn_bytes` from a text that ends with a zero byte, which is not included. NULL gives
+/// no bytes. For binary data, set `data` and `length` yourself.
+///
+/// # Safety
+/// `text` stays valid for as long as you use the result, which points into it. Do not pass the
+/// result to `cairn_bytes_free`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_bytes_from(text: *const c_char) -> cairn_bytes {
+    // SAFETY: the caller gives the same guarantee.
+    let text = unsafe { cairn_str_from(text) };
+    cairn_bytes { data: text.data.cast(), length: text.length }
 }
 
 /// The size of a message id with its terminator.

@@ -14,7 +14,7 @@ use crate::status::cairn_status;
 use crate::store::cairn_store;
 use crate::text::cairn_str;
 
-/// What to do with an open transaction.
+/// The answer of a transaction checker about an open transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 pub enum cairn_transaction_answer {
@@ -133,7 +133,7 @@ impl TransactionChecker for Checker {
 /// the seconds in its property `CHECK_IMMUNITY_TIME_IN_SECONDS`. While the answer is unknown, it
 /// asks again every `transaction_check_interval_ms`, at most `transaction_check_max` times. Then it
 /// ends the transaction and puts the half message into queue 0 of the topic
-/// `TRANS_CHECK_MAX_TIME_TOPIC`. The count goes on after the store is closed and opened again.
+/// `TRANS_CHECK_MAX_TIME_TOPIC`. The count continues after the store is closed and opened again.
 ///
 /// `release` can be NULL. It is called when `callback` is not called again, because another one was
 /// set or the store was closed. It is not called if this function fails.

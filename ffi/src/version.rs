@@ -32,6 +32,15 @@ pub extern "C" fn cairn_version_string() -> *const c_char {
     VERSION_TEXT.as_ptr().cast()
 }
 
+/// Returns the `CAIRN_ABI_VERSION` of the loaded library, for example for an error message.
+///
+/// Do not pass it to `cairn_abi_check`, because that check could never fail. A program without the
+/// header passes the number of the header from which it took its declarations.
+#[unsafe(no_mangle)]
+pub extern "C" fn cairn_abi_version() -> u32 {
+    CAIRN_ABI_VERSION
+}
+
 /// Checks that the loaded library fits this header. Pass `CAIRN_ABI_VERSION`.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the upper 16 bits differ, or if the library is older

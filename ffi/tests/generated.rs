@@ -135,7 +135,7 @@ fn the_help_in_python() {
 /// Writes the line of each option in a help text. `shorten` gives the part of its text to show.
 fn write_help(file: &str, table: Vec<OptionInfo>, shorten: impl Fn(&str) -> String) {
     let path = root_directory().join(file);
-    // Long lines go on with six spaces.
+    // Long lines continue with six spaces.
     let text = read_to_string(&path).unwrap().replace("\n      ", " ");
     let text = generate(table, &text, |option| {
         let OptionInfo { name, text, default, limits, .. } = option;

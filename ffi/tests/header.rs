@@ -40,7 +40,7 @@ const STATUS: &str = "\
 /// Numbers never change. Later versions can add some, so treat an unknown number by its range.
 ";
 const READ_OUTCOME: &str = "\
-/// What a read found. To find nothing is not an error. The numbers below 100 are RocketMQ's.
+/// The outcome of a read. To find nothing is not an error. The numbers below 100 are RocketMQ's.
 ///
 /// docs/c-abi.md lists the next offset for each outcome.
 ";
@@ -225,7 +225,7 @@ fn is_item(lines: &[&str], index: usize) -> bool {
         || (prototype && line.contains('(') && !other && !line.starts_with("typedef"))
 }
 
-/// Whether a line lies between the braces of a struct.
+/// Whether a line is between the braces of a struct.
 fn inside_struct(lines: &[&str], index: usize) -> bool {
     lines[..index]
         .iter()

@@ -186,6 +186,8 @@ class Parameter(NamedTuple):
             return f"&{self.name}"
         if self.name in ("capacity", "out_text"):
             return "sizeof buffer" if self.name == "capacity" else "buffer"
+        if self.name == "size":
+            return "sizeof message"
         if self.kind == "cairn_error":
             return "failed"
         short = self.kind.removeprefix("cairn_")

@@ -324,7 +324,7 @@ static void the_program_sets_times_and_limits(const char *directory) {
     CHECK_OK(cairn_delivery_retry_later(consumer, got[1], 0, NULL, &error));
     CHECK_OK(cairn_delivery_extend(got[1], 0, 1, &done, &error));
     CHECK(!done);
-    // The first retry comes at once, the second one in an hour.
+    // The first retry is due at once, the second one in an hour.
     for (int index = 0; index < 2; index++) {
         cairn_batch *next = poll(consumer, 1, LONG_MS);
         cairn_message_view view = view_at(next, 0);

@@ -8,6 +8,7 @@ static void versions_and_names(void) {
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_abi_check(CAIRN_ABI_VERSION));
     INVALID_STATUS(cairn_abi_check(CAIRN_ABI_VERSION + 1));
     INVALID_STATUS(cairn_abi_check(CAIRN_ABI_VERSION + (1u << 16)));
+    CHECK(cairn_abi_version() == CAIRN_ABI_VERSION);
     CHECK(cairn_version_number() == CAIRN_VERSION_NUMBER);
     CHECK(strcmp(cairn_version_string(), CAIRN_VERSION_STRING) == 0);
     CHECK(strcmp(cairn_status_name(CAIRN_STATUS_OK), "OK") == 0);

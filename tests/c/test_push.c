@@ -109,7 +109,7 @@ typedef struct worker {
     atomic_bool may_go_on;
 } worker;
 
-// Waits on message 0 until the test lets it go on, and takes 200 ms for message 2.
+// Waits on message 0 until the test lets it continue, and takes 200 ms for message 2.
 static int32_t take_long(const cairn_batch *batch, void *user_data) {
     worker *own = user_data;
     cairn_message_view view = view_at(batch, 0);

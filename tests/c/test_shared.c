@@ -1,4 +1,4 @@
-// Shared stores: clients go on when the leader closes, and each setter names its setting.
+// Shared stores: clients continue when the leader closes, and each setter names its setting.
 #include <pthread.h>
 #include <stdatomic.h>
 #include <unistd.h>
