@@ -140,6 +140,10 @@ deploy = $(PYTHON) tests/loopback.py $(venv)/bin/python tests/deployments.py
 deployment-short: python-package
 	$(deploy) --rounds 8 together
 
+# Runs the examples in Go and Node.js over the C ABI. Leaves one out if `go` or `npm` is missing.
+go-and-node: programs
+	$(PYTHON) tests/go_and_node.py
+
 # Installs cairnlog for each language below target/ with the README's commands, and tries it. The
 # compiler does not optimize. LANGUAGES="python c" chooses languages.
 installed:

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Checks the format of the code in Python, C, C++, shell, JavaScript and CSS, and runs lints.
+# Checks the format of the code in Python, C, C++, Go, shell, JavaScript and CSS, and runs lints.
 #
 #     supply/lint.sh           changes nothing, and stops at the first tool that reports a problem
 #     supply/lint.sh format    formats the code
@@ -20,8 +20,23 @@ page=cli/src/commands/web
 
 biome_check() {
     biome check --indent-style=space --line-width=100 --error-on-warnings "$@" "$page"/page.js \
-        "$page"/page.css
+        "$page"/page.css ffi/examples/node/jobs.js
 }
+
+has_go() {
+    go version 2>/dev/null | grep -qE 'go1\.(2[1-9]|[3-9][0-9])' && return
+    echo "LEFT OUT: the lints of Go: they need Go 1.21 or later"
+    return 1
+}
+
+go_check() (
+    export GOCACHE="$PWD/target/go-and-node/go-cache" GOPATH="$PWD/target/go-and-node/go-path"
+    # `go vet` needs only the header, so `true` replaces pkg-config.
+    export GOTOOLCHAIN=local PKG_CONFIG=true CPATH="$PWD/include"
+    cd ffi/examples/go
+    gofmt main.go | diff main.go -
+    go vet
+)
 
 # Without include/cairnlog.h, because cbindgen writes it.
 c_files() {
@@ -33,12 +48,14 @@ if [ "${1:-}" = format ]; then
     ruff format --quiet
     c_files | xargs -0 clang-format -i
     biome_check --write
+    if has_go; then gofmt -w ffi/examples/go; fi
 else
     ruff check --quiet
     ruff format --quiet --check
     c_files | xargs -0 clang-format --dry-run -Werror
     git grep -lzE '^#!.*sh$' | xargs -0 shellcheck
     biome_check
+    if has_go; then go_check; fi
     tsc --noEmit --allowJs --checkJs --strict --target es2022 --moduleDetection force \
         "$page"/page.js
 fi

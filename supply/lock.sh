@@ -1,7 +1,7 @@
 #!/bin/sh
 # Pins the packages that pip installs. For each requirements*.in, this writes a .txt file with the
 # named packages, their dependencies and the hash of every archive, for all Python versions from
-# 3.11 on. Pip then installs nothing else. Does the same for the linters in package.json.
+# 3.11 on. Pip then installs nothing else. Does the same for each package.json.
 set -eu
 
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -17,5 +17,6 @@ for wanted in $(git ls-files '*requirements*.in'); do
     "$venv/bin/uv" pip compile --quiet --universal --python-version 3.11 --generate-hashes \
         --no-header --no-annotate "$wanted" -o "${wanted%.in}.txt"
 done
-cd supply
-npm install --silent --package-lock-only --omit-lockfile-registry-resolved
+for folder in supply ffi/examples/node; do
+    (cd "$folder" && npm install --silent --package-lock-only --omit-lockfile-registry-resolved)
+done

@@ -20,9 +20,10 @@ venv|tiers|-|python3-venv|python3|python3|the tests in Python
 git|tiers|-|git|git|git|the tests that look through all files
 cmake|test test-long|-|cmake|cmake|cmake|the tests of the installed C library
 pkg-config|tiers|-|pkg-config|pkgconf-pkg-config|pkgconf|the installed C library
-npm|check|-|npm|nodejs-npm|node|the lints of the web page
+npm|check|-|npm|nodejs-npm|node|the lints of JavaScript, and the example in Node.js
 valgrind|check|-|valgrind|valgrind|valgrind|the counts of instructions
 chromium|check|-|chromium|chromium|chromium|the tests of the web page; CHROMIUM=... names another
+go|check|go|golang-go|golang|go|the example in Go and its lints, with Go 1.21 or later
 javac|all|java|default-jdk|java-latest-openjdk-devel|openjdk|Java, with a JDK 11 or later
 mvn|tiers|java|maven|maven|maven|the tests in Java and with stock RocketMQ'
 
@@ -33,6 +34,7 @@ works() {
     chromium) command -v "${CHROMIUM:-chromium}" ;;
     # "javac 17.0.15"; Java 8 says "javac 1.8.0".
     javac) [ "$(javac -version 2>&1 | sed 's/^javac \([0-9]*\).*/\1/')" -ge 11 ] ;;
+    go) go version | grep -E 'go1\.(2[1-9]|[3-9][0-9])' ;;
     *) command -v "$1" ;;
     esac >/dev/null 2>&1
 }

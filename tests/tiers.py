@@ -54,6 +54,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("lint"),
         Part("stock-short", _STOCK, needs="stock"),
         Part("deployment-short", _PACKAGE, needs="java"),
+        Part("go-and-node", _PROGRAMS),
     ),
     "test-long": (
         Part("sanitize", needs="sanitize", on_disk=True),
