@@ -90,8 +90,9 @@ c: programs
 python: python-package
 	python/run-tests.sh test
 
-java: programs
+java: programs venv
 	java/run-tests.sh
+	$(pytest)
 
 # Checks the manual, the layout of the code, and the helpers of tests and benchmarks.
 project: python-package

@@ -497,7 +497,7 @@ enum cairn_preset
  {
     // Those of a log. The default.
     CAIRN_PRESET_NONE = 0,
-    // Those of a job queue, which docs/workers.md lists.
+    // Those of a job queue, which docs/preset.md lists.
     CAIRN_PRESET_JOBS = 1,
 };
 #ifndef __cplusplus
@@ -2546,7 +2546,7 @@ cairn_status cairn_store_delete_topic(struct cairn_store *store,
 // `physical_offset` from `out_half`.
 //
 // The transaction stays open until one of them, also after the store is closed and opened again. A
-// delay of the message begins with the commit. The transaction type in `sys_flag` is ignored.
+// delay level begins with the commit. The transaction type in `sys_flag` is ignored.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` in a store without queues. Otherwise it fails like
 // `cairn_store_append`.

@@ -466,7 +466,13 @@ public:
 
     // Joins a group. A new group gets only new messages, or all in a store with the preset `jobs`.
     Consumer consumer(std::string_view group, std::string_view topic, Options options = {}) {
-        return join(group, topic, [&](cairn_consumer_options *given) {
+        return consumer(group, {topic}, options);
+    }
+
+    // Joins a group with several topics. Delivery::first_topic tells them apart.
+    Consumer consumer(std::string_view group, std::initializer_list<std::string_view> topics,
+                      Options options = {}) {
+        return join(group, topics, [&](cairn_consumer_options *given) {
             for (const auto &[name, value] : options) {
                 detail::run(cairn_consumer_options_set, given, detail::text(name),
                             detail::text(value));
@@ -476,7 +482,7 @@ public:
 
     // Joins a group, and says where a new one begins.
     Consumer consumer(std::string_view group, std::string_view topic, cairn_start_from from) {
-        return join(group, topic, [&](cairn_consumer_options *given) {
+        return join(group, {topic}, [&](cairn_consumer_options *given) {
             detail::check([&](cairn_error **) {
                 return cairn_consumer_options_set_start_from(given, from, 0);
             });
@@ -582,10 +588,14 @@ private:
 
     // Joins a group with the options that `choose` sets.
     template <typename Choose>
-    Consumer join(std::string_view group, std::string_view topic, Choose choose) {
+    Consumer join(std::string_view group, std::initializer_list<std::string_view> topics,
+                  Choose choose) {
         const std::unique_ptr<cairn_consumer_options, void (*)(cairn_consumer_options *)> options(
             cairn_consumer_options_new(), cairn_consumer_options_free);
-        detail::run(cairn_consumer_options_subscribe, options.get(), detail::text(topic), nullptr);
+        for (const auto topic : topics) {
+            detail::run(cairn_consumer_options_subscribe, options.get(), detail::text(topic),
+                        nullptr);
+        }
         choose(options.get());
         return Consumer(detail::ask<cairn_consumer *>(cairn_consumer_open, get(),
                                                       detail::text(group), options.get()));

@@ -43,7 +43,14 @@ PUBLIC_NAMES = {
     "docs/c.md": ("include/",),
     "docs/rust.md": ("core/src/store/", "core/src/types/", "core/src/delivery/", "core/src/read"),
 }
-NAMES_OF_OTHERS = {"ofMinutes", "ofSeconds", "mapToLong", "web_application", "web_application_async"}
+NAMES_OF_OTHERS = {
+    "ofMinutes",
+    "ofSeconds",
+    "mapToLong",
+    "orElse",
+    "web_application",
+    "web_application_async",
+}
 # Paraphrases, and the standard terms that readers search for.
 TERMS = {
     "in hand": "unacknowledged",
@@ -128,7 +135,9 @@ def test_snippets_are_parts_of_programs_that_are_tested(page: str) -> None:
 @pytest.mark.parametrize("page", PUBLIC_NAMES)
 def test_calls_in_tables_exist(page: str) -> None:
     """Checks the names of functions and arguments, and all names with an underscore."""
-    sources = [(CHECKOUT / name).read_text() for name in FILES if name.startswith(PUBLIC_NAMES[page])]
+    sources = [
+        (CHECKOUT / name).read_text() for name in FILES if name.startswith(PUBLIC_NAMES[page])
+    ]
     known = set(re.findall(r"\w+", " ".join(sources)))
     rows = re.findall(r"^\|.*\|$", prose(CHECKOUT / page), re.MULTILINE)
     code = " ".join(re.findall(r"`([^`]*)`", re.sub(r'".*?"', "", "\n".join(rows))))

@@ -44,7 +44,7 @@ def run(command: list[str], folder: Path, text: str = "") -> str:
 
 
 @pytest.mark.parametrize(
-    "language", ["python", "rust", "c", "cc", "java"]
+    "language", ["python", "rust", "c", "cc", pytest.param("java", marks=pytest.mark.part("java"))]
 )
 def test_a_job_is_sent_a_failed_one_backs_off_and_the_backup_has_the_nightly_job(
     language: str, tmp_path: Path

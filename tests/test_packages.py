@@ -33,5 +33,9 @@ def test_pages_name_packages_of_this_version() -> None:
             (ROOT / name).read_text(),
         )
     }
-    assert {name for name, _ in found} >= {"README.md", "docs/java-reference.md", "docs/packages.md"}
+    assert {name for name, _ in found} >= {
+        "README.md",
+        "docs/java-reference.md",
+        "docs/packages.md",
+    }
     assert {version for _, version in found} == {VERSION}

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[1]
-CODE = {".rs", ".py", ".pyi", ".java", ".c", ".h", ".sh", ".js", ".css", ".html"}
+CODE = {".rs", ".py", ".pyi", ".java", ".c", ".h", ".sh", ".js", ".css", ".html", ".go"}
 MAX_LINES = 800
 MAX_COLUMNS = 100
 LEFTOVER = re.compile(r"\b(TODO|FIXME|todo!|unimplemented!)|#\[ignore|@Disabled|mark\.skip")

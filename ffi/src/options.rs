@@ -27,7 +27,7 @@ pub struct cairn_options {
 pub enum cairn_preset {
     /// Those of a log. The default.
     None = 0,
-    /// Those of a job queue, which docs/workers.md lists.
+    /// Those of a job queue, which docs/preset.md lists.
     Jobs = 1,
 }
 

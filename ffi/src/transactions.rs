@@ -17,7 +17,7 @@ pub struct cairn_open_transactions {
 /// `physical_offset` from `out_half`.
 ///
 /// The transaction stays open until one of them, also after the store is closed and opened again. A
-/// delay of the message begins with the commit. The transaction type in `sys_flag` is ignored.
+/// delay level begins with the commit. The transaction type in `sys_flag` is ignored.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` in a store without queues. Otherwise it fails like
 /// `cairn_store_append`.

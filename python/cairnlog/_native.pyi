@@ -60,8 +60,9 @@ def _restore(kind: str, fields: object, /) -> Any:
 class AppendResult:
     """The position of an appended message or batch, in the log and in its queue.
 
-    A delayed message waits in a queue of the topic "SCHEDULE_TOPIC_XXXX" first. Then
-    `queue_id` and `queue_offset` are those of that queue.
+    A delayed message is first stored in a queue of the topic "rmq_sys_wheel_timer", or of
+    "SCHEDULE_TOPIC_XXXX" if it has a `delay_level`. Then `queue_id` and `queue_offset` are
+    those of that queue.
     """
     @property
     def physical_offset(self) -> int:
@@ -94,8 +95,8 @@ class AppendResult:
         """RocketMQ's `offsetMsgId` of the first record. `Store.find_by_message_id` takes it."""
     @property
     def repeated(self) -> bool:
-        """Whether nothing was appended, because an earlier message has the same `unique_key`.
-        The position is that of the earlier one.
+        """Whether the append was deduplicated: nothing was appended, because an earlier message
+        has the same `unique_key`. The position is that of the earlier message.
         """
     def __new__(cls, *fields: int | str) -> Self: ...
     def __reduce__(self) -> tuple[type[Self], tuple[int | str, ...]]: ...
@@ -429,12 +430,13 @@ class Tail:
 
 @final
 class Delivery:
-    """A message that a consumer handed out. It keeps the consumer alive.
+    """A message that was delivered to a consumer. It keeps the consumer alive.
 
     At the end of a `with` statement, the message is acknowledged. If the block raises an
-    `Exception`, the group gets the message again later, as after `retry_later`. If the
-    program is stopped inside the block (KeyboardInterrupt, SystemExit, a cancelled task), the
-    group gets the message again at once, and this is no failed try. The exception goes on.
+    `Exception`, the group retries the message later, as after `retry_later`. If the program
+    is stopped inside the block (KeyboardInterrupt, SystemExit, a cancelled task), the message
+    is redelivered at once, and this does not count as a failed attempt. The exception
+    propagates.
 
     If the block or a listener has called `acknowledge`, `retry_later`, `give_up` or
     `give_back`, that call decides.
@@ -447,12 +449,13 @@ class Delivery:
         """The topic that the message was first appended to."""
     @property
     def id(self) -> str:
-        """The id of the message, which is the same for each try. Note it to avoid doing work
-        twice. The message's own `offset_message_id` is a new one for each try.
+        """The id of the message, which is the same for each attempt. Record it to make your
+        processing idempotent. The message's own `offset_message_id` is a new one for each
+        retry.
         """
     @property
     def reconsume_times(self) -> int:
-        """How often the message was tried before."""
+        """The number of earlier attempts that failed."""
     @property
     def redelivered(self) -> bool:
         """Whether the group may have delivered the message before, so that a part of its work
@@ -460,19 +463,19 @@ class Delivery:
         store.
         """
     def extend(self, timeout: _Seconds) -> bool:
-        """Keeps the message in hand for longer, or shorter, than `consume_timeout_ms`. Call it
+        """Extends or shortens the message's visibility timeout (`consume_timeout_ms`). Call it
         again as often as you like.
 
-          timeout: how long it stays in hand from now on, in seconds, or a timedelta; 0 or
+          timeout: the new visibility timeout, from now on, in seconds, or a timedelta; 0 or
               more
 
-        Returns False if the message is not in hand any more. If it has no time limit, it
+        Returns False if the attempt has already ended. A message without a visibility timeout
         still has none.
         """
 
     def note_error(self, text: str) -> None:
-        """Notes why this try fails. Call it before you ask for a retry. An exception in a `with`
-        statement or in a listener is noted without this call.
+        """Records why this attempt failed. Call it before you ask for a retry. An exception in a
+        `with` statement or in a listener is recorded without this call.
 
           text: the retry or the dead letter has its first 1024 bytes, as the property
               `CAIRN_ERROR`
@@ -489,14 +492,15 @@ class Delivery:
     def give_up(self, reason: str | None = None) -> bool:
         """Makes the message a dead letter at once, without further attempts.
 
-          reason: a text, as for `note_error`; default None: the error that was noted
+          reason: a text, as for `note_error`; default None: the recorded error
 
-        Returns False if the consumer does not have the message any more.
+        Returns False if the attempt has already ended.
         """
     def give_back(self) -> bool:
-        """Gives the message back, so that the group gets it again at once. This is no attempt.
+        """Gives the message back, so that it is redelivered at once. This does not count as a
+        failed attempt.
 
-        Returns False if the consumer does not have the message any more.
+        Returns False if the attempt has already ended.
         """
     def __enter__(self) -> Self: ...
     def __exit__(self, exception_type: _Type, exception: _Raised, traceback: _Trace, /) -> None: ...
@@ -506,12 +510,13 @@ class Consumer:
     """A member of a consumer group, from `Store.consumer`. Any thread may call any method. Use
     it in a `with` statement, or call `close`: both leave the group.
 
-    A message that the consumer hands out is in hand until you call `acknowledge` or
-    `retry_later` for it. The consumer never acknowledges a message by itself. The group gets
-    a message again if the consumer closes with it in hand, or if `consume_timeout_ms` passes.
+    A delivered message is unacknowledged until you call `acknowledge` or `retry_later` for
+    it. The consumer never acknowledges a message by itself. An unacknowledged message is
+    redelivered if the consumer closes, or if its visibility timeout (`consume_timeout_ms`)
+    expires.
 
-    Iterating hands out one message at a time and waits for the next one. It stops if no
-    message arrives within the `timeout` of `Store.consumer`, or after `interrupt`.
+    Iterating yields one message at a time and waits for the next one. It stops if no message
+    arrives within the `timeout` of `Store.consumer`, or after `interrupt`.
 
     >>> with cairnlog.Store.open(directory) as store:
     ...     placed = store.append("orders", b"20 pears")
@@ -545,28 +550,28 @@ class Consumer:
         read nor close the descriptor. It is valid as long as this object exists.
         """
     def acknowledge(self, delivery: Delivery) -> bool:
-        """Reports that a message was processed, so that the group does not get it again.
+        """Reports that a message was processed, so that it is not redelivered to the group.
 
-        Returns False if the message is not in hand any more: you acknowledged it or sent it
-        back before, or `consume_timeout_ms` has passed.
+        Returns False if the attempt has already ended: you acknowledged the message or sent
+        it back before, or its visibility timeout (`consume_timeout_ms`) has expired.
         """
     def retry_later(self, delivery: Delivery, *, delay: _Seconds | None = None) -> bool:
-        """Reports that a message could not be processed, so that the group gets it again later.
+        """Reports that a message could not be processed, so that the group retries it later.
 
-        With `order="concurrent"` the message returns through the group's retry topic, after a
-        delay that grows with each retry, or after those of `retry_delays`. With
-        `order="orderly"` its queue waits for `suspend_queue_ms`, or for these delays, and
-        then hands it out again. After `max_reconsume_times` retries the message goes to the
-        topic "%DLQ%" + group. With `mode="broadcasting"` there is no retry: the message is
-        dropped.
+        With `order="concurrent"` the message is redelivered through the group's retry topic,
+        after a backoff: a delay that grows with each retry, or the delays of `retry_delays`.
+        With `order="orderly"` its queue waits for `suspend_queue_ms`, or for these delays,
+        and then redelivers it. After `max_reconsume_times` retries the message goes to the
+        dead-letter topic, "%DLQ%" + group. With `mode="broadcasting"` there is no retry: the
+        message is dropped.
 
           delay: the delay of this retry, in seconds, or a timedelta; default None: as above
 
-        Returns False if the message is not in hand any more.
+        Returns False if the attempt has already ended.
         """
     def seek(self, topic: str, queue_id: int, offset: int) -> bool:
-        """Continues a queue at another queue offset, before or after the current one. Messages
-        of this queue are then no longer in hand.
+        """Continues a queue at another queue offset, before or after the current one. The
+        consumer gives up its unacknowledged messages of this queue.
 
         Returns False if the queue is not assigned to this member, or if the offset is after
         the end of the queue.
@@ -588,19 +593,19 @@ class Consumer:
     def closed(self) -> bool:
         """Whether the consumer or its store was closed."""
     def close(self) -> None:
-        """Leaves the group. Other members get the messages in hand, and waiting polls end with
-        ClosedError. A second call does nothing.
+        """Leaves the group. Its unacknowledged messages are redelivered to other members, and
+        waiting polls end with ClosedError. A second call does nothing.
         """
     def _retry_all_later(self, deliveries: list[Delivery]) -> None:
         """Sends back messages of one call of a listener, which failed together."""
     def _give_back(self, deliveries: list[Delivery]) -> None:
-        """Gives messages back that the program did not finish because it was stopped. This is no
-        failed try.
+        """Gives messages back that the program did not finish because it was stopped. This does
+        not count as a failed attempt.
         """
     def _closing_seconds(self) -> float:
         """How long ago the store began to close, in seconds; 0 if it has not."""
     def _stop(self) -> None:
-        """Ends polls within 100 ms. Messages in hand can still be acknowledged."""
+        """Ends polls within 100 ms. Delivered messages can still be acknowledged."""
     def _poll_async(self, max_messages: int) -> tuple[list[Delivery], Wait | None, float | None]:
         """Returns messages, or else a wait for them and the seconds after which to look again
         without it. Blocks only while other threads read.
@@ -612,7 +617,7 @@ class Consumer:
 
 @final
 class DelayedMessages:
-    """The messages that wait for their time or their delay level, from `Store.delays`."""
+    """The scheduled messages, with a delivery time or a delay level, from `Store.delays`."""
     @property
     def count(self) -> int:
         """How many messages match, also those after `limit`."""
@@ -622,7 +627,7 @@ class DelayedMessages:
 
 @final
 class DelayedMessage:
-    """A message that waits, and when and where it will be delivered."""
+    """A scheduled message, and when and where it will be delivered."""
     @property
     def deliver_at_ms(self) -> int:
         """When consumers get the message, in milliseconds since the Unix epoch."""
@@ -634,10 +639,10 @@ class DelayedMessage:
         """The number of the queue inside the topic."""
     @property
     def every(self) -> str | None:
-        """The schedule of a message from `Store.every`, or None if it comes once."""
+        """The schedule of a recurring job from `Store.every`, or None for any other message."""
     @property
     def message(self) -> MessageView:
-        """The message as it waits. Its own topic is one of RocketMQ's."""
+        """The message as it is stored until delivery. Its own topic is one of RocketMQ's."""
 
 @final
 class GroupProgress:
@@ -674,7 +679,7 @@ class ReplicationPeer:
         """The physical offset after the last byte that it has."""
     @property
     def lag_bytes(self) -> int:
-        """How many bytes the slave lacks."""
+        """The replication lag of the slave, in bytes."""
     @property
     def lag_seconds(self) -> float:
         """How old the newest message is that the slave has, in seconds. 0 if it has them all."""
@@ -683,7 +688,7 @@ class ReplicationPeer:
 
 @final
 class ReplicationStatus:
-    """The role of a store in replication, and how far its copies are."""
+    """The role of a store in replication, and the replication lag."""
     @property
     def role(self) -> str:
         """`none`, `async_master`, `sync_master` or `slave`."""
@@ -737,7 +742,7 @@ def backup(
     The copy is a store of its own. It has all messages whose append had returned when the
     call began, with topics and the positions of groups. If `destination` has an older copy of
     the store, only what is new is copied. If the call fails, or the process is killed, an
-    older copy stays usable. Call again to go on.
+    older copy stays usable. Call it again to resume.
 
     `options` are those of `Store.open`. You need them if the log has directories of its own
     (`commit_log_paths`). In the copy, the log is in `commitlog`.
@@ -765,7 +770,7 @@ class Backlog:
         """The jobs that a consumer has, and has not acknowledged."""
     @property
     def scheduled(self) -> int:
-        """The jobs that wait for their time or for a retry."""
+        """The jobs that are not due yet: delayed jobs, and retries in their backoff."""
     @property
     def dead(self) -> int:
         """The dead letters that were neither retried nor deleted."""
@@ -887,19 +892,19 @@ class Positions:
         """Everything before this physical offset survives a crash of the process."""
     @property
     def durable_offset(self) -> int:
-        """Everything before this physical offset survives a power cut."""
+        """Everything before this physical offset survives a power failure."""
     def __eq__(self, other: object, /) -> bool: ...
     __hash__: ClassVar[None]  # type: ignore[assignment]
 
 @final
 class RecoveryProgress:
-    """How far `Store.open` has come with the recovery of a store."""
+    """The progress of recovery in `Store.open`."""
     @property
     def phase(self) -> RecoveryPhase:
         """The current `RecoveryPhase`."""
     @property
     def bytes_done(self) -> int:
-        """The bytes of the log that this phase has processed. Never falls within a phase."""
+        """The bytes of the log that this phase has processed. Never decreases within a phase."""
     @property
     def bytes_total(self) -> int:
         """The bytes of the log that this phase has to process; at least `bytes_done`. In the
@@ -982,7 +987,7 @@ class StoreStats:
         """The number of syncs of the log."""
     @property
     def append_latency_counts(self) -> list[int]:
-        """The number of appends by how long they took, in the 13 classes of RocketMQ's store
+        """The number of appends by how long they took, in the 13 buckets of RocketMQ's store
         statistics.
         """
     @property
@@ -1000,8 +1005,8 @@ class StoreStats:
         """
     @property
     def expired(self) -> int:
-        """The number of messages that consumers skipped, because their `expires` had passed.
-        Each group counts.
+        """The number of messages that consumers skipped, because their TTL (`expires`) had
+        expired. Each group counts.
         """
     @property
     def topics(self) -> dict[str, TopicStats]:
@@ -1011,7 +1016,7 @@ class StoreStats:
 
 @final
 class Histogram:
-    """How often values of each size were measured.
+    """The distribution of measured values.
 
     A value is known by its bucket, which is at most a quarter wide. So `quantile` can be up
     to a quarter too high, and `sum` an eighth off.
@@ -1029,7 +1034,7 @@ class Histogram:
     def buckets(self) -> list[tuple[int, int]]:
         """The highest possible value of each bucket, and how many values are in it."""
     def quantile(self, share: float) -> int:
-        """The value that a share of all values does not exceed: `quantile(0.99)` for 99 of 100;
+        """The value that this share of all values does not exceed: `quantile(0.99)` is the p99.
         0 if nothing was measured.
         """
     def __eq__(self, other: object, /) -> bool: ...
@@ -1037,29 +1042,29 @@ class Histogram:
 
 @final
 class Metrics:
-    """What a store has measured since it was opened, from `Store.metrics`. Times are in
+    """The metrics of a store since it was opened, from `Store.metrics`. Times are in
     nanoseconds.
     """
     @property
     def append(self) -> Histogram:
-        """Messages, by the time that their append took, with the wait for a sync. If a store
-        waits for no sync, one append in 16 is measured, and counts for those before it.
+        """The append latency of messages, including the wait for a sync. If a store waits for no
+        sync, one append in 16 is measured, and counts for those before it.
         """
     @property
     def lock_wait(self) -> Histogram:
-        """Appends that had to wait for others, by the time they waited."""
+        """The wait time of appends that had to wait for other appends."""
     @property
     def sync(self) -> Histogram:
-        """Syncs of the log, by the time they took."""
+        """The latency of syncs of the log."""
     @property
     def group_size(self) -> Histogram:
-        """Syncs of the log, by the number of messages that they made durable."""
+        """The number of messages that each sync of the log made durable."""
     @property
     def dispatch_lag(self) -> Histogram:
-        """Messages, by the time from their append until their queue had them."""
+        """The time from the append of a message until it is dispatched to its queue."""
     @property
     def consumer_lag(self) -> Histogram:
-        """Messages, by the time from their append until a consumer of a group got them."""
+        """The time from the append of a message until its delivery to a consumer of a group."""
     @property
     def messages(self) -> int:
         """The number of appended messages."""
@@ -1240,7 +1245,8 @@ class ReadableStore:
 
           topic, queue_id: the queue
           offset: queue offset of the first message
-          max_messages: how many messages to return at most; at least one comes; default 32
+          max_messages: how many messages to return at most; at least one is returned; default
+              32
           max_bytes: size of their records in bytes, beyond the first message; default 128 MiB
           filter: a Filter, or text with tags, such as "new || urgent"; default None: all
               messages
@@ -1322,7 +1328,7 @@ class ReadableStore:
     def delays(
         self, topic: str | None = None, *, key: str | None = None, limit: int = 100
     ) -> DelayedMessages:
-        """Returns the messages that wait for their time or their delay level.
+        """Returns the scheduled messages: those with a delivery time or a delay level.
 
         topic: only those that will go to this topic; default None: all key: only those with
         this key or unique key; default None: all limit: how many messages to return at most;
@@ -1392,11 +1398,11 @@ class StoreReader(ReadableStore):
     b'20 pears'
     """
     def metrics(self) -> Metrics | None:
-        """What the process measures that has the store open; see `Store.metrics`. None if there
+        """The metrics of the process that has the store open; see `Store.metrics`. None if there
         is none, or if it is RocketMQ.
         """
     def replication_status(self) -> ReplicationStatus | None:
-        """The replication of the process that has the store open, or None; see
+        """The replication status of the process that has the store open, or None; see
         `Store.replication_status`, which this shows up to a second later.
         """
     def close(self) -> None:
@@ -1540,8 +1546,8 @@ class Store(ReadableStore):
 
         Flushing of an async store:
 
-          flush_interval_ms: How often an async store looks whether there is enough to sync;
-              at least 1 ms; default 500 ms
+          flush_interval_ms: How often an async store checks if there is enough to sync; at
+              least 1 ms; default 500 ms
           flush_least_pages: How many new pages of 4096 bytes are enough for a sync of an
               async store; default 4
           flush_thorough_interval_ms: After this time an async store syncs even a single
@@ -1570,8 +1576,8 @@ class Store(ReadableStore):
 
         Damage:
 
-          damage_policy: What opening does with a damaged record that has good records after
-              it; refuse or truncate; default refuse
+          damage_policy: How opening treats a damaged record that has good records after it;
+              refuse or truncate; default refuse
           append_record_crc: Adds a CRC of the whole record, in the property `__CRC32#`;
               default True
           check_crc_on_recover: Verifies the CRCs of the records that recovery reads; default
@@ -1592,7 +1598,7 @@ class Store(ReadableStore):
               batches, rounded up to a multiple of 46; 46 B to 1 GiB; default 13800000 B
           max_open_queue_files: How many queue files the store keeps open at most; at least 1;
               default 512
-          flush_consume_queue_interval_ms: How often the store syncs the queues and notes in
+          flush_consume_queue_interval_ms: How often the store syncs the queues and records in
               `checkpoint` how far they are durable; at least 1 ms; default 1000 ms
           message_index_enable: Keeps the index, which finds messages by key; default True
           max_hash_slot_num: Hash slots of a new index file, from 1 to 2147483647; default
@@ -1607,11 +1613,11 @@ class Store(ReadableStore):
 
           message_delay_level: The delay of each level, as numbers with `s`, `m`, `h` or `d`;
               default 1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h
-          dedup_window_ms: For how long a unique key keeps a topic from getting the same
-              message again; default 3600000 ms
+          dedup_window_ms: Deduplication window: how long a unique key blocks duplicates in a
+              topic; default 3600000 ms
           schedule_enable: Delivers delayed messages when they are due; default True
-          flush_delay_offset_interval_ms: How soon the store writes down which delayed
-              messages it has delivered; at least 1 ms; default 10000 ms
+          flush_delay_offset_interval_ms: How soon the store records which delayed messages it
+              has delivered; at least 1 ms; default 10000 ms
           transaction_timeout_ms: The age at which the store first asks the transaction
               checker about an open transaction; at least 1 ms; default 6000 ms
           transaction_check_max: How many checks one transaction gets; at least 1; default 15
@@ -1622,30 +1628,29 @@ class Store(ReadableStore):
 
           retention_enable: Deletes old log files while the store is open, and refuses appends
               when the disk is too full; default False
-          retention_rule: With `age`, log files go by their age and by the size of the log;
-              age or jobs; default age
+          retention_rule: `age` deletes log files by their age and by the size of the log; age
+              or jobs; default age
           keep_unconsumed_hours: With the rule `jobs`: how long the store keeps the messages
               of a topic that has no group; at most 8760000 hours; default 720 hours
           keep_dead_letters_hours: With the rule `jobs`: how long the store keeps a dead
               letter that is not retried or deleted; at most 8760000 hours; default 720 hours
-          file_reserved_time_hours: The age at which a log file may go; at most 8760000 hours;
-              default 72 hours
+          file_reserved_time_hours: The age at which a log file expires; at most 8760000
+              hours; default 72 hours
           delete_when: The hours of the day, in local time, in which the store deletes files
               that are old enough: 0 to 23, separated by `;`; default 04
-          max_total_bytes: The largest size of the log, or 0 for no limit; default 0 B
+          max_total_bytes: The log's size limit, or 0 for none; default 0 B
           delete_file_batch_max: How many files the store deletes at most each time; at least
               1; default 10
-          delete_commit_log_files_interval_ms: The pause between two deleted files; default
-              100 ms
+          delete_commit_log_files_interval_ms: The delay between two deletions; default 100 ms
           clean_resource_interval_ms: How often the store measures the disk and deletes files;
               at least 1 ms; default 10000 ms
-          disk_max_used_space_ratio: If the disk is fuller than this, files that are old
-              enough go at any hour; 10% to 95%; default 75%
+          disk_max_used_space_ratio: If the disk is fuller than this, expired files are
+              deleted at any hour; 10% to 95%; default 75%
           clean_file_forcibly_enable: With `false`, the store ignores
               `disk_space_clean_forcibly_ratio`: a full disk does not make it delete young
               files; default True
           disk_space_clean_forcibly_ratio: If the disk is fuller than this, the oldest files
-              go, however young they are, if this can bring it below the limit; 30% to 85%;
+              are deleted at any age, if this can bring it below the limit; 30% to 85%;
               default 85%
           disk_space_warning_ratio: If the disk is fuller than this, appends and new
               transactions fail with `DISK_USAGE_HIGH`; 35% to 90%; default 90%
@@ -1735,7 +1740,7 @@ class Store(ReadableStore):
         """Appends one message and returns its position.
 
         By default the message is then in the page cache and survives a crash of the process.
-        In a store with `flush_mode="sync"` it is on the disk and survives a power cut.
+        In a store with `flush_mode="sync"` it is on the disk and survives a power failure.
 
           topic: 1 to 255 ASCII letters, digits and the characters % - _ |
           body: bytes, text, or a dict or list that becomes JSON; 1 byte to
@@ -1750,14 +1755,14 @@ class Store(ReadableStore):
           deliver_at: deliver at this time: a datetime, or milliseconds since the Unix epoch;
               default None: at once
           delay_level: deliver after this level of message_delay_level; default 0: at once
-          unique_key: text against duplicates: if the topic got a message with it within
+          unique_key: deduplication key: if the topic got a message with it within
               dedup_window_ms, append nothing and return the position of that one; default
               None
           unique: how long unique_key counts: "window", or "until_finished": until the job is
               finished, dead or cancelled in all groups; default "window"
           debounce_key: text, in place of unique_key: replace the scheduled job of the topic
               that has the same one; default None
-          expires: let consumers skip the message this long after it is due: a number of
+          expires: TTL: consumers skip the message this long after it is due; a number of
               seconds or timedelta; default None: never
           priority: number of a priority of the topic, which takes the place of queue_id:
               consumers get messages with a higher one first; default 0; see `create_topic`
@@ -1774,7 +1779,7 @@ class Store(ReadableStore):
 
         Raises FlushTimeoutError if the sync takes longer than `sync_flush_timeout_ms`. The
         message is then in the log, at the error's `appended`, but it may not survive a power
-        cut. It is in the log, too, if Ctrl-C ends the wait.
+        failure. It is in the log, too, if Ctrl-C ends the wait.
         """
     def append_async(
         self,
@@ -1860,34 +1865,34 @@ class Store(ReadableStore):
         priority: int = 0,
         overlap: bool = True,
     ) -> AppendResult:
-        """Appends a message again and again, at the times of a schedule. Returns the position of
-        the one that waits.
+        """Creates a recurring job: appends a message at each time of a schedule. Returns the
+        position of the scheduled message.
 
           schedule: interval of at least 1 second, as text such as "10m" or "1d", as timedelta
               or as number of seconds; or cron expression of five fields, such as "0 9 * *
               mon-fri". A time zone can follow them, as in "0 9 * * * Europe/Berlin"; default
               is the local one
-          key: text without spaces, which names the series together with the topic, and is the
-              first key of each message
+          key: text without spaces, which names the recurring job together with the topic, and
+              is the first key of each message
           overlap: with False, skip a run while the last one is unfinished in any group;
               default True
 
-        The other arguments are those of `append`. A call with the same arguments changes
-        nothing, and its result is `repeated`, so make it at each start of the program. With
-        another schedule or message, it replaces the series. `cancel(topic, key)` ends it.
+        The other arguments are those of `append`. The call is idempotent: with the same
+        arguments it changes nothing, and its result is `repeated`. So make it at each start
+        of the program. With another schedule or message, it replaces the recurring job.
+        `cancel(topic, key)` ends it.
 
-        If the store is closed at some times, one message comes for all of them after the next
-        opening.
+        Runs that are missed while the store is closed become one run after the next opening.
         """
     def cancel(self, topic: str, key: str, *, ready: bool = False) -> int:
-        """Cancels the messages of a topic that wait for their time and have this key. Consumers
-        never get them. Returns how many there were.
+        """Cancels the delayed messages of a topic that have this key and are not delivered yet.
+        Consumers never get them. Returns how many there were.
 
           key: one of the message's `keys`, or the `offset_message_id` of the append's result
           ready: also cancel jobs that are ready or wait for a retry, in all groups. A running
               job is not counted: it continues, but gets no retry; default False
 
-        A message that waits for its delay level cannot be cancelled.
+        A message with a delay level cannot be cancelled.
         """
     @overload
     def create_topic(self, topic: str, queues: int, *, priorities: None = None) -> None:
@@ -1973,7 +1978,7 @@ class Store(ReadableStore):
               (`broadcasting`). With `broadcasting` the store keeps no queue offsets, and does
               not retry; clustering or broadcasting; default clustering
           order: Whether the consumer gets several messages of one queue at the same time.
-              With `orderly` it gets the next ones only when the last ones are acknowledged;
+              With `orderly` it gets more only when the previous ones are acknowledged;
               concurrent or orderly; default concurrent
           start_from: Where the group begins with a topic that it never consumed. `last` skips
               all messages that are already there. Later queues of the topic begin with their
@@ -1985,26 +1990,26 @@ class Store(ReadableStore):
           max_per_poll: How many messages one poll returns at most, whatever the program asks
               for. 0 means no limit. The preset `jobs` chooses 1, except for listeners;
               default 0
-          prefetch: How many messages a quick consumer that polls for one at a time fetches
-              ahead from the leader of a shared store. They stay ready for others until it
-              starts them. 0 means none. The preset `jobs` chooses 32; at most 32; default 0
+          prefetch: How many messages a fast consumer that polls for one at a time prefetches
+              from the leader of a shared store. They stay ready for others until it starts
+              them. 0 means none. The preset `jobs` chooses 32; at most 32; default 0
           max_in_hand: How many unacknowledged messages of one queue the consumer can have; at
               least 1; default 1000
           max_in_flight: How many unacknowledged messages the consumer can have in all its
               queues together. The threads of a listener share this limit. 0 means no limit;
               default 0
-          max_per_second: How many messages the consumer gets in any second at most. It gets
-              the others later. 0 means no limit; default 0
+          max_per_second: The consumer's rate limit, in messages in any second. It gets the
+              others later. 0 means no limit; default 0
           group_max_in_flight: How many unacknowledged messages all consumers of the group can
               have together, in all processes. The lowest limit of the present consumers
               counts. 0 means no limit; default 0
-          group_rate: How many messages all consumers of the group get in any period of a
-              length, as in `10/m` or `5/30s`. The lowest rate of the present consumers
-              counts. Empty means no limit; at least 1 in 1 ms to 100 years; default none
-          consume_timeout_ms: The visibility timeout: after it, the group gets an
-              unacknowledged message again, and the queues of a consumer that does nothing.
-              For a listener this is a failed attempt; `orderly` listeners are exempt. 0 means
-              no limit; default 900000 ms
+          group_rate: The rate limit of the whole group, in messages per sliding window, as in
+              `10/m` or `5/30s`. The lowest rate of the present consumers counts. Empty means
+              no limit; at least 1 in 1 ms to 100 years; default none
+          consume_timeout_ms: The visibility timeout: after it, an unacknowledged message is
+              redelivered, and an inactive consumer loses its queues. For a listener this is a
+              failed attempt; `orderly` listeners are exempt. 0 means no limit; default 900000
+              ms
           auto_extend: Extends the visibility timeout of the consumer's messages for as long
               as its process runs; default False
           max_crashes: After how many crashes a message becomes a dead letter. A crash is the
@@ -2014,12 +2019,12 @@ class Store(ReadableStore):
               dead-letter topic, `%DLQ%` followed by the group's name. -1 means 16, and with
               `orderly` no limit; -1 or more; default 16
           retry_delays: The backoff: one delay for each retry, at most 100 years. The last one
-              also counts for all later retries. An `orderly` queue pauses for so long.
-              Without any, RocketMQ's delays apply (10 seconds to 2 hours), or
-              `suspend_queue_ms`; default none
-          retry_jitter_per_cent: Makes each delay of the backoff longer by a random part of at
-              most so many per cent; at most 100; default 0
-          suspend_queue_ms: How long an `orderly` queue pauses before a retry, if there are no
+              also counts for all later retries. An `orderly` queue pauses that long. Without
+              any, RocketMQ's delays apply (10 seconds to 2 hours), or `suspend_queue_ms`;
+              default none
+          retry_jitter_per_cent: Jitter: lengthens each backoff delay by a random amount, at
+              most this many per cent; at most 100; default 0
+          suspend_queue_ms: The backoff of an `orderly` queue before a retry, if there are no
               `retry_delays`; at most 100 years; default 1000 ms
 
         If the consumers of a group have different topics and filters, each gets messages that
@@ -2047,14 +2052,13 @@ class Store(ReadableStore):
           threads: number of threads that call it; 1 to 1024; default 4
           max_batch: longest list; at least 1; default None: one Delivery without a list
 
-        The other arguments are those of `Store.consumer`. If a call takes longer than
-        `consume_timeout_ms`, its messages count as failed. With `order="orderly"` it can take
-        as long as it needs.
+        The other arguments are those of `Store.consumer`. If a call takes longer than the
+        visibility timeout (`consume_timeout_ms`), its messages count as failed. With
+        `order="orderly"` it can take as long as it needs.
 
         If the function returns, its messages are acknowledged. If it raises an exception or
-        returns False, the group gets them again later. Exceptions go to the logger
-        "cairnlog". The function can be an `async def` function, or return a future: its
-        result counts.
+        returns False, the group retries them later. Exceptions go to the logger "cairnlog".
+        The function can be an `async def` function, or return a future: its result counts.
 
         Keep the returned object. The subscription ends when you close or drop it.
         """
@@ -2071,12 +2075,12 @@ class Store(ReadableStore):
         **options: Unpack[_ConsumerOptions],
     ) -> PushConsumer: ...
     def retry_dead_letters(self, group: str) -> int:
-        """Lets a group try its dead letters again, each with all its retries. Other groups do
-        not get them. Returns how many there were since the last call.
+        """Retries the dead letters of a group, each with its full number of retries. Other
+        groups do not get them. Returns how many there were since the last call.
         """
     def retry_dead_letter(self, group: str, id: str) -> bool:
-        """Lets a group try one dead letter again, with all its retries. Returns False if the
-        group has no dead letter with this id.
+        """Retries one dead letter of a group, with its full number of retries. Returns False if
+        the group has no dead letter with this id.
 
           id: the id of the job, as for `job_state`
         """
@@ -2093,9 +2097,9 @@ class Store(ReadableStore):
         Raises InvalidArgumentError if the id is malformed.
         """
     def purge_topic(self, topic: str) -> None:
-        """Withdraws all jobs of a topic, in all groups: scheduled and recurring ones, ready
-        ones, retries and dead letters. Frees their unique keys. Running jobs continue, but
-        get no retry.
+        """Removes all jobs of a topic, in all groups: scheduled and recurring ones, ready ones,
+        retries and dead letters. Frees their unique keys. Running jobs continue, but get no
+        retry.
         """
     def delete_topic(self, topic: str) -> bool:
         """Purges a topic, and forgets it with its settings. A later append creates it again.
@@ -2116,8 +2120,8 @@ class Store(ReadableStore):
         """
     def commit_offset(self, group: str, topic: str, queue_id: int, offset: int) -> None:
         """Sets the queue offset of the next message for a group. This is for programs that read
-        queues themselves. If the offset is before that of the group, its members get the
-        messages from there on again.
+        queues themselves. If the offset is before that of the group, the messages from there
+        on are redelivered to its members.
 
         The position is durable after `flush_consumer_offset_interval_ms`, or when
         `persist_offsets` returns. Raises OffsetError if the offset is after the end of the
@@ -2126,8 +2130,8 @@ class Store(ReadableStore):
     def persist_offsets(self) -> None:
         """Makes the positions of all groups and the list of topics durable now."""
     def begin_transaction(self, message: Message) -> Transaction:
-        """Stores a message that consumers see only after you commit the transaction. A delay of
-        the message begins with the commit.
+        """Stores a message that consumers see only after you commit the transaction. If the
+        message has a `delay_level`, its delay begins with the commit.
         """
     def commit_transaction(self, half_offset: int) -> AppendResult:
         """Commits the open transaction whose half message is at this physical offset. Returns
@@ -2150,7 +2154,7 @@ class Store(ReadableStore):
         task stops does not count.
 
         After `transaction_check_max` checks the store ends the transaction and appends its
-        message to queue 0 of the topic "TRANS_CHECK_MAX_TIME_TOPIC". It goes on counting when
+        message to queue 0 of the topic "TRANS_CHECK_MAX_TIME_TOPIC". The count continues when
         the store is opened again.
 
         The function runs on one thread of the store. It may use the store, but must not close
@@ -2169,7 +2173,7 @@ class Store(ReadableStore):
         have stay valid.
         """
     def remove_consumed(self) -> RemovedFiles:
-        """Deletes log files whose messages all groups have had, in the same way as
+        """Deletes log files whose messages all groups have consumed, in the same way as
         `remove_expired`. A file stays if it has a message of a topic that no group consumes.
         """
     def remove_before(self, offset: int) -> RemovedFiles:
@@ -2197,8 +2201,8 @@ class Store(ReadableStore):
     def stats(self) -> StoreStats:
         """Counters of the store, from the time it was opened."""
     def metrics(self) -> Metrics:
-        """What the store has measured since it was opened: how long appends and syncs take, how
-        many messages share a sync, and how late messages get to queues and consumers.
+        """The metrics since the store was opened: append and sync latency, messages per sync,
+        dispatch lag and consumer lag.
 
         >>> with cairnlog.Store.open(directory, flush_mode="sync") as store:
         ...     placed = store.append("orders", b"20 pears")
@@ -2206,18 +2210,16 @@ class Store(ReadableStore):
         1
         """
     def replication_status(self) -> ReplicationStatus:
-        """The role of the store in replication, and how far its slaves are, or how far it is
-        itself.
-        """
+        """The role of the store in replication, and the lag of its slaves, or its own lag."""
     def promote(self, role: str = "async_master") -> None:
-        """Makes a slave the master, because its old master is gone for good. From now on the
-        store takes appends.
+        """Promotes a slave to master, for a failover after the permanent loss of its master.
+        From now on the store takes appends.
 
           role: with "sync_master", appends wait for slaves, and fail until there are enough.
               A store that was promoted to an async master can get this role by a second call
 
         The next opening needs `role="async_master"` or `role="sync_master"`. Make sure that
-        the old master does not come back as one.
+        the old master does not restart as a master.
         """
     @property
     def recovery_report(self) -> RecoveryReport:

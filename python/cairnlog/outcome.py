@@ -11,14 +11,14 @@ class ReadOutcome(IntEnum):
     FOUND = 0
     """The batch has at least one message."""
     NO_MATCHED_MESSAGE = 1
-    """The filter wants none of the messages that were read, or no message has the key or the id. Go
-    on at the next offset of the batch."""
+    """The filter wants none of the messages that were read, or no message has the key or the id.
+    Continue at the batch's next offset."""
     MESSAGE_WAS_REMOVING = 2
-    """Retention has removed these messages. Go on at the next offset of the batch."""
+    """Retention has removed these messages. Continue at the batch's next offset."""
     OFFSET_FOUND_NULL = 3
-    """The queue has no file for this queue offset. Go on at the next offset of the batch. In a
-    reader beside the writer that can be the same queue offset: then the log still has these
-    messages, and the writer is about to build the file again. Wait for it."""
+    """The queue has no file for this queue offset. Continue at the batch's next offset. In a reader
+    beside the writer that can be the same queue offset: then the log still has these messages, and
+    the writer is about to build the file again. Wait for it."""
     OFFSET_OVERFLOW_BADLY = 4
     """The queue offset is after the end of the queue. The next offset is the end."""
     OFFSET_OVERFLOW_ONE = 5

@@ -113,10 +113,22 @@ static void control(cairnlog::Store store) {
     CHECK(store.delete_topic("mails") && !store.delete_topic("mails"));
 }
 
+static void two_topics(cairnlog::Store store) {
+    auto worker = store.consumer("images", {"resize", "cleanup"}, {{"retry_delays", "1ms"}});
+    for (const std::string_view topic : {"resize", "cleanup"}) {
+        store.append(topic, "job");
+        worker.poll(1, LONG).at(0).retry_later();
+        const auto retry = worker.poll(1, LONG).at(0);
+        CHECK(retry.first_topic() == topic && retry.topic() == "%RETRY%images");
+        retry.acknowledge();
+    }
+}
+
 int main(int argc, char **argv) {
     CHECK(argc == 2);
     const std::string directory = argv[1];
     consumers(open_jobs(directory + "/consumers"));
+    two_topics(open_jobs(directory + "/two"));
     attempts(open_jobs(directory + "/attempts"));
     control(open_jobs(directory + "/control"));
     return 0;

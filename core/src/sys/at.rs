@@ -228,7 +228,7 @@ pub(super) fn sync_directory(directory: At<'_>) -> io::Result<()> {
             WARNED.call_once(|| {
                 let path = directory.path.display();
                 tracing::warn!(%path, %error, "this file system cannot sync directories: \
-                    a power cut may take new files");
+                    a power failure may lose new files");
             });
             Ok(())
         }

@@ -6,7 +6,9 @@
 
 static volatile sig_atomic_t stopping = 0;
 
-static void stop(int number) { stopping = number; }
+static void stop(int number) {
+    stopping = number;
+}
 
 static bool send_mail(cairn_bytes address) {
     if (memchr(address.data, '@', address.length) == NULL) {

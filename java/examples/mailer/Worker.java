@@ -7,7 +7,7 @@ public class Worker {
   public static void main(String[] arguments) {
     StoreOptions options = StoreOptions.builder().preset(Preset.JOBS).build();
     CairnStore store = CairnStore.open(Path.of("data"), options);
-    Runtime.getRuntime().addShutdownHook(new Thread(store::close)); // lets running jobs finish
+    Runtime.getRuntime().addShutdownHook(new Thread(store::close)); // gives running jobs 10 s
 
     ConsumerOptions senders =
         ConsumerOptions.builder("senders")

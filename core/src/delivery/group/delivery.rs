@@ -151,7 +151,7 @@ impl Delivery {
     /// again as often as you like. If the message has no visibility timeout, it still has none.
     ///
     /// Returns false if the consumer no longer holds the message, or if the store was closed.
-    #[must_use = "the message may no longer be in hand"]
+    #[must_use = "the message may no longer be running"]
     pub fn extend(&self, time: Duration) -> bool {
         let consumer = self.way.receiver.consumer.upgrade().filter(|_| !self.has_ended());
         consumer.is_some_and(|consumer| consumer.extend(&self.receipt(), time))

@@ -371,8 +371,8 @@ impl Member for LocalConsumer {
             let now = clock.now();
             if group.state.lock().is_forgetful(id, now) {
                 let (group, max_in_hand) = (&*group.name, self.member.options.max_in_hand);
-                let what = "a consumer gets no more messages until it acknowledges some of those \
-                            that it has in hand";
+                let what = "a consumer gets no more messages until it acknowledges some of its \
+                            unacknowledged ones";
                 tracing::warn!(group, max_in_hand, "{what}");
             }
             if was_blocked || deadline.is_some_and(|deadline| deadline <= clock.real_time(now)) {

@@ -214,8 +214,8 @@ public final class ConsumerOptions {
 
     /**
      * Whether the consumer gets several messages of one queue at the same time. With {@code
-     * orderly} it gets the next ones only when the last ones are acknowledged. Concurrent or
-     * orderly; default concurrent.
+     * orderly} it gets more only when the previous ones are acknowledged. Concurrent or orderly;
+     * default concurrent.
      */
     public Builder order(ConsumeOrder value) {
       return set("order", value);
@@ -239,8 +239,8 @@ public final class ConsumerOptions {
     }
 
     /**
-     * How many messages a quick consumer that polls for one at a time fetches ahead from the leader
-     * of a shared store. They stay ready for others until it starts them. 0 means none. The preset
+     * How many messages a fast consumer that polls for one at a time prefetches from the leader of
+     * a shared store. They stay ready for others until it starts them. 0 means none. The preset
      * {@code jobs} chooses 32. At most 32; default 0.
      */
     public Builder prefetch(int value) {
@@ -264,8 +264,8 @@ public final class ConsumerOptions {
     }
 
     /**
-     * How many messages the consumer gets in any second at most. It gets the others later. 0 means
-     * no limit. Default 0.
+     * The consumer's rate limit, in messages in any second. It gets the others later. 0 means no
+     * limit. Default 0.
      */
     public Builder maxPerSecond(int value) {
       return set("max_per_second", value);
@@ -280,18 +280,18 @@ public final class ConsumerOptions {
     }
 
     /**
-     * How many messages all consumers of the group get in any period of a length, as in {@code
-     * 10/m} or {@code 5/30s}. The lowest rate of the present consumers counts. Empty means no
-     * limit. At least 1 in 1 ms to 100 years; default none.
+     * The rate limit of the whole group, in messages per sliding window, as in {@code 10/m} or
+     * {@code 5/30s}. The lowest rate of the present consumers counts. Empty means no limit. At
+     * least 1 in 1 ms to 100 years; default none.
      */
     public Builder groupRate(String value) {
       return set("group_rate", value);
     }
 
     /**
-     * The visibility timeout: after it, the group gets an unacknowledged message again, and the
-     * queues of a consumer that does nothing. For a listener this is a failed attempt; {@code
-     * orderly} listeners are exempt. 0 means no limit. Default 900000 ms.
+     * The visibility timeout: after it, an unacknowledged message is redelivered, and an inactive
+     * consumer loses its queues. For a listener this is a failed attempt; {@code orderly} listeners
+     * are exempt. 0 means no limit. Default 900000 ms.
      */
     public Builder consumeTimeoutMs(long value) {
       return set("consume_timeout_ms", value);
@@ -324,7 +324,7 @@ public final class ConsumerOptions {
     }
 
     /**
-     * Makes each delay of the backoff longer by a random part of at most so many per cent. At most
+     * Jitter: lengthens each backoff delay by a random amount, at most this many per cent. At most
      * 100; default 0.
      */
     public Builder retryJitterPerCent(int value) {
@@ -332,8 +332,8 @@ public final class ConsumerOptions {
     }
 
     /**
-     * How long an {@code orderly} queue pauses before a retry, if there are no {@code
-     * retry_delays}. At most 100 years; default 1000 ms.
+     * The backoff of an {@code orderly} queue before a retry, if there are no {@code retry_delays}.
+     * At most 100 years; default 1000 ms.
      */
     public Builder suspendQueueMs(long value) {
       return set("suspend_queue_ms", value);

@@ -230,8 +230,7 @@ public final class StoreOptions {
     }
 
     /**
-     * How often an async store looks whether there is enough to sync. At least 1 ms; default 500
-     * ms.
+     * How often an async store checks if there is enough to sync. At least 1 ms; default 500 ms.
      */
     public Builder flushIntervalMs(long value) {
       return set("flush_interval_ms", value);
@@ -398,9 +397,9 @@ public final class StoreOptions {
     }
 
     /**
-     * What opening does with a damaged record that has good records after it. {@code refuse} fails
-     * with {@code CORRUPTION} and changes nothing. {@code truncate} ends the log at the damage and
-     * keeps the removed bytes in {@code lost+found/}. Refuse or truncate; default refuse.
+     * How opening treats a damaged record that has good records after it. {@code refuse} fails with
+     * {@code CORRUPTION} and changes nothing. {@code truncate} ends the log at the damage and keeps
+     * the removed bytes in {@code lost+found/}. Refuse or truncate; default refuse.
      */
     public Builder damagePolicy(DamagePolicy value) {
       return set("damage_policy", value);
@@ -440,8 +439,8 @@ public final class StoreOptions {
     }
 
     /**
-     * How often the store syncs the queues and notes in {@code checkpoint} how far they are
-     * durable. After a crash, opening goes on from there. At least 1 ms; default 1000 ms.
+     * How often the store syncs the queues and records in {@code checkpoint} how far they are
+     * durable. Crash recovery resumes there. At least 1 ms; default 1000 ms.
      */
     public Builder flushConsumeQueueIntervalMs(long value) {
       return set("flush_consume_queue_interval_ms", value);
@@ -488,15 +487,15 @@ public final class StoreOptions {
 
     /**
      * The delay of each level, as numbers with {@code s}, {@code m}, {@code h} or {@code d}. The
-     * first is level 1. A change does not affect messages that already wait. A shared store keeps
-     * it. Default 1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h.
+     * first is level 1. A change does not affect scheduled messages. A shared store keeps it.
+     * Default 1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h.
      */
     public Builder messageDelayLevel(String value) {
       return set("message_delay_level", value);
     }
 
     /**
-     * For how long a unique key keeps a topic from getting the same message again. A shared store
+     * Deduplication window: how long a unique key blocks duplicates in a topic. A shared store
      * keeps it. Default 3600000 ms.
      */
     public Builder dedupWindowMs(long value) {
@@ -512,8 +511,8 @@ public final class StoreOptions {
     }
 
     /**
-     * How soon the store writes down which delayed messages it has delivered. After a crash,
-     * opening searches the log for the later ones. At least 1 ms; default 10000 ms.
+     * How soon the store records which delayed messages it has delivered. After a crash, opening
+     * searches the log for the later ones. At least 1 ms; default 10000 ms.
      */
     public Builder flushDelayOffsetIntervalMs(long value) {
       return set("flush_delay_offset_interval_ms", value);
@@ -552,9 +551,9 @@ public final class StoreOptions {
     }
 
     /**
-     * With {@code age}, log files go by their age and by the size of the log. With {@code jobs},
-     * they go when their jobs are finished, and no age, size or full disk deletes an unfinished
-     * job. A shared store keeps it. Age or jobs; default age.
+     * {@code age} deletes log files by their age and by the size of the log. {@code jobs} deletes
+     * them when their jobs are finished: no age, size or full disk deletes an unfinished job. A
+     * shared store keeps it. Age or jobs; default age.
      */
     public Builder retentionRule(RetentionRule value) {
       return set("retention_rule", value);
@@ -577,9 +576,8 @@ public final class StoreOptions {
     }
 
     /**
-     * The age at which a log file may go. The age is that of its newest message, so a copy of the
-     * store does not become younger. A shared store keeps it. At most 8760000 hours; default 72
-     * hours.
+     * The age at which a log file expires. Its newest message counts, so a copy of the store does
+     * not become younger. A shared store keeps it. At most 8760000 hours; default 72 hours.
      */
     public Builder fileReservedTimeHours(int value) {
       return set("file_reserved_time_hours", value);
@@ -594,7 +592,7 @@ public final class StoreOptions {
     }
 
     /**
-     * The largest size of the log, or 0 for no limit. Above it the oldest files go at any hour, but
+     * The log's size limit, or 0 for none. Above it the oldest files are deleted at any hour, but
      * never the newest. With the rule {@code jobs}, the store only logs a warning. A shared store
      * keeps it. Default 0 B.
      */
@@ -611,7 +609,7 @@ public final class StoreOptions {
     }
 
     /**
-     * The pause between two deleted files. A shared store keeps it. Default 100 ms.
+     * The delay between two deletions. A shared store keeps it. Default 100 ms.
      */
     public Builder deleteCommitLogFilesIntervalMs(long value) {
       return set("delete_commit_log_files_interval_ms", value);
@@ -634,16 +632,16 @@ public final class StoreOptions {
     }
 
     /**
-     * If the disk is fuller than this, files that are old enough go at any hour. A shared store
-     * keeps it. 10% to 95%; default 75%.
+     * If the disk is fuller than this, expired files are deleted at any hour. A shared store keeps
+     * it. 10% to 95%; default 75%.
      */
     public Builder diskMaxUsedSpaceRatio(int value) {
       return set("disk_max_used_space_ratio", value);
     }
 
     /**
-     * If the disk is fuller than this, the oldest files go, however young they are, if this can
-     * bring it below the limit. A shared store keeps it. 30% to 85%; default 85%.
+     * If the disk is fuller than this, the oldest files are deleted at any age, if this can bring
+     * it below the limit. A shared store keeps it. 30% to 85%; default 85%.
      */
     public Builder diskSpaceCleanForciblyRatio(int value) {
       return set("disk_space_clean_forcibly_ratio", value);
