@@ -132,6 +132,10 @@ browser: python-package
 	supply/venv.sh browser-venv requirements-browser.txt
 	$(in_browser) -m pytest -q -s --confcutdir tests/web $(wildcard tests/web/test_*.py)
 
+# Runs the tasks of Django and Celery in real workers, and kills them.
+frameworks: python-package
+	$(pytest)
+
 # Lets stock RocketMQ read the stores of every language, and hands one store to a broker and back.
 stock-short: python-package stock-judge
 	$(pytest)

@@ -22,6 +22,7 @@ PARTS_OF_FILES = {
     "test_stock_backup.py": "stock-short",
     **dict.fromkeys(["test_differential.py", "test_stock_*.py"], "compat"),
     "test_released_*.py": "released",
+    "frameworks/*.py": "frameworks",
     "*": "project",
 }
 collect_ignore_glob = WITH_STOCK if why_not() else []

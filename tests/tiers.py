@@ -51,6 +51,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("released", _PACKAGE),
         Part("browser", _PACKAGE),
         Part("counts"),
+        Part("frameworks", _PACKAGE),
         Part("lint"),
         Part("stock-short", _STOCK, needs="stock"),
         Part("deployment-short", _PACKAGE, needs="java"),

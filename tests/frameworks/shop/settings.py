@@ -1,0 +1,17 @@
+"""A Django project. The test gives its directory, and further options as JSON."""
+
+import json
+import os
+
+import django
+
+SECRET_KEY = "test"
+USE_TZ = True
+INSTALLED_APPS = ["cairnlog.django", *(["django_tasks"] if django.VERSION < (6, 0) else [])]
+TASKS = {
+    "default": {
+        "BACKEND": "cairnlog.django.TaskBackend",
+        "QUEUES": ["default", "mail.urgent"],
+        "OPTIONS": {"path": "store", **json.loads(os.environ.get("SHOP_OPTIONS", "{}"))},
+    }
+}

@@ -1,0 +1,268 @@
+"""Django's tasks run in real workers, which are stopped and killed."""
+
+import asyncio
+import json
+import os
+import signal
+import subprocess
+from datetime import timedelta
+from pathlib import Path
+
+import django
+import pytest
+from django.conf import settings
+from django.test import override_settings
+from django.utils import timezone
+
+from real_workers import MAX_SECONDS, Processes, notes, until
+
+os.environ["DJANGO_SETTINGS_MODULE"] = "shop.settings"
+django.setup()
+
+from cairnlog.django import WorkerDiedError  # noqa: E402
+from cairnlog.django._interface import InvalidTask, exceptions  # noqa: E402
+from shop import tasks  # noqa: E402
+
+SMALL_FILES = {"segment_size_bytes": "64K", "max_message_size_bytes": "16K"}
+
+
+class Project(Processes):
+    def __init__(self, monkeypatch):
+        super().__init__()
+        self._monkeypatch = monkeypatch
+
+    def configure(self, **options):
+        self._monkeypatch.setenv("SHOP_OPTIONS", json.dumps(options))
+        settings.TASKS["default"]["OPTIONS"] = {"path": "store", **options}
+        with override_settings(TASKS=settings.TASKS):  # makes Django forget its backends
+            pass
+
+    def worker(self, *flags, **arguments):
+        return self.start("-m", "django", "cairnlog_worker", *flags, **arguments)
+
+    def run_ready_tasks(self, *flags):
+        assert self.worker("--burst", *flags).wait(MAX_SECONDS) == 0
+
+    def error_of(self, *words):
+        process = self.start("-m", "django", *words, stderr=subprocess.PIPE)
+        errors = process.communicate(timeout=MAX_SECONDS)[1]
+        assert process.returncode == 1 and "Traceback" not in errors, errors
+        return errors
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    project = Project(monkeypatch)
+    project.configure()
+    yield project
+    project.close()
+    if Path("store").exists():
+        store().close()
+
+
+def store():
+    return tasks.add.get_backend().store
+
+
+def backlog():
+    jobs = store().backlog("django-default", "django-default")
+    return jobs.ready, jobs.running, jobs.scheduled, jobs.dead
+
+
+def refreshed(result):
+    result.refresh()
+    return result
+
+
+def finished(result):
+    until(lambda: refreshed(result).is_finished)
+    return result
+
+
+def test_results_have_values_errors_and_times(project, monkeypatch):
+    monkeypatch.setenv("SHOP_SIGNALS", "1")
+    added, failed = tasks.add.enqueue(1, second=2), tasks.add.enqueue(1, "x")
+    assert tasks.add.get_result(added.id).status == "READY"
+    project.run_ready_tasks()
+
+    assert refreshed(added).return_value == 3 and added.attempts == 1
+    assert added.enqueued_at <= added.started_at <= added.finished_at
+    assert refreshed(failed).status == "FAILED"
+    assert [error.exception_class for error in failed.errors] == [TypeError]
+    assert "first + second" in failed.errors[0].traceback
+    begun = "started RUNNING"
+    assert notes() == [begun, "finished SUCCESSFUL", begun, "finished FAILED"]
+    assert backlog() == (0, 0, 0, 1)
+    for unknown in ("", "no such id", "0" * 32):
+        with pytest.raises(exceptions.TaskResultDoesNotExist):
+            tasks.add.get_result(unknown)
+
+
+def test_an_async_task_runs_in_a_queue_with_a_dot(project):
+    urgent = asyncio.run(tasks.echo.using(queue_name="mail.urgent").aenqueue("gr\xfc\xdfe"))
+    other = tasks.add.enqueue(1, 1)
+    project.run_ready_tasks("--queues", "mail.urgent")
+    assert refreshed(urgent).return_value == "gr\xfc\xdfe"
+    assert refreshed(other).status == "READY"
+
+
+def test_priorities_and_run_after_decide_the_order(project):
+    due = timezone.now() + timedelta(seconds=1)
+    late = tasks.add.using(run_after=due).enqueue(1, 1)
+    never = tasks.add.using(run_after=due + timedelta(days=400)).enqueue(1, 1)
+    for priority in (0, -100, 100, 7):
+        tasks.write.using(priority=priority).enqueue(priority)
+    project.worker()
+    assert notes(4) == ["100", "7", "0", "-100"]
+    # The store counts in milliseconds.
+    assert finished(late).started_at > due - timedelta(milliseconds=1)
+    assert refreshed(never).status == "READY"
+
+
+def test_retries_follow_the_task_or_else_the_backend(project):
+    project.configure(retry_delays=[0])
+    project.worker("--concurrency", "2")
+    recovers, fails = tasks.fail.enqueue(2), tasks.fail.enqueue(3)
+    assert finished(recovers).return_value == 3 and len(recovers.errors) == 2
+    assert finished(fails).status == "FAILED" and fails.attempts == 3
+    assert finished(tasks.add.enqueue(1, "x")).attempts == 2
+
+    until(lambda: backlog() == (0, 0, 0, 2))
+    store().retry_dead_letters("django-default")
+    until(lambda: refreshed(fails).status == "SUCCESSFUL")
+    with pytest.raises(InvalidTask, match="retry_delays"):
+        tasks.task(retry_delays="10s")(tasks.note)
+
+
+def test_the_task_of_a_killed_worker_runs_in_the_next(project):
+    first = project.worker(stdout=subprocess.PIPE)
+    first.stdout.readline()  # so it is the leader of the store
+    result = tasks.wait_for_file.enqueue("go")
+    notes(1)
+    assert refreshed(result).status == "RUNNING"
+    project.worker()
+    first.kill()
+    notes(2)
+    Path("go").touch()
+    assert finished(result).status == "SUCCESSFUL" and len(set(result.worker_ids)) == 2
+
+
+def test_a_task_that_kills_each_worker_fails(project):
+    result = tasks.die.enqueue()
+    statuses = [project.worker("--burst").wait(MAX_SECONDS) for _ in range(6)]
+    assert statuses == [-signal.SIGKILL] * 5 + [0]
+    assert finished(result).errors[0].exception_class is WorkerDiedError
+
+
+def test_a_signal_lets_running_tasks_finish_and_starts_no_other(project):
+    running = [tasks.wait_for_file.enqueue("go") for _ in range(2)]
+    waiting = tasks.add.enqueue(1, 1)
+    worker = project.worker("--concurrency", "2", stdout=subprocess.PIPE)
+    notes(2)
+    worker.terminate()
+    until(lambda: "Stopping" in worker.stdout.readline())
+    Path("go").touch()
+    assert worker.wait(MAX_SECONDS) == 0
+    statuses = [refreshed(result).status for result in (*running, waiting)]
+    assert statuses == ["SUCCESSFUL", "SUCCESSFUL", "READY"]
+
+
+def test_a_second_signal_gives_the_task_back(project):
+    tasks.wait_for_file.enqueue("never")
+    worker = project.worker(stdout=subprocess.PIPE)
+    notes(1)
+    worker.terminate()
+    until(lambda: "Stopping" in worker.stdout.readline())
+    worker.terminate()
+    assert worker.wait(MAX_SECONDS) == 128 + signal.SIGTERM
+    until(lambda: backlog() == (1, 0, 0, 0))
+
+
+def test_recurring_tasks_follow_the_settings(project):
+    tick = {"task": "shop.tasks.write", "schedule": "1s", "args": ["tick"]}
+    nightly = {**tick, "schedule": "0 3 * * *"}
+    project.configure(recurring={"a tick": tick, "nightly": nightly})
+    worker = project.worker()
+    notes(2)
+    worker.terminate()
+    worker.wait(MAX_SECONDS)
+
+    project.configure(recurring={"nightly": nightly})
+    project.run_ready_tasks()
+    assert [run.every[:9] for run in store().delays().first] == ["0 3 * * *"]
+
+
+def test_a_change_of_the_code_restarts_the_worker(project, monkeypatch):
+    source = "from shop.settings import *\nprint('version {}', flush=True)\n"
+    code = Path("changing.py")
+    code.write_text(source.format(1))
+    with open("output", "w") as output:
+        project.worker("--reload", "--settings", "changing", stdout=output)
+    finished(tasks.add.enqueue(1, 1))
+
+    # The reloader notices only changes after its first look at the file.
+    def has_restarted():
+        code.write_text(source.format(22))
+        return "version 22" in Path("output").read_text()
+
+    until(has_restarted)
+    assert finished(tasks.add.enqueue(1, 2)).return_value == 3
+
+
+def test_jobs_that_cannot_run_fail_and_the_worker_continues(project):
+    project.configure(store=SMALL_FILES)
+    with pytest.raises(TypeError):
+        tasks.add.enqueue(object(), 1)
+    too_large = tasks.repeat.enqueue("x", 20_000)
+    store().append("django-default", "no JSON", priority=200)
+    good = tasks.add.enqueue(1, 1)
+    project.run_ready_tasks()
+    assert "too large" in refreshed(too_large).errors[0].traceback.lower()
+    assert refreshed(good).return_value == 2 and backlog() == (0, 0, 0, 2)
+
+
+def test_retention_keeps_tasks_without_a_worker_and_deletes_old_results(project):
+    project.configure(store={**SMALL_FILES, "keep_unconsumed_hours": 0})
+    scheduled = tasks.add.using(run_after=timezone.now() + timedelta(days=30)).enqueue(1, 1)
+    first = tasks.write.enqueue("kept")
+    for _ in range(40):
+        store().append("other", b"x" * 10_000)
+    until(lambda: store().remove_expired() and store().min_offset > 0)
+
+    with pytest.raises(exceptions.TaskResultDoesNotExist):
+        first.refresh()
+    assert refreshed(scheduled).status == "READY"
+    project.run_ready_tasks()
+    assert notes() == ["kept"]
+
+
+def test_a_result_expires_after_its_task_has_finished(project):
+    project.configure(result_ttl=0.001)
+    result = tasks.add.enqueue(1, 1)
+    project.run_ready_tasks()
+    with pytest.raises(exceptions.TaskResultDoesNotExist):
+        result.refresh()
+
+
+def test_an_idle_worker_appends_nothing(project):
+    project.worker()
+    finished(tasks.add.enqueue(1, 1))
+    end = store().max_offset
+    project.run_ready_tasks()
+    assert store().max_offset == end
+
+
+def test_wrong_settings_and_flags_are_named(project):
+    assert "does not have mails" in project.error_of("cairnlog_worker", "--queues", "mails")
+    assert "TASKS['other']" in project.error_of("cairnlog_worker", "--backend", "other")
+    recurring = {"a": {"task": "shop.tasks.note", "schedule": "1m"}, "b": {"task": "shop.no"}}
+    wrong = {"paht": 1, "retry_delays": 5, "result_ttl": -1, "store": {"flush_mode": "fast"}}
+    project.configure(recurring=recurring, **wrong)
+    errors = project.error_of("check")
+    for name in (*wrong, "has no @task", "'b' needs"):
+        assert name in errors
+    assert not Path("store").exists()
+
+    project.configure(recurring={"a": {"task": "shop.tasks.add", "schedule": "61 * * * *"}})
+    assert "61" in project.error_of("cairnlog_worker")
