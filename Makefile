@@ -170,6 +170,13 @@ released-all: python-package
 compat: python-package stock-judge
 	$(pytest)
 
+# Runs Celery's own integration tests with cairnlog and with Redis, which must be installed.
+# NAME=... runs only those whose name contains it.
+celery-suite: python-package
+	supply/celery-source.sh
+	$(PYTHON) tests/loopback.py target/celery-venv/bin/python tests/frameworks/celery_suite.py \
+		$(if $(NAME),-k "$(NAME)")
+
 # Opens STORES=100 randomly damaged stores with stock RocketMQ and with cairnlog, which must never
 # keep less. 5000 stores take half an hour. ONLY=... is one store of a seed. Writes
 # target/differential.json.

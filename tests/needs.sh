@@ -24,6 +24,7 @@ npm|check|-|npm|nodejs-npm|node|the lints of JavaScript, and the example in Node
 valgrind|check|-|valgrind|valgrind|valgrind|the counts of instructions
 chromium|check|-|chromium|chromium|chromium|the tests of the web page; CHROMIUM=... names another
 go|check|go|golang-go|golang|go|the example in Go and its lints, with Go 1.21 or later
+redis-server|test-long|redis|redis-server|redis|redis|the comparison in the tests of Celery
 javac|all|java|default-jdk|java-latest-openjdk-devel|openjdk|Java, with a JDK 11 or later
 mvn|tiers|java|maven|maven|maven|the tests in Java and with stock RocketMQ'
 

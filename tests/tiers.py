@@ -61,6 +61,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("sanitize", needs="sanitize", on_disk=True),
         Part("workers", _PACKAGE, needs="java"),
         Part("installed-long"),
+        Part("celery-suite", _PACKAGE, needs="redis"),
         Part("replication", _STOCK, needs="stock", on_disk=True),
         Part("compat", _STOCK, needs="stock"),
         Part("released-all", _PACKAGE),

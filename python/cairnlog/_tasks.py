@@ -9,7 +9,7 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
-from ._native import Consumer, Message, MessageView, Store
+from ._native import Consumer, Message, MessageView, Store, Tail
 
 _VERSION = "VERSION"
 _DELETED = 1
@@ -67,13 +67,13 @@ class Results:
     def __init__(self, store: Store, topic: str) -> None:
         self.store, self.topic = store, topic
 
-    def change(self, key: str, value: bytes | str | None, **fields: Any) -> Message:
-        """Returns the message that sets a key, or with None deletes it."""
+    def change(self, key: str, value: bytes | str | None, *more: str, **fields: Any) -> Message:
+        """Returns the message that sets one key or more, or with None deletes them."""
         return Message(
             self.topic,
             "-" if value is None else value,
             queue_id=0,
-            keys=[escape(key)],
+            keys=[escape(one) for one in (key, *more)],
             properties={_VERSION: str(self.store.max_offset)},
             flag=_DELETED if value is None else 0,
             **fields,
@@ -90,6 +90,22 @@ class Results:
         if ttl_seconds and newest.born_timestamp_ms < (time.time() - ttl_seconds) * 1000:
             return None
         return newest.content()
+
+    def count(self, key: str, member: str) -> int:
+        """Adds one to a counter, once for each member. Returns the count after this member."""
+        while not (counted := self.get(member)):
+            old = self._newest(key)
+            count = 1 + (int(old.content()) if old and old.flag != _DELETED else 0)
+            # Compare and set: of all callers that have read this version, one gets the unique key.
+            turn = f"{escape(key)}-{_version(old) if old else 'first'}"
+            change = self.change(key, str(count), member, unique_key=turn)
+            if not self.store.append_many([change])[0].repeated:
+                return count
+        return int(counted)
+
+    def changes(self) -> Tail:
+        """Follows the changes from now on. The keys of their messages are escaped."""
+        return self.store.tail(self.topic, 0, self.store.next_queue_offset(self.topic, 0))
 
     def _newest(self, key: str) -> MessageView | None:
         self.store.wait_dispatched(self.store.max_offset)

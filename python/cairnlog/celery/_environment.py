@@ -1,0 +1,24 @@
+"""The store of a URL, and whether the process runs under gevent."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+from urllib.parse import parse_qsl, unquote, urlsplit
+
+from .._native import Store
+from .._tasks import open_store
+
+
+def store_of(url: str, **defaults: Any) -> Store:
+    """Opens the store of `cairnlog://PATH?OPTION=VALUE`."""
+    parts = urlsplit(url)
+    path = unquote(parts.netloc + parts.path)
+    if parts.scheme != "cairnlog" or path in ("", "/"):
+        raise ValueError(f"{url!r} names no directory, as cairnlog:///var/lib/shop/tasks does")
+    return open_store(path, {**defaults, **dict(parse_qsl(parts.query))})
+
+
+def is_under_gevent() -> bool:
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey is not None and bool(monkey.is_module_patched("threading"))

@@ -1,0 +1,409 @@
+"""The kombu transport. It has no threads: the event loop waits for the consumers' descriptors.
+
+A durable queue is a topic with ten priorities, and a group of the same name. A temporary queue,
+as for commands, replies and events, is a subscription to its exchange.
+"""
+
+from __future__ import annotations
+
+import selectors
+import time
+import weakref
+from collections.abc import Callable
+from datetime import datetime, timedelta
+from queue import Empty
+from typing import Any, TypeAlias
+
+from kombu.transport import virtual
+from kombu.utils.json import dumps, loads
+
+from .._native import VERSION, Consumer, Delivery, Store
+from .._tasks import declare_queue, escape, join_queue
+from ..errors import BusyError
+from . import _routing
+from ._environment import is_under_gevent, store_of
+
+Payload: TypeAlias = dict[str, Any]
+
+_PRIORITIES = 10
+_ETA_LEAD = timedelta(minutes=1)
+"""A worker gets a task so long before its ETA, and then keeps the exact time itself."""
+_MAX_UNACKNOWLEDGED = 1_000_000
+"""Celery has its own limit, the prefetch count, which changes while it runs."""
+_FULL_WAIT_SECONDS = 0.02
+"""How often a channel at its prefetch limit looks whether another thread has acknowledged."""
+_connected: weakref.WeakSet[Transport] = weakref.WeakSet()
+
+
+def _topic_of(queue: str) -> str:
+    return "celery-" + escape(queue)
+
+
+class Channel(virtual.Channel):
+    """Publishes and consumes. Closing it gives its unacknowledged messages back."""
+
+    do_restore = False
+    from_transport_options = (*virtual.Channel.from_transport_options, "highest_priority")
+    highest_priority = 9
+    """9 as in RabbitMQ, or 0 as in Redis."""
+
+    def __init__(self, connection: Transport, **options: Any) -> None:
+        super().__init__(connection, **options)
+        if self.highest_priority not in (0, 9):
+            raise ValueError(f"highest_priority must be 0 or 9, not {self.highest_priority!r}")
+        self.store: Store = connection.store
+        self._members: dict[str, Consumer] = {}
+        self._deliveries: dict[str, Delivery] = {}
+        self._consumed: list[str] = []
+        """The durable queues that have a consumer, in the order of their next turns."""
+        self._without_ack: set[str] = set()
+
+    # Declarations
+
+    def _new_queue(
+        self, queue: str, auto_delete: bool = False, exclusive: bool = False, **_: Any
+    ) -> None:
+        if auto_delete or exclusive:
+            self.connection.temporary.setdefault(queue, {})
+
+    def queue_bind(
+        self, queue: str, exchange: str | None = None, routing_key: str = "", **options: Any
+    ) -> None:
+        exchange = exchange or "amq.direct"
+        super().queue_bind(queue, exchange, routing_key, **options)
+        if queue in self.connection.temporary:
+            self._subscribe(queue)
+        else:
+            _routing.bind(self.store, exchange, queue, routing_key or "")
+
+    def queue_unbind(
+        self, queue: str, exchange: str | None = None, routing_key: str = "", **options: Any
+    ) -> None:
+        super().queue_unbind(queue, exchange, routing_key, **options)
+        _routing.unbind(self.store, exchange or "amq.direct", queue, routing_key or "")
+
+    def queue_delete(self, queue: str, if_empty: bool = False, **_: Any) -> None:
+        if if_empty and self._size(queue):
+            return
+        for exchange, routing_key, _arguments in list(self.state.queue_bindings(queue)):
+            self.queue_unbind(queue, exchange, routing_key)
+        self._unsubscribe(queue)
+        self.state.queue_bindings_delete(queue)
+        self.connection.declared.discard(queue)
+        if self.connection.temporary.pop(queue, None) is None:
+            self.store.delete_topic(_topic_of(queue))
+
+    def _size(self, queue: str) -> int:
+        if queue in self.connection.temporary:
+            return 0
+        jobs = self.store.backlog(_topic_of(queue), _topic_of(queue))
+        return jobs.ready + jobs.scheduled
+
+    def _purge(self, queue: str) -> int:
+        self.store.wait_dispatched(self.store.max_offset)
+        if count := self._size(queue):
+            self.store.purge_topic(_topic_of(queue))
+        return count
+
+    def _declared_topic(self, queue: str) -> str:
+        if queue not in self.connection.declared:
+            declare_queue(self.store, _topic_of(queue), _PRIORITIES)
+            self.connection.declared.add(queue)
+        return _topic_of(queue)
+
+    def _subscribe(self, queue: str) -> None:
+        subscriptions = self.connection.temporary[queue]
+        for binding in self.state.queue_bindings(queue):
+            if binding.exchange not in subscriptions:
+                subscriptions[binding.exchange] = _routing.Subscription(
+                    self.store, binding.exchange
+                )
+
+    def _unsubscribe(self, queue: str) -> None:
+        subscriptions = self.connection.temporary.get(queue, {})
+        while subscriptions:
+            subscription = subscriptions.popitem()[1]
+            self.connection.unwatch(subscription.consumer)
+            subscription.close()
+
+    # Publishing
+
+    def basic_publish(
+        self, message: Payload, exchange: str | None, routing_key: str | None, **_: Any
+    ) -> None:
+        self._inplace_augment_message(message, exchange, routing_key)
+        if not exchange:
+            self._put(routing_key or "", message)
+            return
+        kind = self.typeof(exchange)
+        table = [
+            kind.prepare_bind(queue, exchange, key, None)
+            for queue, key in _routing.bindings_of(self.store, exchange)
+        ]
+        for queue in kind.lookup(table, exchange, routing_key or "", None):
+            self._put(queue, message)
+        _routing.broadcast(self.store, exchange, routing_key or "", dumps(message))
+
+    def _put(self, queue: str, message: Payload, **_: Any) -> None:
+        headers = message["headers"]
+        self.store.append(
+            self._declared_topic(queue),
+            dumps(message),
+            keys=[escape(str(headers["id"]))] if headers.get("id") else None,
+            priority=self._get_message_priority(message, reverse=self.highest_priority == 0),
+            deliver_at=_delivery_time(headers.get("eta")),
+        )
+
+    # Consuming
+
+    def basic_consume(
+        self, queue: str, no_ack: bool, callback: Any, consumer_tag: str, **options: Any
+    ) -> None:
+        super().basic_consume(queue, no_ack, callback, consumer_tag, **options)
+        if queue in self.connection.temporary:
+            self._subscribe(queue)
+        if not self.connection.temporary.get(queue):
+            self._member(queue)
+            self._consumed.append(queue)
+            (self._without_ack.add if no_ack else self._without_ack.discard)(queue)
+
+    def basic_cancel(self, consumer_tag: str) -> None:
+        """The member stays in its group, so that running tasks can still be acknowledged."""
+        queue = self._tag_to_queue.get(consumer_tag)
+        super().basic_cancel(consumer_tag)
+        if queue in self._consumed:
+            self._consumed.remove(queue)
+        elif queue is not None:
+            self._unsubscribe(queue)
+
+    def basic_get(self, queue: str, no_ack: bool = False, **options: Any) -> Any:
+        self.store.wait_dispatched(self.store.max_offset)
+        message = super().basic_get(queue, no_ack, **options)
+        if message is not None and no_ack:
+            self._end(message.delivery_tag, Delivery.acknowledge)
+        return message
+
+    def basic_ack(self, delivery_tag: str, multiple: bool = False) -> None:
+        self._end(delivery_tag, Delivery.acknowledge)
+        self.qos.ack(delivery_tag)
+
+    def basic_reject(self, delivery_tag: str, requeue: bool = False) -> None:
+        self._end(delivery_tag, Delivery.give_back if requeue else _make_dead_letter)
+        self.qos.ack(delivery_tag)
+
+    def basic_recover(self, requeue: bool = False) -> None:
+        for delivery_tag in list(self._deliveries):
+            self.basic_reject(delivery_tag, requeue=True)
+
+    def close(self) -> None:
+        transport = self.connection
+        super().close()
+        self._deliveries.clear()
+        while self._members:
+            member = self._members.popitem()[1]
+            transport.unwatch(member)
+            member.close()
+
+    def _member(self, queue: str) -> Consumer:
+        if queue not in self._members:
+            topic = self._declared_topic(queue)
+            self._members[queue] = join_queue(self.store, topic, max_in_hand=_MAX_UNACKNOWLEDGED)
+        return self._members[queue]
+
+    def _get(self, queue: str, timeout: float | None = None) -> Payload:
+        if self.connection.temporary.get(queue):
+            return self._get_broadcast(queue)
+        while deliveries := self._member(queue).poll(1, 0):
+            delivery = deliveries[0]
+            try:
+                payload = self._payload_of(delivery.message.content())
+                payload["properties"]["delivery_info"]["redelivered"] = delivery.redelivered
+            except (ValueError, TypeError, KeyError) as error:
+                delivery.give_up(f"no message of Celery: {error!r}")
+                continue
+            self._deliveries[payload["properties"]["delivery_tag"]] = delivery
+            return payload
+        raise Empty
+
+    def _get_broadcast(self, queue: str) -> Payload:
+        for exchange, subscription in self.connection.temporary[queue].items():
+            kind, table = self.typeof(exchange), self.get_table(exchange)
+            while taken := subscription.take():
+                if queue in kind.lookup(table, exchange, taken[0], None):
+                    return self._payload_of(taken[1])
+        raise Empty
+
+    def _payload_of(self, body: bytes) -> Payload:
+        payload: Payload = loads(body)
+        payload["properties"]["delivery_tag"] = self._next_delivery_tag()
+        return payload
+
+    def _end(self, delivery_tag: str, how: Callable[[Delivery], object]) -> None:
+        if delivery := self._deliveries.pop(delivery_tag, None):
+            how(delivery)
+
+    # For the transport
+
+    def subscriptions(self) -> list[_routing.Subscription]:
+        temporary = self.connection.temporary
+        return [one for queue in self._active_queues for one in temporary.get(queue, {}).values()]
+
+    def is_full(self) -> bool:
+        return bool(self._consumed) and not self.qos.can_consume()
+
+    def descriptors(self) -> set[int]:
+        members = [] if self.is_full() else [self._members[queue] for queue in self._consumed]
+        subscribed = [subscription.consumer for subscription in self.subscriptions()]
+        return {consumer.fileno() for consumer in (*members, *subscribed)}
+
+    def deliver_broadcast(self, only_fanout: bool = False) -> bool:
+        """Delivers one message of a temporary queue, if there is one."""
+        for queue in list(self._active_queues):
+            kinds = {self.typeof(one).type for one in self.connection.temporary.get(queue, ())}
+            if kinds and (kinds == {"fanout"} or not only_fanout):
+                try:
+                    payload = self._get_broadcast(queue)
+                except Empty:
+                    continue
+                self.connection._deliver(payload, queue)
+                return True
+        return False
+
+    def deliver_job(self) -> bool:
+        """Delivers one message of a durable queue, if there is one and room for it."""
+        for queue in [] if self.is_full() else list(self._consumed):
+            try:
+                payload = self._get(queue)
+            except Empty:
+                continue
+            self._consumed.remove(queue)
+            self._consumed.append(queue)
+            transport, tag = self.connection, payload["properties"]["delivery_tag"]
+            transport.deliver_commands()
+            if queue not in self._consumed:  # a command has cancelled the consumer
+                self._end(tag, Delivery.give_back)
+                return True
+            if queue in self._without_ack:
+                self._end(tag, Delivery.acknowledge)
+            transport._deliver(payload, queue)
+            return True
+        return False
+
+
+def _make_dead_letter(delivery: Delivery) -> None:
+    delivery.give_up("the worker has rejected the task")
+
+
+def _delivery_time(eta: object) -> datetime | None:
+    """Returns when a task with an ETA leaves the store, or None for at once."""
+    try:
+        due = datetime.fromisoformat(str(eta)) - _ETA_LEAD
+    except (ValueError, OverflowError):
+        return None
+    # Only the worker knows the time zone of a naive time.
+    return due if due.tzinfo and due.timestamp() > time.time() else None
+
+
+class Transport(virtual.Transport):
+    """The broker of the URL ``cairnlog:///path``."""
+
+    Channel = Channel
+    can_parse_url = True
+    driver_type = driver_name = "cairnlog"
+    implements = virtual.Transport.implements.extend(
+        asynchronous=True, exchange_type=frozenset(["direct", "topic", "fanout"])
+    )
+    connection_errors = (*virtual.Transport.connection_errors, BusyError)
+
+    def __init__(self, client: Any, **options: Any) -> None:
+        super().__init__(client, **options)
+        self.declared: set[str] = set()
+        self.temporary: dict[str, dict[str, _routing.Subscription]] = {}
+        """The subscriptions of each temporary queue, by exchange."""
+        self._loop: Any = None
+        self._watched: set[int] = set()
+
+    def establish_connection(self) -> Any:
+        """Opens the store, unless this process has it open."""
+        self.store = store_of(self.client.hostname or "")
+        _connected.add(self)
+        return super().establish_connection()
+
+    def close_connection(self, connection: Any) -> None:
+        """Closes all consumers. The store stays open for the next connection."""
+        _connected.discard(self)
+        super().close_connection(connection)
+        while self.temporary:
+            for subscription in self.temporary.popitem()[1].values():
+                self.unwatch(subscription.consumer)
+                subscription.close()
+        if self._loop is not None:
+            self._loop.on_tick.discard(self._watch)
+            self._loop, self._watched = None, set()
+
+    def unwatch(self, consumer: Consumer) -> None:
+        """Takes the descriptor of a consumer out of the event loop. Call it before closing."""
+        if self._watched and not consumer.closed and consumer.fileno() in self._watched:
+            self._watched.discard(consumer.fileno())
+            self._loop.remove(consumer.fileno())
+
+    def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
+        """The URL has no password."""
+        return uri
+
+    def driver_version(self) -> str:
+        """The version of cairnlog."""
+        return VERSION
+
+    def drain_events(self, connection: Any, timeout: float | None = None) -> None:
+        """Delivers one message. Raises TimeoutError if none arrives in time."""
+        end = None if timeout is None else time.monotonic() + timeout
+        while not self._deliver_one():
+            waits = [] if end is None else [end - time.monotonic()]
+            if waits and waits[0] <= 0:
+                raise TimeoutError
+            if any(channel.is_full() for channel in self.channels):
+                waits.append(_FULL_WAIT_SECONDS)
+            with selectors.DefaultSelector() as selector:
+                for descriptor in self._descriptors():
+                    selector.register(descriptor, selectors.EVENT_READ)
+                selector.select(min(waits, default=None))
+
+    def register_with_event_loop(self, connection: Any, loop: Any) -> None:
+        """Lets the event loop of a worker wait for messages."""
+        self._loop = loop
+        loop.on_tick.add(self._watch)
+
+    def deliver_commands(self) -> None:
+        """Delivers the commands that are there, so that a revoke arrives before a later task.
+
+        Under gevent, the worker has another connection for its commands, in the same thread.
+        """
+        for transport in list(_connected) if is_under_gevent() else [self]:
+            for channel in list(transport.channels):
+                while not channel.closed and channel.deliver_broadcast(only_fanout=True):
+                    pass
+
+    def _deliver_one(self) -> bool:
+        channels = list(self.channels)
+        return any(channel.deliver_broadcast() for channel in channels) or any(
+            channel.deliver_job() for channel in channels
+        )
+
+    def _descriptors(self) -> set[int]:
+        return {descriptor for channel in self.channels for descriptor in channel.descriptors()}
+
+    def _watch(self) -> None:
+        """Runs before each wait of the event loop, because the prefetch limit changes."""
+        wanted = self._descriptors()
+        for descriptor in self._watched - wanted:
+            self._loop.remove(descriptor)
+        for descriptor in wanted - self._watched:
+            self._loop.add_reader(descriptor, self._on_readable)
+        self._watched = wanted
+
+    def _on_readable(self) -> None:
+        # Fetched broadcasts do not make a descriptor readable, so none may be left.
+        while any(channel.deliver_broadcast() for channel in list(self.channels)):
+            pass
+        any(channel.deliver_job() for channel in list(self.channels))

@@ -1,0 +1,59 @@
+"""A Celery application. Its store and the files of its tasks are in the current directory."""
+
+import os
+import time
+from pathlib import Path
+
+from celery import Celery
+from kombu import Exchange, Queue
+
+import cairnlog.celery  # noqa: F401
+
+
+def note(text):
+    with open("notes", "a") as file:
+        file.write(f"{text}\n")
+
+
+def make_app(query=""):
+    url = f"cairnlog://{Path.cwd()}/store{query}"
+    app = Celery("shop", broker=url, backend=url)
+    app.conf.update(
+        task_acks_late=True, task_reject_on_worker_lost=True, worker_prefetch_multiplier=1
+    )
+
+    @app.task(name="add", shared=False)
+    def add(first, second):
+        return first + second
+
+    @app.task(name="total", shared=False)
+    def total(numbers):
+        note("total")
+        return sum(numbers)
+
+    @app.task(name="write", shared=False)
+    def write(text):
+        note(text)
+
+    @app.task(name="shaky", bind=True, shared=False)
+    def shaky(self):
+        if self.request.retries < 2:
+            raise self.retry(countdown=0.05)
+        return self.request.retries
+
+    @app.task(name="wait_for_file", bind=True, shared=False)
+    def wait_for_file(self, name):
+        note(f"{os.getpid()} {self.request.delivery_info['redelivered']}")
+        while not Path(name).exists():
+            time.sleep(0.01)
+
+    return app
+
+
+app = make_app()
+# Only the workers know this binding.
+app.conf.task_queues = [
+    Queue("celery"),
+    Queue("mail.urgent", Exchange("mail", type="topic"), routing_key="mail.*"),
+]
+app.conf.beat_schedule = {"tick": {"task": "write", "schedule": 0.2, "args": ["tick"]}}
