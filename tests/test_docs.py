@@ -7,6 +7,8 @@ The language of a code block decides what the test does with it:
 * `sh`: a script. It runs in the same directory, unless `<!-- not run: REASON -->` is above it.
 * A programming language: a part of the program that `<!-- file: PATH -->` above it names.
 * `python` without such a comment: a whole program. It runs in the same directory.
+* `python` below `<!-- add to: PATH -->`: lines that are appended to this file of the directory.
+* `sh` below `<!-- in the background -->`: a command that runs until the end of the page.
 * Any of them below `<!-- run by PATH -->`: the test at PATH reads the page.
 
 SPDX-License-Identifier: Apache-2.0
@@ -118,7 +120,7 @@ def test_snippets_are_parts_of_programs_that_are_tested(page: str) -> None:
         if block.language not in PROGRAMS:
             assert block.language in NOT_RUN | {"console", "sh"}, f"what is {block.language!r}?"
             continue
-        if is_whole_program(block):
+        if is_whole_program(block) or block.note.startswith("add to: "):
             continue
         if block.note.startswith("run by "):
             reader = CHECKOUT / block.note.removeprefix("run by ")
@@ -155,7 +157,9 @@ def test_a_page_uses_the_standard_terms(page: str) -> None:
 
 
 @pytest.mark.parametrize("page", PAGES)
-def test_commands_do_what_the_page_shows(page: str, tmp_path: Path) -> None:
+def test_commands_do_what_the_page_shows(
+    page: str, tmp_path: Path, request: pytest.FixtureRequest
+) -> None:
     tools = (built("cairnlog").parent, Path(sys.executable).parent)
     path = os.pathsep.join([*map(str, tools), os.environ["PATH"]])
     environment = {**os.environ, "PATH": path, "COLUMNS": "80"}
@@ -165,6 +169,15 @@ def test_commands_do_what_the_page_shows(page: str, tmp_path: Path) -> None:
                 ended = run(command, tmp_path, environment)
                 pattern = matching(shown)
                 assert re.fullmatch(pattern, ended.stdout), f"$ {command}\n{ended.stdout}"
+            continue
+        if block.note.startswith("add to: "):
+            with open(tmp_path / block.note.removeprefix("add to: "), "a") as file:
+                file.write(block.text)
+            continue
+        if block.note == "in the background":
+            process = subprocess.Popen(block.text.split(), cwd=tmp_path, env=environment)
+            request.addfinalizer(process.wait)
+            request.addfinalizer(process.terminate)
             continue
         if is_whole_program(block):
             script = f"python - <<'END'\n{block.text}END"

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import pytest
 from celery import chain, chord, group
 from celery.exceptions import TimeoutError as ResultTimeoutError
-from kombu import Exchange
+from kombu import Exchange, Queue
 
 from cairnlog import _tasks
 from cairnlog.celery._routing import Subscription, broadcast, has_subscriptions
@@ -152,6 +152,12 @@ def test_commands_reach_each_worker_and_a_binding_reaches_each_producer(app, wor
         route = {"exchange": mail, "routing_key": "mail.new", "connection": connection}
         assert value(app.send_task("add", [1, 2], **route)) == 3
     assert store_of(app).next_queue_offset("celery-mail%2Eurgent", 0) == 1
+
+
+def test_a_direct_queue_with_auto_delete_gets_its_tasks(app, worker):
+    result = app.tasks["add"].apply_async([1, 2], queue=Queue("short", auto_delete=True))
+    worker("-c1")
+    assert value(result) == 3
 
 
 def test_beat_sends_tasks(app, worker):

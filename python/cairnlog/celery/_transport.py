@@ -71,6 +71,10 @@ class Channel(virtual.Channel):
     ) -> None:
         exchange = exchange or "amq.direct"
         super().queue_bind(queue, exchange, routing_key, **options)
+        # Celery sends the tasks of a direct exchange straight to their queue. So such a queue needs
+        # a topic, unless it gets the replies to commands.
+        if self.typeof(exchange).type == "direct" and not exchange.endswith(".pidbox"):
+            self.connection.temporary.pop(queue, None)
         if queue in self.connection.temporary:
             self._subscribe(queue)
         else:

@@ -54,6 +54,7 @@ app = make_app()
 # Only the workers know this binding.
 app.conf.task_queues = [
     Queue("celery"),
+    Queue("short", Exchange("short"), routing_key="short", auto_delete=True),
     Queue("mail.urgent", Exchange("mail", type="topic"), routing_key="mail.*"),
 ]
 app.conf.beat_schedule = {"tick": {"task": "write", "schedule": 0.2, "args": ["tick"]}}
