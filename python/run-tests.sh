@@ -67,4 +67,5 @@ unset PYTHONHOME CONDA_PREFIX
 python -m pytest "$@"
 python stub.py --check
 python -m mypy
-python -m mypy.stubtest --mypy-config-file pyproject.toml cairnlog
+DJANGO_SETTINGS_MODULE=django.conf.global_settings python -m mypy.stubtest \
+    --mypy-config-file pyproject.toml --allowlist tests/stubtest-allowlist.txt cairnlog

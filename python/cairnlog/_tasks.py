@@ -8,11 +8,13 @@ import threading
 import time
 from collections.abc import Mapping
 from typing import Any
+from urllib.parse import unquote
 
-from ._native import Consumer, Message, MessageView, Store, Tail
+from ._native import Consumer, Message, MessageView, Store
 
 _VERSION = "VERSION"
 _DELETED = 1
+_MAX_CHANGES = 256
 _stores: dict[str, Store] = {}
 _lock = threading.Lock()
 
@@ -103,10 +105,6 @@ class Results:
                 return count
         return int(counted)
 
-    def changes(self) -> Tail:
-        """Follows the changes from now on. The keys of their messages are escaped."""
-        return self.store.tail(self.topic, 0, self.store.next_queue_offset(self.topic, 0))
-
     def _newest(self, key: str) -> MessageView | None:
         self.store.wait_dispatched(self.store.max_offset)
         count = 2
@@ -117,6 +115,31 @@ class Results:
                 return newest
             count *= 4
         return None
+
+
+class Changes:
+    """Follows the values that are set from now on."""
+
+    def __init__(self, results: Results) -> None:
+        store, self._results = results.store, results
+        self._begin = store.max_offset
+        self._tail = store.tail(results.topic, 0, store.next_queue_offset(results.topic, 0))
+
+    def take(self, timeout: float) -> list[tuple[str, bytes]]:
+        """Waits for changes, and returns the escaped key and the value of each."""
+        found: list[tuple[str, bytes]] = []
+        while len(found) < _MAX_CHANGES and (change := self._tail.next_message(timeout)):
+            timeout = 0
+            if change.flag == _DELETED:
+                continue
+            key = change.keys[0]
+            # A version from before the beginning can be an old message that retention has moved.
+            if _version(change) >= self._begin or change == self._results._newest(unquote(key)):
+                found.append((key, change.content()))
+        return found
+
+    def close(self) -> None:
+        self._tail.close()
 
 
 def _version(message: MessageView) -> int:

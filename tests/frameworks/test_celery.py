@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import pytest
 from celery import chain, chord, group
 from celery.exceptions import TimeoutError as ResultTimeoutError
-from kombu import Exchange, Queue
+from kombu import Connection, Exchange, Queue
 
 from cairnlog import _tasks
 from cairnlog.celery._routing import Subscription, broadcast, has_subscriptions
@@ -209,6 +209,23 @@ def test_callers_that_count_at_once_get_different_numbers(app):
     assert sorted(counts) == list(range(1, 21))
 
 
+def test_a_waiting_client_gets_each_state_once(app):
+    def work():
+        for step in range(5):
+            app.backend.store_result("id", step, "PROGRESS")
+        app.backend.store_result("id", 5, "SUCCESS")
+
+    seen = []
+    assert value(app.AsyncResult("id"), on_message=seen.append, on_interval=work) == 5
+    assert [meta["result"] for meta in seen] == [0, 1, 2, 3, 4, 5]
+
+
+@pytest.mark.parametrize("url", ["cairnlog://", "cairnlog:///", "cairnlog://var/lib/tasks"])
+def test_a_url_without_a_clear_path_is_refused(processes, url):
+    with pytest.raises(ValueError, match="ABSOLUTE/PATH"):
+        Connection(url).connect()
+
+
 def test_results_expire_and_can_be_forgotten(app):
     app.backend.store_result("id", 1, "SUCCESS")
     app.AsyncResult("id").forget()
@@ -231,6 +248,7 @@ def test_old_messages_that_retention_moves_change_no_result_and_repeat_no_comman
         for _ in range(40):
             store.append("filler", b"x" * 10_000)
         results.set("key", "new")
+        changes = _tasks.Changes(results)
         for _ in range(40):
             next(filler).acknowledge()
     until(lambda: store.remove_expired() and store.min_offset > 0)
@@ -238,6 +256,7 @@ def test_old_messages_that_retention_moves_change_no_result_and_repeat_no_comman
 
     assert store.query_key(results.topic, "key", max_messages=1)[0].text() == "old 2"
     assert results.get("key") == b"new"
+    assert {value for _, value in changes.take(0)} <= {b"new"}
     assert store.next_queue_offset("celery_exchange-commands", 0) == 2
     assert subscription.take() is None
     subscription.close()

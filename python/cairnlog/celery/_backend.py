@@ -6,6 +6,7 @@ import math
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
 from contextvars import ContextVar
 from typing import Any, TypeAlias
 
@@ -15,7 +16,7 @@ from celery.exceptions import BackendStoreError
 from celery.exceptions import TimeoutError as ResultTimeoutError
 from kombu.utils.encoding import bytes_to_str
 
-from .._tasks import Results, escape
+from .._tasks import Changes, Results, escape
 from ..errors import InvalidMessageError
 from ._environment import is_under_gevent, store_of
 
@@ -98,14 +99,13 @@ class Backend(KeyValueStoreBackend):
         """Yields each result as soon as it is stored."""
         end = math.inf if timeout is None else time.monotonic() + timeout
         missing = {escape(bytes_to_str(self.get_key_for_task(one))): one for one in task_ids}
-        with self._results.changes() as changes:
-            changed = list(missing)
+        with closing(Changes(self._results)) as changes:
+            found = [(key, self.get_task_meta(task_id)) for key, task_id in missing.items()]
             while True:
-                for key in changed:
-                    meta = self.get_task_meta(missing[key]) if key in missing else None
-                    if meta and on_message and meta["status"] != states.PENDING:
+                for key, meta in found:
+                    if key in missing and on_message and meta["status"] != states.PENDING:
                         on_message(meta)
-                    if meta and meta["status"] in states.READY_STATES:
+                    if key in missing and meta["status"] in states.READY_STATES:
                         yield missing.pop(key), meta
                 if not missing:
                     return
@@ -113,10 +113,11 @@ class Backend(KeyValueStoreBackend):
                     on_interval()
                 if (left := end - time.monotonic()) <= 0:
                     raise ResultTimeoutError("The operation timed out.")
-                change = _blocking(changes.next_message, min(left, _MAX_WAIT_SECONDS))
-                changed = change.keys if change else []
-                while change and (change := changes.next_message(0)):
-                    changed += change.keys
+                found = [
+                    (key, self.decode_result(value))
+                    for key, value in _blocking(changes.take, min(left, _MAX_WAIT_SECONDS))
+                    if key in missing
+                ]
 
     def wait_for_pending(
         self, result: Any, callback: Any = None, propagate: bool = True, **options: Any

@@ -14,8 +14,9 @@ def store_of(url: str, **defaults: Any) -> Store:
     """Opens the store of `cairnlog://PATH?OPTION=VALUE`."""
     parts = urlsplit(url)
     path = unquote(parts.netloc + parts.path)
-    if parts.scheme != "cairnlog" or path in ("", "/"):
-        raise ValueError(f"{url!r} names no directory, as cairnlog:///var/lib/shop/tasks does")
+    # A missing slash would give each working directory a store of its own.
+    if parts.scheme != "cairnlog" or parts.netloc not in ("", ".") or not parts.path.strip("/"):
+        raise ValueError(f"{url!r} must be cairnlog:///ABSOLUTE/PATH or cairnlog://./RELATIVE/PATH")
     return open_store(path, {**defaults, **dict(parse_qsl(parts.query))})
 
 

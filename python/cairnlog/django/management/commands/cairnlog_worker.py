@@ -36,7 +36,8 @@ class Command(BaseCommand):
         parser.add_argument(
             "--reload",
             action=BooleanOptionalAction,
-            help="restart when the code changes; default: with DEBUG, unless --burst is given",
+            help="restart when the code changes, and stop without waiting for running tasks; "
+            "default: with DEBUG, unless --burst is given",
         )
 
     def handle(self, *args: Any, **options: Any) -> None:
