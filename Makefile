@@ -171,7 +171,7 @@ compat: python-package stock-judge
 	$(pytest)
 
 # Runs Celery's own integration tests with cairnlog and with Redis, which must be installed.
-# NAME=... runs only those whose name contains it.
+# NAME=... runs only those whose name contains it. Takes 20 minutes, and mostly waits.
 celery-suite: python-package
 	supply/celery-source.sh
 	$(PYTHON) tests/loopback.py target/celery-venv/bin/python tests/frameworks/celery_suite.py \

@@ -58,7 +58,7 @@ def outcomes_of(run: str) -> dict[str, str]:
         server += ["--port", str(port), "--dir", folder, "--save", "", "--loglevel", "notice"]
         pytest = [sys.executable, "-m", "pytest", "-v", "--tb=short", "--show-capture=no"]
         pytest += ["-p", "celery.contrib.pytest", "-p", "cairnlog.celery", "-p", "no:cacheprovider"]
-        pytest += ["--force-reruns", "0", "--timeout", "120", f"--junitxml={report}"]
+        pytest += ["--force-reruns", "0", "--timeout", "300", f"--junitxml={report}"]
         pytest += ["--deselect", f"t/integration/{LEFT_OUT}", *sys.argv[1:]]
         pytest += [f"t/integration/{name}" for name in FILES]
         with subprocess.Popen(server, stdout=subprocess.PIPE, text=True) as redis:
