@@ -90,7 +90,7 @@ c: programs
 python: python-package
 	python/run-tests.sh test
 
-java: programs venv
+java: python-package
 	java/run-tests.sh
 	$(pytest)
 

@@ -40,7 +40,7 @@ _STOCK = (*_PACKAGE, "stock-judge")
 TIERS: dict[str, tuple[Part, ...]] = {
     "test": (
         Part("rust", _PROGRAMS),
-        Part("java", ("venv", "programs"), needs="java"),
+        Part("java", _PACKAGE, needs="java"),
         Part("python", _PACKAGE),
         Part("c", _PROGRAMS),
         Part("project", _PACKAGE),

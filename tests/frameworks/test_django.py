@@ -7,6 +7,7 @@ import signal
 import subprocess
 from datetime import timedelta
 from pathlib import Path
+from unittest.mock import patch
 
 import django
 import pytest
@@ -16,8 +17,9 @@ from django.utils import timezone
 
 from real_workers import MAX_SECONDS, Processes, notes, until
 
-os.environ["DJANGO_SETTINGS_MODULE"] = "shop.settings"
-django.setup()
+# Other tests of this process start programs, which must not inherit the variable.
+with patch.dict(os.environ, DJANGO_SETTINGS_MODULE="shop.settings"):
+    django.setup()
 
 from cairnlog.django import WorkerDiedError  # noqa: E402
 from cairnlog.django._interface import InvalidTask, exceptions  # noqa: E402
@@ -53,6 +55,7 @@ class Project(Processes):
 @pytest.fixture
 def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "shop.settings")
     project = Project(monkeypatch)
     project.configure()
     yield project
@@ -193,7 +196,7 @@ def test_recurring_tasks_follow_the_settings(project):
     assert [run.every[:9] for run in store().delays().first] == ["0 3 * * *"]
 
 
-def test_a_change_of_the_code_restarts_the_worker(project, monkeypatch):
+def test_a_change_of_the_code_restarts_the_worker(project):
     source = "from shop.settings import *\nprint('version {}', flush=True)\n"
     code = Path("changing.py")
     code.write_text(source.format(1))
