@@ -21,9 +21,9 @@ from real_workers import MAX_SECONDS, Processes, notes, until
 with patch.dict(os.environ, DJANGO_SETTINGS_MODULE="shop.settings"):
     django.setup()
 
-from cairnlog.django import WorkerDiedError  # noqa: E402
-from cairnlog.django._interface import InvalidTask, exceptions  # noqa: E402
-from shop import tasks  # noqa: E402
+from cairnlog.django import WorkerDiedError
+from cairnlog.django._interface import InvalidTask, exceptions
+from shop import tasks
 
 SMALL_FILES = {"segment_size_bytes": "64K", "max_message_size_bytes": "16K"}
 
