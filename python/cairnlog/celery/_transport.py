@@ -91,7 +91,7 @@ class Channel(virtual.Channel):
             return
         for exchange, routing_key, _arguments in list(self.state.queue_bindings(queue)):
             self.queue_unbind(queue, exchange, routing_key)
-        self._unsubscribe(queue)
+        self.connection.unsubscribe(queue)
         self.state.queue_bindings_delete(queue)
         self.connection.declared.discard(queue)
         if self.connection.temporary.pop(queue, None) is None:
@@ -122,13 +122,6 @@ class Channel(virtual.Channel):
                 subscriptions[binding.exchange] = _routing.Subscription(
                     self.store, binding.exchange
                 )
-
-    def _unsubscribe(self, queue: str) -> None:
-        subscriptions = self.connection.temporary.get(queue, {})
-        while subscriptions:
-            subscription = subscriptions.popitem()[1]
-            self.connection.unwatch(subscription.consumer)
-            subscription.close()
 
     # Publishing
 
@@ -178,7 +171,7 @@ class Channel(virtual.Channel):
         if queue in self._consumed:
             self._consumed.remove(queue)
         elif queue is not None:
-            self._unsubscribe(queue)
+            self.connection.unsubscribe(queue)
 
     def basic_get(self, queue: str, no_ack: bool = False, **options: Any) -> Any:
         self.store.wait_dispatched(self.store.max_offset)
@@ -337,13 +330,20 @@ class Transport(virtual.Transport):
         """Closes all consumers. The store stays open for the next connection."""
         _connected.discard(self)
         super().close_connection(connection)
-        while self.temporary:
-            for subscription in self.temporary.popitem()[1].values():
-                self.unwatch(subscription.consumer)
-                subscription.close()
+        for queue in list(self.temporary):
+            self.unsubscribe(queue)
+        self.temporary.clear()
         if self._loop is not None:
             self._loop.on_tick.discard(self._watch)
             self._loop, self._watched = None, set()
+
+    def unsubscribe(self, queue: str) -> None:
+        """Closes the subscriptions of a temporary queue."""
+        subscriptions = self.temporary.get(queue, {})
+        while subscriptions:
+            subscription = subscriptions.popitem()[1]
+            self.unwatch(subscription.consumer)
+            subscription.close()
 
     def unwatch(self, consumer: Consumer) -> None:
         """Takes the descriptor of a consumer out of the event loop. Call it before closing."""
