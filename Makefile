@@ -154,12 +154,30 @@ go-and-node: programs
 installed:
 	$(PYTHON) tests/installed.py --unoptimized $(LANGUAGES)
 
+# Like `portable`, with only the faults that macOS could show and the examples in Python.
+portable_tests = PYTHONPATH=tests $(venv)/bin/python tests/portable/run.py
+portable-short: venv
+	$(portable_tests) --short
+
+# Checks that the product and its tests compile for macOS and for musl. Needs rustup.
+other_systems := aarch64-apple-darwin x86_64-unknown-linux-musl
+cross:
+	rustup --quiet target add $(other_systems)
+	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/cross RUSTFLAGS='-Ctarget-feature=-crt-static -Dwarnings' \
+		$(CARGO) check $(all) --exclude cairnlog-bench --exclude cairnlog-test-soak \
+		--all-targets $(addprefix --target ,$(other_systems))
+
 # --- Parts of `make test-long` --------------------------------------------------------------------
 
 # Like `installed`, but optimized. Also tries the commands that take a git URL.
 installed-long:
 	$(PYTHON) tests/installed.py $(LANGUAGES)
 	$(PYTHON) tests/installed.py --unoptimized docs/packages.md#from-git $(LANGUAGES)
+
+# Runs the tests in Rust and Python on the code for macOS, and imitates the rules of its kernel.
+# NAME=... runs only the tests in Rust whose name contains it.
+portable: venv
+	$(portable_tests) $(if $(NAME),--only $(NAME))
 
 # Runs all tests and examples of the released versions with the present libraries.
 released-all: python-package

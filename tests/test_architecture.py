@@ -20,16 +20,17 @@ def layers() -> dict[str, list[str]]:
     return {row[1].strip(" `"): re.findall(r"`(\w+)`", row[2]) for row in rows}
 
 
-def sources() -> Iterator[tuple[str, Path, str]]:
+def sources(crate: Path = ENGINE) -> Iterator[tuple[str, Path, str]]:
     """Yields module, file and code of each source file, without comments and tests."""
-    texts = {path: path.read_text() for path in sorted(ENGINE.rglob("*.rs"))}
+    texts = {path: path.read_text() for path in sorted(crate.rglob("*.rs"))}
     for path, text in texts.items():
-        module = path.relative_to(ENGINE).parts[0].removesuffix(".rs")
+        module = path.relative_to(crate).parts[0].removesuffix(".rs")
         parent = texts.get(path.parent / "mod.rs", "")
         is_test = f"#[cfg(test)]\nmod {path.stem};" in parent or path.parent.name == "tests"
         if module in OUTSIDE or is_test:
             continue
         code = re.split(r"(?m)^#\[cfg\((?:all\()?test\b.*\n(?:#.*\n)*mod tests \{", text)[0]
+        code = re.sub(r"(?m)^#\[cfg\(test\)\]\n#\[cfg.*", "", code)
         yield module, path, re.sub(r"//.*", "", code)
 
 
@@ -102,3 +103,14 @@ def test_files_are_used_through_the_disk() -> None:
         if module != "sys" and re.search(r"\bfs::|std::fs\b", code)
     }
     assert found == PAST_THE_DISK
+
+
+def test_only_sys_names_an_operating_system() -> None:
+    names = r"target_os|cfg\(unix|_portable|os::(unix|fd)|Unix[SL]|libc::(?!atexit)|rustix|/proc"
+    found = [
+        f"{path.relative_to(ROOT)}: {name[0]}"
+        for crate in ("core", "cli", "ffi", "python", "java/native")
+        for module, path, code in sources(ROOT / crate / "src")
+        if module != "sys" and (name := re.search(names, code))
+    ]
+    assert found == []

@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use crate::failure::{Failure, Outcome};
@@ -77,13 +76,7 @@ pub(crate) fn write(path: &Path, bytes: &[u8]) -> Outcome {
         // A file of this name is the rest of an interrupted call. It could also be a link.
         let _ = fs::remove_file(&new);
         let old = path.symlink_metadata().ok().filter(fs::Metadata::is_file);
-        let mode = if old.is_some() { 0o600 } else { 0o666 };
-        let mut file = File::options().write(true).create_new(true).mode(mode).open(&new)?;
-        if let Some(old) = old {
-            // Only root can give a file to another user.
-            let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
-            file.set_permissions(old.permissions())?;
-        }
+        let mut file = crate::sys::files::create_like(&new, old)?;
         file.write_all(bytes)?;
         file.sync_all()?;
         fs::rename(&new, path)?;

@@ -6,7 +6,8 @@ use std::time::Duration;
 use cairnlog::StoreOptions;
 
 use crate::failure::Failure;
-use crate::{interrupt, progress};
+use crate::progress;
+use crate::sys::interrupt;
 
 /// The options from the file of `--conf`, or the defaults. Checks that they fit the store. Opening
 /// the store with them shows a progress bar.

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use cairnlog::Status;
 
-use crate::interrupt::{INTERRUPTED_STATUS, Unfinished, interrupted};
+use crate::sys::interrupt::{INTERRUPTED_STATUS, Unfinished, interrupted};
 use crate::{printable, progress};
 
 /// The result of a command.

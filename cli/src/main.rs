@@ -8,23 +8,21 @@
 
 mod arguments;
 mod broker;
-mod closed;
 mod commands;
 mod conf;
 mod failure;
 mod formats;
-mod interrupt;
 mod latency;
 mod names;
 mod open;
 mod output;
-mod pipe;
 mod printable;
 mod progress;
 mod question;
 mod queues;
 mod record_json;
 mod rocketmq;
+mod sys;
 mod template;
 mod warnings;
 
@@ -33,7 +31,8 @@ use std::process::ExitCode;
 
 use arguments::{Arguments, Command, LockTimeout};
 use failure::{Failure, Outcome};
-use interrupt::Interruption;
+use sys::interrupt::Interruption;
+use sys::{closed, interrupt};
 
 fn main() -> ExitCode {
     let arguments = match arguments::parse() {

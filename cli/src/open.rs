@@ -7,7 +7,7 @@ use std::time::Duration;
 use cairnlog::{ConsumerOffsets, LogReader, Status, Store, StoreOptions, StoreReader};
 
 use crate::failure::Failure;
-use crate::interrupt;
+use crate::sys::interrupt;
 
 /// Directories in `config/` where RocketMQ 5 stores offsets if `configManagerVersion` selects
 /// RocksDB.

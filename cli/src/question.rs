@@ -4,7 +4,7 @@ use std::io::{self, BufRead, IsTerminal, Read, Write};
 use std::time::Duration;
 
 use crate::failure::Failure;
-use crate::interrupt;
+use crate::sys::interrupt;
 
 const MOST_ANSWER_BYTES: u64 = 4096;
 

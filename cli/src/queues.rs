@@ -18,7 +18,8 @@ use cairnlog::{
 use crate::failure::{Failure, Outcome, cannot_read, report};
 use crate::formats::consume_queue::ConsumeQueues;
 use crate::rocketmq::{is_in_queue, message_count};
-use crate::{interrupt, open, progress};
+use crate::sys::interrupt;
+use crate::{open, progress};
 
 /// The largest log that is searched for missing queues, in bytes.
 const MOST_SEARCHED_BYTES: u64 = 64 << 20;

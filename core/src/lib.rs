@@ -108,7 +108,7 @@ pub use runtime::progress::RecoveryProgress;
 pub use store::{Following, StoreHandle, StoreHandle as Opened};
 pub use store::{QueueAppender, Store};
 #[doc(hidden)]
-pub use sys::Origin;
+pub use sys::{Event, Origin, path_from_bytes};
 pub use types::jobs::{Backlog, GroupBacklog, JobState};
 pub use types::message::{Due, EncodedBatch, Message};
 pub use types::offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};

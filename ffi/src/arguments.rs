@@ -49,16 +49,5 @@ pub(crate) fn path_of(bytes: &[u8]) -> Result<PathBuf> {
     if bytes.is_empty() || bytes.contains(&0) {
         return Err(invalid("path is empty or contains a zero byte"));
     }
-    path_from_bytes(bytes)
-}
-
-#[cfg(unix)]
-fn path_from_bytes(bytes: &[u8]) -> Result<PathBuf> {
-    use std::os::unix::ffi::OsStrExt;
-    Ok(std::ffi::OsStr::from_bytes(bytes).into())
-}
-
-#[cfg(not(unix))]
-fn path_from_bytes(bytes: &[u8]) -> Result<PathBuf> {
-    std::str::from_utf8(bytes).map(PathBuf::from).map_err(|_| invalid("path is not UTF-8"))
+    Ok(engine::path_from_bytes(bytes))
 }

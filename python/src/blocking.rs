@@ -1,7 +1,8 @@
 //! Makes calls that can wait. The thread detaches from the interpreter, so that other threads run.
 //! It waits in slices and checks for signals between them, so that Ctrl-C works.
 
-use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::task::Wake;
 use std::time::{Duration, Instant};
 
 use cairnlog::Pending;
@@ -121,25 +122,46 @@ pub(crate) fn run_apart<T: Send + 'static>(
     py: Python<'_>,
     call: impl FnOnce() -> T + Send + 'static,
 ) -> PyResult<T> {
-    let (sender, receiver) = sync_channel(1);
-    let thread = std::thread::Builder::new()
-        .name("cairnlog-call".to_owned())
-        .spawn(move || drop(sender.send(call())))?;
-    let receiver = std::sync::Mutex::new(receiver);
-    let outcome = wait(py, |slice| {
-        let receiver = receiver.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        match receiver.recv_timeout(slice) {
-            Ok(outcome) => Some(Some(outcome)),
-            Err(RecvTimeoutError::Timeout) => None,
-            Err(RecvTimeoutError::Disconnected) => Some(None),
+    /// Sets the flag also if the call panics.
+    struct Ending(Arc<Flag>);
+
+    impl Drop for Ending {
+        fn drop(&mut self) {
+            self.0.wake_by_ref();
         }
+    }
+
+    let ended = Arc::new(Flag::default());
+    let ending = Ending(Arc::clone(&ended));
+    let thread = std::thread::Builder::new().name("cairnlog-call".to_owned()).spawn(move || {
+        let _ending = ending;
+        call()
     })?;
-    match (outcome, thread.join()) {
-        (Some(outcome), _) => Ok(outcome),
-        (None, Err(panic)) => std::panic::resume_unwind(panic),
-        (None, Ok(())) => Err(pyo3::exceptions::PyRuntimeError::new_err(
-            "the thread of a call ended without a result",
-        )),
+    wait(py, |slice| ended.take(slice).then_some(()))?;
+    Ok(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+}
+
+/// Wakes a thread of Python. Such a thread must not park or wait for a channel: on macOS, that
+/// fails in a child made by `fork`.
+#[derive(Default)]
+pub(crate) struct Flag {
+    is_set: Mutex<bool>,
+    changed: Condvar,
+}
+
+impl Flag {
+    /// Waits at most `limit` until the flag is set, and clears it. Returns whether it was set.
+    pub(crate) fn take(&self, limit: Duration) -> bool {
+        let is_set = self.is_set.lock().unwrap_or_else(PoisonError::into_inner);
+        let waited = self.changed.wait_timeout_while(is_set, limit, |is_set| !*is_set);
+        std::mem::take(&mut *waited.unwrap_or_else(PoisonError::into_inner).0)
+    }
+}
+
+impl Wake for Flag {
+    fn wake(self: Arc<Self>) {
+        *self.is_set.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        self.changed.notify_one();
     }
 }
 

@@ -1,6 +1,5 @@
 //! Members of consumer groups, and the messages that they receive.
 
-use std::os::fd::RawFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -266,7 +265,7 @@ impl Consumer {
     ///
     /// Call `poll(timeout=0)` then. A poll that finds nothing makes it unreadable. Neither read nor
     /// close the descriptor. It is valid as long as this object exists.
-    fn fileno(&self, py: Python<'_>) -> PyResult<RawFd> {
+    fn fileno(&self, py: Python<'_>) -> PyResult<i32> {
         self.check_process(py)?;
         blocking::run(py, || self.engine.descriptor()).or_raise(py)
     }

@@ -4,18 +4,15 @@
 //! byte to a socket that the loop watches.
 
 use std::future::Future;
-use std::io::{Read, Write};
-use std::os::fd::AsRawFd;
-use std::os::unix::net::UnixStream;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::task::{Context, Poll, Wake, Waker};
-use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
+use cairnlog::Event;
 use pyo3::prelude::*;
 
-use crate::blocking;
+use crate::blocking::{self, Flag};
 use crate::errors::OrRaise;
 
 /// Locks a mutex. `None` if another thread holds it.
@@ -29,22 +26,15 @@ pub(crate) fn try_lock<T>(mutex: &Mutex<T>) -> Option<MutexGuard<'_, T>> {
 
 /// Waits on this thread until a future is ready. Returns false if the time runs out first.
 pub(crate) fn wait_for(future: impl Future, timeout: Duration) -> bool {
-    struct Parked(Thread);
-
-    impl Wake for Parked {
-        fn wake(self: Arc<Self>) {
-            self.0.unpark();
-        }
-    }
-
     let (mut future, end) = (std::pin::pin!(future), Instant::now() + timeout);
-    let waker = Waker::from(Arc::new(Parked(thread::current())));
+    let woken = Arc::new(Flag::default());
+    let waker = Waker::from(Arc::clone(&woken));
     while future.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
         let left = end.saturating_duration_since(Instant::now());
         if left.is_zero() {
             return false;
         }
-        thread::park_timeout(left);
+        woken.take(left);
     }
     true
 }
@@ -58,8 +48,7 @@ pub(crate) struct Wakeups {
 struct Shared {
     woken: Mutex<Vec<u64>>,
     /// Is readable while `woken` is not empty.
-    bell: UnixStream,
-    ringer: UnixStream,
+    event: Event,
 }
 
 impl Shared {
@@ -72,22 +61,19 @@ impl Shared {
 impl Wakeups {
     #[new]
     fn new() -> PyResult<Self> {
-        let (bell, ringer) = UnixStream::pair()?;
-        bell.set_nonblocking(true)?;
-        ringer.set_nonblocking(true)?;
-        Ok(Self { shared: Arc::new(Shared { woken: Mutex::default(), bell, ringer }) })
+        Ok(Self { shared: Arc::new(Shared { woken: Mutex::default(), event: Event::new()? }) })
     }
 
     /// The file descriptor that is readable while `take` has something to return.
     fn fileno(&self) -> i32 {
-        self.shared.bell.as_raw_fd()
+        self.shared.event.number()
     }
 
     /// Returns the numbers of the tasks to wake, and forgets them.
     fn take(&self) -> Vec<u64> {
         let mut woken = self.shared.lock();
-        // There is at most one byte to read.
-        let _ = (&self.shared.bell).read(&mut [0; 8]);
+        // This fails if the event is not set.
+        let _ = self.shared.event.clear();
         std::mem::take(&mut woken)
     }
 }
@@ -103,7 +89,7 @@ impl Wake for Task {
         let mut woken = self.shared.lock();
         if woken.is_empty() {
             // There is no other byte in the socket, so this cannot fail.
-            let _ = (&self.shared.ringer).write(&[0]);
+            let _ = self.shared.event.set();
         }
         woken.push(self.number);
     }

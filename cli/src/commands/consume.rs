@@ -17,8 +17,9 @@ use cairnlog::{Consumer, ConsumerOptions, Delivery, Preset, StartFrom, Store, St
 use crate::arguments::Consume;
 use crate::failure::{Failure, Outcome};
 use crate::output::Output;
-use crate::pipe::{self, Pipe};
-use crate::{interrupt, names, open};
+use crate::sys::interrupt;
+use crate::sys::pipe::{self, Pipe};
+use crate::{names, open};
 
 /// The most messages that are polled, printed and acknowledged together.
 const BATCH_MESSAGES: usize = 256;
@@ -166,15 +167,17 @@ impl Printed {
         if !self.is_unread() {
             return Ok(());
         }
-        let unread = self.pipe.as_mut().map(Pipe::unread).transpose().map_err(pipe::cannot_look)?;
-        let left = unread.map_or(0, |unread| unread.bytes);
-        let read = self.output.written_bytes().saturating_sub(left);
-        while let Some((_, batch)) = self.unread.pop_front_if(|(end, _)| *end <= read) {
+        let written = self.output.written_bytes();
+        let read = match &mut self.pipe {
+            Some(pipe) => pipe.read_of(written).map_err(pipe::cannot_look)?,
+            None => pipe::Read { bytes: written, has_reader: true },
+        };
+        while let Some((_, batch)) = self.unread.pop_front_if(|(end, _)| *end <= read.bytes) {
             for delivery in &batch {
                 consumer.acknowledge(delivery);
             }
         }
-        if self.is_unread() && unread.is_some_and(|unread| !unread.has_reader) {
+        if self.is_unread() && !read.has_reader {
             return Err(Failure::ClosedPipe);
         }
         Ok(())

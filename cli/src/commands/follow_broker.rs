@@ -7,7 +7,8 @@ use cairnlog::{ReplicationStatus, Role, Store, StoreOptions};
 
 use crate::arguments::FollowBroker;
 use crate::failure::{Failure, Outcome};
-use crate::{interrupt, open, progress};
+use crate::sys::interrupt;
+use crate::{open, progress};
 
 /// The port on which a broker answers by default.
 const BROKER_PORT: u16 = 10911;

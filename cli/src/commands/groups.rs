@@ -18,7 +18,8 @@ use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
 use crate::queues::Queues;
 use crate::rocketmq::RETRY_TOPIC_PREFIX;
-use crate::{interrupt, names, open};
+use crate::sys::interrupt;
+use crate::{names, open};
 
 pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
     if let (Some(to), Some(group), Some(topic)) = (command.reset_to, &command.group, &command.topic)

@@ -14,10 +14,11 @@ use crate::failure::{Failure, Outcome, cannot_read, report};
 use crate::formats::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
 use crate::formats::index::{self, Entry, Header, IndexFile};
 use crate::formats::name;
+use crate::open;
 use crate::output::Output;
 use crate::record_json::RecordJson;
 use crate::rocketmq::is_in_queue;
-use crate::{interrupt, open};
+use crate::sys::interrupt;
 
 pub(crate) fn run(command: &Inspect, options: &StoreOptions) -> Outcome {
     let needs_log = matches!(command.view, View::Records | View::Files | View::Topics);

@@ -9,9 +9,10 @@ use serde_json::json;
 
 use crate::arguments::Groups;
 use crate::failure::{Failure, Outcome, report};
+use crate::open;
 use crate::output::Output;
 use crate::queues::Queues;
-use crate::{interrupt, open};
+use crate::sys::interrupt;
 
 /// Opens a store for maintenance, calls `work`, and closes the store.
 pub(crate) fn with_store<T>(

@@ -12,7 +12,8 @@ use crate::arguments::Query;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
 use crate::queues::Queues;
-use crate::{interrupt, names, open};
+use crate::sys::interrupt;
+use crate::{names, open};
 
 pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
     let Some(log) = open::log(&command.dir, options)?.filter(|log| !log.files().is_empty()) else {

@@ -6,8 +6,9 @@ use serde::Serialize;
 use crate::arguments::Recover;
 use crate::failure::{Failure, Outcome};
 use crate::latency::human;
+use crate::open;
 use crate::output::Output;
-use crate::{interrupt, open};
+use crate::sys::interrupt;
 
 pub(crate) fn run(command: &Recover, mut options: StoreOptions) -> Outcome {
     if command.truncate {

@@ -6,7 +6,8 @@ use cairnlog::StoreOptions;
 
 use crate::arguments::Serve;
 use crate::failure::{Outcome, report};
-use crate::{interrupt, open};
+use crate::open;
+use crate::sys::interrupt;
 
 /// How often to check for Ctrl-C.
 const LOOK: Duration = Duration::from_millis(50);

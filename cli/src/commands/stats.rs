@@ -8,8 +8,8 @@ use serde::Serialize;
 
 use crate::arguments::Stats;
 use crate::failure::{Failure, Outcome, report};
-use crate::interrupt;
 use crate::output::Output;
+use crate::sys::interrupt;
 
 /// The time between two rows of `--follow`.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -8,9 +8,10 @@ use std::time::Duration;
 use cairnlog::{PropertiesFile, Store, StoreOptions, attach_slave};
 
 use crate::arguments::StockSlave;
+use crate::broker;
 use crate::failure::{Failure, Outcome};
 use crate::output::Output;
-use crate::{broker, interrupt};
+use crate::sys::interrupt;
 
 /// How often to look whether the broker was started.
 const LOOK: Duration = Duration::from_millis(500);

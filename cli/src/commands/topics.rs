@@ -12,7 +12,8 @@ use crate::arguments::TopicList;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
 use crate::queues::Queues;
-use crate::{interrupt, names, open, question};
+use crate::sys::interrupt;
+use crate::{names, open, question};
 
 pub(crate) fn run(command: &TopicList, options: &StoreOptions) -> Outcome {
     match command.changed() {

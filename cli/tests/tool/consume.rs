@@ -209,6 +209,8 @@ fn what_is_left_in_the_pipe_is_not_consumed() {
     for line in &lines[..280] {
         assert_eq!(next(&mut output), *line);
     }
+    // macOS tells how much was read only while the reader lives.
+    wait_until("the first batch is acknowledged", || lags(&store, "g") == [44]);
     drop(output);
     assert_eq!(child.wait_with_output().unwrap().status.code(), Some(0));
     assert_eq!(stdout_of(&run(&arguments)), lines[256..].concat());
@@ -256,6 +258,7 @@ fn a_follower_ends_with_its_reader() {
     append_lines(&store, "orders", "one\n");
     let (child, mut output) = piped(&["consume", &store, "-g", "g", "-t", "orders", "--follow"]);
     assert_eq!(next(&mut output), "one\n");
+    wait_until("the message is acknowledged", || lags(&store, "g") == [0]);
     drop(output);
     assert_eq!(child.wait_with_output().unwrap().status.code(), Some(0));
     assert_eq!(lags(&store, "g"), [0]);

@@ -17,7 +17,7 @@ use crate::log::commit_log::{LogItem, Walk, open_listed, paths_of};
 use crate::options::StoreOptions;
 use crate::runtime::error::{OrFail, Result};
 use crate::sys::disk::{Access, Disk, Entry, Held, HeldDisk, IfExists, OsDisk};
-use crate::sys::{Own, clone_file, give_back};
+use crate::sys::{Own, SYNCS_IN_TWO_STEPS, clone_file, give_back, sync_file};
 use crate::types::names::{JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE};
 
 /// The directory of the log in a copy.
@@ -150,7 +150,9 @@ pub(super) fn timer(store: &Path, copy: &Path) -> Result<u64> {
     let wheel = copier.file(&store.join(TIMER_WHEEL_FILE), &copy.join(TIMER_WHEEL_FILE))?;
     let directories = [TIMER_LOG_DIRECTORY, JOB_TABLE_DIRECTORY];
     let copied = directories.map(|name| copier.directory(&store.join(name), &copy.join(name)));
-    Ok(wheel + copied.into_iter().sum::<Result<u64>>()?)
+    let bytes = wheel + copied.into_iter().sum::<Result<u64>>()?;
+    copier.finish(copy)?;
+    Ok(bytes)
 }
 
 /// Does the work of [`directories`]. `disk` has the copy.
@@ -164,9 +166,7 @@ pub(crate) fn copy_directories(
     let mut copier = Copier { disk, syncs_all, synced: 0, shares_blocks: true };
     let copied = names.iter().map(|name| copier.directory(&store.join(name), &copy.join(name)));
     let bytes = copied.sum::<Result<u64>>()?;
-    if !copier.syncs_next() {
-        disk.sync_file_system(copy).or_fail("cannot sync", copy)?;
-    }
+    copier.finish(copy)?;
     Ok(bytes)
 }
 
@@ -196,6 +196,16 @@ impl Copier<'_> {
         sync().or_fail("cannot sync", path)
     }
 
+    /// Makes everything durable that was copied.
+    fn finish(self, copy: &Path) -> Result<()> {
+        let synced = match (self.syncs_next(), SYNCS_IN_TWO_STEPS) {
+            (false, _) => self.disk.sync_file_system(copy),
+            (true, true) => self.disk.sync_directory(copy),
+            (true, false) => Ok(()),
+        };
+        synced.or_fail("cannot sync", copy)
+    }
+
     fn directory(&mut self, source: &Path, target: &Path) -> Result<u64> {
         let entries = OsDisk.list(source).if_exists().or_fail("cannot list", source)?;
         let Some(entries) = entries else { return Ok(0) };
@@ -207,7 +217,7 @@ impl Copier<'_> {
             bytes +=
                 if entry.is_file { self.file(&from, &to)? } else { self.directory(&from, &to)? };
         }
-        self.sync(target, || disk.sync_directory(target))?;
+        self.sync(target, || disk.sync_directory_to_device(target))?;
         Ok(bytes)
     }
 
@@ -225,7 +235,7 @@ impl Copier<'_> {
             });
             copied = read.or_fail(failing.0, failing.1)?;
         }
-        self.sync(target, || to.sync_all())?;
+        self.sync(target, || to.sync_to_device(true))?;
         Ok(copied)
     }
 }
@@ -286,7 +296,7 @@ pub(super) fn write_state(copy: &Path, files: &StateFiles) -> Result<()> {
         let path = directory.join(name);
         replace(&path, bytes)?;
         let file = fs::File::options().append(true).open(&path);
-        file.and_then(|file| file.set_modified(*written).and_then(|()| file.sync_all()))
+        file.and_then(|file| file.set_modified(*written).and_then(|()| sync_file(&file)))
             .or_fail("cannot write", &path)?;
     }
     let there = OsDisk.list(&directory).or_fail("cannot list", &directory)?;

@@ -11,8 +11,6 @@ use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::ops::Range;
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
 use super::copy::LOG_DIRECTORY;
@@ -28,6 +26,7 @@ use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::paths;
 use crate::sys::disk::{Disk, IfExists, OsDisk};
 use crate::sys::exchange;
+use crate::sys::give_owner_of;
 use crate::types::names::{JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE};
 use crate::types::status::Status;
 
@@ -117,7 +116,7 @@ impl Destination {
             }
         }
         let lock = StoreLock::take(&OsDisk, &path, &[], false)?;
-        let source = store.as_os_str().as_bytes().to_vec();
+        let source = store.as_os_str().as_encoded_bytes().to_vec();
         let known = OsDisk.read_whole(&path.join(SOURCE_FILE), source.len());
         let is_known = known.is_ok_and(|known| known == source);
         Ok(Self { path, source, is_known, lock: Some(lock) })
@@ -254,7 +253,7 @@ fn is_begun_copy(directory: &Path) -> bool {
 /// copy.
 fn share(store: &Path, copy: &Path) {
     if let Ok(found) = fs::metadata(store) {
-        let _ = chown(copy, Some(found.uid()), Some(found.gid()));
+        give_owner_of(&found, copy);
         let _ = fs::set_permissions(copy, found.permissions());
     }
 }

@@ -249,7 +249,8 @@ impl<'a> Copy<'a> {
     }
 
     fn note(&self, durable_offset: u64) -> Result<()> {
-        let notes = Notes { durable_offset, boot_id: UNTRUSTED_CACHE, ..self.notes };
+        let notes =
+            Notes { durable_offset, boot_id: UNTRUSTED_CACHE, write_limit: None, ..self.notes };
         let disk: Arc<dyn Disk> = Arc::new(OsDisk);
         let clock = self.clock.clone();
         CheckpointFile::new(disk, self.path, self.fields, notes, clock).update(|_, _| {})

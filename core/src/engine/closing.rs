@@ -140,6 +140,7 @@ impl Engine {
                 debug_assert_eq!(notes.dispatched_offset, durable, "the queues are not complete");
             }
             notes.durable_offset = durable;
+            notes.write_limit = notes.write_limit.and(Some(durable));
         })?;
         if self.queues.is_none() {
             self.note_next_offsets(newest);

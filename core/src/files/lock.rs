@@ -15,11 +15,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, test_kill_process};
-
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::service::catch_panic;
 use crate::sys::disk::{Disk, Held, IfExists};
+use crate::sys::is_alive;
 use crate::sys::{
     FileLock, LockRefused, Own, check_file_limit, has_open, is_other_byte_locked, lock_length,
     open_directory,
@@ -186,9 +185,7 @@ pub(crate) fn in_use(disk: &dyn Disk, store_path: &Path, holder: Option<i32>) ->
 pub(crate) fn writer(disk: &dyn Disk, store_path: &Path) -> Option<i32> {
     let content = disk.read_whole(&store_path.join(ABORT_FILE), MAX_ID_BYTES).ok()?;
     let id = std::str::from_utf8(&content).ok()?.trim().parse().ok()?;
-    let alive = test_kill_process(Pid::from_raw(id)?);
-    let is_alive = matches!(alive, Ok(()) | Err(rustix::io::Errno::PERM));
-    (is_alive && has_open(id, &store_path.join(LOCK_FILE)) != Some(false)).then_some(id)
+    (is_alive(id) && has_open(id, &store_path.join(LOCK_FILE)) != Some(false)).then_some(id)
 }
 
 /// A function of the caller. While it returns true, opening waits for the lock.

@@ -1,8 +1,8 @@
 //! `StoreCheckpoint`: the times and positions up to which data is durable.
 //!
 //! The file has 4096 bytes. The first 40 bytes are RocketMQ's five fields. RocketMQ does not change
-//! the bytes after 2048, so cairnlog keeps three blocks of its own there: [`Notes`], [`KnownClock`]
-//! and [`LogLocations`]. Each has a checksum.
+//! the bytes after 2048, so cairnlog keeps blocks of its own there: [`Notes`], their write limit,
+//! [`KnownClock`] and [`LogLocations`]. Each has a checksum.
 
 mod locations;
 mod set_clock;
@@ -16,9 +16,11 @@ use parking_lot::Mutex;
 
 use crate::files::clock::{KeepClock, KnownClock};
 use crate::files::codec::read_i64;
+use crate::files::mapped::allocate::WriteLimit;
 use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 use crate::indexes::consume_queue::QueueSummary;
 use crate::runtime::error::{OrFail, Result};
+use crate::sys::FINDS_HOLES;
 use crate::sys::disk::{Access, Disk, IfExists, OsDisk};
 use crate::types::names::CHECKPOINT_FILE;
 pub(crate) use locations::{LogDirectory, LogLocations};
@@ -29,10 +31,14 @@ const UNUSED: Range<usize> = 512..NOTES_AT;
 const NOTES_AT: usize = 2048;
 const NOTES_MAGIC: &[u8; 8] = b"CAIRNCK5";
 const NOTES_BYTES: usize = 72;
+const LIMIT_AT: usize = NOTES_AT + NOTES_BYTES;
+const LIMIT_BYTES: usize = 12;
+/// The write limit rises in steps of this size, because each one costs a sync.
+const LIMIT_STEP_BYTES: u64 = 16 << 20;
 const CLOCK_AT: usize = 2176;
 /// This block has its own sectors, because it changes seldom and the other one every second.
 const PLACES_AT: usize = 2560;
-const _: () = assert!(NOTES_AT + NOTES_BYTES <= CLOCK_AT);
+const _: () = assert!(LIMIT_AT + LIMIT_BYTES <= CLOCK_AT);
 const _: () = assert!(CLOCK_AT + set_clock::CLOCK_BYTES <= PLACES_AT);
 /// The boot id in the notes if the page cache cannot be trusted although the machine was not
 /// restarted. This is so after a failed sync or a close that failed.
@@ -70,6 +76,9 @@ pub(crate) struct Notes {
     /// The physical offset of the last record before `dispatched_offset` that has a key in the
     /// index. `u64::MAX` if there was none.
     pub(crate) index_end: u64,
+    /// The log has only zeros from this physical offset on. Kept where the system cannot find the
+    /// holes of a file. `None` if another program may have written to the log since.
+    pub(crate) write_limit: Option<u64>,
     /// Whether the store is a copy that was never opened. This is not stored. It is derived from
     /// [`LogLocations::identity`], which does not name the checkpoint file of a copy.
     pub(crate) copied: bool,
@@ -211,6 +220,20 @@ impl CheckpointFile {
     }
 }
 
+impl WriteLimit for CheckpointFile {
+    fn raise(&self, end: u64) -> Result<()> {
+        if FINDS_HOLES {
+            return Ok(());
+        }
+        let mut content = self.content.lock();
+        if content.1.write_limit.is_none_or(|limit| end <= limit) {
+            return Ok(());
+        }
+        let limit = Some(end.next_multiple_of(LIMIT_STEP_BYTES));
+        self.write_changed(&mut content, |_, notes| notes.write_limit = limit)
+    }
+}
+
 impl KeepClock for CheckpointFile {
     fn keep_clock(&self, known: KnownClock) -> Result<()> {
         // If this write fails, the next one has it, too.
@@ -246,8 +269,22 @@ pub(crate) fn read(disk: &dyn Disk, store_path: &Path) -> Result<Option<Checkpoi
     if let (Some(notes), Some(noted)) = (&mut notes, noted) {
         notes.copied = disk.identity(&path).is_some_and(|identity| identity != noted);
     }
+    if let Some(notes) = notes.as_mut().filter(|notes| !notes.copied) {
+        let limit = read_i64(&bytes, LIMIT_AT).map(i64::cast_unsigned);
+        notes.write_limit =
+            limit.filter(|limit| block(LIMIT_AT).starts_with(&encode_limit(&bytes, *limit)));
+    }
     let clock = set_clock::decode(block(CLOCK_AT)).unwrap_or_default();
     Ok(Some(Checkpoint { fields, notes, clock, places }))
+}
+
+/// The block with the write limit. Its checksum also covers the bytes before it, so that it is
+/// void once RocketMQ has changed its fields.
+fn encode_limit(file: &[u8], limit: u64) -> Vec<u8> {
+    let mut crc = crc32fast::Hasher::new();
+    crc.update(file.get(..LIMIT_AT).unwrap_or_default());
+    crc.update(&limit.to_be_bytes());
+    [&limit.to_be_bytes()[..], &crc.finalize().to_be_bytes()].concat()
 }
 
 fn decode_notes(bytes: &[u8]) -> Option<Notes> {
@@ -270,6 +307,7 @@ fn decode_notes(bytes: &[u8]) -> Option<Notes> {
         dispatched_offset: field(4)?,
         queues,
         index_end: field(6)?,
+        write_limit: None,
         copied: false,
     })
 }
@@ -320,6 +358,10 @@ fn encode(
     if *places != LogLocations::default() {
         place(PLACES_AT, &places.encode(store_path, CHECKPOINT_BYTES - PLACES_AT));
     }
+    if let Some(limit) = notes.write_limit {
+        let block = encode_limit(&bytes, limit);
+        bytes.splice(LIMIT_AT..LIMIT_AT + LIMIT_BYTES, block);
+    }
     bytes
 }
 
@@ -339,6 +381,7 @@ mod tests {
             dispatched_offset: 98,
             queues: QueueSummary { fingerprint: 11, files: 3 },
             index_end: 97,
+            write_limit: Some(100),
             copied: false,
         };
         let clock = KnownClock { boot_id: 5, ..KnownClock::default() };
@@ -351,6 +394,9 @@ mod tests {
         let mut bytes = std::fs::read(&path).unwrap();
         assert_eq!(bytes.len(), 4096);
         assert_eq!(bytes[..8], 7i64.to_be_bytes());
+        // A broker has written to the log, and has changed its own field.
+        std::fs::write(&path, [&8i64.to_be_bytes(), &bytes[8..]].concat()).unwrap();
+        assert_eq!(read_back().unwrap().notes, Some(Notes { write_limit: None, ..notes }));
         bytes[NOTES_AT + 20] ^= 1;
         std::fs::write(&path, &bytes).unwrap();
         assert_eq!(read_back(), Some(Checkpoint { fields, clock, ..Checkpoint::default() }));

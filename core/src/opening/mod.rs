@@ -56,6 +56,7 @@ use crate::runtime::paths;
 use crate::runtime::progress::Reporter;
 use crate::sys::disk::{Access, Disk, Entry, OsDisk};
 use crate::sys::guard;
+use crate::sys::{FINDS_HOLES, boot_time_s};
 use crate::types::names::CHECKPOINT_FILE;
 use crate::types::status::Status;
 
@@ -200,7 +201,8 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
     recover::apply(&mut plan, found.before, &log, path)?;
     let boot_id = environment.boot_id.unwrap_or(0);
     let before = found.before.notes.unwrap_or_default();
-    let notes = Notes { segment_size_bytes: size, durable_offset: plan.end, boot_id, ..before };
+    let (durable_offset, write_limit) = (plan.end, (!FINDS_HOLES).then_some(plan.end));
+    let notes = Notes { segment_size_bytes: size, durable_offset, boot_id, write_limit, ..before };
     let fields = found.checkpoint.fields;
     let clock = &environment.clock;
     let known = found.checkpoint.clock.at_opening(&**clock, environment.boot_id, plan.end);
@@ -333,17 +335,6 @@ fn check_newest(
     Err(error.expected(time(newest_ms), time(plan.last_timestamp_ms)).advise(
         "`cairnlog recover --truncate`, or opening with damage_policy = truncate, accepts that",
     ))
-}
-
-/// When the machine was booted, in seconds since the Unix epoch. 0 if unknown.
-fn boot_time_s() -> i64 {
-    #[cfg(target_os = "linux")]
-    {
-        use rustix::time::{ClockId, clock_gettime};
-        clock_gettime(ClockId::Realtime).tv_sec - clock_gettime(ClockId::Boottime).tv_sec
-    }
-    #[cfg(not(target_os = "linux"))]
-    0
 }
 
 fn make_directories(

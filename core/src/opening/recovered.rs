@@ -74,6 +74,7 @@ impl Recovered {
         }
         let settings = AllocateSettings {
             paths: paths.clone(),
+            write_limit: Arc::clone(&self.checkpoint) as _,
             reserve_ahead_bytes: options.reserve_ahead_bytes,
             synced_often: options.flush_mode == FlushMode::Sync,
             warm: options.warm_mapped_file_enable,

@@ -71,7 +71,7 @@ impl StoreOptions {
     pub fn check_store(&self, store: &Path) -> Result<()> {
         // Without this check, the error would name a file inside this one.
         if let Some(file) = store.ancestors().find(|path| path.exists()).filter(|it| !it.is_dir()) {
-            let source = rustix::io::Errno::NOTDIR.into();
+            let source = crate::sys::errors::not_a_directory();
             return Err(Error::io("cannot open the store", source).at_path(file));
         }
         self.check_origin(store)?;

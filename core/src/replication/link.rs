@@ -7,11 +7,10 @@
 use std::fmt::Debug;
 use std::io::{self, BufWriter, Read, Write};
 use std::net::{Shutdown, TcpStream};
-use std::os::fd::AsFd;
 
 use crate::files::codec::{read_i32, read_i64};
 use crate::runtime::error::{Error, Result};
-use crate::sys::Own;
+use crate::sys::{Own, Socket};
 use crate::types::status::Status;
 
 /// The most bytes of the log that a master may send in a frame. The buffer of a RocketMQ slave has
@@ -59,7 +58,7 @@ macro_rules! link {
 link!(TcpStream);
 
 /// If another part of the program has closed the socket, its number may belong to another one.
-impl<S: Link + AsFd> Link for Own<S> {
+impl<S: Link + Socket> Link for Own<S> {
     fn receive(&self, bytes: &mut [u8]) -> io::Result<usize> {
         self.get()?.receive(bytes)
     }
@@ -76,7 +75,7 @@ impl<S: Link + AsFd> Link for Own<S> {
 }
 
 #[cfg(test)]
-link!(std::os::unix::net::UnixStream);
+link!(crate::sys::Connection);
 
 /// Fills a buffer. False if the other side has closed the connection before the first byte.
 pub(super) fn receive_all(link: &dyn Link, bytes: &mut [u8]) -> io::Result<bool> {

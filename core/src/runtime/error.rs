@@ -66,7 +66,7 @@ impl Error {
             io::ErrorKind::OutOfMemory => Status::OutOfMemory,
             io::ErrorKind::FileTooLarge => Status::FileTooLarge,
             io::ErrorKind::NotFound => Status::PathNotFound,
-            _ if sys::is_descriptor_limit(&source) => Status::TooManyOpenFiles,
+            _ if sys::errors::is_descriptor_limit(&source) => Status::TooManyOpenFiles,
             _ => Status::Io,
         };
         Self::new(status, what).with(|detail| detail.os = Some(Arc::new(source)))

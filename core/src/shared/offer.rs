@@ -98,7 +98,7 @@ fn started(word: u64) -> usize {
 }
 
 #[cfg(test)]
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(cairnlog_portable)))]
 mod tests {
     use super::*;
 

@@ -1,6 +1,6 @@
 //! The interface between the engine and the file system. Tests replace it to make any call fail.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::fmt::Debug;
 use std::io;
 use std::ops::Range;
@@ -8,11 +8,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use rustix::fs::FileType;
-
 pub(crate) use super::Access;
-pub(crate) use super::os_disk::{Held, HeldDisk, OsDisk};
 use super::region::Region;
+pub(crate) use super::system::{Held, HeldDisk, OsDisk};
 
 /// An entry of a directory.
 #[derive(Debug, Clone)]
@@ -58,22 +56,8 @@ impl DiskUsage {
 #[derive(Debug, thiserror::Error)]
 #[error("{name} is {kind}")]
 pub(crate) struct ForeignEntry {
-    name: String,
-    kind: &'static str,
-}
-
-impl ForeignEntry {
-    pub(crate) fn of(name: &OsStr, kind: FileType) -> Self {
-        let kind = match kind {
-            FileType::Symlink => "a symbolic link",
-            FileType::Fifo => "a pipe",
-            FileType::Socket => "a socket",
-            FileType::Directory => "a directory",
-            FileType::RegularFile => "a file",
-            _ => "a device",
-        };
-        Self { name: name.to_string_lossy().into_owned(), kind }
-    }
+    pub(super) name: String,
+    pub(super) kind: &'static str,
 }
 
 impl From<ForeignEntry> for io::Error {
@@ -121,6 +105,10 @@ pub(crate) trait Disk: Debug + Send + Sync {
     /// owner, group and mode.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     fn sync_directory(&self, directory: &Path) -> io::Result<()>;
+    /// Like [`DiskFile::sync_to_device`], for the entries of a directory.
+    fn sync_directory_to_device(&self, directory: &Path) -> io::Result<()> {
+        self.sync_directory(directory)
+    }
     /// Whether [`Disk::sync_file_system`] works for a directory, and reports each failure.
     fn can_sync_file_system(&self, _directory: &Path) -> bool {
         false
@@ -213,9 +201,14 @@ pub(crate) trait DiskFile: Debug + Send + Sync {
     }
     fn sync_data(&self) -> io::Result<()>;
     /// Like [`DiskFile::sync_data`], but only for a range of `region`, which is a mapping of the
-    /// file. If the platform has no such call, syncs the whole file.
+    /// file. If the platform has no such call, also syncs what was written without the mapping.
     fn sync_range(&self, region: &Region, range: Range<usize>) -> io::Result<()>;
     fn sync_all(&self) -> io::Result<()>;
+    /// A sync of one of many files. Where the system [syncs in two
+    /// steps](super::SYNCS_IN_TWO_STEPS), one full sync after the last file makes all durable.
+    fn sync_to_device(&self, metadata: bool) -> io::Result<()> {
+        if metadata { self.sync_all() } else { self.sync_data() }
+    }
     /// Sets the modification time to the current time. Writes through a mapping do not always
     /// change it, but copying tools compare it.
     fn touch(&self) -> io::Result<()> {
@@ -242,8 +235,8 @@ const MAX_INTERRUPTIONS: u32 = 1000;
 
 /// How much of a file to read first. The size doubles from there.
 const FIRST_READ_BYTES: usize = 4096;
-/// How much of a file to read at once when copying it.
-const DATA_READ_BYTES: usize = 1 << 20;
+/// As many as are read or written at once when a file is copied or zeroed.
+pub(super) static ZEROS: [u8; 1 << 17] = [0; 1 << 17];
 
 /// For results of calls on a file or directory that may not exist.
 pub(crate) trait IfExists<T> {
@@ -289,22 +282,25 @@ impl dyn DiskFile + '_ {
         Ok(filled)
     }
 
-    /// Calls `take` with the parts of the first `length` bytes that may contain data other than
-    /// zeros, and with their offsets. Returns the number of bytes read.
+    /// Calls `take` with the parts of the first `length` bytes that contain data other than zeros,
+    /// and with their offsets. Returns the number of bytes that it got.
     pub(crate) fn read_data(
         &self,
         length: u64,
         mut take: impl FnMut(&[u8], u64) -> io::Result<()>,
     ) -> io::Result<u64> {
-        let (mut buffer, mut read) = (vec![0; DATA_READ_BYTES], 0);
+        let (mut buffer, mut read) = (vec![0; ZEROS.len()], 0);
         for mut range in self.data_ranges(0..length)? {
             while range.start < range.end {
                 let wanted = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
                 let wanted = wanted.min(buffer.len());
                 let part = buffer.get_mut(..wanted).unwrap_or_default();
                 let count = self.read_full_at(part, range.start)?;
-                take(part.get(..count).unwrap_or_default(), range.start)?;
-                read += count as u64;
+                let part = part.get(..count).unwrap_or_default();
+                if part != ZEROS.get(..count).unwrap_or_default() {
+                    take(part, range.start)?;
+                    read += count as u64;
+                }
                 range.start += count as u64;
                 if count < wanted {
                     break;
@@ -336,6 +332,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg(all(target_os = "linux", not(cairnlog_portable)))]
     fn a_file_is_never_seen_shorter_than_it_was_made() {
         let directory = tempfile::tempdir().unwrap();
         let path = |number: u32| directory.path().join(number.to_string());
@@ -359,6 +356,21 @@ mod tests {
         assert_eq!(again.kind(), io::ErrorKind::AlreadyExists);
         let nowhere = OsDisk.create(&directory.path().join("missing/0"), 100).unwrap_err();
         assert_eq!(nowhere.kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn a_copy_needs_no_parts_of_zeros() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = OsDisk.create(&directory.path().join("file"), 16 << 20).unwrap();
+        file.write_zeros(0, 4 << 20).unwrap();
+        file.write_all_at(b"data", 9 << 20).unwrap();
+        let mut parts = Vec::new();
+        let take = |part: &[u8], at| {
+            parts.push((at, part.starts_with(b"data")));
+            Ok(())
+        };
+        assert!(file.read_data(16 << 20, take).unwrap() <= ZEROS.len() as u64);
+        assert_eq!(parts, [(9 << 20, true)]);
     }
 
     #[test]

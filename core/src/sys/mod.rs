@@ -1,61 +1,38 @@
-//! The system calls of the engine, and their replacements where a platform lacks them.
+//! Everything that the engine needs from an operating system.
 //!
-//! Linux has all of these calls. On other systems, a replacement gives the same guarantee at a
-//! higher cost, or the function does nothing. Space is reserved by writing zeros, memory is not
-//! populated ahead, and the boot id is unknown.
+//! The modules in this directory work on any system. What they and the engine import from `unix` is
+//! the interface that a port must offer. Linux and macOS share `unix`, and differ only in its
+//! `kernel`.
 
-mod at;
-mod clone;
 pub(crate) mod crc;
-mod directory;
 pub(crate) mod disk;
-mod event;
-#[cfg(target_os = "linux")]
-mod futex;
 mod gate;
-pub(crate) mod guard;
-mod handed;
-mod inherited;
-mod limits;
-pub(crate) mod local_time;
-mod lock;
 pub(crate) mod memory;
-mod os_disk;
-mod os_file;
-mod own;
-mod process;
 pub(crate) mod region;
-mod signals;
 mod slot;
-mod socket;
-mod store_file;
 pub(crate) mod sync;
 mod ticks;
+mod unix;
 pub(crate) mod words;
 
-pub(crate) use at::{is_unfinished_copy, not_a_directory, open_directory};
-pub(crate) use clone::{clone_file, exchange, give_back};
-pub(crate) use directory::HeldDirectory;
-pub(crate) use event::Event;
-pub(crate) use gate::Gate;
-pub(crate) use handed::{SharedMemory, new_memory, receive_files, send_files};
-pub(crate) use limits::{descriptor_limit, reached_mapping_limit};
-pub(crate) use lock::{
-    FileLock, LAST_BYTE, LockRefused, has_open, is_other_byte_locked, lock_length,
-};
-pub(crate) use own::{Own, apart_from_streams};
-pub use process::Origin;
-pub(crate) use process::{
-    ForkWatch, boot_id, coarse_monotonic_ms, forked_while_open, is_stopped, steady_ms, wall_time,
-};
-pub(crate) use signals::{ProgramSignals, without_signals};
-pub(crate) use socket::{
-    StoreSocket, connect, has_socket, network_file_system, peer_process, readable, remove_socket,
-    send_at_once, socket_pair,
-};
-pub(crate) use ticks::{Moment, ticks};
-
 use std::io;
+
+pub(crate) use gate::Gate;
+pub(crate) use system::{
+    Connection, Descriptor, FINDS_HOLES, FileLock, ForkWatch, HeldDirectory, LAST_BYTE,
+    LockRefused, MAX_RESERVED_AT_ONCE, Own, ProgramSignals, SYNC_COVERS_MAPPINGS,
+    SYNCS_IN_TWO_STEPS, SharedMemory, Socket, StoreSocket, apart_from_streams, boot_id,
+    boot_time_s, check_file_limit, clone_file, coarse_monotonic_ms, connect, descriptor_limit,
+    errors, exchange, forked_while_open, give_back, give_owner_of, guard, has_open, has_socket,
+    is_alive, is_other_byte_locked, is_stopped, is_unfinished_copy, local_time, lock_length,
+    network_file_system, new_memory, not_a_directory, open_directory, peer_process,
+    reached_mapping_limit, readable, receive_files, remove_socket, send_at_once, send_files,
+    socket_pair, steady_ms, stop_reading, sync_file, usable_cores, wall_time, without_signals,
+};
+pub use system::{Event, Origin, path_from_bytes};
+use system::{Kernel, Os, Waiters};
+pub(crate) use ticks::{Moment, ticks};
+use unix as system;
 
 /// How a file is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,20 +53,5 @@ pub(crate) fn uninterrupted<T>(mut call: impl FnMut() -> io::Result<T>) -> io::R
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             other => return other,
         }
-    }
-}
-
-/// Whether the process or the machine has reached its limit of file descriptors.
-pub(crate) fn is_descriptor_limit(error: &io::Error) -> bool {
-    matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
-}
-
-/// Fails if a file that ends at `end` is longer than the process may write. The system would not
-/// only refuse the write, but also send SIGXFSZ, which ends a process that does not expect it.
-pub(crate) fn check_file_limit(end: u64) -> io::Result<()> {
-    let limit = rustix::process::getrlimit(rustix::process::Resource::Fsize);
-    match limit.current {
-        Some(most) if end > most => Err(rustix::io::Errno::FBIG.into()),
-        _ => Ok(()),
     }
 }

@@ -15,10 +15,9 @@ use std::sync::atomic::{Ordering, fence};
 
 use memmap2::{MmapOptions, MmapRaw};
 
-use super::Access;
 use super::guard::{Guard, map_zeros};
 use super::memory::Memory;
-use super::uninterrupted;
+use super::{Access, Kernel, Os, uninterrupted};
 
 /// The size of a page. RocketMQ uses this value on every machine.
 pub(crate) const PAGE_BYTES: u64 = 4096;
@@ -71,15 +70,10 @@ impl Region {
     /// the system allows it.
     pub(crate) fn anonymous_locked(length: usize) -> io::Result<Self> {
         let region = Self::anonymous(length)?;
-        #[cfg(target_os = "linux")]
+        if let Owner::Mapping(mapping) = &region.owner
+            && let Err(error) = Os::lock_on_fault(mapping)
         {
-            let address = region.base.as_ptr().cast();
-            let on_fault = rustix::mm::MlockFlags::ONFAULT;
-            // SAFETY: the range is the mapping that was just made.
-            let locked = unsafe { rustix::mm::mlock_with(address, length, on_fault) };
-            if let Err(error) = locked {
-                tracing::warn!(%error, length, "a transient pool buffer cannot be locked");
-            }
+            tracing::warn!(%error, length, "a transient pool buffer cannot be locked");
         }
         Ok(region)
     }
@@ -164,28 +158,20 @@ impl Region {
     pub(crate) fn populate(&self, range: Range<usize>) {
         let start = range.start & !(PAGE_BYTES as usize - 1);
         let end = range.end.min(self.length);
-        // Kernels before 5.14 and other systems do not know this advice. Then the page faults
-        // happen when the pages are touched, which only costs time.
-        #[cfg(target_os = "linux")]
         if let (Owner::Mapping(mapping), true) = (&self.owner, start < end) {
-            let _ = mapping.advise_range(memmap2::Advice::PopulateWrite, start, end - start);
+            Os::populate(mapping, start..end);
         }
-        #[cfg(not(target_os = "linux"))]
-        let _ = (start, end);
     }
 
-    /// Makes a range durable with `msync`. On Linux, this calls the same function of the file
-    /// system as `fdatasync`, but only for the range. On other systems it may do less.
-    ///
-    /// First unmaps the whole pages of the range. The next access maps them again. Before the
-    /// kernel writes back a page that is mapped for writing, it must protect the page from writes.
-    /// For each such page, it interrupts all processors that run this process. Without the
-    /// unmapping, a writer after the range was interrupted 250 times per MiB.
+    /// Calls `msync` for a range. First unmaps its whole pages, which the next access maps again.
     pub(crate) fn sync(&self, range: Range<usize>) -> io::Result<()> {
         match (&self.owner, &self.guard) {
             (Owner::Mapping(mapping), Some(_)) => {
-                #[cfg(target_os = "linux")]
-                unmap_pages(mapping, &range);
+                let [start, end] =
+                    [range.start, range.end].map(|at| at & !(PAGE_BYTES as usize - 1));
+                if start < end {
+                    Os::unmap_pages(mapping, start..end);
+                }
                 uninterrupted(|| mapping.flush_range(range.start, range.len()))
             }
             // There is no file to sync.
@@ -212,20 +198,6 @@ impl Region {
             Owner::Mapping(mapping) => mapping.unlock(),
             Owner::Heap(_) => Ok(()),
         }
-    }
-}
-
-/// Removes the whole pages of a range from the process's page tables, all at once. The pages stay
-/// in the page cache, with everything that was written to them.
-#[cfg(target_os = "linux")]
-fn unmap_pages(mapping: &MmapRaw, range: &Range<usize>) {
-    let [start, end] = [range.start, range.end].map(|at| at & !(PAGE_BYTES as usize - 1));
-    if start < end {
-        let advice = memmap2::UncheckedAdvice::DontNeed;
-        // SAFETY: this is a shared mapping of a file. Its content is in the page cache, where the
-        // next access finds it again (madvise(2)). The call fails for locked pages, which only
-        // costs time.
-        let _ = unsafe { mapping.unchecked_advise_range(advice, start, end - start) };
     }
 }
 

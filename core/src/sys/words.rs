@@ -7,10 +7,8 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-#[cfg(target_os = "linux")]
-use super::futex::{self, Flags};
 use super::region::Region;
-use super::{Access, SharedMemory, new_memory};
+use super::{Access, Kernel, Os, SharedMemory, new_memory};
 
 /// A region as `N` words. Any of them can change at any time.
 #[derive(Debug)]
@@ -47,18 +45,14 @@ impl<const N: usize> Words<N> {
     pub(crate) fn signal(&self, word: usize) -> bool {
         let Some(signal) = SharedSignal::new(&self.0, word) else { return false };
         signal.0.fetch_add(1, Ordering::Release);
-        #[cfg(target_os = "linux")]
-        return futex::wake_all(signal.0, Flags::empty());
-        #[cfg(not(target_os = "linux"))]
-        false
+        Os::wake_shared(signal.0, NonZeroU32::MAX)
     }
 
     /// Like [`Words::signal`], but wakes only the threads that wait with one of these bits.
     pub(crate) fn signal_to(&self, word: usize, bits: u32) {
-        if let Some((signal, _bits)) = SharedSignal::new(&self.0, word).zip(NonZeroU32::new(bits)) {
+        if let Some((signal, bits)) = SharedSignal::new(&self.0, word).zip(NonZeroU32::new(bits)) {
             signal.0.fetch_add(1, Ordering::Release);
-            #[cfg(target_os = "linux")]
-            futex::wake_some(signal.0, _bits);
+            Os::wake_shared(signal.0, bits);
         }
     }
 
@@ -72,17 +66,13 @@ impl<const N: usize> Words<N> {
         is_done: impl Fn() -> bool,
     ) -> bool {
         let begin = Instant::now();
-        while let Some((signal, _bits)) =
-            SharedSignal::new(&self.0, word).zip(NonZeroU32::new(bits))
+        while let Some((signal, bits)) = SharedSignal::new(&self.0, word).zip(NonZeroU32::new(bits))
         {
             let (seen, left) = (signal.count(), limit.saturating_sub(begin.elapsed()));
             if is_done() || left.is_zero() {
                 break;
             }
-            #[cfg(target_os = "linux")]
-            futex::wait_as(signal.0, _bits, seen, left);
-            #[cfg(not(target_os = "linux"))]
-            signal.wait(seen, left);
+            Os::wait_shared(signal.0, bits, seen, left);
         }
         is_done()
     }
@@ -159,16 +149,11 @@ impl<'w> SharedSignal<'w> {
     /// Waits until there were more signals than `seen`, or until `limit` has passed. May return
     /// earlier. Where the system lets no thread wait for another process, this only sleeps.
     pub(crate) fn wait(&self, seen: u32, limit: Duration) {
-        #[cfg(target_os = "linux")]
-        futex::wait(self.0, Flags::empty(), seen, Some(limit));
-        #[cfg(not(target_os = "linux"))]
-        if self.count() == seen {
-            std::thread::sleep(limit);
-        }
+        Os::wait_shared(self.0, NonZeroU32::MAX, seen, limit);
     }
 }
 
-#[cfg(all(test, target_os = "linux", not(miri)))]
+#[cfg(all(test, target_os = "linux", not(cairnlog_portable), not(miri)))]
 mod tests {
     use std::sync::atomic::AtomicBool;
 

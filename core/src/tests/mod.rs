@@ -41,7 +41,7 @@ mod places;
 mod pool;
 mod popped;
 mod powercut;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(cairnlog_portable)))]
 mod prefetch;
 mod quick;
 mod recovery;
@@ -50,7 +50,6 @@ mod retention;
 mod retention_rounds;
 mod retention_waiting;
 mod scene;
-#[cfg(target_os = "linux")]
 mod series;
 mod signals;
 mod simulation;

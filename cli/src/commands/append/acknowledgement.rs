@@ -11,8 +11,8 @@ use std::time::Duration;
 use cairnlog::AppendResult;
 
 use crate::failure::{Failure, Outcome};
-use crate::interrupt;
 use crate::latency::Latencies;
+use crate::sys::interrupt;
 
 /// Totals of all messages that were acknowledged so far.
 pub(crate) struct Totals {

@@ -14,7 +14,7 @@ use super::message::{JsonMessage, Shared};
 use super::text::Ahead;
 use crate::arguments::{Append, Format};
 use crate::failure::{Failure, Outcome};
-use crate::interrupt;
+use crate::sys::interrupt;
 
 /// Fails if a line cannot become a message. Skips inputs that can be read only once. Without
 /// objects and keys, every line can become a message.

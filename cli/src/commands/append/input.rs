@@ -12,8 +12,8 @@ use std::sync::mpsc::SyncSender;
 use super::text::{Ahead, LineEnd, Text};
 use super::waiting::{MAX_HELD_BYTES, Waiting};
 use crate::arguments::Format;
-use crate::closed;
 use crate::failure::{Failure, Outcome};
+use crate::sys::closed;
 
 /// An input line that becomes a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,7 +101,7 @@ pub(crate) fn is_typed(files: &[PathBuf]) -> bool {
 }
 
 pub(super) fn open(file: &Path) -> io::Result<File> {
-    if is_stdin(file) { Ok(rustix::io::dup(io::stdin())?.into()) } else { File::open(file) }
+    if is_stdin(file) { crate::sys::files::stdin() } else { File::open(file) }
 }
 
 pub(super) fn cannot_read(file: &Path, error: &io::Error) -> Failure {

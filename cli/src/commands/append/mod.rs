@@ -34,7 +34,8 @@ use self::worker::{Stop, Worker};
 use crate::arguments::{Append, Flush, Format};
 use crate::failure::{Failure, Outcome, report};
 use crate::latency::human;
-use crate::{closed, interrupt, open, progress};
+use crate::sys::{closed, interrupt};
+use crate::{open, progress};
 
 /// The most chunks that are read ahead.
 const CHUNKS_AHEAD: usize = 16;

@@ -3,7 +3,8 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
-use std::os::unix::fs::FileExt;
+
+use crate::sys::files::FileExt;
 
 /// The most bytes that one read returns.
 const READ_BYTES: usize = 64 * 1024;

@@ -3,7 +3,6 @@
 use std::fs::{File, OpenOptions};
 use std::hint::black_box;
 use std::io::{self, Read};
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Instant;
@@ -14,6 +13,7 @@ use super::load::body;
 use super::{Rate, Turn};
 use crate::arguments::{Bench, Flush};
 use crate::failure::Failure;
+use crate::sys::files::{FileExt, reserve};
 
 /// The size of the mapped file for all threads together. It is larger than the processor's caches.
 const MAPPED_BYTES: usize = 256 << 20;
@@ -56,14 +56,6 @@ fn cannot(path: &Path, error: &io::Error) -> Failure {
 
 fn new_file(path: &Path) -> io::Result<File> {
     OpenOptions::new().read(true).write(true).create_new(true).open(path)
-}
-
-/// Reserves disk space for the file where the system can, as the store does for its files.
-fn reserve(file: &File, bytes: u64) -> io::Result<()> {
-    file.set_len(bytes)?;
-    #[cfg(target_os = "linux")]
-    rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, bytes)?;
-    Ok(())
 }
 
 /// See [`Floor::Mapped`].

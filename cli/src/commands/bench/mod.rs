@@ -21,10 +21,10 @@ use self::floor::Floor;
 use self::load::Load;
 use crate::arguments::{Bench, Flush};
 use crate::failure::{Failure, Outcome};
-use crate::interrupt;
 use crate::latency::{Latencies, human};
 use crate::output::Output;
 use crate::progress;
+use crate::sys::interrupt;
 
 /// The longest time of a turn.
 const TURN: Duration = Duration::from_millis(200);

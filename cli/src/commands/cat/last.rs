@@ -4,7 +4,8 @@ use cairnlog::{LogEntry, PhysicalOffset, StoreOptions};
 
 use super::{Printer, end_of};
 use crate::failure::Failure;
-use crate::{interrupt, open};
+use crate::open;
+use crate::sys::interrupt;
 
 /// Returns the physical offset from which the log has `count` wanted messages, or its end if
 /// `count` is 0. If there are fewer messages, this is the first one. `None` for a log without

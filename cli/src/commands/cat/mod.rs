@@ -16,7 +16,8 @@ use crate::arguments::Cat;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
 use crate::rocketmq::{LIGHT_QUEUE_PREFIX, message_count};
-use crate::{interrupt, names, open, pipe};
+use crate::sys::{interrupt, pipe};
+use crate::{names, open};
 
 pub(crate) fn run(command: &Cat, options: &StoreOptions) -> Outcome {
     let mut printer = Printer {

@@ -4,8 +4,9 @@ use cairnlog::{LogReader, PhysicalOffset, ReadRequest, StoreOptions, TimeBoundar
 
 use super::Printer;
 use crate::failure::Failure;
+use crate::open;
 use crate::queues::range_in_files;
-use crate::{interrupt, open};
+use crate::sys::interrupt;
 
 /// The most messages that are read at once.
 const BATCH_MESSAGES: u64 = 32;

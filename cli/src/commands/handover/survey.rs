@@ -10,8 +10,8 @@ use crate::failure::{Failure, cannot_read};
 use crate::formats::consume_queue::ConsumeQueues;
 use crate::formats::index::{self, Geometry, IndexFile};
 use crate::formats::{self, is_directory};
-use crate::interrupt;
 use crate::rocketmq::SCHEDULE_TOPIC;
+use crate::sys::interrupt;
 
 /// The sizes that files of one kind have, without repetitions. The last file's size comes last.
 pub(super) type Sizes<T = u64> = Vec<T>;

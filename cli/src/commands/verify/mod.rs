@@ -25,7 +25,8 @@ use crate::arguments::Verify;
 use crate::failure::{Failure, Outcome, cannot_read};
 use crate::output::Output;
 use crate::rocketmq::{is_in_queue, message_count};
-use crate::{interrupt, open, progress};
+use crate::sys::interrupt;
+use crate::{open, progress};
 
 pub(crate) fn run(command: &Verify, options: &StoreOptions) -> Outcome {
     let mut findings = Findings::new(command.json, Output::new());

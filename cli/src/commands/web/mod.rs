@@ -31,8 +31,9 @@ use self::guard::Guard;
 use self::site::{Asked, Site};
 use crate::arguments::Web;
 use crate::failure::{Failure, Outcome, report};
+use crate::open;
 use crate::output::Output;
-use crate::{interrupt, open};
+use crate::sys::interrupt;
 
 /// How often to check for Ctrl-C.
 const LOOK: Duration = Duration::from_millis(50);

@@ -12,6 +12,7 @@ use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, MAX_INDEX, Unit
 use crate::indexes::index::{IndexRecord, Keyed};
 use crate::log::commit_log::{LogItem, Walk};
 use crate::runtime::error::{Error, Result};
+use crate::sys::usable_cores;
 use crate::sys::without_signals;
 use crate::types::names::SCHEDULE_TOPIC;
 use crate::types::status::Status;
@@ -207,9 +208,7 @@ impl Dispatcher {
             work.reader.light_queues_below = limit;
             work.position
         };
-        let has_one_core =
-            || std::thread::available_parallelism().is_ok_and(|cores| cores.get() == 1);
-        let alone = limit.saturating_sub(from) < LEAST_BYTES_AHEAD || has_one_core();
+        let alone = limit.saturating_sub(from) < LEAST_BYTES_AHEAD || usable_cores() == 1;
         std::thread::scope(|scope| {
             let (sender, ahead) = sync_channel(MAX_BATCHES_AHEAD);
             let thread = std::thread::Builder::new().name("cairn-recover".to_owned());

@@ -1,6 +1,5 @@
 //! Consumers of a group.
 
-use std::os::fd::RawFd;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -8,6 +7,7 @@ use super::delivery::Delivery;
 use super::readiness::Readiness;
 use super::wake::Polled;
 use crate::runtime::error::Result;
+use crate::sys::Descriptor;
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 
@@ -114,7 +114,7 @@ impl Consumer {
     /// - [`Status::TooManyOpenFiles`], [`Status::OutOfMemory`]: the descriptor or its thread cannot
     ///   be created.
     /// - [`Status::StoreClosed`], [`Status::Forked`]: as for [`Consumer::poll`].
-    pub fn descriptor(&self) -> Result<RawFd> {
+    pub fn descriptor(&self) -> Result<Descriptor> {
         if self.readiness.get().is_none() || self.is_in_child() {
             self.check_store()?;
         }

@@ -1,7 +1,6 @@
 //! A descriptor that is readable when a consumer may have messages, for event loops.
 
 use std::future::Future;
-use std::os::fd::RawFd;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Context, Waker};
@@ -12,6 +11,7 @@ use parking_lot::Mutex;
 use super::wake::ConsumerWait;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal, Wake};
+use crate::sys::Descriptor;
 use crate::sys::Event;
 
 /// The descriptor, and a thread that makes it readable when a wait is over.
@@ -74,7 +74,7 @@ impl Readiness {
         Ok(Self { state, thread: ServiceThread::start("cairn-ready", signal, body, on_panic)? })
     }
 
-    pub(super) fn descriptor(&self) -> RawFd {
+    pub(super) fn descriptor(&self) -> Descriptor {
         self.state.lock().event.number()
     }
 

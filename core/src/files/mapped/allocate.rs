@@ -18,6 +18,7 @@ use super::transient_pool::{PoolBuffer, TransientStorePool};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::service::{ServiceThread, Signal, Wake};
+use crate::sys::MAX_RESERVED_AT_ONCE;
 use crate::sys::disk::IfExists;
 use crate::sys::region::PAGE_BYTES;
 use crate::sys::sync::Condvar;
@@ -53,9 +54,16 @@ const LEAST_POPULATED_BYTES: u64 = 1 << 20;
 /// append waits for these pages, and its sync writes them.
 const FIRST_POPULATED_BYTES: u64 = 64 << 10;
 
+/// Stores how far the log can have been written, so that recovery need not read the rest.
+pub(crate) trait WriteLimit: std::fmt::Debug + Send + Sync {
+    /// After this, the log may be written up to the physical offset `end`.
+    fn raise(&self, end: u64) -> Result<()>;
+}
+
 #[derive(Debug)]
 pub(crate) struct AllocateSettings {
     pub(crate) paths: QueuePaths,
+    pub(crate) write_limit: Arc<dyn WriteLimit>,
     pub(crate) reserve_ahead_bytes: u64,
     /// Whether every append may be synced at once. If so, the service populates little memory,
     /// because populated pages are dirty and the next sync writes them.
@@ -166,6 +174,10 @@ impl AllocateMappedFileService {
             .wait(&mut state, |state| state.next.take_if(|next| next.file.start() == start));
         state.wanted_file = None;
         let target = taken?;
+        if let Err(error) = self.shared.settings.write_limit.raise(target.file.reserved_end()) {
+            state.next = Some(target);
+            return Err(error);
+        }
         state.adopt(target.clone(), start);
         if !self.shared.settings.warm {
             // Releases finished files at once: a file that stays mapped keeps its disk space after
@@ -374,7 +386,8 @@ impl Allocator {
         // appender uses while the system is slow to reserve space or to create the next file.
         let used = position.saturating_sub(file.start());
         let times = if next_is_due { RESERVED_BEFORE_A_FILE } else { 1 };
-        let mut step = self.settings.reserve_ahead_bytes.max(used * times);
+        let mut step =
+            self.settings.reserve_ahead_bytes.max(used * times).min(MAX_RESERVED_AT_ONCE);
         let wanted_end = wanted.map_or(0, |wanted| wanted.next_multiple_of(PAGE_BYTES));
         let is_short = |step: u64| {
             let least = wanted_end.max(position + step / 2);
@@ -387,6 +400,7 @@ impl Allocator {
             // While the next file is due, this may run many times without an append in between.
             let from = if next_is_due { position } else { position.max(file.reserved_end()) };
             let target = (from + step).max(wanted_end);
+            self.settings.write_limit.raise(target.min(file.end()))?;
             let ahead = file.reserve(target);
             // A nearly full disk may still have room for what the appender needs now.
             if let (Err(error), Some(wanted)) = (&ahead, wanted)
@@ -524,7 +538,8 @@ impl Allocator {
         let reserved = if self.settings.warm {
             file.reserve(u64::MAX).map_err(|error| self.advise_size(error))
         } else {
-            let ahead = self.limit_to_free_space(file.path(), self.settings.reserve_ahead_bytes);
+            let ahead = self.settings.reserve_ahead_bytes.min(MAX_RESERVED_AT_ONCE);
+            let ahead = self.limit_to_free_space(file.path(), ahead);
             let least = start + PAGE_BYTES;
             match file.reserve(least.max(start.saturating_add(ahead))) {
                 // A quota may allow less than the free space.

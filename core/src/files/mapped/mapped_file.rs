@@ -14,6 +14,7 @@ use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Access, Disk, DiskFile};
 use crate::sys::region::{Region, fetch};
 use crate::sys::sync::atomic::{AtomicU64, Ordering};
+use crate::sys::{SYNC_COVERS_MAPPINGS, errors};
 use crate::types::status::Status;
 
 /// A file of fixed size, mapped as a whole. Its first byte has the physical offset `start`.
@@ -151,8 +152,7 @@ impl MappedFile {
             Ok(false) => Ok(()),
             Ok(true) => {
                 let what = "the log file was removed while the store was open";
-                let missing = io::Error::from_raw_os_error(libc::ENOENT);
-                Err(Error::io(what, missing).at_path(&self.path))
+                Err(Error::io(what, errors::not_found()).at_path(&self.path))
             }
             Err(error) => Err(error),
         }
@@ -216,12 +216,9 @@ impl MappedFile {
         let length = open.or_else(|| Some(self.disk.find(&self.path).ok()??.size_bytes));
         match length {
             Some(length) if length < self.size_bytes() => self.shortened(length),
-            _ => {
-                let source = io::Error::from_raw_os_error(libc::EIO);
-                Error::io("a page cannot be read or written", source)
-                    .at_path(&self.path)
-                    .at_offset(position)
-            }
+            _ => Error::io("a page cannot be read or written", errors::device_failure())
+                .at_path(&self.path)
+                .at_offset(position),
         }
     }
 
@@ -274,15 +271,17 @@ impl MappedFile {
         })
     }
 
-    /// Makes the file's bytes durable. Fails like [`MappedFile::check`]. Also fails if the file has
-    /// become shorter, because it does not contain what was written after its new end.
-    pub(crate) fn sync(&self) -> Result<()> {
-        self.sync_with(|handle| match cfg!(target_os = "linux") {
-            true => handle.sync_data_and_measure(),
-            // Other systems need not write what changed in the mapping.
-            false => {
-                handle.sync_range(&self.region, 0..self.region.len()).and_then(|()| handle.length())
+    /// Makes the file's bytes durable. Only those in `mapped`, a range of physical offsets, may
+    /// have been stored into the mapping since the last sync.
+    ///
+    /// Fails like [`MappedFile::check`]. Also fails if the file has become shorter, because it does
+    /// not contain what was written after its new end.
+    pub(crate) fn sync(&self, mapped: Range<u64>) -> Result<()> {
+        self.sync_with(|handle| {
+            if !SYNC_COVERS_MAPPINGS {
+                self.region.sync(self.index(mapped.start)..self.index(mapped.end))?;
             }
+            handle.sync_data_and_measure()
         })
     }
 

@@ -542,7 +542,7 @@ impl MappedFileQueue {
                 None => file.sync_range(position..end)?,
                 // Also syncs the zeros that were written ahead. Then the blocks for the next groups
                 // are already written.
-                Some(_) => file.sync()?,
+                Some(_) => file.sync(position..end)?,
             }
             self.durable.advance(end);
             if end == file.end() {

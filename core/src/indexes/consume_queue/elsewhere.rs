@@ -2,7 +2,6 @@
 //! (`storeType=defaultRocksDB`, `configManagerVersion=V2`), or their log belongs to a DLedger group
 //! (`enableDLegerCommitLog`).
 
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -62,7 +61,7 @@ fn offset_database(disk: &dyn Disk, store_path: &Path) -> Result<Option<PathBuf>
 fn dledger_log(disk: &dyn Disk, store_path: &Path) -> Option<PathBuf> {
     // Other entries may be links or pipes of other programs, so this needs only names.
     let names = disk.names(store_path).unwrap_or_default().into_iter();
-    let members = names.filter(|name| name.as_bytes().starts_with(b"dledger-"));
+    let members = names.filter(|name| name.as_encoded_bytes().starts_with(b"dledger-"));
     let mut logs = members.map(|member| store_path.join(member).join("data"));
     logs.find(|log| disk.list(log).is_ok_and(|files| !files.is_empty()))
 }

@@ -221,7 +221,7 @@ impl QueueFiles {
         }
     }
 
-    /// Makes everything durable that was written since the last call. If files were created,
+    /// Syncs everything to the device that was written since the last call. If files were created,
     /// returns their directory, whose entries are not durable yet.
     pub(super) fn sync(&self) -> Result<Option<&Path>> {
         let (starts, made_file) = {
@@ -234,8 +234,7 @@ impl QueueFiles {
                 self.unsynced.lock().made_file |= made_file;
             })?;
             self.unsynced.lock().starts.remove(&start);
-            let synced = if made_file { file.sync_all() } else { file.sync_data() };
-            synced.map_err(|source| {
+            file.sync_to_device(made_file).map_err(|source| {
                 let error = Error::io("cannot sync", source).at_path(self.path(start));
                 let _ = self.shared.sync_failed.set(error.clone());
                 error

@@ -10,8 +10,9 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+use crate::sys::descriptor_limit;
 use crate::sys::disk::{Access, Disk, DiskFile};
-use crate::sys::{descriptor_limit, is_descriptor_limit};
+use crate::sys::errors::is_descriptor_limit;
 
 /// Identifies a queue file: the queue's serial number in this process, and the byte offset at which
 /// the file begins.

@@ -45,6 +45,7 @@ use crate::files::mapped::start_of;
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::watermark::Watermark;
+use crate::sys::SYNCS_IN_TWO_STEPS;
 use crate::sys::disk::{Access, Disk, Entry, IfExists};
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
@@ -439,8 +440,15 @@ impl ConsumeQueues {
             let made = queue.files.sync()?.into_iter();
             directories.extend(made.flat_map(Path::ancestors).take(4).map(Path::to_path_buf));
         }
+        if SYNCS_IN_TWO_STEPS {
+            directories.insert(self.store_path.clone());
+        }
         while let Some(directory) = directories.pop_last() {
-            self.shared.disk.sync_directory(&directory).map_err(|source| {
+            let synced = match directories.is_empty() {
+                true => self.shared.disk.sync_directory(&directory),
+                false => self.shared.disk.sync_directory_to_device(&directory),
+            };
+            synced.map_err(|source| {
                 let error = Error::io("cannot sync", source).at_path(&directory);
                 if error.status() == Status::TooManyOpenFiles {
                     // The directory could not be opened. The next call tries again.

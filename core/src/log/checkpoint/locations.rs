@@ -9,11 +9,10 @@
 //! A copy has another checkpoint file than the one that the notes name. If an operator copies a
 //! backup over its own store, the file stays the same, so the store does not count as a copy.
 
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use crate::sys::disk::Disk;
+use crate::sys::path_from_bytes;
 
 const MAGIC: &[u8; 8] = b"CAIRNLP1";
 /// The magic number, and the length of everything that the checksum covers.
@@ -65,7 +64,7 @@ impl LogLocations {
         content.extend_from_slice(&self.first_offset.to_be_bytes());
         for directory in &self.directories {
             let path = directory.path.strip_prefix(store_path).unwrap_or(&directory.path);
-            let bytes = path.as_os_str().as_bytes();
+            let bytes = path.as_os_str().as_encoded_bytes();
             let used = HEAD_BYTES + content.len() + CRC_BYTES;
             if let Ok(length) = u16::try_from(bytes.len())
                 && used + 3 + bytes.len() <= room
@@ -102,7 +101,7 @@ impl LogLocations {
         while let Some((&[flags, high, low], rest)) = content.split_first_chunk() {
             let (path, rest) = rest.split_at_checked(u16::from_be_bytes([high, low]).into())?;
             content = rest;
-            let path = store_path.join(OsStr::from_bytes(path));
+            let path = store_path.join(path_from_bytes(path));
             directories.push(LogDirectory { path, is_mounted: flags & MOUNTED != 0 });
         }
         Some(Self { identity, boot_time_s, first_offset, directories })

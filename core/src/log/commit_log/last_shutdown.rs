@@ -85,7 +85,7 @@ pub(crate) fn is_torn(
     if lacks && before.may_have_holes_at(range.start) {
         return Ok(true);
     }
-    Ok((lacks || ends_in_zero(record)) && used_range(queue, range.end)?.is_none())
+    Ok((lacks || ends_in_zero(record)) && used_range(queue, range.end, before.notes)?.is_none())
 }
 
 /// Whether the end of a record seems to be missing: the last byte of its properties is zero, or

@@ -308,7 +308,7 @@ impl Entries<'_> {
     #[cold]
     fn end_if_torn(&mut self, message: &MessageView) -> Option<Result<LogEntry>> {
         let queue = &self.log.queue;
-        let error = match used_range(queue, self.walk.position()) {
+        let error = match used_range(queue, self.walk.position(), self.log.known.notes) {
             Ok(Some(_)) => return None,
             Ok(None) => {
                 let begin = message.physical_offset().get();
@@ -327,7 +327,7 @@ impl Entries<'_> {
         let queue = &self.log.queue;
         let at = self.walk.position();
         self.ended = true;
-        let used = match used_range(queue, at) {
+        let used = match used_range(queue, at, self.log.known.notes) {
             Ok(used) => used,
             Err(error) => return Some(Err(error)),
         };

@@ -138,7 +138,7 @@ pub(crate) fn plan_with(
     let Walked { records, last_timestamp_ms, end, damage } =
         walk_files(queue, before, start, crc, threads, topics, reporter)?;
     reporter.end(end - start.position);
-    let tail = used_range(queue, end)?;
+    let tail = used_range(queue, end, before.notes)?;
     let missing = before.notes.map(|notes| notes.durable_offset).filter(|durable| *durable > end);
     let damage = match (&tail, missing) {
         (Some(tail), _) => Some(damage.unwrap_or_else(|| free_space_is_used(queue, end, tail))),
@@ -282,7 +282,7 @@ pub(crate) fn apply(
         for file in queue.files() {
             let (start, end) = (doubtful.start.max(file.start()), doubtful.end.min(file.end()));
             if start < end {
-                file.sync()?;
+                file.sync(start..end)?;
             }
             file.release_handle();
         }

@@ -6,7 +6,9 @@ use super::message_view::{MessageView, view};
 use crate::files::codec::RecordView;
 use crate::files::codec::record::{BLANK_BYTES, CrcCheck, Defect, Parsed, RecordLayout, parse};
 use crate::files::mapped::{MappedFile, MappedFileQueue, Pin};
+use crate::log::checkpoint::Notes;
 use crate::runtime::error::{Error, OrFail, Result};
+use crate::sys::FINDS_HOLES;
 use crate::sys::disk::{Access, IfExists};
 use crate::types::status::Status;
 
@@ -164,6 +166,9 @@ pub(crate) fn check_pages(pin: &Pin, parsed: &std::result::Result<Parsed, Defect
     pin.check(looked_at)
 }
 
+/// How far to search after the write limit, for the records of a program that does not know it.
+const SEARCHED_PAST_LIMIT: u64 = 1 << 20;
+
 /// The error for damage at a physical offset in a file.
 pub(crate) fn damage_at(file: &MappedFile, offset: u64, what: &'static str) -> Error {
     Error::new(Status::Corruption, what).at_path(file.path()).at_offset(offset)
@@ -171,9 +176,28 @@ pub(crate) fn damage_at(file: &MappedFile, offset: u64, what: &'static str) -> E
 
 /// The range of the log from the first to the last byte that is not zero, looking from `from` on.
 /// `None` if there are only zeros.
-pub(crate) fn used_range(queue: &MappedFileQueue, from: u64) -> Result<Option<Range<u64>>> {
+///
+/// The search ends soon after the write limit in the `notes`, unless it shows that the limit is
+/// wrong.
+pub(crate) fn used_range(
+    queue: &MappedFileQueue,
+    from: u64,
+    notes: Option<Notes>,
+) -> Result<Option<Range<u64>>> {
+    let limit = notes.and_then(|notes| notes.write_limit).filter(|it| !FINDS_HOLES && from <= *it);
+    if let Some(limit) = limit {
+        let used = used_within(queue, from..limit.saturating_add(SEARCHED_PAST_LIMIT))?;
+        if used.as_ref().is_none_or(|used| used.end <= limit) {
+            return Ok(used);
+        }
+    }
+    used_within(queue, from..u64::MAX)
+}
+
+fn used_within(queue: &MappedFileQueue, part: Range<u64>) -> Result<Option<Range<u64>>> {
     let mut used: Option<Range<u64>> = None;
-    for range in data_ranges(queue, from)? {
+    for range in data_ranges(queue, part.start)?.into_iter().filter(|it| it.start < part.end) {
+        let range = range.start..range.end.min(part.end);
         let Some(pin) = queue.pin(range.start) else {
             continue;
         };

@@ -54,7 +54,7 @@ pub(super) struct Walked {
 }
 
 pub(super) fn useful_threads() -> usize {
-    std::thread::available_parallelism().map_or(1, |threads| threads.get().min(MAX_THREADS))
+    crate::sys::usable_cores().min(MAX_THREADS)
 }
 
 /// Reads the log from `start` to its last record, and counts the messages of each queue in

@@ -126,7 +126,7 @@ impl Connection {
 }
 
 #[cfg(test)]
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(cairnlog_portable)))]
 mod tests {
     use super::*;
     use crate::runtime::error::Error;

@@ -1,14 +1,13 @@
 //! Errors in frames. They arrive as they were, so that a caller sees no difference.
 
 use std::borrow::Cow;
-use std::ffi::OsStr;
 use std::io;
-use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::wire::{Fields, Frame, Wire, malformed, structs};
 use crate::runtime::error::{Detail, Error, Result};
+use crate::sys::path_from_bytes;
 use crate::types::status::Status;
 
 structs! {
@@ -47,11 +46,11 @@ impl Wire<'_> for Cow<'static, str> {
 
 impl Wire<'_> for PathBuf {
     fn put(&self, frame: &mut Frame) {
-        frame.put(&self.as_os_str().as_bytes());
+        frame.put(&self.as_os_str().as_encoded_bytes());
     }
 
     fn take(fields: &mut Fields<'_>) -> Result<Self> {
-        fields.take().map(|bytes| OsStr::from_bytes(bytes).into())
+        fields.take().map(path_from_bytes)
     }
 }
 

@@ -9,7 +9,6 @@
 //! clients waiting, and each sync would cover half as many messages.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
@@ -22,7 +21,7 @@ use super::wire::{Fields, Frame, malformed};
 use crate::log::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
-use crate::sys::{Own, readable, socket_pair};
+use crate::sys::{Connection, Own, readable, socket_pair};
 
 /// Stores the messages of several clients.
 pub(crate) trait Gather: Send {
@@ -51,7 +50,7 @@ struct Lanes {
     /// The connections that the thread does not have yet.
     new: Mutex<Vec<Arc<Link>>>,
     /// Wakes the thread.
-    bell: Own<UnixStream>,
+    bell: Own<Connection>,
     /// Whether a thread of this process must wake it.
     sleeps: AtomicBool,
     ends: AtomicBool,
@@ -140,7 +139,7 @@ impl Lanes {
         self.bell.get()?.write_all(&[0])
     }
 
-    fn serve(&self, heard: &Own<UnixStream>, gather: &mut impl Gather) -> io::Result<()> {
+    fn serve(&self, heard: &Own<Connection>, gather: &mut impl Gather) -> io::Result<()> {
         let (mut lanes, mut ring) = (Vec::<Lane>::new(), Ring::new().ok());
         let mut copy = Vec::new();
         while !lanes.is_empty() || !self.ends.load(Ordering::Acquire) {
@@ -167,7 +166,7 @@ impl Lanes {
     fn wait(
         &self,
         lanes: &[Lane],
-        heard: &Own<UnixStream>,
+        heard: &Own<Connection>,
         ring: Option<&Ring>,
         gather: &impl Gather,
     ) -> io::Result<Vec<bool>> {

@@ -2,14 +2,13 @@
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::Shutdown;
-use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
 use super::wire::Frame;
 use crate::sys::{
-    Own, SharedMemory, connect, peer_process, receive_files, send_at_once, send_files,
-    uninterrupted,
+    Connection, Own, SharedMemory, connect, peer_process, receive_files, send_at_once, send_files,
+    stop_reading, uninterrupted,
 };
 
 /// How often a process that waits for another one checks whether to keep waiting.
@@ -23,7 +22,7 @@ const MAX_FRAME_BYTES: usize = 1 << 30;
 /// A connection between a client and the leader.
 #[derive(Debug)]
 pub(crate) struct Link {
-    socket: Own<UnixStream>,
+    socket: Own<Connection>,
     /// In a client: the process of the leader, if it can be seen from here.
     process: Option<u32>,
 }
@@ -40,7 +39,7 @@ impl Link {
     }
 
     /// The leader's end of a connection.
-    pub(super) fn to_client(socket: Own<UnixStream>) -> io::Result<Self> {
+    pub(super) fn to_client(socket: Own<Connection>) -> io::Result<Self> {
         // A client that does not read its answers must not keep the store from closing.
         socket.get()?.set_write_timeout(Some(CHECK_EVERY))?;
         Ok(Self { socket, process: None })
@@ -51,7 +50,7 @@ impl Link {
         self.socket.get()?.set_nonblocking(true)
     }
 
-    pub(super) fn socket(&self) -> &Own<UnixStream> {
+    pub(super) fn socket(&self) -> &Own<Connection> {
         &self.socket
     }
 
@@ -140,7 +139,7 @@ impl Link {
     /// Takes no more requests. An answer can still be sent.
     pub(super) fn close_requests(&self) {
         if let Ok(stream) = self.socket.get() {
-            let _ = stream.shutdown(Shutdown::Read);
+            let _ = stop_reading(stream);
         }
     }
 }

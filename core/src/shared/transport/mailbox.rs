@@ -100,7 +100,7 @@ impl Mailbox {
 }
 
 #[cfg(test)]
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(cairnlog_portable)))]
 mod tests {
     use super::*;
 

@@ -126,7 +126,6 @@ impl Drop for Listener {
         self.thread.stop();
         self.socket.close();
         self.thread.stop_and_join();
-        self.socket.end_waiting();
     }
 }
 

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
-use rustix::thread::futex;
+
+use crate::sys::Waiters;
 
 /// A condition variable with the interface of `parking_lot`. Change what threads wait for under the
 /// lock that they hold, and then notify them.
@@ -15,7 +16,8 @@ use rustix::thread::futex;
 pub(crate) struct Condvar {
     /// Counts the notifications.
     notified: AtomicU32,
-    waiters: AtomicUsize,
+    waiting: AtomicUsize,
+    waiters: Waiters,
 }
 
 /// The result of a wait with a time limit.
@@ -30,7 +32,7 @@ impl WaitResult {
 
 impl Condvar {
     pub(crate) const fn new() -> Self {
-        Self { notified: AtomicU32::new(0), waiters: AtomicUsize::new(0) }
+        Self { notified: AtomicU32::new(0), waiting: AtomicUsize::new(0), waiters: Waiters::new() }
     }
 
     /// Gives up the lock until a notification. May return earlier.
@@ -70,26 +72,23 @@ impl Condvar {
         // Both are read and written under the lock. So a thread that changes something under the
         // lock afterwards sees the waiter, and its notification ends the wait.
         let seen = self.notified.load(Ordering::Relaxed);
-        self.waiters.fetch_add(1, Ordering::Relaxed);
-        let limit = limit.and_then(|limit| limit.try_into().ok());
-        MutexGuard::unlocked(guard, || {
-            let _ = futex::wait(&self.notified, futex::Flags::PRIVATE, seen, limit.as_ref());
-        });
-        self.waiters.fetch_sub(1, Ordering::Relaxed);
+        self.waiting.fetch_add(1, Ordering::Relaxed);
+        MutexGuard::unlocked(guard, || self.waiters.wait(&self.notified, seen, limit));
+        self.waiting.fetch_sub(1, Ordering::Relaxed);
     }
 
     pub(crate) fn notify_one(&self) {
-        self.notify(1);
+        self.notify(Waiters::wake_one);
     }
 
     pub(crate) fn notify_all(&self) {
-        self.notify(i32::MAX.cast_unsigned());
+        self.notify(Waiters::wake_all);
     }
 
-    fn notify(&self, count: u32) {
-        if self.waiters.load(Ordering::Relaxed) > 0 {
+    fn notify(&self, wake: impl FnOnce(&Waiters, &AtomicU32)) {
+        if self.waiting.load(Ordering::Relaxed) > 0 {
             self.notified.fetch_add(1, Ordering::Relaxed);
-            let _ = futex::wake(&self.notified, futex::Flags::PRIVATE, count);
+            wake(&self.waiters, &self.notified);
         }
     }
 }

@@ -1,13 +1,9 @@
 //! The locks, atomics and threads of the parts that a model checker tests. In these tests
 //! (`tests/loom`), it replaces them with its own.
 
-#[cfg(target_os = "linux")]
 mod condvar;
 
-#[cfg(target_os = "linux")]
 pub(crate) use condvar::Condvar;
-#[cfg(not(target_os = "linux"))]
-pub(crate) use parking_lot::Condvar;
 pub(crate) use parking_lot::{Mutex, MutexGuard};
 
 pub(crate) mod atomic {

@@ -7,11 +7,13 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 
 use rustix::net::{
-    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
-    SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
+    RecvAncillaryBuffer, RecvAncillaryMessage, SendAncillaryBuffer, SendAncillaryMessage, recvmsg,
+    sendmsg,
 };
 
+use super::limits::check_file_limit;
 use super::own::apart_from_streams;
+use super::{Kernel, Os};
 
 /// It has a descriptor, but is on no disk.
 pub(crate) type SharedMemory = File;
@@ -19,29 +21,11 @@ pub(crate) type SharedMemory = File;
 /// Room for the descriptors that come with one byte.
 const SPACE: usize = rustix::cmsg_space!(ScmRights(2));
 
-#[cfg(target_os = "linux")]
-const FLAGS: (SendFlags, RecvFlags) = (SendFlags::NOSIGNAL, RecvFlags::CMSG_CLOEXEC);
-#[cfg(not(target_os = "linux"))]
-const FLAGS: (SendFlags, RecvFlags) = (SendFlags::empty(), RecvFlags::empty());
-
 /// Makes memory of zeros. No process can change its length, because a shorter one would take pages
-/// from under the others. Only Linux has this.
+/// from under the others. Not every system has this.
 pub(crate) fn new_memory(bytes: usize) -> io::Result<SharedMemory> {
-    #[cfg(target_os = "linux")]
-    {
-        use rustix::fs::{MemfdFlags, SealFlags, fcntl_add_seals, memfd_create};
-        super::check_file_limit(bytes as u64)?;
-        let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
-        let memory = File::from(apart_from_streams(|| Ok(memfd_create(c"cairnlog", flags)?))?);
-        memory.set_len(bytes as u64)?;
-        fcntl_add_seals(&memory, SealFlags::SHRINK | SealFlags::GROW | SealFlags::SEAL)?;
-        Ok(memory)
-    }
-    #[cfg(not(target_os = "linux"))]
-    {
-        let _ = bytes;
-        Err(io::ErrorKind::Unsupported.into())
-    }
+    check_file_limit(bytes as u64)?;
+    apart_from_streams(|| Os::new_memory(bytes as u64))
 }
 
 /// Sends one byte, and at most two open files with it.
@@ -52,7 +36,7 @@ pub(crate) fn send_files(socket: &UnixStream, byte: u8, files: &[&File]) -> io::
     if !files.is_empty() {
         beside.push(SendAncillaryMessage::ScmRights(&files));
     }
-    sendmsg(socket, &[IoSlice::new(&[byte])], &mut beside, FLAGS.0)?;
+    sendmsg(socket, &[IoSlice::new(&[byte])], &mut beside, Os::SEND_FLAGS)?;
     Ok(())
 }
 
@@ -60,7 +44,8 @@ pub(crate) fn send_files(socket: &UnixStream, byte: u8, files: &[&File]) -> io::
 pub(crate) fn receive_files(socket: &UnixStream) -> io::Result<(u8, Vec<File>)> {
     let (mut byte, mut space) = ([0], [MaybeUninit::uninit(); SPACE]);
     let mut beside = RecvAncillaryBuffer::new(&mut space);
-    let receive = || Ok(recvmsg(socket, &mut [IoSliceMut::new(&mut byte)], &mut beside, FLAGS.1)?);
+    let flags = Os::RECEIVE_FLAGS;
+    let receive = || Ok(recvmsg(socket, &mut [IoSliceMut::new(&mut byte)], &mut beside, flags)?);
     if apart_from_streams(receive)?.bytes == 0 {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
@@ -73,7 +58,7 @@ pub(crate) fn receive_files(socket: &UnixStream) -> io::Result<(u8, Vec<File>)> 
     Ok((byte[0], files))
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(all(test, target_os = "linux", not(cairnlog_portable)))]
 mod tests {
     use std::os::unix::fs::FileExt;
 

@@ -14,21 +14,16 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use rustix::fs::{FlockOperation, OFlags, flock};
+use rustix::fs::{FlockOperation, OFlags, flock, fstat};
 
 use super::at::At;
 use super::inherited::NotInherited;
 use super::own::Own;
+use super::{Kernel, Os};
 
 /// The calls to try: for an open file, then for a process, where the system has only that.
-#[cfg(any(target_os = "linux", target_os = "macos"))]
 const SET_LOCK: &[libc::c_int] = &[libc::F_OFD_SETLK, libc::F_SETLK];
-#[cfg(any(target_os = "linux", target_os = "macos"))]
 const GET_LOCK: &[libc::c_int] = &[libc::F_OFD_GETLK, libc::F_GETLK];
-#[cfg(not(any(target_os = "linux", target_os = "macos")))]
-const SET_LOCK: &[libc::c_int] = &[libc::F_SETLK];
-#[cfg(not(any(target_os = "linux", target_os = "macos")))]
-const GET_LOCK: &[libc::c_int] = &[libc::F_GETLK];
 
 /// Why a lock was not taken.
 #[derive(Debug)]
@@ -139,18 +134,21 @@ fn holder(file: &File) -> Option<i32> {
 
 /// The id of this process, if it has locked this file or directory.
 fn own_id_if_ours(file: &File) -> Option<i32> {
-    let wanted = file.metadata().ok()?;
-    let open = if cfg!(target_os = "linux") { "/proc/self/fd" } else { "/dev/fd" };
-    let is_ours = NotInherited::all()
-        .any(|descriptor| is_file(&Path::new(open).join(descriptor.to_string()), &wanted));
+    let wanted = fstat(file).ok()?;
+    let is_ours = NotInherited::all().any(|descriptor| {
+        // SAFETY: stat is a C struct of integers, for which zero is a value.
+        let mut found: libc::stat = unsafe { std::mem::zeroed() };
+        // SAFETY: the call only writes to `found`. For a closed descriptor it returns an error.
+        let failed = unsafe { libc::fstat(descriptor, &raw mut found) };
+        failed == 0 && (found.st_dev, found.st_ino) == (wanted.st_dev, wanted.st_ino)
+    });
     is_ours.then(|| std::process::id().cast_signed())
 }
 
 /// Whether another process has a file open. `None` if this process may not see that.
 pub(crate) fn has_open(process: i32, file: &Path) -> Option<bool> {
     let wanted = std::fs::metadata(file).ok()?;
-    let mut descriptors = std::fs::read_dir(format!("/proc/{process}/fd")).ok()?.flatten();
-    Some(descriptors.any(|one| is_file(&one.path(), &wanted)))
+    Some(Os::open_files(process)?.iter().any(|path| is_file(path, &wanted)))
 }
 
 fn is_file(path: &Path, wanted: &Metadata) -> bool {

@@ -4,6 +4,11 @@
 use std::sync::Once;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
+use rustix::io::Errno;
+use rustix::process::{Pid, test_kill_process};
+
+use super::{Kernel, Os};
+
 static FORKS: AtomicU64 = AtomicU64::new(0);
 static WATCHES: AtomicUsize = AtomicUsize::new(0);
 static FORKED_WHILE_WATCHED: AtomicBool = AtomicBool::new(false);
@@ -83,18 +88,30 @@ impl Drop for ForkWatch {
     }
 }
 
+/// Among how many threads the calling thread can divide its work, if it then waits for them in a
+/// scope or on a channel.
+pub(crate) fn usable_cores() -> usize {
+    if !Os::PARKS_AFTER_FORK && FORKS.load(Ordering::Relaxed) > 0 {
+        return 1;
+    }
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Whether there is a process with this id.
+pub(crate) fn is_alive(process: i32) -> bool {
+    Pid::from_raw(process)
+        .is_some_and(|id| matches!(test_kill_process(id), Ok(()) | Err(Errno::PERM)))
+}
+
 /// Whether a signal or a debugger has stopped a process. False if the system does not tell.
 pub(crate) fn is_stopped(process: u32) -> bool {
-    let status = std::fs::read(format!("/proc/{process}/stat")).unwrap_or_default();
-    // The state follows the name of the program, which is in brackets.
-    let after_name = status.rsplit(|byte| *byte == b')').next().unwrap_or_default();
-    matches!(after_name, [b' ', b'T' | b't', ..])
+    Os::is_stopped(process)
 }
 
 /// A number that stays the same until the machine boots again. `None` if the system has no such
 /// number.
 pub(crate) fn boot_id() -> Option<u64> {
-    let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    let text = Os::boot_uuid()?;
     let digits: String = text.chars().filter(char::is_ascii_hexdigit).take(16).collect();
     u64::from_str_radix(&digits, 16).ok()
 }
@@ -103,20 +120,17 @@ pub(crate) fn boot_id() -> Option<u64> {
 /// milliseconds behind.
 #[inline]
 pub(crate) fn coarse_monotonic_ms() -> Option<u64> {
-    #[cfg(target_os = "linux")]
-    return Some(time(libc::CLOCK_MONOTONIC_COARSE)?.0.cast_unsigned());
-    #[cfg(not(target_os = "linux"))]
-    None
+    Some(time(Os::COARSE_CLOCK?)?.0.cast_unsigned())
 }
 
-/// Milliseconds of a monotonic clock that, on Linux, also counts the time for which the machine
-/// sleeps.
+/// Milliseconds of a monotonic clock that also counts the time for which the machine sleeps.
 pub(crate) fn steady_ms() -> Option<u64> {
-    #[cfg(target_os = "linux")]
-    let clock = libc::CLOCK_BOOTTIME;
-    #[cfg(not(target_os = "linux"))]
-    let clock = libc::CLOCK_MONOTONIC;
-    Some(time(clock)?.0.cast_unsigned())
+    Some(time(Os::STEADY_CLOCK)?.0.cast_unsigned())
+}
+
+/// When the machine was booted, in seconds since the Unix epoch. 0 if unknown.
+pub(crate) fn boot_time_s() -> i64 {
+    wall_time().zip(time(Os::STEADY_CLOCK)).map_or(0, |(wall, steady)| (wall.0 - steady.0) / 1000)
 }
 
 /// Milliseconds since the Unix epoch, and the nanoseconds within the current millisecond.

@@ -5,9 +5,9 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::disk::{Access, DiskFile};
 use super::own::{Alarm, Own};
-use super::region::Region;
+use crate::sys::disk::{Access, DiskFile};
+use crate::sys::region::Region;
 
 /// A file that no other code in the program has closed. Otherwise its calls fail and raise the
 /// alarm.
@@ -62,6 +62,10 @@ impl DiskFile for StoreFile {
 
     fn sync_all(&self) -> io::Result<()> {
         DiskFile::sync_all(self.get()?)
+    }
+
+    fn sync_to_device(&self, metadata: bool) -> io::Result<()> {
+        self.get()?.sync_to_device(metadata)
     }
 
     fn touch(&self) -> io::Result<()> {

@@ -16,11 +16,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
 use rustix::fs::{CWD, Mode, OFlags, fstat, openat};
-#[cfg(target_os = "linux")]
-use rustix::io::Errno;
 use rustix::io::fcntl_dupfd_cloexec;
 
 use super::inherited::NotInherited;
+use super::{Kernel, Os};
 
 /// The numbers below this one belong to the standard streams. Any library may write to them.
 const FIRST_NUMBER: RawFd = 3;
@@ -61,6 +60,11 @@ impl Alarm {
         result
     }
 }
+
+/// A socket of the standard library, which [`Own`] can keep.
+pub(crate) trait Socket: AsFd {}
+
+impl<T: AsFd> Socket for T {}
 
 /// An open file, directory or socket of the store.
 #[derive(Debug)]
@@ -106,7 +110,7 @@ impl<T: AsFd> Own<T> {
 
     /// The length of the file. Fails as [`Own::get`] does, with one system call for both.
     pub(super) fn length(&self) -> io::Result<u64> {
-        match look_at(self.opened.as_fd(), Wanted::Length) {
+        match look_at(self.opened.as_fd(), true) {
             Ok((identity, length)) if identity == self.identity => Ok(length),
             Err(error) if self.is_own() => Err(error),
             _ => Err(self.lost()),
@@ -155,42 +159,13 @@ impl<T: AsFd> Drop for Own<T> {
 
 /// The device and the inode number of an open file.
 fn identity(opened: BorrowedFd<'_>) -> io::Result<(u64, u64)> {
-    Ok(look_at(opened, Wanted::Identity)?.0)
-}
-
-#[derive(Clone, Copy)]
-enum Wanted {
-    /// Does not ask the server of a shared folder, because the inode number stays the same.
-    Identity,
-    Length,
+    Ok(look_at(opened, false)?.0)
 }
 
 /// The [`identity`] of an open file, and its length if that is wanted.
-///
-/// Does not ask for times. Otherwise the next write would change the inode's time again, and the
-/// sync after it would also have to write the inode (Linux since 6.13, which keeps exact times only
-/// if they are read).
-fn look_at(opened: BorrowedFd<'_>, wanted: Wanted) -> io::Result<((u64, u64), u64)> {
-    #[cfg(not(target_os = "linux"))]
-    let _ = wanted;
-    #[cfg(target_os = "linux")]
-    {
-        use rustix::fs::{AtFlags, StatxFlags, makedev, statx};
-        // `AT_STATX_DONT_SYNC`, for which rustix has no name with musl.
-        const DONT_SYNC: AtFlags = AtFlags::from_bits_retain(0x4000);
-        let (flags, fields) = match wanted {
-            Wanted::Identity => (DONT_SYNC, StatxFlags::INO),
-            Wanted::Length => (AtFlags::empty(), StatxFlags::INO | StatxFlags::SIZE),
-        };
-        match statx(opened, c"", AtFlags::EMPTY_PATH | flags, fields) {
-            Ok(found) => {
-                let device = makedev(found.stx_dev_major, found.stx_dev_minor);
-                return Ok(((device, found.stx_ino), found.stx_size));
-            }
-            // Old systems lack the call, and some containers forbid it.
-            Err(Errno::NOSYS | Errno::PERM) => {}
-            Err(error) => return Err(error.into()),
-        }
+fn look_at(opened: BorrowedFd<'_>, length: bool) -> io::Result<((u64, u64), u64)> {
+    if let Some(found) = Os::identify(opened, length) {
+        return found;
     }
     let found = fstat(opened)?;
     Ok(((found.st_dev as u64, found.st_ino as u64), found.st_size as u64))
@@ -200,15 +175,11 @@ fn look_at(opened: BorrowedFd<'_>, wanted: Wanted) -> io::Result<((u64, u64), u6
 /// meanwhile. Otherwise the descriptor could get one of them, and whatever a library prints would
 /// go to the file.
 pub(crate) fn apart_from_streams<T>(open: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
-    #[cfg(target_os = "linux")]
-    const UNUSABLE: OFlags = OFlags::PATH;
-    #[cfg(not(target_os = "linux"))]
-    const UNUSABLE: OFlags = OFlags::RDONLY;
     // SAFETY: the call only reads flags. For a closed descriptor it returns an error.
     let is_closed = |number| unsafe { libc::fcntl(number, libc::F_GETFD) } == -1;
     let mut busy = Vec::new();
     for _ in (0..FIRST_NUMBER).filter(|number| is_closed(*number)) {
-        busy.extend(openat(CWD, "/", UNUSABLE | OFlags::CLOEXEC, Mode::empty()));
+        busy.extend(openat(CWD, "/", Os::UNUSABLE | OFlags::CLOEXEC, Mode::empty()));
     }
     open()
 }

@@ -72,6 +72,11 @@ fn block_signals() -> libc::sigset_t {
     }
     // SAFETY: the call only reads the set, and changes the mask of this thread.
     unsafe { libc::pthread_sigmask(libc::SIG_BLOCK, &raw const signals, std::ptr::null_mut()) };
+    if cfg!(any(target_os = "macos", cairnlog_portable)) {
+        // macOS discards an ignored signal even while it is blocked.
+        // SAFETY: the default action may be set at any time.
+        unsafe { libc::signal(libc::SIGINT, libc::SIG_DFL) };
+    }
     signals
 }
 

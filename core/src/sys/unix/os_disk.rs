@@ -17,9 +17,10 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::at::{At, sync_directory};
-use super::disk::{Access, Disk, DiskFile, DiskUsage, Entry, ForeignEntry, IfExists};
 use super::own::{Alarm, Own};
 use super::store_file::StoreFile;
+use super::{Kernel, Os};
+use crate::sys::disk::{Access, Disk, DiskFile, DiskUsage, Entry, ForeignEntry, IfExists};
 
 /// Finds every file by its current name.
 #[derive(Debug)]
@@ -109,13 +110,10 @@ impl Locate for HeldDisk {
     }
 }
 
-/// Whether `syncfs` returns an error if data could not be written, as since Linux 5.8.
-#[cfg(target_os = "linux")]
-fn reports_failed_syncs() -> bool {
-    let system = rustix::system::uname();
-    let release = system.release().to_string_lossy();
-    let mut numbers = release.split(['.', '-']).map_while(|part| part.parse::<u32>().ok());
-    (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0)) >= (5, 8)
+/// The name of the network file system on which a directory is, or will be. FUSE can be a local
+/// file system, so it is not named.
+pub(crate) fn network_file_system(directory: &Path) -> Option<&'static str> {
+    directory.ancestors().find_map(|path| Os::network_file_system(path).ok())?
 }
 
 impl<T: Locate> Disk for T {
@@ -201,7 +199,7 @@ impl<T: Locate> Disk for T {
     }
 
     fn create(&self, path: &Path, size_bytes: u64) -> io::Result<Box<dyn DiskFile>> {
-        super::check_file_limit(size_bytes)?;
+        super::limits::check_file_limit(size_bytes)?;
         let place = self.place(path);
         place.file(place.at()?.create(|file| file.set_len(size_bytes))?)
     }
@@ -235,10 +233,13 @@ impl<T: Locate> Disk for T {
     }
 
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
-        sync_directory(self.place(directory).at()?)
+        sync_directory(self.place(directory).at()?, Os::sync)
     }
 
-    #[cfg(target_os = "linux")]
+    fn sync_directory_to_device(&self, directory: &Path) -> io::Result<()> {
+        sync_directory(self.place(directory).at()?, Os::sync_to_device)
+    }
+
     fn can_sync_file_system(&self, directory: &Path) -> bool {
         // Linux reports the failures since a descriptor was opened. So this needs one that the
         // store has held from the beginning, in the same file system.
@@ -246,12 +247,12 @@ impl<T: Locate> Disk for T {
         let Ok(at) = place.at() else { return false };
         let held = place.held.is_some().then(|| fstat(at.directory).ok()).flatten();
         let own = at.look().ok();
-        held.zip(own).is_some_and(|(held, own)| held.st_dev == own.st_dev) && reports_failed_syncs()
+        held.zip(own).is_some_and(|(held, own)| held.st_dev == own.st_dev)
+            && Os::can_sync_file_system()
     }
 
-    #[cfg(target_os = "linux")]
     fn sync_file_system(&self, directory: &Path) -> io::Result<()> {
-        Ok(rustix::fs::syncfs(self.place(directory).at()?.directory)?)
+        Os::sync_file_system(self.place(directory).at()?.directory)
     }
 
     fn usage(&self, path: &Path) -> io::Result<DiskUsage> {

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::at::open_directory;
-use super::disk::{Disk, Held, HeldDisk};
 use super::own::Own;
+use super::{Kernel, Os};
+use crate::sys::disk::{Disk, Held, HeldDisk};
 
 /// A directory, which is found by its name until it is held.
 #[derive(Debug)]
@@ -69,7 +70,7 @@ impl HeldDirectory {
         let Some(directory) = directory.filter(|one| !one.is_at(&self.name)) else {
             return Ok(self.name.clone());
         };
-        let path = present_path(directory.get()?)?;
+        let path = Os::present_path(directory.get()?)?;
         if directory.is_at(&path) { Ok(path) } else { Err(io::ErrorKind::NotFound.into()) }
     }
 
@@ -79,16 +80,4 @@ impl HeldDirectory {
         self.held.lock().iter().for_each(|held| disk.hold(held));
         Arc::new(disk)
     }
-}
-
-#[cfg(target_os = "macos")]
-fn present_path(directory: &File) -> io::Result<PathBuf> {
-    use std::os::unix::ffi::OsStringExt;
-    Ok(std::ffi::OsString::from_vec(rustix::fs::getpath(directory)?.into_bytes()).into())
-}
-
-#[cfg(not(target_os = "macos"))]
-fn present_path(directory: &File) -> io::Result<PathBuf> {
-    use std::os::fd::AsRawFd;
-    std::fs::read_link(format!("/proc/self/fd/{}", directory.as_raw_fd()))
 }

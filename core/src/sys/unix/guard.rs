@@ -25,8 +25,8 @@ use std::sync::{Once, OnceLock};
 use libc::{c_int, c_void, siginfo_t};
 use parking_lot::Mutex;
 
-use super::Access;
-use super::slot::Slot;
+use crate::sys::Access;
+use crate::sys::slot::Slot;
 
 const SLOTS_PER_BLOCK: usize = 64;
 
@@ -86,14 +86,14 @@ fn take_slot() -> &'static Slot {
 
 /// Watches one mapping. Must be dropped before the mapping is removed.
 #[derive(Debug)]
-pub(super) struct Guard {
+pub(in crate::sys) struct Guard {
     slot: &'static Slot,
     start: usize,
 }
 
 impl Guard {
     /// Starts to watch `length` bytes of a mapping.
-    pub(super) fn new(base: NonNull<u8>, length: usize, access: Access) -> Self {
+    pub(in crate::sys) fn new(base: NonNull<u8>, length: usize, access: Access) -> Self {
         let (slot, start) = (take_slot(), base.addr().get());
         slot.set(start..start.saturating_add(length), access == Access::Write);
         Self { slot, start }
@@ -102,7 +102,7 @@ impl Guard {
     /// Whether some bytes of a range were lost. Lost bytes read as zeros, and writes to them have
     /// no effect. Call this after an access, not before.
     #[inline(always)]
-    pub(super) fn lost(&self, range: Range<usize>) -> bool {
+    pub(in crate::sys) fn lost(&self, range: Range<usize>) -> bool {
         // Keeps the check after the access. The fault may happen on this thread or on another one.
         // In both cases, the handler records the loss before it maps the page of zeros.
         compiler_fence(Ordering::SeqCst);
@@ -182,7 +182,8 @@ fn stay_loaded() {
 extern "C" fn on_bus_error(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
     // SAFETY: the system passes a valid pointer to the signal's information.
     let known = unsafe { &*info };
-    let sent = known.si_code <= 0;
+    // The codes of faults are small. Those of senders are below 1 or, on macOS, above 0x10000.
+    let sent = !(1..=0x1_0000).contains(&known.si_code);
     // SAFETY: if no process sent the signal, this is the address of the failed access. Otherwise it
     // is not used.
     let address = unsafe { known.si_addr() }.addr();
@@ -215,7 +216,7 @@ fn replace_page_of(slot: &Slot, access: Access, address: usize) -> bool {
 }
 
 /// Maps zeroed private memory over a part of one of our mappings.
-pub(super) fn map_zeros(start: usize, length: usize, access: Access) -> bool {
+pub(in crate::sys) fn map_zeros(start: usize, length: usize, access: Access) -> bool {
     let protection = match access {
         Access::Read => libc::PROT_READ,
         Access::Write | Access::WriteShared => libc::PROT_READ | libc::PROT_WRITE,

@@ -4,22 +4,23 @@
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
-use std::os::fd::{AsRawFd, BorrowedFd};
+use std::os::fd::BorrowedFd;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt, chown};
 use std::path::Path;
 use std::sync::Once;
 
 use rustix::fs::{
-    AtFlags, CWD, FileType, Gid, Mode, OFlags, Stat, Uid, fchmod, fchown, fstat, linkat, mkdirat,
-    openat, renameat, statat, unlinkat,
+    AtFlags, CWD, FileType, Gid, Mode, OFlags, Stat, Uid, fchmod, fchown, fstat, mkdirat, openat,
+    renameat, statat, unlinkat,
 };
 use rustix::io::Errno;
 
-use super::disk::{DiskFile, ForeignEntry, IfExists};
 use super::os_file::length;
 use super::own::apart_from_streams;
-use super::uninterrupted;
+use super::{Kernel, Os};
+use crate::sys::disk::{DiskFile, ForeignEntry, IfExists};
+use crate::sys::uninterrupted;
 
 /// The suffix of a copy until it replaces the original file.
 const COPY_SUFFIX: &str = ".copy";
@@ -94,33 +95,13 @@ impl<'a> At<'a> {
         uninterrupted(|| Ok(unlinkat(self.directory, self.path, AtFlags::empty())?))
     }
 
-    /// Creates a file without a name. [`At::link`] gives it one. Returns `None` if the system
-    /// cannot do that.
-    fn create_unnamed(self) -> Option<File> {
-        #[cfg(target_os = "linux")]
-        return self.parent().open(OFlags::TMPFILE | OFlags::RDWR).ok();
-        #[cfg(not(target_os = "linux"))]
-        None
-    }
-
-    /// Gives an unnamed file its name. Returns false if the system cannot do that.
-    fn link(self, file: &File) -> io::Result<bool> {
-        let unnamed = format!("/proc/self/fd/{}", file.as_raw_fd());
-        let follow = AtFlags::SYMLINK_FOLLOW;
-        match linkat(CWD, unnamed, self.directory, self.path, follow) {
-            Ok(()) => Ok(true),
-            Err(error @ Errno::EXIST) => Err(error.into()),
-            Err(_) => Ok(false),
-        }
-    }
-
     /// Creates a file that must not exist yet. If the platform can do it, fills the file before it
     /// gets its name. Then other processes never see an unfinished file, and a kill leaves none.
     pub(super) fn create(self, fill: impl Fn(&File) -> io::Result<()>) -> io::Result<File> {
-        if let Some(file) = self.create_unnamed() {
+        if let Some(Ok(file)) = Os::UNNAMED.map(|flag| self.parent().open(flag | OFlags::RDWR)) {
             self.share_as_directory(&file)?;
             fill(&file)?;
-            if self.link(&file)? {
+            if Os::name_file(&file, self.directory, self.path)? {
                 // Opens the file again, because the system shows the first descriptor as that of a
                 // deleted file.
                 return self.open(OFlags::RDWR);
@@ -168,10 +149,10 @@ impl<'a> At<'a> {
             let (file, length): (&dyn DiskFile, _) = (file, length(file)?);
             new.set_len(length)?;
             file.read_data(length, |part, position| new.write_all_at(part, position))?;
-            new.sync_all()
+            Os::sync(new, true)
         })?;
         self.replace_by(copy)?;
-        sync_directory(self.parent())?;
+        sync_directory(self.parent(), Os::sync)?;
         Ok(copied)
     }
 }
@@ -183,6 +164,11 @@ pub(crate) fn open_directory(path: &Path) -> io::Result<File> {
 /// Whether this name is that of an unfinished copy, which a crash left.
 pub(crate) fn is_unfinished_copy(name: &OsStr) -> bool {
     name.as_bytes().ends_with(COPY_SUFFIX.as_bytes())
+}
+
+/// Gives a path the owner and group of a file, as far as this process may do that.
+pub(crate) fn give_owner_of(file: &std::fs::Metadata, path: &Path) {
+    let _ = chown(path, Some(file.uid()), Some(file.gid()));
 }
 
 /// Gives a file the owner and group of another one, as far as this process may do that, and its
@@ -218,9 +204,12 @@ fn is_unsupported(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|number| unknown.contains(&number))
 }
 
-/// Makes new, removed and renamed entries of a directory durable.
-pub(super) fn sync_directory(directory: At<'_>) -> io::Result<()> {
-    match directory.open(OFlags::RDONLY)?.sync_all() {
+/// Syncs the new, removed and renamed entries of a directory with one of the calls of [`Kernel`].
+pub(super) fn sync_directory(
+    directory: At<'_>,
+    sync: fn(&File, bool) -> io::Result<()>,
+) -> io::Result<()> {
+    match sync(&directory.open(OFlags::RDONLY)?, true) {
         // Some network mounts, and folders that are shared with a virtual machine, cannot sync
         // directories.
         Err(error) if is_unsupported(&error) => {
@@ -240,4 +229,18 @@ pub(super) fn sync_directory(directory: At<'_>) -> io::Result<()> {
 pub(crate) fn not_a_directory(path: &Path) -> Option<ForeignEntry> {
     let kind = FileType::from_raw_mode(At::named(path).look().ok()?.st_mode);
     (!kind.is_dir()).then(|| ForeignEntry::of(path.file_name().unwrap_or_default(), kind))
+}
+
+impl ForeignEntry {
+    pub(super) fn of(name: &OsStr, kind: FileType) -> Self {
+        let kind = match kind {
+            FileType::Symlink => "a symbolic link",
+            FileType::Fifo => "a pipe",
+            FileType::Socket => "a socket",
+            FileType::Directory => "a directory",
+            FileType::RegularFile => "a file",
+            _ => "a device",
+        };
+        Self { name: name.to_string_lossy().into_owned(), kind }
+    }
 }

@@ -7,13 +7,15 @@ use std::os::unix::fs::FileExt;
 
 use rustix::fs::{SeekFrom, Timespec, Timestamps, UTIME_NOW, UTIME_OMIT, fstat, futimens, seek};
 
-use super::check_file_limit;
-use super::disk::{Access, DiskFile};
-use super::region::Region;
+use super::limits::check_file_limit;
+use super::{Kernel, Os};
+use crate::sys::disk::{Access, DiskFile, ZEROS};
+use crate::sys::region::Region;
 
-/// The least space to reserve in one call after a signal interrupted a longer one.
-#[cfg(target_os = "linux")]
-const LEAST_ALLOCATED_BYTES: u64 = 1 << 20;
+/// Makes a file durable that is not part of a store.
+pub(crate) fn sync_file(file: &File) -> io::Result<()> {
+    Os::sync(file, true)
+}
 
 /// The length of a file.
 ///
@@ -32,31 +34,8 @@ impl DiskFile for File {
 
     fn allocate(&self, offset: u64, length: u64) -> io::Result<()> {
         check_file_limit(offset + length)?;
-        #[cfg(target_os = "linux")]
-        {
-            use rustix::fs::{FallocateFlags, fallocate};
-            use rustix::io::Errno;
-            let (mut reserved, mut step) = (0, length);
-            while reserved < length {
-                let part = step.min(length - reserved);
-                match fallocate(self, FallocateFlags::KEEP_SIZE, offset + reserved, part) {
-                    Ok(()) => reserved += part,
-                    // Some file systems undo all of an interrupted call. If signals arrive
-                    // regularly, only short calls can finish.
-                    Err(Errno::INTR) => step = (part / 2).max(LEAST_ALLOCATED_BYTES),
-                    Err(Errno::OPNOTSUPP | Errno::NOSYS) => break,
-                    Err(error) => {
-                        // On a full disk, ext4 keeps what it has reserved until then. Other files
-                        // need this space.
-                        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-                        let _ = fallocate(self, flags, offset, length);
-                        return Err(error.into());
-                    }
-                }
-            }
-            if reserved >= length {
-                return Ok(());
-            }
+        if Os::reserve(self, offset, length)? {
+            return Ok(());
         }
         self.write_zeros(offset, length)
     }
@@ -68,7 +47,6 @@ impl DiskFile for File {
 
     fn write_zeros(&self, offset: u64, length: u64) -> io::Result<()> {
         check_file_limit(offset + length)?;
-        static ZEROS: [u8; 1 << 17] = [0; 1 << 17];
         let mut written = 0;
         while written < length {
             let part = (length - written).min(ZEROS.len() as u64) as usize;
@@ -82,43 +60,26 @@ impl DiskFile for File {
         FileExt::read_at(self, bytes, offset)
     }
 
-    /// The file system knows where a file has no data, so gigabytes of reserved space need not be
-    /// read.
-    #[cfg(target_os = "linux")]
     fn data_ranges(&self, range: Range<u64>) -> io::Result<Vec<Range<u64>>> {
-        use rustix::io::Errno;
-        let mut ranges = Vec::new();
-        let mut position = range.start;
-        while position < range.end {
-            let start = match seek(self, SeekFrom::Data(position)) {
-                Ok(start) => start,
-                Err(Errno::NXIO) => break,
-                Err(_) => return Ok(vec![range]),
-            };
-            let Ok(end) = seek(self, SeekFrom::Hole(start)) else {
-                return Ok(vec![range]);
-            };
-            if start < range.end {
-                ranges.push(start..end.min(range.end));
-            }
-            position = end.max(start + 1);
-        }
-        Ok(ranges)
+        Ok(Os::data_ranges(self, range))
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        // On macOS, the standard library calls fcntl(F_FULLFSYNC).
-        self.sync_data()
+        Os::sync(self, false)
     }
 
     fn sync_range(&self, region: &Region, range: Range<usize>) -> io::Result<()> {
         region.sync(range)?;
-        // Elsewhere, msync only gives the data to the device, which may still lose it.
-        if cfg!(target_os = "linux") { Ok(()) } else { self.sync_data() }
+        // There, `msync` only gives the data to the device, which may still lose it.
+        if Os::SYNCS_IN_TWO_STEPS { Os::sync(self, false) } else { Ok(()) }
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        self.sync_all()
+        Os::sync(self, true)
+    }
+
+    fn sync_to_device(&self, metadata: bool) -> io::Result<()> {
+        Os::sync_to_device(self, metadata)
     }
 
     fn touch(&self) -> io::Result<()> {

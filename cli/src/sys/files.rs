@@ -1,0 +1,32 @@
+//! Calls on files that the standard library does not have for every system.
+
+use std::fs::{File, Metadata};
+use std::io;
+pub(crate) use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::path::Path;
+
+/// Standard input as a file.
+pub(crate) fn stdin() -> io::Result<File> {
+    Ok(rustix::io::dup(io::stdin())?.into())
+}
+
+/// Creates a file that is to replace an `old` one, with its owner and permissions.
+pub(crate) fn create_like(path: &Path, old: Option<Metadata>) -> io::Result<File> {
+    let mode = if old.is_some() { 0o600 } else { 0o666 };
+    let file = File::options().write(true).create_new(true).mode(mode).open(path)?;
+    if let Some(old) = old {
+        // Only root can give a file to another user.
+        let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
+        file.set_permissions(old.permissions())?;
+    }
+    Ok(file)
+}
+
+/// Gives a file its length, and reserves its space where the system can, as the store does.
+pub(crate) fn reserve(file: &File, bytes: u64) -> io::Result<()> {
+    file.set_len(bytes)?;
+    #[cfg(target_os = "linux")]
+    rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, bytes)?;
+    Ok(())
+}

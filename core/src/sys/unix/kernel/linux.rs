@@ -1,0 +1,279 @@
+//! Linux, which has every call.
+#![allow(unsafe_code, reason = "advice on mappings takes raw addresses")]
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::net::Shutdown;
+use std::num::NonZeroU32;
+use std::ops::Range;
+use std::os::fd::BorrowedFd;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU32;
+use std::time::Duration;
+
+use memmap2::{Advice, MmapRaw, UncheckedAdvice};
+use rustix::fs::{
+    AtFlags, CWD, FallocateFlags, MemfdFlags, OFlags, SealFlags, SeekFrom, StatxFlags, fallocate,
+    fcntl_add_seals, linkat, makedev, memfd_create, seek, statx,
+};
+use rustix::io::Errno;
+use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, socket_with};
+use rustix::thread::futex::{self, Flags};
+use rustix::time::{ClockId, clock_gettime};
+
+use super::{Kernel, procfs};
+use crate::sys::open_directory;
+
+/// The least space to reserve in one call after a signal interrupted a longer one.
+const LEAST_RESERVED_BYTES: u64 = 1 << 20;
+const ALL_THREADS: u32 = i32::MAX.cast_unsigned();
+
+pub(in crate::sys) struct Linux;
+
+impl Kernel for Linux {
+    const FINDS_HOLES: bool = true;
+    const SYNC_COVERS_MAPPINGS: bool = true;
+    const SYNCS_IN_TWO_STEPS: bool = false;
+    const MAX_RESERVED_AT_ONCE: u64 = u64::MAX;
+    const UNUSABLE: OFlags = OFlags::PATH;
+
+    fn sync(file: &File, metadata: bool) -> io::Result<()> {
+        if metadata { file.sync_all() } else { file.sync_data() }
+    }
+
+    fn sync_to_device(file: &File, metadata: bool) -> io::Result<()> {
+        Self::sync(file, metadata)
+    }
+
+    /// `syncfs` reports failures since Linux 5.8.
+    fn can_sync_file_system() -> bool {
+        let system = rustix::system::uname();
+        let release = system.release().to_string_lossy();
+        let mut numbers = release.split(['.', '-']).map_while(|part| part.parse::<u32>().ok());
+        (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0)) >= (5, 8)
+    }
+
+    fn sync_file_system(directory: BorrowedFd<'_>) -> io::Result<()> {
+        Ok(rustix::fs::syncfs(directory)?)
+    }
+
+    fn reserve(file: &File, offset: u64, length: u64) -> io::Result<bool> {
+        let (mut reserved, mut step) = (0, length);
+        while reserved < length {
+            let part = step.min(length - reserved);
+            match fallocate(file, FallocateFlags::KEEP_SIZE, offset + reserved, part) {
+                Ok(()) => reserved += part,
+                // Some file systems undo all of an interrupted call. If signals arrive regularly,
+                // only short calls can finish.
+                Err(Errno::INTR) => step = (part / 2).max(LEAST_RESERVED_BYTES),
+                Err(Errno::OPNOTSUPP | Errno::NOSYS) => return Ok(false),
+                Err(error) => {
+                    // On a full disk, ext4 keeps what it has reserved until then. Other files need
+                    // this space.
+                    let _ = Self::punch_hole(file, offset..offset + length);
+                    return Err(error.into());
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    fn punch_hole(file: &File, range: Range<u64>) -> io::Result<()> {
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        Ok(fallocate(file, flags, range.start, range.end.saturating_sub(range.start))?)
+    }
+
+    fn data_ranges(file: &File, range: Range<u64>) -> Vec<Range<u64>> {
+        let mut ranges = Vec::new();
+        let mut position = range.start;
+        while position < range.end {
+            let start = match seek(file, SeekFrom::Data(position)) {
+                Ok(start) => start,
+                Err(Errno::NXIO) => break,
+                Err(_) => return vec![range],
+            };
+            let Ok(end) = seek(file, SeekFrom::Hole(start)) else { return vec![range] };
+            if start < range.end {
+                ranges.push(start..end.min(range.end));
+            }
+            position = end.max(start + 1);
+        }
+        ranges
+    }
+
+    fn clone_file(source: &File, target: &File) -> bool {
+        rustix::fs::ioctl_ficlone(target, source).is_ok()
+    }
+
+    const UNNAMED: Option<OFlags> = Some(OFlags::TMPFILE);
+
+    fn name_file(file: &File, directory: BorrowedFd<'_>, path: &Path) -> io::Result<bool> {
+        match linkat(CWD, procfs::path_of(file), directory, path, AtFlags::SYMLINK_FOLLOW) {
+            Ok(()) => Ok(true),
+            Err(error @ Errno::EXIST) => Err(error.into()),
+            Err(_) => Ok(false),
+        }
+    }
+
+    /// Does not ask for times. Otherwise the next write would change the inode's time again, and
+    /// the sync after it would also have to write the inode (Linux since 6.13, which keeps exact
+    /// times only if they are read).
+    #[inline]
+    fn identify(file: BorrowedFd<'_>, length: bool) -> Option<io::Result<((u64, u64), u64)>> {
+        // `AT_STATX_DONT_SYNC`, for which rustix has no name with musl. It does not ask the server
+        // of a shared folder, because the inode number stays the same.
+        const DONT_SYNC: AtFlags = AtFlags::from_bits_retain(0x4000);
+        let (flags, fields) = match length {
+            false => (DONT_SYNC, StatxFlags::INO),
+            true => (AtFlags::empty(), StatxFlags::INO | StatxFlags::SIZE),
+        };
+        match statx(file, c"", AtFlags::EMPTY_PATH | flags, fields) {
+            Ok(found) => {
+                let device = makedev(found.stx_dev_major, found.stx_dev_minor);
+                Some(Ok(((device, found.stx_ino), found.stx_size)))
+            }
+            // Old systems lack the call, and some containers forbid it.
+            Err(Errno::NOSYS | Errno::PERM) => None,
+            Err(error) => Some(Err(error.into())),
+        }
+    }
+
+    fn present_path(directory: &File) -> io::Result<PathBuf> {
+        procfs::present_path(directory)
+    }
+
+    fn network_file_system(path: &Path) -> io::Result<Option<&'static str>> {
+        procfs::network_file_system(path)
+    }
+
+    fn lock_on_fault(mapping: &MmapRaw) -> io::Result<()> {
+        let (address, on_fault) = (mapping.as_mut_ptr().cast(), rustix::mm::MlockFlags::ONFAULT);
+        // SAFETY: the range is the mapping.
+        Ok(unsafe { rustix::mm::mlock_with(address, mapping.len(), on_fault) }?)
+    }
+
+    /// Kernels before 5.14 do not know this advice, which only costs time.
+    fn populate(mapping: &MmapRaw, range: Range<usize>) {
+        let _ = mapping.advise_range(Advice::PopulateWrite, range.start, range.len());
+    }
+
+    /// Before the kernel writes back a page that is mapped for writing, it must protect the page
+    /// from writes. For each such page, it interrupts all processors that run this process. Without
+    /// the unmapping, a writer after the range was interrupted 250 times per MiB.
+    fn unmap_pages(mapping: &MmapRaw, range: Range<usize>) {
+        let advice = UncheckedAdvice::DontNeed;
+        // SAFETY: this is a shared mapping of a file. Its content is in the page cache, where the
+        // next access finds it again (madvise(2)). The call fails for locked pages, which only
+        // costs time.
+        let _ = unsafe { mapping.unchecked_advise_range(advice, range.start, range.len()) };
+    }
+
+    fn new_memory(bytes: u64) -> io::Result<File> {
+        let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
+        let memory = File::from(memfd_create(c"cairnlog", flags)?);
+        memory.set_len(bytes)?;
+        fcntl_add_seals(&memory, SealFlags::SHRINK | SealFlags::GROW | SealFlags::SEAL)?;
+        Ok(memory)
+    }
+
+    fn reached_mapping_limit() -> Option<usize> {
+        /// An allocation or a new thread may need several mappings at once.
+        const SPARE: usize = 16;
+        let most = fs::read_to_string("/proc/sys/vm/max_map_count").ok()?;
+        let most: usize = most.trim().parse().ok()?;
+        let mut maps = File::open("/proc/self/maps").ok()?;
+        // A small buffer, because there may be no memory for a large one.
+        let mut buffer = [0; 4096];
+        let mut used = 0;
+        loop {
+            match maps.read(&mut buffer).ok()? {
+                0 => return (used + SPARE >= most).then_some(most),
+                count => {
+                    let lines = buffer.iter().take(count).filter(|byte| **byte == b'\n');
+                    used += lines.count();
+                }
+            }
+        }
+    }
+
+    fn wait_shared(word: &AtomicU32, bits: NonZeroU32, seen: u32, limit: Duration) {
+        let now = clock_gettime(ClockId::Monotonic);
+        let end = limit.try_into().ok().and_then(|limit| now.checked_add(limit));
+        let _ = futex::wait_bitset(word, Flags::empty(), seen, end.as_ref(), bits);
+    }
+
+    fn wake_shared(word: &AtomicU32, bits: NonZeroU32) -> bool {
+        futex::wake_bitset(word, Flags::empty(), ALL_THREADS, bits).is_ok_and(|woken| woken > 0)
+    }
+
+    const STEADY_CLOCK: libc::clockid_t = libc::CLOCK_BOOTTIME;
+    const COARSE_CLOCK: Option<libc::clockid_t> = Some(libc::CLOCK_MONOTONIC_COARSE);
+    const PARKS_AFTER_FORK: bool = true;
+
+    fn boot_uuid() -> Option<String> {
+        procfs::boot_uuid()
+    }
+
+    fn is_stopped(process: u32) -> bool {
+        procfs::is_stopped(process)
+    }
+
+    fn open_files(process: i32) -> Option<Vec<PathBuf>> {
+        let descriptors = fs::read_dir(format!("/proc/{process}/fd")).ok()?;
+        Some(descriptors.flatten().map(|one| one.path()).collect())
+    }
+
+    const MAX_ADDRESS_BYTES: usize = 107;
+    const SEND_FLAGS: SendFlags = SendFlags::NOSIGNAL;
+    const RECEIVE_FLAGS: RecvFlags = RecvFlags::CMSG_CLOEXEC;
+
+    fn with_short_path<T>(
+        directory: &Path,
+        call: impl FnOnce(&Path) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let opened = open_directory(directory)?;
+        call(&procfs::path_of(&opened))
+    }
+
+    fn new_socket() -> io::Result<UnixStream> {
+        Ok(socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?.into())
+    }
+
+    fn send_at_once(socket: &UnixStream, bytes: &[u8]) -> io::Result<usize> {
+        Ok(rustix::net::send(socket, bytes, Self::SEND_FLAGS | SendFlags::DONTWAIT)?)
+    }
+
+    fn stop_reading(socket: &UnixStream) -> io::Result<()> {
+        socket.shutdown(Shutdown::Read)
+    }
+
+    fn peer_process(socket: &UnixStream) -> Option<u32> {
+        procfs::peer_process(socket)
+    }
+}
+
+/// The threads that wait for a word of this process. The kernel knows them (a futex).
+#[derive(Debug, Default)]
+pub(in crate::sys) struct Waiters;
+
+impl Waiters {
+    pub(in crate::sys) const fn new() -> Self {
+        Self
+    }
+
+    /// Waits while the word is `seen`, at most for `limit`. May return earlier.
+    pub(in crate::sys) fn wait(&self, word: &AtomicU32, seen: u32, limit: Option<Duration>) {
+        let limit = limit.and_then(|limit| limit.try_into().ok());
+        let _ = futex::wait(word, Flags::PRIVATE, seen, limit.as_ref());
+    }
+
+    /// Wakes one thread, after the word was changed.
+    pub(in crate::sys) fn wake_one(&self, word: &AtomicU32) {
+        let _ = futex::wake(word, Flags::PRIVATE, 1);
+    }
+
+    pub(in crate::sys) fn wake_all(&self, word: &AtomicU32) {
+        let _ = futex::wake(word, Flags::PRIVATE, ALL_THREADS);
+    }
+}

@@ -1,0 +1,66 @@
+//! The calls that Linux and macOS have in common. [`Kernel`] has those in which they differ.
+
+mod at;
+mod clone;
+mod directory;
+pub(crate) mod errors;
+mod event;
+pub(crate) mod guard;
+mod handed;
+mod inherited;
+mod kernel;
+mod limits;
+pub(crate) mod local_time;
+mod lock;
+mod os_disk;
+mod os_file;
+mod own;
+mod process;
+mod signals;
+mod socket;
+mod store_file;
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+
+pub(crate) use at::{give_owner_of, is_unfinished_copy, not_a_directory, open_directory};
+pub(crate) use clone::{clone_file, exchange, give_back};
+pub(crate) use directory::HeldDirectory;
+pub(crate) use event::Descriptor;
+pub use event::Event;
+pub(crate) use handed::{SharedMemory, new_memory, receive_files, send_files};
+pub(super) use kernel::{Kernel, Os, Waiters};
+pub(crate) use limits::{check_file_limit, descriptor_limit, reached_mapping_limit};
+pub(crate) use lock::{
+    FileLock, LAST_BYTE, LockRefused, has_open, is_other_byte_locked, lock_length,
+};
+pub(crate) use os_disk::{Held, HeldDisk, OsDisk, network_file_system};
+pub(crate) use os_file::sync_file;
+pub(crate) use own::{Own, Socket, apart_from_streams};
+pub use process::Origin;
+pub(crate) use process::{
+    ForkWatch, boot_id, boot_time_s, coarse_monotonic_ms, forked_while_open, is_alive, is_stopped,
+    steady_ms, usable_cores, wall_time,
+};
+pub(crate) use signals::{ProgramSignals, without_signals};
+pub(crate) use socket::{
+    Connection, StoreSocket, connect, has_socket, peer_process, readable, remove_socket,
+    send_at_once, socket_pair, stop_reading,
+};
+
+/// Whether `DiskFile::data_ranges` leaves out the parts of a file that were never written.
+pub(crate) const FINDS_HOLES: bool = Os::FINDS_HOLES;
+/// Whether the sync of a file includes what was stored into its mappings.
+pub(crate) const SYNC_COVERS_MAPPINGS: bool = Os::SYNC_COVERS_MAPPINGS;
+/// Whether `DiskFile::sync_to_device` is only the first of two steps. The second one is any full
+/// sync on the same disk.
+pub(crate) const SYNCS_IN_TWO_STEPS: bool = Os::SYNCS_IN_TWO_STEPS;
+/// How much space can be reserved in one call without keeping syncs waiting.
+pub(crate) const MAX_RESERVED_AT_ONCE: u64 = Os::MAX_RESERVED_AT_ONCE;
+
+/// The path whose `as_encoded_bytes` are these. A program in C names it by them, too.
+#[must_use]
+pub fn path_from_bytes(bytes: &[u8]) -> PathBuf {
+    OsStr::from_bytes(bytes).into()
+}

@@ -1,0 +1,107 @@
+"""Runs the code for macOS on Linux, with the rules of that system where they differ.
+
+    python3 tests/portable/run.py [--short] [--only TEXT]
+
+Builds with `--cfg cairnlog_portable` in target/portable. Everything runs with xnu.c, 256
+descriptors and a long temporary directory. The short form runs only faults.py and the examples in
+Python. The full one adds all tests in Rust and Python, and more plans of the simulation.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import resource
+import shutil
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from leaks.checker import Test
+from rust import TESTS_PER_CORE, built_tests
+from scratch import scratch
+
+ROOT = Path(__file__).resolve().parents[2]
+HERE = Path(__file__).resolve().parent
+TARGET = ROOT / "target" / "portable"
+DESCRIPTORS = 256
+SIMULATED_PLANS = 2000
+TEST_TIMEOUT_S = 900
+
+
+def build(short: bool) -> list[Test]:
+    """Builds the tool and the package for Python. In the full form, returns the tests in Rust."""
+    os.environ.update(RUSTFLAGS="--cfg cairnlog_portable", CARGO_TARGET_DIR=str(TARGET))
+    cargo = [os.environ.get("CARGO", "cargo"), "build-tested", "--quiet"]
+    tests = [] if short else list(built_tests())
+    if short:
+        subprocess.run([*cargo, "--lib", "--bin", "cairnlog"], cwd=ROOT, check=True)
+    package = TARGET / "package" / "cairnlog"
+    shutil.rmtree(package, ignore_errors=True)
+    shutil.copytree(ROOT / "python" / "cairnlog", package, ignore=shutil.ignore_patterns("*.so"))
+    shutil.copy(TARGET / "debug" / "lib_native.so", package / "_native.abi3.so")
+    compiler = [os.environ.get("CC", "cc"), "-shared", "-fPIC", "-O1", "-Wall", "-Wextra"]
+    subprocess.run([*compiler, HERE / "xnu.c", "-o", TARGET / "xnu.so", "-ldl"], check=True)
+    return tests
+
+
+def imitate(temporary: Path) -> None:
+    """Lets all later children run as on a Mac."""
+    long_path = temporary / "var" / "folders" / ("z" * 80) / "T"
+    long_path.mkdir(parents=True)
+    os.environ.update(
+        TMPDIR=str(long_path),
+        LD_PRELOAD=str(TARGET / "xnu.so"),
+        PYTHONPATH=str(TARGET / "package"),
+        CAIRNLOG_TARGET=str(TARGET / "debug"),
+        CAIRNLOG_TEST_SYSTEM="macos",
+        CAIRNLOG_SIMULATION_SEEDS=str(SIMULATED_PLANS),
+    )
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (DESCRIPTORS, most))
+
+
+def passes(test: Test) -> bool:
+    try:
+        ended = subprocess.run(
+            test.command, cwd=test.directory, capture_output=True, timeout=TEST_TIMEOUT_S, check=False
+        )
+    except subprocess.TimeoutExpired:
+        print(f"FAILED {test.name}: it hangs", flush=True)
+        return False
+    if ended.returncode != 0:
+        output = (ended.stdout + ended.stderr).decode(errors="replace")
+        print(f"FAILED {test.name}: {output[-3000:]}", flush=True)
+    return ended.returncode == 0
+
+
+def pytest(*arguments: str | Path) -> bool:
+    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *arguments]
+    return subprocess.run(command, cwd=ROOT, check=False).returncode == 0
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description="Runs the code for macOS on Linux.")
+    parser.add_argument("--short", action="store_true", help="without the usual tests")
+    parser.add_argument("--only", help="runs only the tests in Rust whose names contain this text")
+    given = parser.parse_args()
+    tests = [test for test in build(given.short) if (given.only or "") in test.name]
+    passed = []
+    with scratch() as temporary:
+        imitate(temporary)
+        if given.only is None:
+            passed.append(pytest("--confcutdir", HERE, HERE / "faults.py"))
+            chosen = ["-k", "test_examples"] if given.short else []
+            passed.append(pytest(ROOT / "python" / "tests", *chosen))
+        with ThreadPoolExecutor(TESTS_PER_CORE * (os.cpu_count() or 1)) as pool:
+            results = list(pool.map(passes, tests))
+    if tests:
+        print(f"rust: {sum(results)} passed, {results.count(False)} failed")
+    return 0 if all(passed + results) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
