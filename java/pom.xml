@@ -82,6 +82,12 @@
       <properties><native.arch>x86_64</native.arch></properties>
     </profile>
     <profile>
+      <!-- The JVM of macOS has another name for the same processor. -->
+      <id>x86_64-macos</id>
+      <activation><os><arch>x86_64</arch></os></activation>
+      <properties><native.arch>x86_64</native.arch></properties>
+    </profile>
+    <profile>
       <id>aarch64</id>
       <activation><os><arch>aarch64</arch></os></activation>
       <properties><native.arch>aarch64</native.arch></properties>

@@ -5,6 +5,8 @@
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck source=tests/systems.sh
+. "$root/tests/systems.sh"
 built=${CAIRNLOG_TARGET:-$root/target/debug}
 output=$root/target/java
 repository=$root/target/m2
@@ -13,10 +15,13 @@ mkdir -p "$output" "$repository"
 # Otherwise the search below would find complaints of an earlier run.
 rm -rf "$output/surefire-reports"
 
-if ! [[ -f $built/libcairnlog_jni.so ]]; then
+if ! [[ -f $built/$(shared_library cairnlog_jni) ]]; then
   echo "java/run-tests.sh: the native library is missing: make programs" >&2
   exit 1
 fi
+
+uses_linux || echo "LEFT OUT: leaks of threads, descriptors and mappings in Java:" \
+  "the search needs Linux, for /proc"
 
 status=0
 mvn --batch-mode --no-transfer-progress --file "$root/java/pom.xml" \
@@ -35,8 +40,8 @@ fi
 # The JVM prints its complaints about JNI into the stream that it shares with Surefire. Surefire
 # takes them for damage, and writes them to .dumpstream files.
 complaints='(WARNING|FATAL ERROR) in native method|JNI call made|WARNING: JNI'
-if grep -rEn "$complaints" "$log" "$output/surefire-reports" --include='*.log' \
-  --include='*.txt' --include='*.dumpstream'; then
+if grep -rEn --include='*.log' --include='*.txt' --include='*.dumpstream' \
+  "$complaints" "$log" "$output/surefire-reports"; then
   echo "java/run-tests.sh: -Xcheck:jni complains, see above" >&2
   exit 1
 fi

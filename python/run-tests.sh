@@ -13,6 +13,8 @@
 set -eu
 
 root=$(cd "$(dirname "$0")/.." && pwd)
+# shellcheck source=tests/systems.sh
+. "$root/tests/systems.sh"
 venv=${CAIRNLOG_VENV:-$root/target/venv}
 requirements=$root/python/requirements-dev.txt
 
@@ -51,8 +53,9 @@ install_package() {
     fi
 
     # The environment imports the package from the sources. Renamed into place: it may be in use.
+    # The name of an extension ends with .so on macOS, too.
     module=$root/python/cairnlog/_native.abi3.so
-    built=${CARGO_TARGET_DIR:-$root/target}/$profile/lib_native.so
+    built=${CARGO_TARGET_DIR:-$root/target}/$profile/$(shared_library _native)
     cmp -s "$built" "$module" || { cp "$built" "$module.new" && mv "$module.new" "$module"; }
     packages=$("$venv/bin/python" -c 'import site; print(site.getsitepackages()[0])')
     echo "$root/python" >"$packages/cairnlog.pth"

@@ -14,6 +14,8 @@ import subprocess
 from functools import cache
 from pathlib import Path
 
+from systems import SONAME, shared_library
+
 CHECKOUT = Path(__file__).resolve().parent.parent
 
 
@@ -35,9 +37,11 @@ def calls_library(library: Path) -> Path:
 
 def c_program(source: Path, folder: Path) -> list[str]:
     """Compiles a program in C or C++ that uses the library. Returns the command that runs it."""
-    # Programs look for the library under its soname.
-    for name in ("libcairnlog.so", "libcairnlog.so.0"):
-        shutil.copy(built("libcairnlog.so"), folder / name)
+    library = built(shared_library("cairnlog"))
+    for name in (library.name, SONAME):
+        # macOS kills a program whose library was overwritten in place.
+        (folder / name).unlink(missing_ok=True)
+        shutil.copy(library, folder / name)
     program = folder / source.stem
     compiler = ["c++", "-std=c++17"] if source.suffix == ".cc" else ["cc", "-std=c11"]
     command = [*compiler, "-O2", "-Wall", "-Wextra", "-Werror", f"-I{CHECKOUT / 'include'}"]
@@ -52,7 +56,7 @@ def java_program(source: Path, folder: Path, *flags: str) -> list[str]:
     classes = folder / "classes"
     command = ["javac", "--release", "11", "-encoding", "UTF-8", "-d", str(classes)]
     subprocess.run([*command, *map(str, sources)], check=True)
-    library = f"-Dio.cairnlog.library.path={built('libcairnlog_jni.so')}"
+    library = f"-Dio.cairnlog.library.path={built(shared_library('cairnlog_jni'))}"
     return ["java", *flags, library, "-cp", str(classes), source.stem]
 
 

@@ -1,6 +1,7 @@
 """Assigns each test of this directory to one target of the Makefile, which runs it with `--part`.
 
-The marker `part` names the target. Without the marker, the name of the file decides.
+The marker `part` names the target. Without the marker, the name of the file decides. The marker
+`needs_linux` leaves a test out on other systems.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -12,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from stock_judge import why_not
+from systems import USES_LINUX
 from tiers import TIERS
 
 WITH_STOCK = ["test_compat.py", "test_differential.py", "test_languages.py", "test_stock_*.py"]
@@ -28,6 +30,7 @@ PARTS_OF_FILES = {
 collect_ignore_glob = WITH_STOCK if why_not() else []
 # `make browser` runs these.
 collect_ignore = ["web"]
+LEFT_OUT = pytest.StashKey[list[str]]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -48,6 +51,7 @@ def parts_that_run_pytest() -> set[str]:
     return targets & {part.name for parts in TIERS.values() for part in parts}
 
 
+@pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     known = parts_that_run_pytest()
     for item in items:
@@ -56,11 +60,19 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if wanted := config.getoption("part"):
         config.hook.pytest_deselected(items=[item for item in items if part_of(item) != wanted])
         items[:] = [item for item in items if part_of(item) == wanted]
+    config.stash[LEFT_OUT] = []
+    for item in [] if USES_LINUX else list(items):
+        if marker := item.get_closest_marker("needs_linux"):
+            config.stash[LEFT_OUT].append(f"{item.nodeid}: it needs Linux, for {marker.args[0]}")
+            config.hook.pytest_deselected(items=[item])
+            items.remove(item)
 
 
 def pytest_terminal_summary(
     terminalreporter: pytest.TerminalReporter, config: pytest.Config
 ) -> None:
-    """Reports which tests were left out. For a part, tests/run.py does this."""
+    """Reports which tests were left out. For a part, tests/run.py names those with RocketMQ."""
+    for line in config.stash.get(LEFT_OUT, []):
+        terminalreporter.write_line(f"LEFT OUT: {line}")
     if not config.getoption("part") and (why := why_not()):
         terminalreporter.write_line(f"LEFT OUT: tests with stock RocketMQ: {why}")

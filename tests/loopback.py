@@ -22,6 +22,8 @@ from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
 
+from systems import USES_LINUX
+
 # From linux/sched.h, linux/sockios.h and linux/if.h.
 _NEW_USER, _NEW_NETWORK = 0x10000000, 0x40000000
 _GET_FLAGS, _SET_FLAGS, _UP = 0x8913, 0x8914, 0x1
@@ -29,6 +31,7 @@ _GET_FLAGS, _SET_FLAGS, _UP = 0x8913, 0x8914, 0x1
 
 # Names the network of the process that set it.
 _ALONE = "CAIRNLOG_ALONE"
+_NEEDS_LINUX = "a network of its own needs Linux"
 
 
 def _network() -> str:
@@ -46,11 +49,15 @@ def alone(command: Sequence[str]) -> list[str]:
 @cache
 def why_not() -> str | None:
     """Returns why this system does not allow such a network, or None if it does."""
+    if not USES_LINUX:
+        return _NEEDS_LINUX
     tried = subprocess.run(alone(["true"]), capture_output=True, text=True, check=False)
     return tried.stderr.strip() or None
 
 
 def _leave_network() -> None:
+    if sys.platform != "linux":
+        sys.exit(_NEEDS_LINUX)
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.unshare(_NEW_NETWORK) == 0:
         return

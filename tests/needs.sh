@@ -32,6 +32,8 @@ works() {
     case $1 in
     python3) "$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ;;
     venv) "$python" -c 'import ensurepip, venv' ;;
+    # macOS has these commands even if the programs behind them are not installed.
+    cc | c++ | git) "$1" --version ;;
     chromium) command -v "${CHROMIUM:-chromium}" ;;
     # "javac 17.0.15"; Java 8 says "javac 1.8.0".
     javac) [ "$(javac -version 2>&1 | sed 's/^javac \([0-9]*\).*/\1/')" -ge 11 ] ;;

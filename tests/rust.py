@@ -4,6 +4,7 @@
 
 leaks/checker.py says which leaks are found, and leaks/purpose.py which ones are intended. The
 report has the time of each test. The next run reads it, and starts the slowest tests first.
+rust_needs_linux.py names the tests that other systems leave out.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -18,13 +19,15 @@ import subprocess
 import sys
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from leaks.checker import WAIT_MS, LeakChecker, Result, Test
 from leaks.purpose import NOT_SANITIZED, ON_PURPOSE
+from rust_needs_linux import NEEDS_LINUX
 from scratch import scratch
+from systems import USES_LINUX
 
 ROOT = Path(__file__).resolve().parents[1]
 # Many tests wait for other threads or processes.
@@ -92,6 +95,18 @@ def known_seconds(report: Path) -> dict[str, float]:
         return {}
 
 
+def unknown_names(every: Container[str]) -> list[str]:
+    """Describes each entry of the lists that names no test."""
+    lists = {"leaks/purpose.py": [*ON_PURPOSE, *NOT_SANITIZED], "rust_needs_linux.py": NEEDS_LINUX}
+    return [
+        f"{name} is in {file}, but is no test"
+        for file, names in lists.items()
+        for name in names
+        # Other systems need not compile a test that needs Linux.
+        if name not in every and (USES_LINUX or name not in NEEDS_LINUX)
+    ]
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description="Runs each Rust test in its own process.")
     parser.add_argument("--leak-sanitizer", action="store_true", help="also finds lost memory")
@@ -102,15 +117,12 @@ def main() -> int:
         os.environ.update(SMALL_AMOUNTS)
     every = {test.name: test for test in built_tests()}
     seconds = {name: took for name, took in known_seconds(given.report).items() if name in every}
-    names = [name for name in every if given.only in name]
-    if not names:
+    left_out = [] if USES_LINUX else [name for name in NEEDS_LINUX if given.only in name]
+    names = [name for name in every if given.only in name and name not in left_out]
+    if not names and not left_out:
         sys.exit(f"no test has {given.only!r} in its name")
     names.sort(key=lambda name: (-seconds.get(name, 0), name))
-    failures = [
-        f"{name} is in leaks/purpose.py, but is no test"
-        for name in (*ON_PURPOSE, *NOT_SANITIZED)
-        if name not in every
-    ]
+    failures = unknown_names(every)
     began = time.monotonic()
     with scratch(on_disk=given.leak_sanitizer) as work:
         checker = LeakChecker(work, with_sanitizer=given.leak_sanitizer)
@@ -122,6 +134,8 @@ def main() -> int:
     for result in results:
         for line in re.findall(r"^.*LEFT OUT: .*$", result.output, re.MULTILINE):
             print(line)
+    for name in left_out:
+        print(f"LEFT OUT: {name}: it needs Linux, for {NEEDS_LINUX[name]}")
     for what, why in checker.left_out.items():
         print(f"LEFT OUT: {what}: {why}")
     print(*failures, sep="\n")

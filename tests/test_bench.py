@@ -186,6 +186,7 @@ print(sorted(os.sched_getaffinity(0)))
 """
 
 
+@pytest.mark.needs_linux("sched_setaffinity and /proc")
 def test_only_the_measuring_thread_is_pinned() -> None:
     last = max(os.sched_getaffinity(0))
     pin = [sys.executable, str(cases.PROGRAMS / "pinning.py"), str(last), "measuring"]

@@ -40,6 +40,7 @@ class Disk:
             self.names.add(path)
 
 
+@pytest.mark.needs_linux("LD_PRELOAD")
 @pytest.mark.parametrize("pool", [[], ["--pool"]], ids=["sync", "pool"])
 def test_what_is_acknowledged_was_synced_before(tmp_path: Path, pool: list[str]) -> None:
     store, log = tmp_path / "store", tmp_path / "calls"

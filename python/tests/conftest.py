@@ -18,6 +18,11 @@ import pytest
 import cairnlog
 from processes import Process, Start
 
+# Whether tests may use what only Linux has. tests/systems.py of the repository explains this. It is
+# not imported, because the tests of a released version run without it.
+USES_LINUX = sys.platform == "linux" and os.environ.get("CAIRNLOG_TEST_SYSTEM") != "macos"
+LEFT_OUT = pytest.StashKey[list[str]]()
+
 MAPS = Path("/proc/self/maps")
 DESCRIPTORS = Path("/proc/self/fd")
 TASKS = Path("/proc/self/task")
@@ -37,32 +42,27 @@ OpenStore = Callable[..., cairnlog.Store]
 
 
 def mapped_files(directory: Path) -> list[str]:
-    """The mappings of files below a directory. Empty if the system does not list them."""
-    if not MAPS.exists():
+    """The mappings of files below a directory. Empty on other systems than Linux."""
+    if not USES_LINUX:
         return []
     return [line for line in MAPS.read_text().splitlines() if f"{directory}{os.sep}" in line]
 
 
-def descriptor_targets() -> list[str]:
-    """The files, sockets and pipes that are open. Empty if the system does not list them."""
+def open_files(directory: Path) -> list[str]:
+    """The open files below a directory. Empty on other systems than Linux."""
     paths = []
-    for descriptor in DESCRIPTORS.iterdir() if DESCRIPTORS.exists() else ():
+    for descriptor in DESCRIPTORS.iterdir() if USES_LINUX else ():
         try:
             paths.append(os.readlink(descriptor))
         except OSError:
             continue
-    return paths
-
-
-def open_files(directory: Path) -> list[str]:
-    """The open files below a directory. Empty if the system does not list them."""
-    return [path for path in descriptor_targets() if path.startswith(f"{directory}{os.sep}")]
+    return [path for path in paths if path.startswith(f"{directory}{os.sep}")]
 
 
 def engine_threads() -> list[str]:
-    """The names of the engine's threads in this process. Empty if the system does not list them."""
+    """The names of the engine's threads in this process. Empty on other systems than Linux."""
     names = []
-    for task in TASKS.iterdir() if TASKS.exists() else ():
+    for task in TASKS.iterdir() if USES_LINUX else ():
         try:
             name = (task / "comm").read_text().strip()
         except OSError:
@@ -137,6 +137,27 @@ def logged(emit: Callable[[logging.LogRecord], object]) -> Iterator[None]:
     finally:
         logger.removeHandler(handler)
         logger.setLevel(level)
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Leaves out the tests with the marker `needs_linux` on other systems."""
+    if USES_LINUX:
+        return
+    what = "leaks of threads, descriptors and mappings in Python"
+    config.stash[LEFT_OUT] = [f"{what}: the search needs Linux, for /proc"]
+    for item in list(items):
+        if marker := item.get_closest_marker("needs_linux"):
+            config.stash[LEFT_OUT].append(f"{item.nodeid}: it needs Linux, for {marker.args[0]}")
+            config.hook.pytest_deselected(items=[item])
+            items.remove(item)
+
+
+def pytest_terminal_summary(
+    terminalreporter: pytest.TerminalReporter, config: pytest.Config
+) -> None:
+    for line in config.stash.get(LEFT_OUT, []):
+        terminalreporter.write_line(f"LEFT OUT: {line}")
 
 
 def pytest_collection_finish() -> None:

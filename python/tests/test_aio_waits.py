@@ -7,6 +7,7 @@ import contextlib
 import gc
 import os
 import select
+import stat
 import threading
 from collections.abc import AsyncIterator, Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
@@ -19,7 +20,7 @@ import cairnlog
 from cairnlog import Store, _waits
 from cairnlog._native import Wakeups
 from cairnlog.aio import AsyncStore, AsyncStoreReader, AsyncTail
-from conftest import LONG, descriptor_targets, run_program
+from conftest import LONG, run_program
 
 
 def run(main: Coroutine[Any, Any, None]) -> None:
@@ -246,16 +247,20 @@ def test_many_tasks_wake_a_loop_once(store: Store) -> None:
 def test_a_loop_leaves_nothing_behind(directory: Path) -> None:
     descriptors: list[int] = []
 
-    def sockets() -> set[str]:
-        # The threads of the store open and close files at any time.
-        return {target for target in descriptor_targets() if target.startswith("socket:")}
+    def sockets() -> set[int]:
+        found = []
+        for number in os.listdir("/dev/fd"):
+            # The threads of the store open and close files at any time.
+            with contextlib.suppress(OSError):
+                found.append(os.fstat(int(number)))
+        return {status.st_ino for status in found if stat.S_ISSOCK(status.st_mode)}
 
     async def main(store: Store) -> None:
         following = AsyncTail(store.tail("orders"))
         task = asyncio.ensure_future(following.next_message())
         await until(lambda: waiting() == 1)
         descriptors.append(_waits._LOOPS[asyncio.get_running_loop()].wakeups.fileno())
-        assert os.readlink(f"/proc/self/fd/{descriptors[-1]}") in sockets()
+        assert os.fstat(descriptors[-1]).st_ino in sockets()
         # The task still waits. It is cancelled when the loop ends.
         assert not task.done()
 

@@ -20,7 +20,7 @@ from prometheus_client import CollectorRegistry, generate_latest
 import cairnlog
 from cairnlog import Message, Status, Store
 from cairnlog.prometheus import StoreCollector
-from conftest import LONG, OpenStore, wait_until
+from conftest import LONG, USES_LINUX, OpenStore, wait_until
 
 
 def test_every_field_comes_back(store: Store) -> None:
@@ -245,7 +245,8 @@ def test_a_prepared_queue_appends(store: Store) -> None:
 def reserved_port() -> Iterator[int]:
     """Reserves a port for a master, and the port before it.
 
-    The master can listen on them, because these sockets do not."""
+    On Linux the master can listen on them, because these sockets do not. Other systems refuse that,
+    so there this only finds free ports."""
     while True:
         with socket.socket() as port, socket.socket() as before:
             for one in (port, before):
@@ -256,6 +257,9 @@ def reserved_port() -> Iterator[int]:
                 before.bind(("127.0.0.1", number - 1))
             except OSError:
                 continue
+            if not USES_LINUX:
+                port.close()
+                before.close()
             yield number
             return
 

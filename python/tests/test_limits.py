@@ -20,7 +20,7 @@ for number in range(4):
         stores[-1].append("t", b"x", queue_id=queue)
     stores[-1].flush()
     stores[-1].wait_dispatched(stores[-1].max_offset)
-print(len(os.listdir("/proc/self/fd")))
+print(len(os.listdir("/dev/fd")))
 """
 
 SHARED = """
@@ -83,6 +83,7 @@ def test_a_shared_store_without_descriptors_fails_and_is_free_again(tmp_path: Pa
     assert outcomes[0] != outcomes[-1] == "closed"
 
 
+@pytest.mark.needs_linux("vm.max_map_count")
 def test_the_limit_of_mappings_is_named(tmp_path: Path) -> None:
     limit = Path("/proc/sys/vm/max_map_count")
     if not limit.exists() or int(limit.read_text()) > 500_000:

@@ -6,6 +6,8 @@ import os
 import signal
 from pathlib import Path
 
+import pytest
+
 import cairnlog
 from conftest import OpenStore, run_program
 
@@ -138,6 +140,7 @@ with cairnlog.Store.open(sys.argv[1], segment_size_bytes="1M"):
 """
 
 
+@pytest.mark.needs_linux("the signal masks in /proc")
 def test_all_threads_of_a_store_take_the_same_signals(tmp_path: Path) -> None:
     """Those about a fault of the thread itself, in the engine and in Python."""
     assert run(THREADS, tmp_path).split() == ["True", "1"]

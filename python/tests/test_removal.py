@@ -68,11 +68,13 @@ def on_a_small_disk(directory: Path, program: str) -> list[str]:
     return done.stdout.split()
 
 
+@pytest.mark.needs_linux("a mount in a namespace")
 def test_files_stay_if_others_fill_the_disk(tmp_path: Path) -> None:
     before, after = on_a_small_disk(tmp_path, FILLED_BY_OTHERS)
     assert before == after == "10"
 
 
+@pytest.mark.needs_linux("a mount in a namespace")
 def test_a_small_disk_takes_messages(tmp_path: Path) -> None:
     stored, next_offset = on_a_small_disk(tmp_path, SMALL_FROM_THE_START)
     assert stored == next_offset

@@ -14,19 +14,20 @@ import cairnlog
 
 path, guard = sys.argv[1], sys.argv[2] == "on"
 store = cairnlog.Store.open(path, segment_size_bytes="64K", sigbus_guard_enable=guard)
-placed = [store.append("orders", b"x" * 1000) for _ in range(10)]
-last = store.read_at(placed[9].physical_offset)
+placed = [store.append("orders", b"x" * 1000) for _ in range(30)]
+last = store.read_at(placed[-1].physical_offset)
 body = last.body
 assert bytes(body[:4]) == b"xxxx"
 file = os.path.join(path, "commitlog", "0" * 20)
-os.truncate(file, 4096)
+# The file keeps whole pages, which have 16 KiB on some systems.
+os.truncate(file, 16384)
 assert not any(body) and bytes(body) == bytes(1000) and body == bytes(1000)
 try:
     os.write(os.open(os.devnull, os.O_WRONLY), last.record)
 except OSError as error:
     assert error.errno == 14, error
 for use in (
-    lambda: store.read_at(placed[9].physical_offset),
+    lambda: store.read_at(placed[-1].physical_offset),
     lambda: list(store.scan()),
     lambda: store.append("orders", b"late"),
 ):

@@ -11,7 +11,7 @@ import pytest
 
 import cairnlog
 from cairnlog import Store
-from conftest import MAPS, OpenStore, mapped_files
+from conftest import USES_LINUX, OpenStore, mapped_files
 
 
 def test_a_body_is_a_readonly_memoryview(store: Store) -> None:
@@ -44,7 +44,7 @@ def test_a_slice_outlives_message_batch_and_store(open_store: OpenStore, directo
     del batch, store
     gc.collect()
     assert bytes(piece) == b"pears"
-    assert bool(mapped_files(directory)) == MAPS.exists()
+    assert bool(mapped_files(directory)) == USES_LINUX
     piece.release()
     gc.collect()
     assert mapped_files(directory) == []

@@ -2,12 +2,12 @@
 # Compiles the C tests and examples as C11 and C17, with every warning an error. Runs them with the
 # shared library, once as they are and once under the address and undefined behaviour sanitizers.
 # Also runs the quick start with the static library, and a program in C++17. A program without
-# sanitizers may leave allocated memory when it ends, but no thread, descriptor or mapping. All
-# output goes to target/c. Each run starts with an empty directory.
+# sanitizers may leave allocated memory when it ends, but no thread, descriptor or mapping. Only
+# Linux can check this. All output goes to target/c. Each run starts with an empty directory.
 #
 #     BUILD_DIR=target/release tests/c/run.sh
 #
-# BUILD_DIR holds libcairnlog.so and libcairnlog.a. The default is target/release, or target/debug
+# BUILD_DIR holds the shared and the static library. The default is target/release, or target/debug
 # if there is no release build.
 #
 # SANITIZER=address or thread says that the libraries are instrumented with that sanitizer. Then CC
@@ -18,14 +18,17 @@ set -eu
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
 cd "$root"
+# shellcheck source=tests/systems.sh
+. "$root/tests/systems.sh"
+python=${PYTHON:-python3}
 build=${BUILD_DIR:-}
 if [ -z "$build" ]; then
     build=target/debug
-    if [ -f target/release/libcairnlog.so ]; then
+    if [ -f target/release/libcairnlog.a ]; then
         build=target/release
     fi
 fi
-for library in libcairnlog.so libcairnlog.a; do
+for library in "$(shared_library cairnlog)" libcairnlog.a; do
     if [ ! -f "$build/$library" ]; then
         echo "$0: $build/$library is missing: cargo build --release -p cairnlog-ffi" >&2
         exit 1
@@ -37,18 +40,23 @@ work=$root/target/c${sanitizer:+-$sanitizer}
 limit_seconds=120
 rm -rf "$work"
 mkdir -p "$work/lib" "$work/logs" "$work/stores"
-# Programs look for the library by its soname.
-ln -s "$build/libcairnlog.so" "$work/lib/libcairnlog.so"
-ln -s "$build/libcairnlog.so" "$work/lib/libcairnlog.so.0"
+link_c_library "$build" "$work/lib"
 
 warnings="-Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wsign-conversion -Werror"
 include="-I$root/include -I$root/tests/c"
 shared="-L$work/lib -lcairnlog -Wl,-rpath,$work/lib -pthread"
 static="$build/libcairnlog.a -lpthread -lm -ldl"
+if [ "$(uname -s)" = Darwin ]; then
+    static="$static -liconv"
+    # Otherwise the system's allocator prints a warning in each program with AddressSanitizer.
+    export MallocNanoZone=0
+fi
 sanitize="-fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer"
 # Passes NULL for each pointer of each function.
 pointers=$work/test_pointers.c
-"${PYTHON:-python3}" tests/c/null.py >"$pointers"
+"$python" tests/c/null.py >"$pointers"
+# The library that finds leaks, if this run has one.
+hook=
 passed=0
 failed=0
 
@@ -56,7 +64,7 @@ failed=0
 step() {
     step=$1
     shift
-    if timeout "$limit_seconds" "$@" >"$work/logs/$step.log" 2>&1; then
+    if "$python" tests/c/time_limit.py "$limit_seconds" "$@" >"$work/logs/$step.log" 2>&1; then
         passed=$((passed + 1))
         echo "ok      $step"
     else
@@ -70,7 +78,7 @@ step() {
 cat >"$work/nothing_left" <<'END'
 #!/bin/sh
 cat "$1"
-[ "$(wc -l <"$1")" = 1 ] && grep -q '^looked ' "$1"
+[ "$(wc -l <"$1")" -eq 1 ] && grep -q '^looked ' "$1"
 END
 chmod +x "$work/nothing_left"
 
@@ -85,15 +93,14 @@ compile_and_run() {
     mkdir -p "$store"
     step "compile-$program" "$@" -o "$work/$program"
     if [ -x "$work/$program" ]; then
-        case $way in
         # A sanitizer checks memory itself, and its runtime must be loaded before any other library.
-        sanitized | address* | thread*) step "run-$program" "$work/$program" "$store" ;;
-        *)
+        if [ -z "$hook" ] || [ "$way" = sanitized ]; then
+            step "run-$program" "$work/$program" "$store"
+        else
             step "run-$program" env LD_PRELOAD="$hook" LEAKS_REPORT="$work/logs/left-$program" \
                 "$work/$program" "$store"
             step "nothing-left-$program" "$work/nothing_left" "$work/logs/left-$program"
-            ;;
-        esac
+        fi
     fi
     if grep -q '^// Output:$' "$source"; then
         # The comment at the end of an example is the output that it must print.
@@ -129,18 +136,24 @@ if [ -n "$sanitizer" ]; then
 fi
 
 # Checks first that the hook finds a thread, a descriptor and a mapping that a program leaves.
-hook=$work/hook.so
-step compile-hook cc -std=gnu11 -O1 -shared -fPIC -pthread -o "$hook" tests/leaks/hook.c
-step compile-leaker cc -std=gnu11 -pthread -o "$work/leaker" tests/leaks/leaker.c
-for left in nothing thread descriptor mapping; do
-    report=$work/logs/left-leaker-$left
-    step "leave-$left" env TMPDIR="$work" LD_PRELOAD="$hook" LEAKS_WAIT_MS=100 \
-        LEAKS_REPORT="$report" "$work/leaker" "$left"
-    case $left in
-    nothing) step "nothing-left-leaker" "$work/nothing_left" "$report" ;;
-    *) step "found-$left" grep -q "^$left " "$report" ;;
-    esac
-done
+if uses_linux; then
+    hook=$work/hook.so
+    step compile-hook cc -std=gnu11 -O1 -shared -fPIC -pthread -o "$hook" tests/leaks/hook.c
+    step compile-leaker cc -std=gnu11 -pthread -o "$work/leaker" tests/leaks/leaker.c
+    for left in nothing thread descriptor mapping; do
+        report=$work/logs/left-leaker-$left
+        step "leave-$left" env TMPDIR="$work" LD_PRELOAD="$hook" LEAKS_WAIT_MS=100 \
+            LEAKS_REPORT="$report" "$work/leaker" "$left"
+        case $left in
+        nothing) step "nothing-left-leaker" "$work/nothing_left" "$report" ;;
+        *) step "found-$left" grep -q "^$left " "$report" ;;
+        esac
+    done
+else
+    echo "LEFT OUT: leaks of threads, descriptors and memory in C:" \
+        "the search needs Linux, for LD_PRELOAD and LeakSanitizer"
+    export ASAN_OPTIONS=detect_leaks=0
+fi
 
 for source in "$pointers" tests/c/test_*.c ffi/examples/*.c; do
     # The options must be split into words.
@@ -182,7 +195,8 @@ step status-must-be-checked sh -c "! cc -std=c11 $warnings $include -c tests/c/m
 # Fails if these two programs do not call every exported function.
 missing() {
     while read -r symbol; do
-        grep -q "\\b$symbol(" "$pointers" tests/c/test_null.c || echo "no test calls $symbol"
+        grep -q "[^[:alnum:]_]$symbol(" "$pointers" tests/c/test_null.c ||
+            echo "no test calls $symbol"
     done <ffi/abi/symbols.txt >"$work/missing"
     cat "$work/missing"
     [ ! -s "$work/missing" ]

@@ -37,7 +37,7 @@ static void a_delayed_message_arrives(const char *directory) {
     while (cairn_message_view_next_property(&view, &cursor, &property)) {
         CHECK(!same_text(property.name, "DELAY"));
     }
-    cairn_str level;
+    cairn_str level = {NULL, 0};
     CHECK(cursor > 0 && cairn_message_view_property(&view, CAIRN_STR("DELAY"), &level));
     CHECK(same_text(level, "1"));
     cairn_batch_items *items = cairn_batch_items_new();

@@ -4,7 +4,8 @@
 
 #include "check.h"
 
-enum { MESSAGES = 10, BODY_BYTES = 1000, KEPT_BYTES = 4096 };
+// The file keeps whole pages, which have 16 KiB on some systems.
+enum { MESSAGES = 30, BODY_BYTES = 1000, KEPT_BYTES = 16384 };
 
 static char file[4096];
 

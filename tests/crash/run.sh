@@ -10,6 +10,8 @@
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+# shellcheck source=tests/systems.sh
+. "$root/tests/systems.sh"
 writers=$root/tests/languages
 built=$(cd "${CAIRNLOG_TARGET:-$root/target/debug}" && pwd)
 cargo_target=${CARGO_TARGET_DIR:-$root/target}
@@ -19,15 +21,19 @@ hosts=$work/hosts
 rm -rf "$work"
 mkdir -p "$hosts/lib" "$work/classes"
 
-# Programs look for the library by its soname.
-ln -s "$built/libcairnlog.so" "$hosts/lib/libcairnlog.so"
-ln -s "$built/libcairnlog.so" "$hosts/lib/libcairnlog.so.0"
+link_c_library "$built" "$hosts/lib"
 "${CC:-cc}" -std=c11 -O1 -g -Wall -Wextra -Wpedantic -Werror "-I$root/include" -pthread \
   -o "$hosts/c" "$writers/write.c" "-L$hosts/lib" -lcairnlog "-Wl,-rpath,$hosts/lib"
 
 ln -s "$cargo_target/debug/cairnlog-test-write" "$hosts/rust"
 
-"${CC:-cc}" -shared -fPIC -O1 -o "$hosts/calls.so" "$root/tests/preload/calls.c"
+if uses_linux; then
+  "${CC:-cc}" -shared -fPIC -O1 -o "$hosts/calls.so" "$root/tests/preload/calls.c"
+else
+  echo "LEFT OUT: slow writes and syncs during the kills: they need Linux, for LD_PRELOAD"
+  # An empty library, because Linux warns about a missing one.
+  "${CC:-cc}" -shared -o "$hosts/calls.so" -x c /dev/null
+fi
 
 # `exec` keeps the process id, so that the test kills the writer itself and not a shell.
 launcher() {
@@ -35,11 +41,12 @@ launcher() {
   chmod +x "$hosts/$1"
 }
 
-if command -v javac >/dev/null; then
+# macOS has the command even if no JDK is installed.
+if javac -version >/dev/null 2>&1; then
   find "$root/java/src/main/java" -name '*.java' -print0 |
     xargs -0 javac --release 11 -encoding UTF-8 -d "$work/classes" "$writers/Write.java"
   launcher java "java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xshare:auto \
-    '-Dio.cairnlog.library.path=$built/libcairnlog_jni.so' -cp '$work/classes' Write"
+    '-Dio.cairnlog.library.path=$built/$(shared_library cairnlog_jni)' -cp '$work/classes' Write"
 else
   # Without Java, the writer in C replaces the one in Java.
   ln -s c "$hosts/java"
@@ -48,7 +55,7 @@ launcher python "'$venv/bin/python' '$writers/write.py'"
 
 directories=(--directory "$work/stores")
 memory=
-if [[ -d /dev/shm && -w /dev/shm ]]; then
+if uses_linux && [[ -d /dev/shm && -w /dev/shm ]]; then
   memory=$(mktemp -d /dev/shm/cairnlog-crash-XXXXXX)
   directories+=(--directory "$memory")
 fi

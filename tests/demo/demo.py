@@ -28,6 +28,7 @@ sys.path.insert(0, str(ROOT / "tests"))
 
 from build_outputs import c_program, java_program  # noqa: E402  (it is in the directory above)
 from progress import Progress  # noqa: E402
+from systems import shared_library  # noqa: E402
 
 PROGRAMS = ROOT / "tests" / "languages"
 TARGET = ROOT / "target"
@@ -227,7 +228,8 @@ def python_package() -> dict[str, str]:
     shutil.copytree(
         ROOT / "python" / "cairnlog", package, ignore=shutil.ignore_patterns("_native*.so")
     )
-    shutil.copy(DEBUG / "lib_native.so", package / "_native.abi3.so")
+    # The name of an extension ends with .so on macOS, too.
+    shutil.copy(DEBUG / shared_library("_native"), package / "_native.abi3.so")
     return {"PYTHONPATH": str(package.parent)}
 
 

@@ -4,7 +4,7 @@ hook.c, which is loaded before libc, finds threads, file descriptors and mapping
 process. This module finds files in the directory for temporary files, which each test has for
 itself. LeakSanitizer, if it is wanted, finds objects that nothing points to, such as handles and
 messages that were not freed. When a test of the tool starts the tool, that process is checked in
-the same way.
+the same way. Only the search for files works on other systems than Linux.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -19,6 +19,8 @@ import tempfile
 import time
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+
+from systems import USES_LINUX
 
 HERE = Path(__file__).resolve().parent
 # A test that takes longer hangs.
@@ -35,6 +37,7 @@ LEAKS = {
     "shortly": [],
     "nothing": [],
 }
+LEAKS_WITHOUT_HOOK = {what: LEAKS[what] for what in ("directory", "nothing")}
 SANITIZER_LEAKS = {"object": ["object"], "sanitizer": []}
 # LeakSanitizer reads its list of threads without a lock, and moves it when a process has had
 # about 512 threads, and again at each doubling. A thread that allocates then crashes here.
@@ -75,9 +78,15 @@ class LeakChecker:
     def __init__(self, work: Path, *, with_sanitizer: bool) -> None:
         self.work = work
         self.left_out: dict[str, str] = {}
-        self.hook = self._compile("hook.so", "hook.c", "-shared", "-fPIC")
         self.leaker = self._compile("leaker", "leaker.c")
-        self.sanitizer = self._find_sanitizer() if with_sanitizer else None
+        self.hook: Path | None = None
+        self.sanitizer: Path | None = None
+        if USES_LINUX:
+            self.hook = self._compile("hook.so", "hook.c", "-shared", "-fPIC")
+            self.sanitizer = self._find_sanitizer() if with_sanitizer else None
+        else:
+            what = "leaks of threads, descriptors and memory in Rust"
+            self.left_out[what] = "the search needs Linux, for LD_PRELOAD and /proc"
 
     def _compile(self, name: str, source: str, *options: str) -> Path:
         built = self.work / name
@@ -108,26 +117,25 @@ class LeakChecker:
         # Some tests run the tool as another user, who needs access.
         place.chmod(0o755)
         (place / "tmp").mkdir()
-        libraries = (
-            [self.sanitizer, self.hook] if self.sanitizer and test.sanitized else [self.hook]
-        )
         unwinding = f"fast_unwind_on_malloc={int(not full_traces)}"
         environment = {
             **os.environ,
             "TMPDIR": str(place / "tmp"),
             "LEAKS_REPORT": str(place / "report"),
             "LEAKS_WAIT_MS": str(test.wait_ms),
-            "LD_PRELOAD": ":".join(map(str, libraries)),
             "LSAN_OPTIONS": f"log_path={place}/lsan:leak_check_at_exit=0:{unwinding}",
             # A backtrace maps the program's symbols until the process ends.
             "RUST_BACKTRACE": "0",
         }
+        if self.hook:
+            libraries = [self.sanitizer] if self.sanitizer and test.sanitized else []
+            environment["LD_PRELOAD"] = ":".join(map(str, [*libraries, self.hook]))
         if test.starts_tool:
             # The tool has a thread that waits for signals until the process ends.
             environment |= {"LEAKS_TOOL": "1", "LEAKS_PERMITTED_THREAD": "ctrl-c"}
         try:
             result = _execute(test, environment)
-            _gather(result, place)
+            _gather(result, place, has_hook=self.hook is not None)
         finally:
             shutil.rmtree(place, ignore_errors=True)
         return result
@@ -135,7 +143,8 @@ class LeakChecker:
     def check_itself(self) -> list[str]:
         """Checks that each kind of leak is found, and that nothing is found without a leak."""
         wrong = []
-        for what, expected in (LEAKS | (SANITIZER_LEAKS if self.sanitizer else {})).items():
+        leaks = LEAKS if self.hook else LEAKS_WITHOUT_HOOK
+        for what, expected in (leaks | (SANITIZER_LEAKS if self.sanitizer else {})).items():
             wait_ms = WAIT_MS if what == "shortly" else 0
             result = self.run(Test(what, (str(self.leaker), what), self.work, wait_ms=wait_ms))
             if not result.passed or result.kinds() != expected:
@@ -169,7 +178,7 @@ def _execute(test: Test, environment: dict[str, str]) -> Result:
     return Result(test, process.returncode == 0, text, seconds=time.monotonic() - began)
 
 
-def _gather(result: Result, place: Path) -> None:
+def _gather(result: Result, place: Path, *, has_hook: bool) -> None:
     """Collects the reports of the libraries, and lists the files left in the directory."""
     found = [path.read_text(errors="replace") for path in sorted(place.glob("lsan.*"))]
     if not result.passed:
@@ -178,7 +187,7 @@ def _gather(result: Result, place: Path) -> None:
     report = place / "report"
     lines = report.read_text(errors="replace").splitlines() if report.exists() else []
     program = str(Path(result.test.command[0]).resolve())
-    if f"looked {program}" not in lines:
+    if has_hook and f"looked {program}" not in lines:
         result.left.append("nobody looked at the process")
     result.processes = sum(line.startswith("looked ") for line in lines)
     result.left += [line for line in lines if not line.startswith(("looked ", "object"))]

@@ -47,8 +47,13 @@ static void start_thread(size_t milliseconds) {
     pthread_detach(thread);
 }
 
+#ifdef __linux__
 // It is null unless LeakSanitizer is loaded.
 __attribute__((weak)) void __lsan_disable(void);
+#else
+// The linker of macOS refuses a weak symbol that no library defines.
+static void (*__lsan_disable)(void);
+#endif
 
 int main(int argc, char **argv) {
     const char *what = argc == 2 ? argv[1] : "";

@@ -34,6 +34,7 @@ from typing import TextIO
 import cairnlog
 from build_outputs import built, c_program, java_program
 from seeds import seed
+from systems import USES_LINUX
 from workers.model import COUNTED, SUSPECT, Job, Model
 from workers.program import GROUP
 
@@ -55,6 +56,8 @@ OPTIONS = (
     "max_index_num=20000 dedup_window_ms=2min "
     "sync_flush_timeout_ms=10min page_cache_busy_timeout_ms=10min"
 )
+# Linux kills a process when this one ends. On other systems it only ends with its input.
+ENDS_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL") if USES_LINUX else ()
 UNINTERRUPTED = ("retry", "retry_after", "give_up", "give_back")
 
 
@@ -121,8 +124,7 @@ class Run:
         self.sizes: list[int] = []
 
     async def start(self, language: str) -> Process:
-        # The kernel ends the process with this one.
-        command = ["setpriv", "--pdeathsig", "KILL", *self.commands[language], str(self.store)]
+        command = [*ENDS_WITH_PARENT, *self.commands[language], str(self.store)]
         pipe = subprocess.PIPE
         started = await asyncio.create_subprocess_exec(
             *command, stdin=pipe, stdout=pipe, stderr=self.errors

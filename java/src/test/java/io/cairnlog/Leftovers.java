@@ -20,10 +20,10 @@ final class Leftovers {
 
   private Leftovers() {}
 
-  /** Returns a description of each. The list is empty if the system has no {@code /proc}. */
+  /** Returns a description of each. The list is empty on other systems than Linux. */
   static List<String> of(Path directory) {
     List<String> found = new ArrayList<>();
-    if (!Files.isDirectory(SELF)) {
+    if (!NeedsLinux.USES_LINUX) {
       return found;
     }
     try {

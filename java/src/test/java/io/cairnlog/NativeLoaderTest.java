@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.lang.management.ManagementFactory;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
@@ -12,6 +13,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import javax.management.ObjectName;
 import org.junit.jupiter.api.Test;
 
 /** The places where the loader looks for the library. Each case has its own JVM. */
@@ -25,14 +27,15 @@ class NativeLoaderTest extends StoreTestCase {
         NativeLoader.load();
         NativeLoader.load();
         System.out.println("loaded " + Native.liveObjectCount());
-        if (Files.exists(Path.of("/proc/self/maps"))) {
-          try (Stream<String> maps = Files.lines(Path.of("/proc/self/maps"))) {
-            maps.filter(line -> line.contains("cairnlog_jni"))
-                .map(line -> line.substring(line.indexOf('/')))
-                .distinct()
-                .forEach(System.out::println);
-          }
-        }
+        ObjectName commands = new ObjectName("com.sun.management:type=DiagnosticCommand");
+        ManagementFactory.getPlatformMBeanServer()
+            .invoke(commands, "vmDynlibs", null, null)
+            .toString()
+            .lines()
+            .filter(line -> line.contains("cairnlog_jni"))
+            .map(line -> line.substring(line.indexOf('/')))
+            .distinct()
+            .forEach(System.out::println);
       } catch (UnsatisfiedLinkError refused) {
         System.out.println(refused.getMessage());
         System.exit(3);
@@ -62,7 +65,7 @@ class NativeLoaderTest extends StoreTestCase {
   @Test
   void theJarsLibraryIsExtractedForItsOwnerOnly() throws Exception {
     Said said = runJvm(0, List.of(inTemporary()), Loader.class);
-    assertTrue(said.contains(directory + "/cairnlog-"), said.toString());
+    assertTrue(said.contains(directory.toRealPath() + "/cairnlog-"), said.toString());
     Path place = onlyDirectory();
     assertEquals("rwx------", PosixFilePermissions.toString(Files.getPosixFilePermissions(place)));
     List<Path> files = list(place);
@@ -79,7 +82,7 @@ class NativeLoaderTest extends StoreTestCase {
     Files.setPosixFilePermissions(place, PosixFilePermissions.fromString("rwxrwxrwx"));
     said = runJvm(0, List.of(inTemporary()), Loader.class);
     assertTrue(said.contains("loaded 0"), said.toString());
-    assertFalse(said.contains(place + "/"), said.toString());
+    assertFalse(said.contains(place.toRealPath() + "/"), said.toString());
   }
 
   private Path onlyDirectory() throws Exception {
@@ -121,6 +124,7 @@ class NativeLoaderTest extends StoreTestCase {
 
   /** Mounts such a directory, in a namespace of its own. */
   @Test
+  @NeedsLinux("a mount in a namespace")
   void theErrorOfSuchADirectoryNamesTheCure() throws Exception {
     List<String> java = new ArrayList<>();
     java.addAll(List.of("unshare", "--map-root-user", "--mount", "sh", "-c"));

@@ -81,7 +81,10 @@ class SharedTest extends StoreTestCase {
     void stop() throws Exception {
       assertEquals(0, shell("kill -STOP " + process.pid()));
       // The signal takes a moment to reach all threads.
-      String states = "cat /proc/" + process.pid() + "/task/*/stat | grep -qv ') T '";
+      String states =
+          NeedsLinux.USES_LINUX
+              ? "cat /proc/" + process.pid() + "/task/*/stat | grep -qv ') T '"
+              : "ps -o state= -p " + process.pid() + " | grep -qv T";
       eventually("the leader still runs", () -> shell(states) != 0);
     }
 

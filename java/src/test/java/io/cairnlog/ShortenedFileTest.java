@@ -31,6 +31,7 @@ class ShortenedFileTest extends StoreTestCase {
   }
 
   @Test
+  @NeedsLinux("LD_PRELOAD")
   void theJvmLivesWithSignalChaining() throws Exception {
     Path chaining = Path.of(System.getProperty("java.home"), "lib", "libjsig.so");
     assertTrue(Files.exists(chaining), chaining + " belongs to every JDK");
@@ -55,7 +56,7 @@ class ShortenedFileTest extends StoreTestCase {
       long last = 0;
       byte[] body = new byte[1000];
       java.util.Arrays.fill(body, (byte) 'x');
-      for (int i = 0; i < 10; i++) {
+      for (int i = 0; i < 30; i++) {
         last = store.append(Message.of(TOPIC, body)).physicalOffset();
       }
       MessageBatch batch = store.readAt(last);
@@ -98,7 +99,8 @@ class ShortenedFileTest extends StoreTestCase {
 
     private static void shorten(Path file) throws IOException {
       try (FileChannel channel = FileChannel.open(file, StandardOpenOption.WRITE)) {
-        channel.truncate(4096);
+        // The file keeps whole pages, which have 16 KiB on some systems.
+        channel.truncate(16384);
       }
     }
 
