@@ -5,6 +5,7 @@
 //! ignores the one at the struct if both have one.
 
 mod brokers;
+mod doctor;
 mod groups;
 mod later;
 mod usage;
@@ -20,6 +21,7 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 pub(crate) use self::brokers::{
     DEFAULT_BROKER, DEFAULT_NAME_SERVER, FollowBroker, Handover, StockSlave,
 };
+pub(crate) use self::doctor::Doctor;
 pub(crate) use self::groups::{Consume, Groups, TopicList};
 pub(crate) use self::later::{Cancel, Delays, parse_delay, parse_deliver_at, parse_expires};
 pub(crate) use self::usage::parse;
@@ -225,6 +227,14 @@ pub(crate) enum Command {
     ///
     /// Measures in a new directory inside DIR, and deletes it at the end.
     Bench(Bench),
+    /// Check that a disk and its system can hold a store
+    ///
+    /// Tries locks, syncs, mappings, sparse files, sharing and recovery after a kill. Prints one
+    /// line per check, in a report that can go into a bug report. The exit status is 1 if a check
+    /// has failed. The command cannot test power failures.
+    ///
+    /// Works in a new directory inside DIR, and deletes it at the end. Changes nothing else.
+    Doctor(Doctor),
     /// List all options of a store, as a file for --conf
     ///
     /// Each option has its default. To change one, remove the # before its name.

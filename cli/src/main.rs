@@ -55,6 +55,7 @@ fn run(arguments: &Arguments) -> Outcome {
         | Command::FollowBroker(_)
         | Command::Handover(_)
         | Command::Recover(_)
+        | Command::Doctor(_)
         | Command::Bench(_) => Interruption::Wait,
         Command::Backup(_)
         | Command::Cat(_)
@@ -132,6 +133,7 @@ fn run(arguments: &Arguments) -> Outcome {
         Command::Bench(command) => {
             commands::bench::run(command, conf::read(arguments.conf.as_deref())?)
         }
+        Command::Doctor(command) => commands::doctor::run(command),
         Command::Options => commands::options::run(),
         Command::Completions { shell } => commands::help::completions(*shell),
         Command::Man { command } => commands::help::man(command.as_deref()),
@@ -166,6 +168,7 @@ fn is_only_for_output(command: &Command) -> bool {
         | Command::StockSlave(_)
         | Command::Verify(_)
         | Command::Backup(_)
+        | Command::Doctor(_)
         | Command::Bench(_) => false,
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod bench;
 pub(crate) mod cat;
 pub(crate) mod consume;
 pub(crate) mod delays;
+pub(crate) mod doctor;
 pub(crate) mod follow_broker;
 pub(crate) mod groups;
 pub(crate) mod handover;

@@ -11,6 +11,7 @@ mod common;
 mod conf;
 mod consume;
 mod copies;
+mod doctor;
 mod everyday;
 mod handover;
 mod handover_settings;
