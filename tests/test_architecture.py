@@ -30,7 +30,6 @@ def sources(crate: Path = ENGINE) -> Iterator[tuple[str, Path, str]]:
         if module in OUTSIDE or is_test:
             continue
         code = re.split(r"(?m)^#\[cfg\((?:all\()?test\b.*\n(?:#.*\n)*mod tests \{", text)[0]
-        code = re.sub(r"(?m)^#\[cfg\(test\)\]\n#\[cfg.*", "", code)
         yield module, path, re.sub(r"//.*", "", code)
 
 

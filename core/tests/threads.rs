@@ -1,6 +1,5 @@
 //! All threads of a store end with it, even if closing it has failed.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![cfg(target_os = "linux")]
 
 mod common;
 

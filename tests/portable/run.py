@@ -22,6 +22,7 @@ from pathlib import Path
 
 from leaks.checker import Test
 from rust import TESTS_PER_CORE, built_tests
+from rust_needs_linux import NEEDS_LINUX
 from scratch import scratch
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -89,6 +90,9 @@ def main() -> int:
     parser.add_argument("--only", help="runs only the tests in Rust whose names contain this text")
     given = parser.parse_args()
     tests = [test for test in build(given.short) if (given.only or "") in test.name]
+    for name in sorted(NEEDS_LINUX.keys() & {test.name for test in tests}):
+        print(f"LEFT OUT: {name}: it needs Linux, for {NEEDS_LINUX[name]}")
+    tests = [test for test in tests if test.name not in NEEDS_LINUX]
     passed = []
     with scratch() as temporary:
         imitate(temporary)

@@ -3,4 +3,5 @@
 pub(crate) mod closed;
 pub(crate) mod files;
 pub(crate) mod interrupt;
+pub(crate) mod machine;
 pub(crate) mod pipe;

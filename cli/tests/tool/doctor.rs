@@ -90,7 +90,6 @@ fn a_closed_output_leaves_nothing() {
 }
 
 /// These tests make calls fail or hang with `LD_PRELOAD`, and find processes in `/proc`.
-#[cfg(target_os = "linux")]
 mod faults {
     use std::process::Child;
 

@@ -196,7 +196,7 @@ mod tests {
     /// If the ticks were not used, the test above would only read the clock, and so would each
     /// append.
     #[test]
-    #[cfg(all(target_arch = "x86_64", target_os = "linux", not(miri)))]
+    #[cfg(all(target_arch = "x86_64", not(miri)))]
     fn ticks_are_used_where_the_system_says_that_they_are_steady() -> std::io::Result<()> {
         let processors = std::fs::read_to_string("/proc/cpuinfo")?;
         assert_eq!(ticks().is_some(), processors.contains("nonstop_tsc"));

@@ -23,7 +23,6 @@ use crate::{FlushMode, Message, QueueOffset, ReadRequest, Role, Status, Store, S
 const SEGMENT: u64 = 64 * 1024;
 
 /// By default, SIGPIPE ends a program without a word.
-#[cfg(target_os = "linux")]
 #[test]
 fn a_closed_connection_raises_no_signal() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -98,7 +98,6 @@ fn started(word: u64) -> usize {
 }
 
 #[cfg(test)]
-#[cfg(all(target_os = "linux", not(cairnlog_portable)))]
 mod tests {
     use super::*;
 

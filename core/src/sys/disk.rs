@@ -332,7 +332,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[cfg(all(target_os = "linux", not(cairnlog_portable)))]
     fn a_file_is_never_seen_shorter_than_it_was_made() {
         let directory = tempfile::tempdir().unwrap();
         let path = |number: u32| directory.path().join(number.to_string());

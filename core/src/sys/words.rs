@@ -153,7 +153,7 @@ impl<'w> SharedSignal<'w> {
     }
 }
 
-#[cfg(all(test, target_os = "linux", not(cairnlog_portable), not(miri)))]
+#[cfg(all(test, not(miri)))]
 mod tests {
     use std::sync::atomic::AtomicBool;
 

@@ -1,6 +1,5 @@
 //! What a clean shutdown guarantees, and what the checkpoint may state.
 
-#[cfg(target_os = "linux")]
 use std::path::Path;
 
 use super::fault_disk::{Call, Hits};
@@ -169,7 +168,6 @@ fn f16_a_torn_checkpoint_is_not_believed() {
 }
 
 /// Returns the files below a directory that this process has open or mapped.
-#[cfg(target_os = "linux")]
 fn held(directory: &Path) -> Vec<String> {
     let directory = directory.canonicalize().unwrap().to_str().unwrap().to_owned();
     let descriptors = std::fs::read_dir("/proc/self/fd").unwrap();
@@ -184,7 +182,6 @@ fn held(directory: &Path) -> Vec<String> {
 /// A closed store must release the files of its key index, even if a program still refers to it.
 /// Otherwise the file system could not be unmounted until a garbage collector has run.
 #[test]
-#[cfg(target_os = "linux")]
 fn a_closed_store_that_is_still_referred_to_holds_no_file() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = StoreOptions {

@@ -41,7 +41,6 @@ mod places;
 mod pool;
 mod popped;
 mod powercut;
-#[cfg(all(target_os = "linux", not(cairnlog_portable)))]
 mod prefetch;
 mod quick;
 mod recovery;

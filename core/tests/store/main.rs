@@ -17,7 +17,6 @@ mod calls;
 #[path = "../common/mod.rs"]
 mod common;
 mod delay;
-#[cfg(target_os = "linux")]
 mod descriptors;
 mod failed_messages;
 mod filter;

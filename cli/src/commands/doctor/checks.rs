@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use super::process::Process;
 use super::protocol::{Access, Kind, Opened, Progress, Request, Usage};
-use super::system::Volume;
 use super::units::{duration, size};
 use crate::latency::human;
+use crate::sys::machine::Volume;
 
 /// A disk needs longer than this for a durable append.
 const MIN_PLAUSIBLE_SYNC_NS: u64 = 15_000;

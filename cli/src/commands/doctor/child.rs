@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 
 use super::protocol::{Access, Answer, Kind, Opened, Progress, Request, Usage};
 use super::scratch::PREFIX;
-use super::system::{self, MappedFile};
 use crate::failure::{Failure, Outcome};
+use crate::sys::machine::{self, MappedFile};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -70,7 +70,7 @@ impl State {
         Ok(match serde_json::from_str(line)? {
             Request::Open(kind) => json!(self.open(kind)?),
             Request::IsLocked => json!(self.is_locked()?),
-            Request::IsLockFileLocked => json!(system::is_first_byte_locked(&self.lock_path())?),
+            Request::IsLockFileLocked => json!(machine::is_first_byte_locked(&self.lock_path())?),
             Request::ReadLockFile => json!(fs::read(self.lock_path())?.len()),
             Request::Append(numbers) => {
                 json!(numbers.map(|number| self.append(number)).collect::<Result<Vec<_>>>()?)
@@ -84,7 +84,7 @@ impl State {
             Request::Write(access, value) => json!(self.write(access, value)?),
             Request::Read(access) => json!(self.read(access)?),
             Request::CreateSparseFile => json!(self.create_sparse_file()?),
-            Request::SyncDirectory => json!(system::sync_directory(&self.directory)?),
+            Request::SyncDirectory => json!(machine::sync_directory(&self.directory)?),
             Request::IgnoresCase => {
                 File::create(self.directory.join("Orders"))?;
                 json!(self.directory.join("orders").try_exists()?)
@@ -268,7 +268,7 @@ fn usage(path: &Path) -> io::Result<Usage> {
         other => other?,
     };
     if !found.is_dir() {
-        let allocated_bytes = system::allocated_bytes(&found);
+        let allocated_bytes = machine::allocated_bytes(&found);
         return Ok(Usage { length_bytes: found.len(), allocated_bytes });
     }
     let mut sum = Usage::default();

@@ -10,7 +10,6 @@ mod process;
 mod protocol;
 mod report;
 mod scratch;
-mod system;
 mod units;
 
 use std::time::Duration;
@@ -20,7 +19,7 @@ use self::report::{Line, Machine, Report};
 use self::scratch::Scratch;
 use crate::arguments::Doctor;
 use crate::failure::{Failure, Outcome};
-use crate::interrupt;
+use crate::sys::interrupt;
 
 pub(crate) fn run(command: &Doctor) -> Outcome {
     if command.child {

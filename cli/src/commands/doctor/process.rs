@@ -11,7 +11,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::protocol::{Answer, Request};
 use super::units::duration;
-use crate::interrupt;
+use crate::sys::interrupt;
 
 /// One step of a wait. Time limits count these steps and not the clock, so that Ctrl-Z does not
 /// look like a hang.

@@ -6,10 +6,10 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::checks::{Check, Checked, Finding};
-use super::system::{self, Volume};
 use super::units::size;
 use crate::failure::{Failure, Outcome};
 use crate::output::Output;
+use crate::sys::machine::{self, Volume};
 
 const NOT_TESTED: &str =
     "This command cannot test power failures. It cannot see whether the disk keeps synced data.";
@@ -31,15 +31,15 @@ pub(super) struct Machine {
 
 impl Machine {
     pub(super) fn describe(volume: &Volume) -> Self {
-        let kernel = system::kernel();
+        let kernel = machine::kernel();
         Self {
             version: env!("CARGO_PKG_VERSION"),
             system: kernel.name,
             release: kernel.release,
             processor: kernel.processor,
             cores: std::thread::available_parallelism().map_or(1, usize::from),
-            page_size_bytes: system::page_size_bytes(),
-            descriptor_limit: system::descriptor_limit(),
+            page_size_bytes: machine::page_size_bytes(),
+            descriptor_limit: machine::descriptor_limit(),
             file_system: volume.file_system.clone(),
             free_bytes: volume.free_bytes,
         }

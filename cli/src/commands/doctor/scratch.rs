@@ -7,9 +7,9 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use super::system::{self, Volume};
 use super::units::size;
 use crate::failure::{Failure, Outcome};
+use crate::sys::machine::{self, Volume};
 
 /// The name of a scratch directory begins with this.
 pub(super) const PREFIX: &str = "cairnlog-doctor-";
@@ -37,7 +37,7 @@ impl Scratch {
             let store = store.display();
             return Err(refused(format!("it is inside the store {store}; give that directory")));
         }
-        let volume = system::volume(&absolute).map_err(|error| refused(error.to_string()))?;
+        let volume = machine::volume(&absolute).map_err(|error| refused(error.to_string()))?;
         // Process ids would not be unique, because containers can share a volume.
         let number = getrandom::u32().map_err(|error| refused(error.to_string()))?;
         let path = absolute.join(format!("{PREFIX}{number:08x}"));

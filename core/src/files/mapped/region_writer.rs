@@ -120,12 +120,12 @@ impl Sink for RegionWriter<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    #[cfg(all(target_os = "linux", not(miri)))]
+    #[cfg(not(miri))]
     use crate::sys::disk::Access;
-    #[cfg(all(target_os = "linux", not(miri)))]
+    #[cfg(not(miri))]
     use crate::sys::region::PAGE_BYTES;
 
-    #[cfg(all(target_os = "linux", not(miri)))]
+    #[cfg(not(miri))]
     fn mapped_file(pages: usize) -> (tempfile::TempDir, std::path::PathBuf, Region) {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("file");
@@ -137,7 +137,7 @@ mod tests {
         (directory, path, region)
     }
 
-    #[cfg(all(target_os = "linux", not(miri)))]
+    #[cfg(not(miri))]
     fn write(region: &Region, start: usize, bytes: &[u8]) {
         let mut writer = RegionWriter::new(region, start, bytes.len()).unwrap();
         writer.put_size(bytes[..4].try_into().unwrap());
@@ -147,7 +147,7 @@ mod tests {
 
     /// If the pages stayed mapped, an append of 1 KiB would be interrupted up to six times, for 25
     /// us each, while the log is flushed.
-    #[cfg(all(target_os = "linux", target_arch = "x86_64", not(miri)))]
+    #[cfg(all(target_arch = "x86_64", not(miri)))]
     #[test]
     fn pages_are_not_mapped_while_they_are_synced() {
         use std::os::unix::fs::FileExt;
@@ -173,7 +173,7 @@ mod tests {
     }
 
     /// Another thread writes into the pages while they are unmapped.
-    #[cfg(all(target_os = "linux", not(miri)))]
+    #[cfg(not(miri))]
     #[test]
     fn nothing_is_lost_that_is_written_while_its_page_is_synced() {
         const RECORD: usize = 24;

@@ -126,7 +126,6 @@ impl Connection {
 }
 
 #[cfg(test)]
-#[cfg(all(target_os = "linux", not(cairnlog_portable)))]
 mod tests {
     use super::*;
     use crate::runtime::error::Error;

@@ -100,7 +100,6 @@ impl Mailbox {
 }
 
 #[cfg(test)]
-#[cfg(all(target_os = "linux", not(cairnlog_portable)))]
 mod tests {
     use super::*;
 

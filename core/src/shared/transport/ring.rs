@@ -153,7 +153,6 @@ impl Seat {
 }
 
 #[cfg(test)]
-#[cfg(all(target_os = "linux", not(cairnlog_portable)))]
 impl Seat {
     /// Does what no client does: asks with any length, and says that the gatherer is awake.
     pub(super) fn scribble(&self, length: u32) {

@@ -58,7 +58,7 @@ pub(crate) fn receive_files(socket: &UnixStream) -> io::Result<(u8, Vec<File>)> 
     Ok((byte[0], files))
 }
 
-#[cfg(all(test, target_os = "linux", not(cairnlog_portable)))]
+#[cfg(test)]
 mod tests {
     use std::os::unix::fs::FileExt;
 

@@ -325,7 +325,7 @@ fn entry_of(name: &OsStr, found: &Stat) -> Entry {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
 mod tests {
     use super::*;
 

@@ -12,13 +12,13 @@ use rustix::fs::StatFs;
 use rustix::process::{Resource, getrlimit};
 
 /// The operating system, without the name of the host.
-pub(super) struct Kernel {
-    pub(super) name: String,
-    pub(super) release: String,
-    pub(super) processor: String,
+pub(crate) struct Kernel {
+    pub(crate) name: String,
+    pub(crate) release: String,
+    pub(crate) processor: String,
 }
 
-pub(super) fn kernel() -> Kernel {
+pub(crate) fn kernel() -> Kernel {
     let names = rustix::system::uname();
     Kernel {
         name: names.sysname().to_string_lossy().into_owned(),
@@ -27,25 +27,25 @@ pub(super) fn kernel() -> Kernel {
     }
 }
 
-pub(super) fn page_size_bytes() -> u64 {
+pub(crate) fn page_size_bytes() -> u64 {
     // SAFETY: the call only returns a number.
     u64::try_from(unsafe { libc::sysconf(libc::_SC_PAGESIZE) }).unwrap_or_default()
 }
 
 /// How many files this process may have open. `None` if there is no limit.
-pub(super) fn descriptor_limit() -> Option<u64> {
+pub(crate) fn descriptor_limit() -> Option<u64> {
     getrlimit(Resource::Nofile).current
 }
 
 /// The file system of a directory.
-pub(super) struct Volume {
-    pub(super) file_system: String,
+pub(crate) struct Volume {
+    pub(crate) file_system: String,
     /// The space that a user without privileges can take.
-    pub(super) free_bytes: u64,
-    pub(super) is_in_memory: bool,
+    pub(crate) free_bytes: u64,
+    pub(crate) is_in_memory: bool,
 }
 
-pub(super) fn volume(directory: &Path) -> io::Result<Volume> {
+pub(crate) fn volume(directory: &Path) -> io::Result<Volume> {
     let found = rustix::fs::statfs(directory)?;
     let file_system = file_system_name(&found);
     Ok(Volume {
@@ -99,12 +99,12 @@ fn file_system_name(found: &StatFs) -> String {
 }
 
 /// The space that a file takes on the disk.
-pub(super) fn allocated_bytes(file: &Metadata) -> u64 {
+pub(crate) fn allocated_bytes(file: &Metadata) -> u64 {
     file.blocks() * 512
 }
 
 /// Syncs a directory. Returns false if the file system does not support that.
-pub(super) fn sync_directory(path: &Path) -> io::Result<bool> {
+pub(crate) fn sync_directory(path: &Path) -> io::Result<bool> {
     let unsupported = [libc::EINVAL, libc::ENOTSUP, libc::EOPNOTSUPP, libc::ENOSYS, libc::EBADF];
     match File::open(path)?.sync_all() {
         Err(error) if unsupported.map(Some).contains(&error.raw_os_error()) => Ok(false),
@@ -113,7 +113,7 @@ pub(super) fn sync_directory(path: &Path) -> io::Result<bool> {
 }
 
 /// Whether another process has locked the first byte of a file.
-pub(super) fn is_first_byte_locked(path: &Path) -> io::Result<bool> {
+pub(crate) fn is_first_byte_locked(path: &Path) -> io::Result<bool> {
     let file = File::open(path)?;
     // SAFETY: flock is a C struct of integers, for which zero is a value.
     let mut lock: libc::flock = unsafe { std::mem::zeroed() };
@@ -128,31 +128,31 @@ pub(super) fn is_first_byte_locked(path: &Path) -> io::Result<bool> {
 }
 
 /// A file with a shared mapping of all its bytes.
-pub(super) struct MappedFile {
+pub(crate) struct MappedFile {
     file: File,
     mapping: MmapRaw,
 }
 
 impl MappedFile {
     /// Creates the file if it does not exist.
-    pub(super) fn open(path: &Path, length_bytes: usize) -> io::Result<Self> {
+    pub(crate) fn open(path: &Path, length_bytes: usize) -> io::Result<Self> {
         let file =
             File::options().read(true).write(true).create(true).truncate(false).open(path)?;
         file.set_len(length_bytes as u64)?;
         Ok(Self { mapping: MmapRaw::map_raw(&file)?, file })
     }
 
-    pub(super) fn pwrite(&self, at: usize, value: u8) -> io::Result<()> {
+    pub(crate) fn pwrite(&self, at: usize, value: u8) -> io::Result<()> {
         self.file.write_all_at(&[value], at as u64)
     }
 
-    pub(super) fn pread(&self, at: usize) -> io::Result<u8> {
+    pub(crate) fn pread(&self, at: usize) -> io::Result<u8> {
         let mut byte = [0];
         self.file.read_exact_at(&mut byte, at as u64).map(|()| byte[0])
     }
 
     /// Writes a byte through the mapping.
-    pub(super) fn store(&self, at: usize, value: u8) -> io::Result<()> {
+    pub(crate) fn store(&self, at: usize, value: u8) -> io::Result<()> {
         let address = self.address(at)?;
         // SAFETY: the address is in the writable mapping, to which there is no reference.
         unsafe { address.write_volatile(value) };
@@ -160,7 +160,7 @@ impl MappedFile {
     }
 
     /// Reads a byte through the mapping.
-    pub(super) fn load(&self, at: usize) -> io::Result<u8> {
+    pub(crate) fn load(&self, at: usize) -> io::Result<u8> {
         let address = self.address(at)?;
         // SAFETY: the address is in the mapping, to which there is no reference.
         Ok(unsafe { address.read_volatile() })
