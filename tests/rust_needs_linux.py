@@ -3,6 +3,12 @@
 SPDX-License-Identifier: Apache-2.0
 """
 
+
+def _in(module: str, *names: str) -> tuple[str, ...]:
+    """The full names of tests in a module of the engine."""
+    return tuple(f"core/cairnlog/{module}::{name}" for name in names)
+
+
 _TESTS_BY_FEATURE = {
     "/proc": (
         "cli/tool/everyday::commands_can_wait_for_a_store_in_use",
@@ -11,10 +17,62 @@ _TESTS_BY_FEATURE = {
         "core/cairnlog/replication::tests::a_closed_connection_raises_no_signal",
         "core/cairnlog/tests::closing::a_closed_store_that_is_still_referred_to_holds_no_file",
         "core/cairnlog/tests::signals::threads_of_the_store_block_the_signals_of_the_program",
+        *_in(
+            "files",
+            "clock::tests::time_read_again_is_the_time",
+            "lock::tests::a_process_is_named_only_if_it_uses_the_store",
+            "mapped::region_writer::tests::pages_are_not_mapped_while_they_are_synced",
+        ),
+        *_in("sys::unix::os_disk::tests", "a_directory_that_cannot_be_synced_is_accepted"),
+        *_in("sys::unix::kernel::procfs::tests", "only_network_file_systems_have_a_name"),
         "core/fork/a_forked_child_is_refused_and_the_parent_goes_on",
         "core/store/descriptors::a_store_that_lost_a_descriptor_writes_nothing_to_others",
         "core/threads/no_thread_is_left_behind",
         "core/warm_up/warm_files_are_locked_until_some_seconds_after_their_end",
+    ),
+    "memory that processes share": (
+        "core/cairnlog/shared::offer::tests::only_the_open_offer_can_be_used",
+        *_in(
+            "shared::transport::connection::tests",
+            "more_clients_than_bits_get_their_own_answers",
+            "nonsense_in_the_ring_ends_only_its_own_connection",
+        ),
+        *_in(
+            "shared::transport::mailbox::tests",
+            "a_frame_arrives_only_while_the_other_side_listens",
+            "a_frame_that_is_too_long_sends_the_listener_to_the_socket",
+            "a_wrong_length_is_refused",
+        ),
+        *_in(
+            "sys",
+            "unix::handed::tests::the_receiver_shares_the_memory_and_cannot_shorten_it",
+            "words::tests::a_signal_wakes_a_thread_that_saw_fewer",
+        ),
+        *_in(
+            "tests::prefetch",
+            "a_crash_counts_only_for_the_job_that_has_started",
+            "a_new_limit_of_the_group_ends_the_offers",
+            "a_prefetched_job_is_ready_and_can_be_withdrawn",
+            "a_sole_worker_gets_its_jobs_in_order_also_if_offers_get_old",
+            "after_a_failover_a_worker_keeps_its_job_and_repeats_none",
+            "an_idle_worker_gets_what_a_busy_one_has_prefetched",
+            "an_old_offer_is_settled_without_a_call_and_the_timeout_begins_then",
+            "random_calls_have_the_results_of_a_model",
+        ),
+    ),
+    "O_TMPFILE": _in("sys::disk::tests", "a_file_is_never_seen_shorter_than_it_was_made"),
+    "SEEK_DATA": _in("tests::index::geometry", "a_search_ends_where_it_has_read_enough"),
+    "fallocate": _in("tests::disk_full", "a_file_that_is_used_to_an_eighth_is_reserved_to_its_half"),
+    "syncfs": _in("tests::many_queues", "a_backup_of_many_queues_syncs_the_file_system_once"),
+    "LD_PRELOAD": tuple(
+        f"cli/tool/doctor::faults::{name}"
+        for name in (
+            "a_failing_sync_is_reported_without_the_path",
+            "a_failing_write_is_reported",
+            "a_hang_is_a_failure",
+            "a_hanging_child_ends_when_the_command_is_killed",
+            "ctrl_c_leaves_nothing_although_a_child_hangs",
+        )
     ),
     "/dev/full": ("cli/tool/consume::an_output_that_is_closed_or_full_consumes_nothing",),
     "a mount in a namespace": ("cli/tool/retain::a_full_disk_can_be_freed",),

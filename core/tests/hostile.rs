@@ -198,9 +198,10 @@ fn sockets_and_devices(directory: &Path) {
         let file = files(store).remove(number);
         fs::remove_file(&file).unwrap();
         // The path of a socket must be short.
-        let near = directory.join("s");
-        drop(UnixListener::bind(&near).unwrap());
-        fs::rename(&near, &file).unwrap();
+        let short = tempfile::tempdir_in("/tmp").unwrap();
+        symlink(directory, short.path().join("link")).unwrap();
+        drop(UnixListener::bind(short.path().join("link/s")).unwrap());
+        fs::rename(directory.join("s"), &file).unwrap();
         refused(store, outside, Status::ForeignFile, &file.display().to_string());
     });
     each(&directory.join("devices"), 8, |number, store, outside| {

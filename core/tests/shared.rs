@@ -406,7 +406,8 @@ fn durable_append(topic: &[u8]) -> Vec<u8> {
 /// Whatever another program sends to the socket, or does not read, harms only its own connection.
 #[test]
 fn nonsense_harms_nobody_else() {
-    let directory = tempfile::tempdir().unwrap();
+    // The path of a socket must be short.
+    let directory = tempfile::tempdir_in("/tmp").unwrap();
     let one = Store::open(directory.path(), &options()).unwrap();
     let two = Store::open(directory.path(), &options()).unwrap();
     let connect = || UnixStream::connect(directory.path().join("socket")).unwrap();

@@ -172,7 +172,7 @@ os.kill(os.getpid(), 9)
     program(path, code)
     with next((path / "commitlog").iterdir()).open("r+b") as log:
         log.write(bytes(39 * MIB))
-    assert b"bytes after the end of the log" in tool("verify", path).stdout
+    assert b"found none before 40" in tool("verify", path).stdout
 
 
 def test_a_write_limit_that_another_writer_has_passed_hides_no_record(path):

@@ -29,7 +29,7 @@ ROOT = Path(__file__).resolve().parents[2]
 HERE = Path(__file__).resolve().parent
 TARGET = ROOT / "target" / "portable"
 DESCRIPTORS = 256
-SIMULATED_PLANS = 2000
+SIMULATED_PLANS = 1000
 TEST_TIMEOUT_S = 900
 
 

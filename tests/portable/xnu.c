@@ -95,15 +95,15 @@ int fstat64(int file, struct stat64 *found) {
     if (result != 0 || !S_ISFIFO(found->st_mode)) return result;
     struct pollfd polled = {file, 0, 0};
     REAL(ioctl)(file, FIONREAD, &bytes);
-    REAL(poll)(&polled, 1, 0);
+    poll(&polled, 1, 0);
     found->st_size = polled.revents & POLLERR ? 0 : bytes;
     return 0;
 }
 
 /* Nothing is reported unless an event is asked for. A pipe without a reader is hung up. */
-int poll(struct pollfd *all, nfds_t count, int timeout_ms) {
-    CACHED(poll);
-    int ready = real(all, count, timeout_ms);
+int ppoll(struct pollfd *all, nfds_t count, const struct timespec *limit, const sigset_t *signals) {
+    CACHED(ppoll);
+    int ready = real(all, count, limit, signals);
     for (nfds_t index = 0; ready > 0 && index < count; index++) {
         struct pollfd *one = &all[index];
         if (!(one->revents & POLLERR) || !is_writing_end(one->fd)) continue;
@@ -182,7 +182,7 @@ ssize_t send(int socket, const void *bytes, size_t size, int flags) {
 /* No option can be set after the other side has closed the connection. */
 int setsockopt(int socket, int level, int name, const void *value, socklen_t length) {
     struct pollfd polled = {socket, POLLRDHUP, 0};
-    if (option(socket, SO_DOMAIN) == AF_UNIX && REAL(poll)(&polled, 1, 0) == 1 &&
+    if (option(socket, SO_DOMAIN) == AF_UNIX && poll(&polled, 1, 0) == 1 &&
         (polled.revents & POLLHUP) && (polled.revents & POLLRDHUP)) {
         return fail(EINVAL);
     }

@@ -244,13 +244,12 @@ impl<'a> Copy<'a> {
         let notes = checkpoint.notes.unwrap_or(unknown);
         let copy = Self { path, fields: checkpoint.fields, notes, clock: checkpoint.clock };
         AbortMarker::set(&OsDisk, path)?;
-        copy.note(copy.notes.durable_offset)?;
+        copy.note(copy.notes.durable_offset, None)?;
         Ok(copy)
     }
 
-    fn note(&self, durable_offset: u64) -> Result<()> {
-        let notes =
-            Notes { durable_offset, boot_id: UNTRUSTED_CACHE, write_limit: None, ..self.notes };
+    fn note(&self, durable_offset: u64, write_limit: Option<u64>) -> Result<()> {
+        let notes = Notes { durable_offset, boot_id: UNTRUSTED_CACHE, write_limit, ..self.notes };
         let disk: Arc<dyn Disk> = Arc::new(OsDisk);
         let clock = self.clock.clone();
         CheckpointFile::new(disk, self.path, self.fields, notes, clock).update(|_, _| {})
@@ -264,7 +263,7 @@ impl<'a> Copy<'a> {
         options: &StoreOptions,
         environment: &Environment,
     ) -> Result<PhysicalOffset> {
-        self.note(end)?;
+        self.note(end, Some(end))?;
         let copy = Store::open_as_given_in(self.path, options, environment)?;
         let (begins, ends) = (copy.min_offset(), copy.max_offset().get());
         // Removes the units that point to removed log files.

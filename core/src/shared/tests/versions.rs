@@ -17,9 +17,14 @@ fn check_names_both(said: &str) {
     }
 }
 
+/// The path of a socket must be short.
+fn short_directory() -> tempfile::TempDir {
+    tempfile::tempdir_in("/tmp").unwrap()
+}
+
 #[test]
 fn a_refused_client_learns_both_versions_and_loses_its_connection() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = short_directory();
     let _leader = open(directory.path(), &[]);
     let mut socket = UnixStream::connect(directory.path().join("socket")).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -47,7 +52,7 @@ fn refuse(mut socket: UnixStream) -> Vec<u8> {
 
 #[test]
 fn an_old_leader_is_named_and_waited_for() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = short_directory();
     let path = directory.path();
     // Its lock is that of an exclusive store.
     let old = Store::open(path, &StoreOptions { shared: false, ..options() }).unwrap();
