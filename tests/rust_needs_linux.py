@@ -19,7 +19,7 @@ _TESTS_BY_FEATURE = {
         "core/cairnlog/tests::signals::threads_of_the_store_block_the_signals_of_the_program",
         *_in(
             "files",
-            "clock::tests::time_read_again_is_the_time",
+            "clock::tests::ticks_are_used_where_the_system_says_that_they_are_steady",
             "lock::tests::a_process_is_named_only_if_it_uses_the_store",
             "mapped::region_writer::tests::pages_are_not_mapped_while_they_are_synced",
         ),
