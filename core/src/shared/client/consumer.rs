@@ -563,9 +563,11 @@ impl Leaseholder for ClientConsumer {
         let key = key_of(receipt);
         let extended = self.call(Limit::NONE, |ask, member| {
             let Some(receipt) = self.receipt(&key) else { return Ok(Some(false)) };
+            // The leader begins its timeout no earlier, however late its answer is read.
+            let asked_at = self.election().clock.now();
             let extended = ask.extend(member, receipt, milliseconds(time))?;
             if let (Some(true), Some(held)) = (extended, self.messages.lock().held.get_mut(&key)) {
-                held.until = self.election().clock.now().checked_add(time);
+                held.until = asked_at.checked_add(time);
             }
             Ok(extended)
         });
