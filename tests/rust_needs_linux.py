@@ -62,7 +62,9 @@ _TESTS_BY_FEATURE = {
     ),
     "O_TMPFILE": _in("sys::disk::tests", "a_file_is_never_seen_shorter_than_it_was_made"),
     "SEEK_DATA": _in("tests::index::geometry", "a_search_ends_where_it_has_read_enough"),
-    "fallocate": _in("tests::disk_full", "a_file_that_is_used_to_an_eighth_is_reserved_to_its_half"),
+    "fallocate": _in(
+        "tests::disk_full", "a_file_that_is_used_to_an_eighth_is_reserved_to_its_half"
+    ),
     "syncfs": _in("tests::many_queues", "a_backup_of_many_queues_syncs_the_file_system_once"),
     "LD_PRELOAD": tuple(
         f"cli/tool/doctor::faults::{name}"

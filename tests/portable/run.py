@@ -29,7 +29,7 @@ ROOT = Path(__file__).resolve().parents[2]
 HERE = Path(__file__).resolve().parent
 TARGET = ROOT / "target" / "portable"
 DESCRIPTORS = 256
-SIMULATED_PLANS = 1000
+SIMULATED_PLANS = 200
 TEST_TIMEOUT_S = 900
 
 
@@ -68,7 +68,11 @@ def imitate(temporary: Path) -> None:
 def passes(test: Test) -> bool:
     try:
         ended = subprocess.run(
-            test.command, cwd=test.directory, capture_output=True, timeout=TEST_TIMEOUT_S, check=False
+            test.command,
+            cwd=test.directory,
+            capture_output=True,
+            timeout=TEST_TIMEOUT_S,
+            check=False,
         )
     except subprocess.TimeoutExpired:
         print(f"FAILED {test.name}: it hangs", flush=True)

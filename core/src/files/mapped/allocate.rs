@@ -386,8 +386,7 @@ impl Allocator {
         // appender uses while the system is slow to reserve space or to create the next file.
         let used = position.saturating_sub(file.start());
         let times = if next_is_due { RESERVED_BEFORE_A_FILE } else { 1 };
-        let mut step =
-            self.settings.reserve_ahead_bytes.max(used * times).min(MAX_RESERVED_AT_ONCE);
+        let mut step = at_once(self.settings.reserve_ahead_bytes.max(used * times));
         let wanted_end = wanted.map_or(0, |wanted| wanted.next_multiple_of(PAGE_BYTES));
         let is_short = |step: u64| {
             let least = wanted_end.max(position + step / 2);
@@ -538,7 +537,7 @@ impl Allocator {
         let reserved = if self.settings.warm {
             file.reserve(u64::MAX).map_err(|error| self.advise_size(error))
         } else {
-            let ahead = self.settings.reserve_ahead_bytes.min(MAX_RESERVED_AT_ONCE);
+            let ahead = at_once(self.settings.reserve_ahead_bytes);
             let ahead = self.limit_to_free_space(file.path(), ahead);
             let least = start + PAGE_BYTES;
             match file.reserve(least.max(start.saturating_add(ahead))) {
@@ -600,4 +599,9 @@ impl Allocator {
         self.changed.notify_all();
         Ok(())
     }
+}
+
+/// How much of this space the system can reserve in one call.
+fn at_once(bytes: u64) -> u64 {
+    std::cmp::min(bytes, MAX_RESERVED_AT_ONCE)
 }
