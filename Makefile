@@ -27,7 +27,7 @@ export CARGO_TARGET_DIR := $(CURDIR)/target
 export CAIRNLOG_TARGET := $(debug)
 
 # Runs the tests in tests/ that belong to the target. tests/conftest.py assigns them.
-pytest = $(venv)/bin/python -m pytest -q tests --part $@
+pytest = $(in_network) $(venv)/bin/python -m pytest -q tests --part $@
 
 # No target is a file, although some have the name of a directory.
 .PHONY: $(shell sed -n 's/^\([a-z][a-z-]*\):.*/\1/p' Makefile)
@@ -111,7 +111,7 @@ lint:
 	$(CARGO) fmt --manifest-path bench/peers/Cargo.toml --check
 	$(CARGO) fmt --manifest-path tests/loom/Cargo.toml --check
 	$(CARGO) fmt --manifest-path fuzz/Cargo.toml --all --check
-	$(CARGO) clippy $(all) --all-targets -- -D warnings
+	$(CARGO) clippy $(all) --all-targets --test cluster -- -D warnings
 	$(CARGO) clippy --manifest-path fuzz/Cargo.toml -p cairnlog-fuzz-bodies --all-targets \
 		--locked -- -D warnings
 
@@ -187,6 +187,13 @@ released-all: python-package
 # One of them has JOBS=200000 delayed jobs.
 compat: python-package stock-judge
 	$(pytest)
+
+# Runs programs of all languages on clusters of stock RocketMQ, and kills their brokers. NAME=...
+# runs only the tests whose name contains it.
+cluster: in_network = $(PYTHON) tests/loopback.py
+cluster: python-package stock-judge
+	$(CARGO) build-tested --test cluster
+	$(pytest) $(if $(NAME),-k "$(NAME)")
 
 # Runs Celery's own integration tests with cairnlog and with Redis, which must be installed.
 # NAME=... runs only those whose name contains it. Takes 20 minutes, and mostly waits.
@@ -396,6 +403,12 @@ peers:
 bench-failover:
 	python/run-tests.sh build
 	$(venv)/bin/python bench/programs/failover.py
+
+# Measures appends and consumers on a broker, beside RocketMQ's own client.
+bench-cluster: stock-judge
+	python/run-tests.sh build
+	PYTHONPATH=tests:tests/cluster $(PYTHON) tests/loopback.py \
+		$(venv)/bin/python bench/programs/cluster.py
 
 # Measures appends while the page cache is full and retention deletes files. Writes more than the
 # machine has memory.

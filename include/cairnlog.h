@@ -247,6 +247,15 @@ enum cairn_status
     CAIRN_STATUS_NOT_ENOUGH_REPLICAS = 113,
     // The program has interrupted the poll. The consumer can poll again.
     CAIRN_STATUS_INTERRUPTED = 114,
+    // A cluster does not have this call or option. Nothing was changed.
+    CAIRN_STATUS_UNSUPPORTED = 115,
+    // The answer of a broker was lost. The message may or may not be stored.
+    CAIRN_STATUS_OUTCOME_UNKNOWN = 116,
+    // A broker or all name servers were down or busy for `cluster_timeout_ms`. An append has
+    // stored nothing.
+    CAIRN_STATUS_BROKER_UNAVAILABLE = 117,
+    // A broker has refused the request. The text has its reason.
+    CAIRN_STATUS_BROKER_REFUSED = 118,
     // A system call failed. The error has the operating system's error number.
     CAIRN_STATUS_IO = 200,
     // The disk or the quota is full. Nothing was stored. Appends work again when there is room.
@@ -1258,7 +1267,8 @@ extern "C" {
 
 // ---- What most programs need ----
 
-// Opens a store for reading and writing. Creates it if there is none.
+// Opens a store for reading and writing. Creates it if there is none. `path` can also be the
+// address of a cluster, such as `rocketmq://nameserver:9876`; see `docs/cluster.md`.
 //
 // `options` can be NULL for all defaults. Opening recovers the store after a crash. It can fail
 // with `CAIRN_STATUS_STORE_LOCKED` (the message names the process that has the store open),

@@ -24,10 +24,11 @@ PARTS_OF_FILES = {
     "test_stock_backup.py": "stock-short",
     **dict.fromkeys(["test_differential.py", "test_stock_*.py"], "compat"),
     "test_released_*.py": "released",
+    "cluster/*.py": "cluster",
     "frameworks/*.py": "frameworks",
     "*": "project",
 }
-collect_ignore_glob = WITH_STOCK if why_not() else []
+collect_ignore_glob = [*WITH_STOCK, "cluster"] if why_not() else []
 # `make browser` runs these.
 collect_ignore = ["web"]
 LEFT_OUT = pytest.StashKey[list[str]]()

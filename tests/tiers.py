@@ -66,6 +66,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("celery-suite", _PACKAGE, needs="redis"),
         Part("replication", _STOCK, needs="stock", on_disk=True),
         Part("compat", _STOCK, needs="stock"),
+        Part("cluster", _STOCK, needs="stock"),
         Part("released-all", _PACKAGE),
         Part("portable", ("venv",)),
         Part("leaks", _PROGRAMS, on_disk=True),
@@ -94,5 +95,5 @@ COMMANDS = (
     *("demo", "build", "install", "dist", "doc", "clean"),
     *("fmt", "generated", "header", "abi", "counts-bless", "counted", "picture"),
     *("bench", "bench-quick", "bench-build", "peers"),
-    *("bench-failover", "bench-steady", "bench-workers", "growth"),
+    *("bench-cluster", "bench-failover", "bench-steady", "bench-workers", "growth"),
 )

@@ -300,7 +300,7 @@ impl PresetArgument {
 
 #[derive(Debug, Args)]
 pub(crate) struct Append {
-    /// Directory of the store; created if it does not exist
+    /// Directory of the store, which is created if necessary, or rocketmq://HOST:PORT
     pub(crate) dir: PathBuf,
     /// Topic; with --format jsonl, the topic of objects without one
     #[arg(short, long, required_unless_present = "format")]

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use cairnlog::StoreOptions;
+use cairnlog::{Store, StoreOptions};
 
 use crate::failure::Failure;
 use crate::progress;
@@ -23,9 +23,18 @@ pub(crate) fn options_and_other_names(
     let (mut options, other_names) = read_all(conf)?;
     options.check_store(store)?;
     progress::of_recovery(&mut options);
+    Ok((interruptible(options), other_names))
+}
+
+/// Like [`options`], for a command that also takes the address of a cluster.
+pub(crate) fn options_of_any(conf: Option<&Path>, store: &Path) -> Result<StoreOptions, Failure> {
+    if Store::is_cluster(store) { read(conf).map(interruptible) } else { options(conf, store) }
+}
+
+fn interruptible(mut options: StoreOptions) -> StoreOptions {
     options.wait_for_lock_while(|| !interrupt::interrupted());
     options.wait_for_leader_while(|| !interrupt::interrupted());
-    Ok((options, other_names))
+    options
 }
 
 /// The options from the file of `--conf`, or the defaults.

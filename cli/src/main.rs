@@ -83,16 +83,19 @@ fn run(arguments: &Arguments) -> Outcome {
     let options = |store: &Path| conf::options(arguments.conf.as_deref(), store);
     let writing =
         |store: &Path, lock: LockTimeout| options(store).map(|options| lock.add_to(options));
+    let anywhere = |store: &Path, lock: LockTimeout| {
+        conf::options_of_any(arguments.conf.as_deref(), store).map(|options| lock.add_to(options))
+    };
     match &arguments.command {
         Command::Append(command) => {
             commands::append::check_usage(command)?;
-            let options = command.preset.add_to(writing(&command.dir, command.lock)?)?;
+            let options = command.preset.add_to(anywhere(&command.dir, command.lock)?)?;
             commands::append::run(command, options)
         }
         Command::Cat(command) => commands::cat::run(command, &options(&command.dir)?),
         Command::Query(command) => commands::query::run(command, &options(&command.dir)?),
         Command::Consume(command) => {
-            commands::consume::run(command, &writing(&command.dir, command.lock)?)
+            commands::consume::run(command, &anywhere(&command.dir, command.lock)?)
         }
         Command::Serve(command) => {
             let options = command.preset.add_to(writing(&command.dir, command.lock)?)?;
@@ -105,11 +108,11 @@ fn run(arguments: &Arguments) -> Outcome {
             commands::topics::run(command, &writing(&command.dir, command.lock)?)
         }
         Command::Groups(command) => {
-            commands::groups::run(command, &writing(&command.dir, command.lock)?)
+            commands::groups::run(command, &anywhere(&command.dir, command.lock)?)
         }
         Command::Delays(command) => commands::delays::run(command, &options(&command.dir)?),
         Command::Cancel(command) => {
-            commands::delays::cancel(command, &writing(&command.dir, command.lock)?)
+            commands::delays::cancel(command, &anywhere(&command.dir, command.lock)?)
         }
         Command::Stats(command) => commands::stats::run(command, &options(&command.dir)?),
         Command::Web(command) => commands::web::run(command, options(&command.dir)?),

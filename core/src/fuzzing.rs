@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+pub use crate::cluster::answered;
 use crate::files::codec::batch::BatchItems;
 use crate::files::codec::properties::{with_number, without_record_crc};
 use crate::files::codec::record::{

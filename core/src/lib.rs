@@ -38,6 +38,7 @@
 
 mod backend;
 mod backup;
+mod cluster;
 mod delivery;
 mod engine;
 mod files;
@@ -92,7 +93,7 @@ pub use log::writer::{ANY_QUEUE, AppendFuture, Pending};
 #[doc(hidden)]
 pub use opening::Condition;
 pub use options::{
-    AppendLockKind, DamagePolicy, FlushMode, Preset, RetentionRule, Role, StoreOptions,
+    AppendLockKind, DamagePolicy, FlushMode, Preset, RetentionRule, Role, Secret, StoreOptions,
 };
 #[doc(hidden)]
 pub use options::{OptionInfo, PropertiesFile, parse_duration};

@@ -217,7 +217,7 @@ pub unsafe extern "C" fn cairn_store_append_async(
         let sink = store.callbacks.sink(callback);
         let token = callbacks::token(user_data);
         let writer = store.writer()?;
-        let append = |message: &Message<'_>| writer.append_to_sink(message, &sink, token);
+        let append = |message: &Message<'_>| writer.submit(message, &sink, token);
         // SAFETY: the caller guarantees that the message's data is readable during the call.
         unsafe { parts.with_message(UseTopic::Yes, append) }?;
         Ok(())

@@ -96,7 +96,7 @@ pub unsafe extern "C" fn cairn_queue_append_async(
         let _inside = queue.fence.enter_write()?;
         let sink = queue.callbacks.sink(callback);
         let token = callbacks::token(user_data);
-        let append = |message: &Message<'_>| queue.appender.append_to_sink(message, &sink, token);
+        let append = |message: &Message<'_>| queue.appender.submit(message, &sink, token);
         // SAFETY: the caller guarantees that the message's data is readable during the call.
         unsafe { parts.with_message(UseTopic::No, append) }?;
         Ok(())

@@ -80,7 +80,8 @@ unsafe impl OpenStruct for cairn_positions {
     const MIN_SIZE: usize = std::mem::offset_of!(cairn_positions, committed_offset);
 }
 
-/// Opens a store for reading and writing. Creates it if there is none.
+/// Opens a store for reading and writing. Creates it if there is none. `path` can also be the
+/// address of a cluster, such as `rocketmq://nameserver:9876`; see `docs/cluster.md`.
 ///
 /// `options` can be NULL for all defaults. Opening recovers the store after a crash. It can fail
 /// with `CAIRN_STATUS_STORE_LOCKED` (the message names the process that has the store open),

@@ -69,7 +69,7 @@ fn the_page_of_options() {
 fn python_type(option: &OptionInfo) -> String {
     match option.kind {
         "bool" => "bool".to_owned(),
-        "String" => "str".to_owned(),
+        "String" | "Secret" => "str".to_owned(),
         "Vec<PathBuf>" => "StorePaths".to_owned(),
         "SocketAddr" => "str | tuple[str, int]".to_owned(),
         "u64" if option.name.ends_with("_ms") || option.name.ends_with("_hours") => {
@@ -172,7 +172,7 @@ fn write_methods(class: &str, table: Vec<OptionInfo>) {
         let kind = match kind {
             "bool" => "boolean",
             "i32" | "u32" | "u64" | "usize" => number,
-            "Option<Rate>" => "String",
+            "Option<Rate>" | "Secret" => "String",
             "Vec<PathBuf>" => "Path...",
             "SocketAddr" => "InetSocketAddress",
             other => other,

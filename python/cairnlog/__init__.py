@@ -102,10 +102,12 @@ from .errors import (
     InvalidMessageError,
     LockedError,
     OffsetError,
+    OutcomeUnknownError,
     StateError,
     StorageError,
     StoreNotFoundError,
     TransactionError,
+    UnsupportedError,
     WaitTimeoutError,
 )
 from .job_state import JobState
@@ -147,6 +149,7 @@ __all__ = [
     "MessageView",
     "Metrics",
     "OffsetError",
+    "OutcomeUnknownError",
     "Positions",
     "PushConsumer",
     "QueueAppender",
@@ -173,6 +176,7 @@ __all__ = [
     "TransactionAnswer",
     "TransactionCheck",
     "TransactionError",
+    "UnsupportedError",
     "WaitTimeoutError",
     "backup",
     "encode_batch",

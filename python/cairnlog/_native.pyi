@@ -1499,12 +1499,17 @@ class Store(ReadableStore):
         stock_slave_address: str | None = ...,
         in_sync_replicas: _Size | None = ...,
         replica_timeout_ms: _Span | None = ...,
+        cluster_timeout_ms: _Span | None = ...,
+        cluster_lease_ms: _Span | None = ...,
+        producer_group: str | None = ...,
+        access_key: str | None = ...,
+        secret_key: str | None = ...,
         on_recovery_progress: _Listener = None,
         **rocketmq_options: Unpack[_RocketMqOptions],
     ) -> Self:
         """Opens the store in a directory and recovers it. Creates a store if there is none.
 
-          path: the directory of the store
+          path: the directory of the store, or a cluster such as "rocketmq://nameserver:9876"
           on_recovery_progress: a function that gets a RecoveryProgress about ten times a
               second
 
@@ -1677,6 +1682,14 @@ class Store(ReadableStore):
               its append returns, with this one; 1 to 16; default 2
           replica_timeout_ms: For a `sync_master`: how long an append waits for slaves and for
               its own sync; at least 1 ms; default 3000 ms
+          cluster_timeout_ms: For a cluster: how long a call waits for a broker that is down,
+              busy or silent; 100 ms to 3600000 ms; default 10000 ms
+          cluster_lease_ms: For a cluster: how soon the jobs of a dead worker are redelivered;
+              2000 ms to 3600000 ms; default 30000 ms
+          producer_group: For a cluster: the name of the programs that answer for each other's
+              transactions; default none
+          access_key: For a cluster: the name of the user; default none
+          secret_key: For a cluster: the password of the user; default none
 
         Raises LockedError if the store is already open for writing, CorruptionError if damage
         keeps it closed, StoreNotFoundError if there is no store and `create_if_missing` is
@@ -1917,9 +1930,7 @@ class Store(ReadableStore):
         Stops at the first message that fails. The `results` of the exception then have the
         positions of the messages before it.
         """
-    def _append_to_group(
-        self, group: CompletionGroup, token: int, message: Message
-    ) -> AppendResult:
+    def _append_to_group(self, group: CompletionGroup, token: int, message: Message) -> None:
         """Appends a message. The store passes the result to `group`, with `token`."""
     def queue(self, topic: str, queue_id: int) -> QueueAppender:
         """Returns a QueueAppender, which is faster for many appends to one queue."""

@@ -142,3 +142,8 @@ class StoreOptions(RocketMqOptions, total=False):
     stock_slave_address: str | None
     in_sync_replicas: Size | None
     replica_timeout_ms: Span | None
+    cluster_timeout_ms: Span | None
+    cluster_lease_ms: Span | None
+    producer_group: str | None
+    access_key: str | None
+    secret_key: str | None

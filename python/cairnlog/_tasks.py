@@ -11,6 +11,8 @@ from typing import Any
 from urllib.parse import unquote
 
 from ._native import Consumer, Message, MessageView, Store
+from .errors import UnsupportedError
+from .status import Status
 
 _VERSION = "VERSION"
 _DELETED = 1
@@ -30,6 +32,10 @@ os.register_at_fork(after_in_child=_new_lock)
 
 def open_store(path: str | os.PathLike[str], options: Mapping[str, Any]) -> Store:
     """Returns this process's store for a path and options. It stays open until the exit."""
+    if os.fspath(path).strip().lower().startswith("rocketmq:/"):
+        # Results and routes need the order of a single log.
+        why = "the backends for Django and Celery need a directory, and not a cluster"
+        raise UnsupportedError(why, status=Status.UNSUPPORTED)
     name = f"{os.path.abspath(path)} {sorted(options.items())}"
     with _lock:
         if name not in _stores or _stores[name].closed:

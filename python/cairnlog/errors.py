@@ -28,10 +28,12 @@ __all__ = [
     "InvalidMessageError",
     "LockedError",
     "OffsetError",
+    "OutcomeUnknownError",
     "StateError",
     "StorageError",
     "StoreNotFoundError",
     "TransactionError",
+    "UnsupportedError",
     "WaitTimeoutError",
 ]
 
@@ -143,6 +145,14 @@ class ForkedError(StateError):
     store. Nor can a child use the consumers of its parent."""
 
 
+class UnsupportedError(StateError):
+    """A cluster does not have this call or option. Nothing was changed."""
+
+
+class OutcomeUnknownError(StateError):
+    """The answer of a broker was lost. The message may or may not be stored."""
+
+
 class StorageError(Error, OSError):
     """The operating system refused a call. ``errno`` has its number."""
 
@@ -206,6 +216,9 @@ _CLASSES: dict[int, type[Error]] = {
     Status.DISK_USAGE_HIGH: BusyError,
     Status.REPLICA_TIMEOUT: FlushTimeoutError,
     Status.NOT_ENOUGH_REPLICAS: BusyError,
+    Status.UNSUPPORTED: UnsupportedError,
+    Status.OUTCOME_UNKNOWN: OutcomeUnknownError,
+    Status.BROKER_UNAVAILABLE: BusyError,
     Status.DISK_FULL: DiskFullError,
 }
 _CLASSES.update(

@@ -88,6 +88,15 @@ class Status(IntEnum):
     """Too few slaves are connected, or they lack too much of the log. Nothing was stored."""
     INTERRUPTED = 114
     """The program has interrupted the poll. The consumer can poll again."""
+    UNSUPPORTED = 115
+    """A cluster does not have this call or option. Nothing was changed."""
+    OUTCOME_UNKNOWN = 116
+    """The answer of a broker was lost. The message may or may not be stored."""
+    BROKER_UNAVAILABLE = 117
+    """A broker or all name servers were down or busy for ``cluster_timeout_ms``. An append has
+    stored nothing."""
+    BROKER_REFUSED = 118
+    """A broker has refused the request. The text has its reason."""
     IO = 200
     """A system call failed. The error has the operating system's error number."""
     DISK_FULL = 201

@@ -32,7 +32,7 @@ impl QueueAppender {
 
     fn submit_given(&self, py: Python<'_>, body: &[u8], given: &Given) -> PyResult<Py<PyAny>> {
         let append = |sink: &_, token| {
-            given.lend("", body, |message| self.appender.append_to_sink(message, sink, token))
+            given.lend("", body, |message| self.appender.submit(message, sink, token))
         };
         self.store.get().append_to_future(py, append).map(Bound::unbind)
     }

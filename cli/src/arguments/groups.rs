@@ -10,7 +10,7 @@ use super::{FilterArguments, LockTimeout, MessageShape};
 
 #[derive(Debug, Args)]
 pub(crate) struct Consume {
-    /// Directory of the store
+    /// Directory of the store, or rocketmq://HOST:PORT
     pub(crate) dir: PathBuf,
     /// Consumer group
     #[arg(short, long)]
@@ -76,7 +76,7 @@ impl TopicList {
 
 #[derive(Debug, Args)]
 pub(crate) struct Groups {
-    /// Directory of the store
+    /// Directory of the store, or rocketmq://HOST:PORT
     pub(crate) dir: PathBuf,
     /// Only this group
     #[arg(short, long)]

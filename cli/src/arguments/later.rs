@@ -39,7 +39,7 @@ pub(crate) struct Delays {
 
 #[derive(Debug, Args)]
 pub(crate) struct Cancel {
-    /// Directory of the store
+    /// Directory of the store, or rocketmq://HOST:PORT
     pub(crate) dir: PathBuf,
     /// Topic to which the messages would go
     pub(crate) topic: String,

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use cairnlog::{Consumer, ConsumerOptions, Delivery, Preset, StartFrom, Store, StoreOptions};
 
 use crate::arguments::Consume;
-use crate::failure::{Failure, Outcome};
+use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
 use crate::sys::interrupt;
 use crate::sys::pipe::{self, Pipe};
@@ -67,8 +67,15 @@ fn consume(
     reads_ahead: bool,
 ) -> Outcome {
     open::wait_dispatched(store)?;
+    // On a cluster, the consumer creates its topics.
+    let is_cluster = Store::is_cluster(&command.dir);
+    for topic in command.topics.iter().filter(|_| is_cluster) {
+        if store.queues_of(topic)?.is_empty() {
+            report(&format!("the cluster has no message of topic {topic}"));
+        }
+    }
     let consumer = store.consumer(&command.group, options)?;
-    for topic in &command.topics {
+    for topic in command.topics.iter().filter(|_| !is_cluster) {
         names::check_topic(&command.dir, topic, None)?;
     }
     let mut printed = Printed::new();

@@ -7,12 +7,11 @@ use std::ops::Range;
 use std::path::Path;
 
 use cairnlog::{
-    ConsumerOffsets, GroupProgress, LogReader, QueueOffset, ReadableStore, Store, StoreOptions,
-    TimeBoundary,
+    ConsumerOffsets, LogReader, QueueOffset, ReadableStore, Store, StoreOptions, TimeBoundary,
 };
-use serde::Serialize;
 
-use super::jobs;
+use super::group_row::{GroupRow, QUEUE_COLUMNS};
+use super::{cluster_groups, jobs};
 use crate::arguments::{Groups, ResetTo};
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
@@ -27,6 +26,10 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
         let store = open::maintained(&command.dir, options)?;
         reset(&store, command, (group, topic), to)?;
         store.close()?;
+    }
+    let only_lists = command.reset_to.is_some() || !command.writes() && command.job.is_none();
+    if only_lists && Store::is_cluster(&command.dir) {
+        return cluster_groups::print(command, options);
     }
     if command.backlog {
         return jobs::print_backlogs(command, options);
@@ -62,7 +65,8 @@ fn reset(store: &Store, command: &Groups, owner: (&str, &str), to: ResetTo) -> O
     for (queue_id, target) in targets(store, &command.dir, topic, command.queue, to)? {
         store.commit_offset(group, topic, queue_id, target)?;
     }
-    Ok(store.persist_offsets()?)
+    // A broker decides when it saves offsets.
+    if Store::is_cluster(&command.dir) { Ok(()) } else { Ok(store.persist_offsets()?) }
 }
 
 /// The queue offsets that a position stands for, in one queue of a topic or in all.
@@ -115,10 +119,7 @@ fn list(command: &Groups, options: &StoreOptions) -> Outcome {
     let retries = queues.log.as_ref().map(LogReader::waiting_retries).transpose()?;
     let retries = retries.unwrap_or_default();
     let mut output = Output::new();
-    output.begin_table(
-        command.json,
-        "group topic queue_id next_consumed first_offset next_offset lag",
-    )?;
+    output.begin_table(command.json, QUEUE_COLUMNS)?;
     let is_wanted =
         |wanted: &Option<String>, name: &str| wanted.as_ref().is_none_or(|wanted| wanted == name);
     let mut is_empty = true;
@@ -161,20 +162,7 @@ pub(crate) fn rows(
 ) -> Result<Vec<GroupRow>, Failure> {
     let waiting = retries.get(&format!("{RETRY_TOPIC_PREFIX}{group}")).unwrap_or(&0);
     let progress = offsets.progress(group, *waiting, ranges_of)?;
-    let row = |progress: GroupProgress| {
-        // A queue that never had a message does not exist.
-        let known = |value: u64| (progress.max_offset.get() > 0).then_some(value);
-        GroupRow {
-            group: group.to_owned(),
-            queue_id: progress.queue_id,
-            next_consumed: progress.committed.get(),
-            first_offset: known(progress.min_offset.get()),
-            next_offset: known(progress.max_offset.get()),
-            lag: known(progress.lag()),
-            topic: progress.topic,
-        }
-    };
-    Ok(progress.into_iter().map(row).collect())
+    Ok(progress.into_iter().map(|progress| GroupRow::new(group, progress)).collect())
 }
 
 /// The queues of a topic, each with its first and its next queue offset.
@@ -187,15 +175,4 @@ pub(crate) fn ranges_of(queues: &Queues, topic: &str) -> Result<QueueRanges, Fai
         Ok((queue_id, QueueOffset::new(start)..QueueOffset::new(end)))
     };
     queues.ids_of(topic)?.into_iter().map(range_of).collect()
-}
-
-#[derive(Serialize)]
-pub(crate) struct GroupRow {
-    group: String,
-    pub(crate) topic: String,
-    pub(crate) queue_id: i32,
-    pub(crate) next_consumed: u64,
-    pub(crate) first_offset: Option<u64>,
-    next_offset: Option<u64>,
-    pub(crate) lag: Option<u64>,
 }

@@ -3,7 +3,9 @@
 use std::fmt;
 use std::path::Path;
 
-use cairnlog::{Backlog, GroupBacklog, PROPERTY_ERROR, Store, StoreOptions, StoreReader};
+use cairnlog::{
+    Backlog, GroupBacklog, MessageView, PROPERTY_ERROR, Store, StoreOptions, StoreReader,
+};
 use serde::Serialize;
 use serde_json::json;
 
@@ -13,6 +15,8 @@ use crate::open;
 use crate::output::Output;
 use crate::queues::Queues;
 use crate::sys::interrupt;
+
+pub(super) const BACKLOG_COLUMNS: &str = "group topic ready running scheduled dead";
 
 /// Opens a store for maintenance, calls `work`, and closes the store.
 pub(crate) fn with_store<T>(
@@ -39,7 +43,7 @@ pub(super) fn print_backlogs(command: &Groups, options: &StoreOptions) -> Outcom
 
 pub(super) fn write_backlogs(command: &Groups, queues: &Queues, output: &mut Output) -> Outcome {
     let rows = backlogs(&queues.reader, command.group.as_deref(), command.topic.as_deref())?;
-    output.begin_table(command.json, "group topic ready running scheduled dead")?;
+    output.begin_table(command.json, BACKLOG_COLUMNS)?;
     rows.iter().try_for_each(|row| output.row(row))
 }
 
@@ -49,11 +53,7 @@ pub(crate) fn backlogs(
     group: Option<&str>,
     topic: Option<&str>,
 ) -> Result<Vec<BacklogRow>, Failure> {
-    let row = |GroupBacklog { group, topic, counts, .. }| {
-        let Backlog { ready, running, scheduled, dead, .. } = counts;
-        BacklogRow { group, topic, counts: Counts { ready, running, scheduled, dead } }
-    };
-    Ok(reader.backlogs_of(group, topic)?.into_iter().map(row).collect())
+    Ok(reader.backlogs_of(group, topic)?.into_iter().map(Into::into).collect())
 }
 
 pub(super) fn print_state(
@@ -72,8 +72,22 @@ pub(super) fn print_dead_letters(command: &Groups, options: &StoreOptions, group
     let offsets = open::offsets(&command.dir)?;
     let (queues, mut output) = (Queues::open(&command.dir, options)?, Output::new());
     let letters = queues.reader.dead_letters(group)?;
+    write_dead_letters(command, &letters, &mut output)?;
+    output.flush()?;
+    if letters.is_empty() && !offsets.groups().iter().any(|name| name == group) {
+        report(&format!("{}: there is no group {group}", command.dir.display()));
+    }
+    queues.check()
+}
+
+/// Each letter has the id and the first topic of its job.
+pub(super) fn write_dead_letters(
+    command: &Groups,
+    letters: &[(String, String, MessageView)],
+    output: &mut Output,
+) -> Outcome {
     output.begin_table(command.json, "id topic store_timestamp attempts error")?;
-    for (id, topic, message) in &letters {
+    for (id, topic, message) in letters {
         interrupt::check()?;
         if command.topic.as_ref().is_some_and(|wanted| wanted != topic) {
             continue;
@@ -92,11 +106,7 @@ pub(super) fn print_dead_letters(command: &Groups, options: &StoreOptions, group
             body: &String::from_utf8_lossy(&record.content()?),
         })?;
     }
-    output.flush()?;
-    if letters.is_empty() && !offsets.groups().iter().any(|name| name == group) {
-        report(&format!("{}: there is no group {group}", command.dir.display()));
-    }
-    queues.check()
+    Ok(())
 }
 
 /// Retries or deletes one dead letter.
@@ -128,6 +138,13 @@ pub(crate) struct BacklogRow {
     pub(crate) topic: String,
     #[serde(flatten)]
     pub(crate) counts: Counts,
+}
+
+impl From<GroupBacklog> for BacklogRow {
+    fn from(GroupBacklog { group, topic, counts, .. }: GroupBacklog) -> Self {
+        let Backlog { ready, running, scheduled, dead, .. } = counts;
+        Self { group, topic, counts: Counts { ready, running, scheduled, dead } }
+    }
 }
 
 impl fmt::Display for BacklogRow {

@@ -52,6 +52,11 @@ fn a_broker_gets_the_sizes_of_the_files_and_all_groups() {
     let config = |name| fs::read_to_string(Path::new(store).join("config").join(name)).unwrap();
     assert!(config("subscriptionGroup.json").contains(r#""groupName":"billing""#));
     assert!(config("topics.json").contains("%RETRY%billing"));
+    // Messages without a queue id stay in the first queue.
+    let orders = cairnlog::Topics::read(&path).unwrap().get("orders").unwrap();
+    assert_eq!((orders.read_queue_nums, orders.write_queue_nums), (8, 1));
+    assert!(printed.contains("  rocketmq://names:9876\n"), "{printed}");
+    assert!(printed.contains("whole seconds") && !printed.contains("priorities"), "{printed}");
     assert!(path.join("rocksdbstore.1").exists() && !path.join("rocksdbstore").exists());
     // The store opens as before, also with the options of the broker.
     stdout_of(&run(&["cat", store, "--conf", &format!("{store}/broker.conf")]));

@@ -69,6 +69,7 @@ impl StoreOptions {
     /// - [`Status::InvalidArgument`]: the options come from the `broker.conf` of another store.
     /// - [`Status::Io`]: the path, or a part of it, is a file.
     pub fn check_store(&self, store: &Path) -> Result<()> {
+        paths::check_is_directory(store)?;
         // Without this check, the error would name a file inside this one.
         if let Some(file) = store.ancestors().find(|path| path.exists()).filter(|it| !it.is_dir()) {
             let source = crate::sys::errors::not_a_directory();

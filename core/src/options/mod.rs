@@ -12,6 +12,7 @@ pub use self::modes::{AppendLockKind, DamagePolicy, FlushMode, RetentionRule, Ro
 pub use self::preset::Preset;
 pub use self::properties_file::PropertiesFile;
 pub(crate) use self::properties_file::decode as decode_text;
+pub use self::secret::Secret;
 use self::settings::Named;
 pub(crate) use self::settings::Settings;
 pub(crate) use self::spelling::nearest_name;
@@ -32,6 +33,7 @@ pub(crate) mod delay_levels;
 mod modes;
 mod preset;
 mod properties_file;
+mod secret;
 mod settings;
 mod spelling;
 pub(crate) mod values;
@@ -392,9 +394,28 @@ options! {
     /// For a `sync_master`: how long an append waits for slaves and for its own sync. Then it fails
     /// with `REPLICA_TIMEOUT` or `FLUSH_TIMEOUT`, although the message is in the log.
     replica_timeout_ms: u64 = 3000, "slaveTimeout", value::positive_ms, from 1;
+    /// For a cluster: how long a call waits for a broker that is down, busy or silent.
+    cluster_timeout_ms: u64 = 10_000, "", value::positive_ms, from 100 to 3_600_000;
+    /// For a cluster: how soon the jobs of a dead worker are redelivered. A living worker renews
+    /// this time for its jobs.
+    cluster_lease_ms: u64 = 30_000, "", value::positive_ms, from 2000 to 3_600_000;
+    /// For a cluster: the name of the programs that answer for each other's transactions.
+    /// Transactions need one.
+    producer_group: String = String::new(), "", value::text;
+    /// For a cluster: the name of the user. If it is empty, `ROCKETMQ_ACCESS_KEY` in the
+    /// environment counts.
+    access_key: String = String::new(), "", value::text;
+    /// For a cluster: the password of the user. If it is empty, `ROCKETMQ_SECRET_KEY` in the
+    /// environment counts.
+    secret_key: Secret = Secret::default(), "", |text| Ok(text.into());
 }
 
 impl StoreOptions {
+    /// The producer group that requests to a cluster name.
+    pub(crate) fn producer_group_or_default(&self) -> &str {
+        if self.producer_group.is_empty() { "cairnlog" } else { &self.producer_group }
+    }
+
     /// Calls `listen` with the progress of opening: at most ten times a second, and at the end of
     /// each [`RecoveryPhase`](crate::RecoveryPhase). Replaces an earlier listener.
     ///

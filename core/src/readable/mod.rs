@@ -16,9 +16,10 @@ pub use reader::StoreReader;
 
 use crate::delivery::filter::Filter;
 use crate::delivery::read::{
-    Follower, KeyKind, QueueBatch, ReadRequest, Reading, Search, Source, Tail, TimeBoundary,
-    WaitFuture,
+    AnyQueues, Follower, KeyKind, QueueBatch, ReadRequest, Reading, RemoteQueues, Search, Source,
+    Tail, TimeBoundary, WaitFuture,
 };
+use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::files::state::Topics;
@@ -29,7 +30,8 @@ use crate::log::commit_log::{
 };
 use crate::log::writer::Writer;
 use crate::opening::Dispatching;
-use crate::runtime::error::{Error, Result};
+use crate::runtime::error::{Error, Result, unsupported};
+use crate::sys::disk::OsDisk;
 use crate::types::names::TIMER_TOPIC;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::status::Status;
@@ -56,11 +58,12 @@ pub struct ReadableStore {
     written_by: WrittenBy,
 }
 
-/// The process that writes the store.
+/// What writes the store.
 #[derive(Debug)]
 enum WrittenBy {
     ThisProcess(Arc<Writer>),
     OtherProcess(Arc<Follower>),
+    Cluster(Arc<dyn RemoteQueues>),
 }
 
 impl ReadableStore {
@@ -89,7 +92,14 @@ impl ReadableStore {
         Self { path, log, crc, reading: Some(reading), written_by }
     }
 
-    /// The directory of the store.
+    /// For a cluster, which has no files here. Its log is always empty.
+    pub(crate) fn of_cluster(address: PathBuf, queues: Arc<dyn RemoteQueues>) -> Self {
+        let log = Arc::new(MappedFileQueue::new(Arc::new(OsDisk), 0, Vec::new()));
+        let written_by = WrittenBy::Cluster(queues);
+        Self { path: address, log, crc: CrcCheck::Verify, reading: None, written_by }
+    }
+
+    /// The directory of the store, or the address of its cluster.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -107,6 +117,7 @@ impl ReadableStore {
         match &self.written_by {
             WrittenBy::ThisProcess(store) => store.is_closed(),
             WrittenBy::OtherProcess(follower) => follower.is_closed(),
+            WrittenBy::Cluster(queues) => queues.is_closed(),
         }
     }
 
@@ -137,6 +148,7 @@ impl ReadableStore {
     /// - [`Status::NotARecord`]: no record begins there.
     /// - [`Status::Corruption`]: the CRC of the record is wrong.
     pub fn read_at(&self, offset: PhysicalOffset) -> Result<MessageView> {
+        self.check_has_log("read_at")?;
         commit_log::read_at(self.log_now()?, offset)
     }
 
@@ -157,6 +169,7 @@ impl ReadableStore {
         max_messages: usize,
         max_bytes: usize,
     ) -> Result<Batch> {
+        self.check_has_log("read_log")?;
         commit_log::read_log(self.log_now()?, from, (max_messages, max_bytes), self.crc)
     }
 
@@ -167,9 +180,10 @@ impl ReadableStore {
     ///
     /// - [`Status::OffsetOutOfRange`]: the physical offset is outside the readable log.
     pub fn scan(&self, from: PhysicalOffset) -> Result<Scan> {
+        self.check_has_log("scan")?;
         let scan = commit_log::open_scan(self.log_now()?, from, self.crc)?;
         Ok(match &self.written_by {
-            WrittenBy::ThisProcess(_) => scan,
+            WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => scan,
             WrittenBy::OtherProcess(follower) => scan.following(Arc::clone(follower) as _),
         })
     }
@@ -191,10 +205,13 @@ impl ReadableStore {
     ///
     /// Only those of every method of [`ReadableStore`].
     pub fn wait_readable(&self, offset: PhysicalOffset, timeout: Duration) -> Result<bool> {
+        self.check_has_log("wait_readable")?;
         self.check()?;
         let deadline = Instant::now().checked_add(timeout);
         Ok(match &self.written_by {
-            WrittenBy::ThisProcess(_) => self.log.committed().wait_past(offset.get(), deadline),
+            WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => {
+                self.log.committed().wait_past(offset.get(), deadline)
+            }
             WrittenBy::OtherProcess(follower) => {
                 follower.look();
                 follower.wait_past(offset.get(), deadline)
@@ -209,9 +226,10 @@ impl ReadableStore {
     ///
     /// - [`Status::OutOfMemory`]: the thread cannot be started.
     pub fn wait_readable_async(&self, offset: PhysicalOffset) -> Result<WaitFuture> {
+        self.check_has_log("wait_readable")?;
         self.check()?;
         match &self.written_by {
-            WrittenBy::ThisProcess(_) => {
+            WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => {
                 let mark = Arc::clone(self.log.committed());
                 Ok(WaitFuture::new(mark, offset.get().saturating_add(1)))
             }
@@ -239,6 +257,9 @@ impl ReadableStore {
     /// - [`Status::Corruption`]: the message is damaged, or the queue points to something else.
     /// - [`Status::Io`], [`Status::TooManyOpenFiles`]: a queue file cannot be read.
     pub fn read(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
+        if let WrittenBy::Cluster(queues) = &self.written_by {
+            return queues.read(request);
+        }
         let found = self.reading()?.read(request);
         self.or_closed(found, |batch| !batch.messages().is_empty())
     }
@@ -250,6 +271,9 @@ impl ReadableStore {
     ///
     /// - [`Status::Io`], [`Status::TooManyOpenFiles`]: a queue file cannot be read.
     pub fn queue_range(&self, topic: &str, queue_id: i32) -> Result<Option<Range<QueueOffset>>> {
+        if let WrittenBy::Cluster(queues) = &self.written_by {
+            return queues.queue_range(topic, queue_id);
+        }
         let reading = self.reading_now()?;
         if let WrittenBy::OtherProcess(follower) = &self.written_by {
             follower.look_at_files();
@@ -276,6 +300,10 @@ impl ReadableStore {
         time_ms: i64,
         boundary: TimeBoundary,
     ) -> Result<Option<QueueOffset>> {
+        if let WrittenBy::Cluster(queues) = &self.written_by {
+            SystemClock.check_not_seconds(time_ms, "the time")?;
+            return queues.offset_at_time(topic, queue_id, time_ms, boundary);
+        }
         let reading = self.reading_now()?;
         reading.clock.check_not_seconds(time_ms, "the time")?;
         let queue = self.or_closed(reading.queue(topic, queue_id), Option::is_some)?;
@@ -293,6 +321,9 @@ impl ReadableStore {
     ///
     /// - [`Status::Io`]: a directory cannot be listed.
     pub fn topics(&self) -> Result<Vec<String>> {
+        if let WrittenBy::Cluster(queues) = &self.written_by {
+            return queues.topics();
+        }
         let queues = self.queues_now()?;
         let Some(settings) = self.settings_with_deletions(queues) else {
             return Ok(queues.topics());
@@ -317,7 +348,7 @@ impl ReadableStore {
         queues.find(TIMER_TOPIC, 0)?;
         match &self.written_by {
             WrittenBy::ThisProcess(writer) => Some(Arc::clone(&writer.registry.as_ref()?.topics)),
-            WrittenBy::OtherProcess(_) => {
+            WrittenBy::OtherProcess(_) | WrittenBy::Cluster(_) => {
                 let (disk, path) = queues.place();
                 Topics::load(Arc::clone(disk), path).ok().map(Arc::new)
             }
@@ -330,6 +361,9 @@ impl ReadableStore {
     ///
     /// - [`Status::Io`]: a directory cannot be listed.
     pub fn queues_of(&self, topic: &str) -> Result<Vec<i32>> {
+        if let WrittenBy::Cluster(queues) = &self.written_by {
+            return queues.queues_of(topic);
+        }
         let queues = self.reading_now()?.queues_of(topic)?;
         Ok(queues.iter().map(|queue| queue.queue_id()).collect())
     }
@@ -350,8 +384,12 @@ impl ReadableStore {
         offset: QueueOffset,
         timeout: Duration,
     ) -> Result<bool> {
-        let reading = self.reading_of(topic, queue_id)?;
         let deadline = Instant::now().checked_add(timeout);
+        if let Some(queues) = self.remote() {
+            self.check()?;
+            return queues.wait_message(topic, queue_id, offset.get(), deadline);
+        }
+        let reading = self.reading_of(topic, queue_id)?;
         let is_there = reading.wait_message(topic, queue_id, offset.get(), deadline);
         if !is_there {
             reading.check_goes_on(topic, queue_id, offset.get())?;
@@ -372,6 +410,10 @@ impl ReadableStore {
         queue_id: i32,
         offset: QueueOffset,
     ) -> Result<WaitFuture> {
+        if let Some(queues) = self.remote() {
+            self.check()?;
+            return queues.wait_message_async(topic, queue_id, offset.get());
+        }
         self.reading_of(topic, queue_id)?.wait_message_async(topic, queue_id, offset.get())
     }
 
@@ -388,7 +430,8 @@ impl ReadableStore {
         topic: &str,
         queues: &[(i32, QueueOffset)],
     ) -> Result<impl Future<Output = ()> + Send + use<>> {
-        self.reading_now()?.wait_topic_async(topic, queues)
+        let local = || self.reading_now().cloned().map(AnyQueues::Local);
+        self.remote().map_or_else(local, Ok)?.wait_topic_async(topic, queues)
     }
 
     /// Returns an iterator that reads a queue from a queue offset on and can wait for new messages.
@@ -406,9 +449,13 @@ impl ReadableStore {
         from: QueueOffset,
         filter: Filter,
     ) -> Result<Tail> {
+        if let Some(queues) = self.remote() {
+            self.check().and(check_topic(topic)).and(check_queue_id(queue_id))?;
+            return Ok(Tail::new(queues, topic, queue_id, from, filter));
+        }
         let reading = self.reading_of(topic, queue_id)?;
         let from = reading.begin_at(topic, queue_id, from)?;
-        Ok(Tail::new(reading.clone(), topic, queue_id, from, filter))
+        Ok(Tail::new(AnyQueues::Local(reading.clone()), topic, queue_id, from, filter))
     }
 
     /// Finds the newest messages of a topic that have a key. Returns at most `max_messages`, in log
@@ -435,6 +482,11 @@ impl ReadableStore {
         end_ms: i64,
         max_messages: usize,
     ) -> Result<Vec<MessageView>> {
+        if let WrittenBy::Cluster(queues) = &self.written_by {
+            SystemClock.check_not_seconds(begin_ms, "the earliest time")?;
+            SystemClock.check_not_seconds(end_ms, "the latest time")?;
+            return queues.query_key(topic, key, (begin_ms, end_ms), max_messages);
+        }
         let reading = self.reading_now()?;
         reading.clock.check_not_seconds(begin_ms, "the earliest time")?;
         reading.clock.check_not_seconds(end_ms, "the latest time")?;
@@ -450,7 +502,7 @@ impl ReadableStore {
     ) -> Result<Vec<MessageView>> {
         let reading = self.reading_now()?;
         match &self.written_by {
-            WrittenBy::ThisProcess(_) => {
+            WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => {
                 let now_ms = reading.clock.wall_ms();
                 let query = KeyQuery { topic, key, begin_ms, end_ms, now_ms };
                 reading.query_key(&query, kind, max_messages)
@@ -470,6 +522,9 @@ impl ReadableStore {
     ///
     /// Those of [`ReadableStore::query_key`].
     pub fn find_by_message_id(&self, topic: &str, id: &str) -> Result<Option<MessageView>> {
+        if let WrittenBy::Cluster(queues) = &self.written_by {
+            return queues.find_by_message_id(topic, id);
+        }
         if let Some(message) = self.reading_now()?.find_by_offset_id(id)? {
             return Ok(Some(message).filter(|message| message.topic() == topic));
         }
@@ -485,6 +540,21 @@ impl ReadableStore {
                 Err(Error::new(Status::StoreClosed, format!("the {what} was closed")))
             }
             WrittenBy::OtherProcess(_) => Ok(()),
+            WrittenBy::Cluster(queues) => queues.check(),
+        }
+    }
+
+    fn remote(&self) -> Option<AnyQueues> {
+        let WrittenBy::Cluster(queues) = &self.written_by else { return None };
+        Some(AnyQueues::Remote(Arc::clone(queues)))
+    }
+
+    /// Fails for a cluster, which has no single log.
+    #[inline]
+    fn check_has_log(&self, call: &str) -> Result<()> {
+        match &self.written_by {
+            WrittenBy::Cluster(queues) => queues.check().and(Err(unsupported(call))),
+            _ => Ok(()),
         }
     }
 

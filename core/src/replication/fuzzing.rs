@@ -9,9 +9,15 @@ use parking_lot::Mutex;
 use super::incoming::Incoming;
 use super::link::{Link, receive_frame};
 
-/// A connection on which a master has sent everything.
+/// A connection on which the other side has sent everything.
 #[derive(Debug)]
-struct Sent(Mutex<VecDeque<u8>>);
+pub(crate) struct Sent(Mutex<VecDeque<u8>>);
+
+impl Sent {
+    pub(crate) fn new(bytes: &[u8]) -> Self {
+        Self(Mutex::new(bytes.to_vec().into()))
+    }
+}
 
 impl Link for Sent {
     fn receive(&self, bytes: &mut [u8]) -> io::Result<usize> {
@@ -29,7 +35,7 @@ impl Link for Sent {
 /// Ends at the first frame or record that is malformed.
 #[must_use]
 pub fn copied(frames: &[u8], file_size_bytes: u64) -> Vec<(Range<u64>, Vec<u8>)> {
-    let link = Sent(Mutex::new(frames.to_vec().into()));
+    let link = Sent::new(frames);
     let mut incoming = Incoming::new(0, file_size_bytes, None);
     let mut pieces = Vec::new();
     loop {

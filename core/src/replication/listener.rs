@@ -20,7 +20,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const ACCEPT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A connection. Its socket belongs to the store.
-pub(super) type Socket = Own<TcpStream>;
+pub(crate) type Socket = Own<TcpStream>;
 
 type Connections = Mutex<Vec<(Arc<Socket>, ServiceThread)>>;
 
@@ -108,7 +108,7 @@ fn begin(
 }
 
 /// Connects to a host and a port.
-pub(super) fn connect(address: &str) -> io::Result<Socket> {
+pub(crate) fn connect(address: &str) -> io::Result<Socket> {
     let mut last = io::ErrorKind::NotFound.into();
     for address in address.to_socket_addrs()? {
         let connect = || TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);

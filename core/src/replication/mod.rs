@@ -23,7 +23,7 @@ mod listener;
 mod master;
 mod own_log;
 mod parts;
-mod remoting;
+pub(crate) mod remoting;
 mod role;
 mod slave;
 mod status;
@@ -32,6 +32,8 @@ mod stock_slave;
 mod tests;
 
 pub(crate) use adopt::{adopt_options, ask_log_of_master};
+#[cfg(feature = "fuzzing")]
+pub(crate) use fuzzing::Sent;
 #[cfg(feature = "fuzzing")]
 pub use fuzzing::copied;
 #[cfg(test)]

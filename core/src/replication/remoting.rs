@@ -1,5 +1,4 @@
-//! RocketMQ's requests, as far as master and slave need them: for topics, offsets of groups, where
-//! the log begins and ends, and for a [stock slave](super::stock_slave).
+//! RocketMQ's requests, as far as master, slave and the client of a cluster need them.
 //!
 //! A request and its answer have the same form: the length of what follows, the format and the
 //! length of the header, the header, and a body. cairnlog writes headers in JSON, and also reads
@@ -11,8 +10,10 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::binary_header;
-use super::link::{Link, receive_all};
-use super::listener::{Listener, Socket, connect};
+pub(crate) use super::link::Link;
+use super::link::receive_all;
+pub(crate) use super::listener::connect;
+use super::listener::{Listener, Socket};
 use crate::files::codec::read_i32;
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
@@ -21,25 +22,52 @@ use crate::types::status::Status;
 /// The numbers of RocketMQ's requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Request {
+    Pull = 11,
+    Search = 12,
+    Offset = 14,
     SetOffset = 15,
     CreateTopic = 17,
     Topics = 21,
     Configuration = 26,
     State = 28,
+    OffsetAtTime = 29,
+    MaxOffset = 30,
+    MinOffset = 31,
+    /// Asks for the message at a physical offset.
+    View = 33,
     Heartbeat = 34,
     Unregister = 35,
+    EndTransaction = 37,
     /// Asks for the members of a group.
     Members = 38,
+    /// A broker asks a producer.
+    CheckTransaction = 39,
+    Lock = 41,
+    Unlock = 42,
     GroupOffsets = 43,
     DelayOffsets = 45,
     Timer = 60,
     /// Tells a name server of a broker.
     Register = 103,
+    Route = 105,
+    Brokers = 106,
     CreateGroup = 200,
     Groups = 201,
+    TopicNames = 206,
     Send = 310,
+    SendBatch = 320,
+    Topic = 351,
+    Group = 352,
+    /// Cancels a message in the timer.
+    Recall = 370,
     /// Tells a slave of RocketMQ who its master is.
     SetMaster = 906,
+    Pop = 200_050,
+    /// Changes the time for which a popped message is invisible.
+    Hide = 200_053,
+    Notify = 200_054,
+    /// Acknowledges several popped messages.
+    Acknowledge = 200_151,
 }
 
 impl Request {
@@ -71,13 +99,14 @@ pub(super) const SUCCESS: i64 = 0;
 const FAILED: i64 = 1;
 /// The version 5.3.3 as RocketMQ counts it. A name server reads the registration of a much older
 /// broker in another way.
-const VERSION: i32 = 479;
+pub(crate) const VERSION: i32 = 479;
 
 /// One request or answer.
-pub(super) struct Command {
+#[derive(Debug)]
+pub(crate) struct Command {
     /// Always an object.
-    pub(super) header: Value,
-    pub(super) body: Vec<u8>,
+    pub(crate) header: Value,
+    pub(crate) body: Vec<u8>,
 }
 
 impl Command {
@@ -89,11 +118,11 @@ impl Command {
         Self { header: json!({ "code": code, "remark": remark }), body: Vec::new() }
     }
 
-    pub(super) fn code(&self) -> Option<i64> {
+    pub(crate) fn code(&self) -> Option<i64> {
         self.header["code"].as_i64()
     }
 
-    pub(super) fn fields(&self) -> &Value {
+    pub(crate) fn fields(&self) -> &Value {
         &self.header["extFields"]
     }
 
@@ -109,7 +138,7 @@ impl Command {
     }
 }
 
-fn receive(link: &dyn Link) -> Result<Option<Command>> {
+pub(crate) fn receive(link: &dyn Link) -> Result<Option<Command>> {
     let broken = |source| Error::io("the connection broke", source);
     let mut lengths = [0; 8];
     if !receive_all(link, &mut lengths).map_err(broken)? {
@@ -135,18 +164,18 @@ fn receive(link: &dyn Link) -> Result<Option<Command>> {
     Ok(Some(Command { header: decode(&bytes).ok_or_else(nonsense)?, body }))
 }
 
-fn send(link: &dyn Link, command: &Command) -> Result<()> {
-    let header = command.header.to_string();
-    let all = 4 + header.len() + command.body.len();
+pub(crate) fn send(link: &dyn Link, header: &Value, body: &[u8]) -> Result<()> {
+    let header = header.to_string();
+    let all = 4 + header.len() + body.len();
     let mut head = Vec::with_capacity(8 + header.len());
     for length in [all, header.len()] {
         let length = i32::try_from(length).map_err(|_| {
-            Error::new(Status::Internal, "an answer is too long for RocketMQ's protocol")
+            Error::new(Status::Internal, "a frame is too long for RocketMQ's protocol")
         })?;
         head.extend(length.to_be_bytes());
     }
     head.extend(header.as_bytes());
-    let sent = link.send(&head, &command.body);
+    let sent = link.send(&head, body);
     sent.map_err(|source| Error::io("the connection broke", source))
 }
 
@@ -195,7 +224,7 @@ impl Peer {
             "code": request as i32, "language": "JAVA", "version": VERSION, "opaque": 1, "flag": 0,
             "extFields": fields,
         });
-        send(&self.0, &Command { header, body })?;
+        send(&self.0, &header, &body)?;
         let ended = || Error::new(Status::Io, "the broker closed the connection without an answer");
         receive(&self.0)?.ok_or_else(ended)
     }
@@ -286,7 +315,7 @@ fn serve(
         header["flag"] = 1.into();
         header["language"] = "JAVA".into();
         header["serializeTypeCurrentRPC"] = "JSON".into();
-        send(link, &answer)?;
+        send(link, &answer.header, &answer.body)?;
     }
     Ok(())
 }

@@ -175,6 +175,11 @@ impl Error {
     }
 }
 
+/// The error for a call or an option that a cluster does not have.
+pub(crate) fn unsupported(what: &str) -> Error {
+    Error::new(Status::Unsupported, format!("a cluster does not support {what}"))
+}
+
 /// For results of system calls.
 pub(crate) trait OrFail<T> {
     /// Says what failed, as in `cannot open`, and for which file or directory.

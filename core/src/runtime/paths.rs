@@ -2,10 +2,28 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::runtime::error::{OrFail, Result};
+use crate::runtime::error::{OrFail, Result, unsupported};
+
+/// How the address of a cluster begins. Paths of Java and Python leave out the second slash.
+pub(crate) const CLUSTER_SCHEME: &str = "rocketmq:/";
+
+/// Whether a path is the address of a cluster.
+pub(crate) fn is_cluster(path: &Path) -> bool {
+    let start = path.as_os_str().as_encoded_bytes().trim_ascii_start().get(..CLUSTER_SCHEME.len());
+    start.is_some_and(|start| start.eq_ignore_ascii_case(CLUSTER_SCHEME.as_bytes()))
+}
+
+/// Fails for the address of a cluster, so that it is never taken for a directory.
+pub(crate) fn check_is_directory(path: &Path) -> Result<()> {
+    match is_cluster(path) {
+        true => Err(unsupported("open_reader, backup, and other work on the files of a store")),
+        false => Ok(()),
+    }
+}
 
 /// The absolute path. Fails for an empty path.
 pub(crate) fn absolute(path: &Path) -> Result<PathBuf> {
+    check_is_directory(path)?;
     std::path::absolute(path).or_fail("cannot resolve the path", path)
 }
 

@@ -160,7 +160,7 @@ impl Store {
     /// Those of [`Store::append`] for which nothing was stored. Later failures are the result of
     /// the future.
     pub fn append_async(&self, message: &Message<'_>) -> Result<AppendFuture> {
-        AppendFuture::new(|sink| self.append_to_sink(message, sink, 0))
+        AppendFuture::new(|sink| self.kind.send(message, sink, 0))
     }
 
     /// Appends a message and reports its acknowledgement to a [`CompletionSink`]. For bindings to
@@ -180,6 +180,21 @@ impl Store {
         token: u64,
     ) -> Result<AppendResult> {
         self.kind.submit(message, sink, token)
+    }
+
+    /// Like [`Store::append_to_sink`], but only the sink gets the position. So on a cluster, this
+    /// does not wait for the broker.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::append_to_sink`].
+    pub fn submit(
+        &self,
+        message: &Message<'_>,
+        sink: &Arc<dyn CompletionSink>,
+        token: u64,
+    ) -> Result<()> {
+        self.kind.send(message, sink, token).map(drop)
     }
 
     /// Prepares a queue for many appends, which then do not look it up again.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::backend::{Appends, Backend};
+use crate::cluster::ClusterHandle;
 use crate::engine::Engine;
 use crate::log::flush::CompletionSink;
 use crate::log::writer::{Caller, Pending, Writer};
@@ -17,6 +18,7 @@ pub(super) enum Kind {
     /// Only this process has the store open for writing.
     Exclusive(Arc<Engine>),
     Shared(Arc<SharedHandle>),
+    Cluster(Arc<ClusterHandle>),
 }
 
 impl Kind {
@@ -25,6 +27,7 @@ impl Kind {
         match self {
             Self::Exclusive(engine) => &**engine,
             Self::Shared(handle) => handle.of_this_process(),
+            Self::Cluster(handle) => handle.of_this_process(),
         }
     }
 
@@ -40,6 +43,7 @@ impl Kind {
         match self {
             Self::Exclusive(engine) => direct(&engine.writer),
             Self::Shared(handle) => handle.of_this_process().directly(caller, direct, forwarded),
+            Self::Cluster(_) => forwarded(),
         }
     }
 
@@ -77,6 +81,22 @@ impl Kind {
             |writer| writer.append_to_sink(message, sink, token),
             || self.backend().submit(message, sink, token),
         )
+    }
+
+    /// Like [`Kind::submit`]. Returns the position only if it is known at once.
+    #[inline(always)]
+    pub(super) fn send(
+        &self,
+        message: &Message<'_>,
+        sink: &Arc<dyn CompletionSink>,
+        token: u64,
+    ) -> Result<Option<AppendResult>> {
+        match self {
+            Self::Cluster(handle) => {
+                handle.of_this_process().send(message, sink, token).map(|()| None)
+            }
+            _ => self.submit(message, sink, token).map(Some),
+        }
     }
 
     /// Appends one message or one batch, and waits until it is acknowledged.

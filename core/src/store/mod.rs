@@ -26,6 +26,7 @@ use kind::Kind;
 pub use queue_appender::QueueAppender;
 
 use crate::backend::Backend;
+use crate::cluster::ClusterHandle;
 use crate::engine::Engine;
 use crate::files::clock::{Clock, SystemClock};
 use crate::log::commit_log::recover::RecoveryReport;
@@ -35,6 +36,7 @@ use crate::options::{Preset, StoreOptions};
 use crate::readable::{ReadableStore, StoreReader};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
+use crate::runtime::paths;
 use crate::shared::{self, SharedHandle};
 use crate::sys::{forked_while_open, remove_socket};
 use crate::types::offset::{PhysicalOffset, QueueOffset};
@@ -78,7 +80,7 @@ impl Deref for Store {
         match &self.kind {
             // Reading a message is too quick for a call through the backend.
             Kind::Exclusive(engine) => engine.readable(),
-            Kind::Shared(_) => self.backend().readable(),
+            Kind::Shared(_) | Kind::Cluster(_) => self.backend().readable(),
         }
     }
 }
@@ -98,6 +100,10 @@ impl Store {
     /// A store that was once opened with [`Preset::Jobs`] has this preset in each later opening. It
     /// is then shared, unless it has a role or its file system does not allow that.
     ///
+    /// With an address such as `rocketmq://nameserver:9876` in the place of the directory, the
+    /// store is a cluster of RocketMQ 5. `docs/cluster.md` lists the calls that are weaker there,
+    /// and those that fail with [`Status::Unsupported`].
+    ///
     /// # Errors
     ///
     /// If there was no store before, a call that fails removes again what it created. If another
@@ -105,6 +111,7 @@ impl Store {
     ///
     /// - [`Status::InvalidArgument`]: an option is outside its limits, or the log ends in a file
     ///   that is in a read-only directory.
+    /// - [`Status::BrokerUnavailable`]: no name server of the cluster answers.
     /// - [`Status::StoreNotFound`]: there is no store, and `create_if_missing` is off.
     /// - [`Status::StoreLocked`]: the store is already open, in this process or in another one. To
     ///   read it, use [`Store::open_reader`].
@@ -121,6 +128,9 @@ impl Store {
     ///   [`Status::FileTooLarge`]: a system call failed.
     pub fn open(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Self> {
         let path = path.as_ref();
+        if Self::is_cluster(path) {
+            return Ok(Self { kind: Kind::Cluster(Arc::new(ClusterHandle::open(path, options)?)) });
+        }
         if options.shared {
             return Self::open_shared(path, options, Arc::new(SystemClock));
         }
@@ -137,6 +147,9 @@ impl Store {
     #[doc(hidden)]
     pub fn open_shared_if_possible(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Self> {
         let path = path.as_ref();
+        if Self::is_cluster(path) {
+            return Self::open(path, options);
+        }
         match SharedHandle::open(path, options, Arc::new(SystemClock))? {
             Ok(handle) => Ok(Self { kind: Kind::Shared(Arc::new(handle)) }),
             Err(error) if options.shared => Err(error),
@@ -204,6 +217,7 @@ impl Store {
         match &self.kind {
             Kind::Exclusive(engine) => engine,
             Kind::Shared(handle) => handle.of_this_process().wait_until_leading(),
+            Kind::Cluster(_) => unreachable!("a cluster has no engine"),
         }
     }
 
@@ -213,7 +227,17 @@ impl Store {
         path: impl AsRef<Path>,
         options: &StoreOptions,
     ) -> Result<StoreOptions> {
-        shared::options_in_effect(path.as_ref(), options)
+        match Self::is_cluster(&path) {
+            true => ClusterHandle::options_in_effect(path.as_ref(), options),
+            false => shared::options_in_effect(path.as_ref(), options),
+        }
+    }
+
+    /// Whether a path is the address of a cluster.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_cluster(path: impl AsRef<Path>) -> bool {
+        paths::is_cluster(path.as_ref())
     }
 
     /// Whether processes have a store open with the option `shared`.
@@ -223,11 +247,12 @@ impl Store {
         shared::is_shared(path.as_ref())
     }
 
-    /// Whether this store was opened as a shared one, by its option or by its preset.
+    /// Whether this store was opened as a shared one, by its option or by its preset, or is a
+    /// cluster. A forked child can use such a store.
     #[doc(hidden)]
     #[must_use]
     pub fn was_opened_shared(&self) -> bool {
-        matches!(self.kind, Kind::Shared(_))
+        !matches!(self.kind, Kind::Exclusive(_))
     }
 
     /// Whether this process writes to the files. In a shared store this can be another one.
@@ -242,6 +267,7 @@ impl Store {
         match &self.kind {
             Kind::Exclusive(engine) => &**engine,
             Kind::Shared(handle) => handle.last_opened(),
+            Kind::Cluster(handle) => handle.last_opened(),
         }
     }
 
@@ -416,7 +442,7 @@ impl Drop for Store {
             Kind::Exclusive(engine) if engine.writer.fork.is_child() => {
                 return std::mem::forget(Arc::clone(engine));
             }
-            Kind::Exclusive(_) | Kind::Shared(_) => {}
+            Kind::Exclusive(_) | Kind::Shared(_) | Kind::Cluster(_) => {}
         }
         // If the program called `close`, it already has this error.
         let was_closed = self.is_closed();

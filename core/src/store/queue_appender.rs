@@ -44,7 +44,7 @@ impl QueueAppender {
                 writer: Arc::clone(&engine.writer),
                 queue: engine.writer.topics.queue(topic, queue_id),
             },
-            Kind::Shared(_) => {
+            Kind::Shared(_) | Kind::Cluster(_) => {
                 PreparedQueue::Named { store: store.clone(), topic: topic.to_owned(), queue_id }
             }
         })
@@ -125,7 +125,7 @@ impl QueueAppender {
     ///
     /// Those of [`Store::append_async`](crate::Store::append_async).
     pub fn append_async(&self, message: &Message<'_>) -> Result<AppendFuture> {
-        AppendFuture::new(|sink| self.append_to_sink(message, sink, 0))
+        AppendFuture::new(|sink| self.send(message, sink, 0))
     }
 
     /// Appends a message to this queue and reports its acknowledgement to a [`CompletionSink`], as
@@ -146,6 +146,35 @@ impl QueueAppender {
             writer.submit(placed, message, sink, token)
         };
         self.append_with(message, direct, |store, message| store.submit(message, sink, token))
+    }
+
+    /// Like [`Store::submit`](crate::Store::submit), for this queue.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::append_to_sink`](crate::Store::append_to_sink).
+    pub fn submit(
+        &self,
+        message: &Message<'_>,
+        sink: &Arc<dyn CompletionSink>,
+        token: u64,
+    ) -> Result<()> {
+        self.send(message, sink, token).map(drop)
+    }
+
+    #[inline(always)]
+    fn send(
+        &self,
+        message: &Message<'_>,
+        sink: &Arc<dyn CompletionSink>,
+        token: u64,
+    ) -> Result<Option<AppendResult>> {
+        match &self.0 {
+            PreparedQueue::Direct { .. } => self.append_to_sink(message, sink, token).map(Some),
+            PreparedQueue::Named { store, topic, queue_id } => {
+                store.send(&Message { topic, queue_id: *queue_id, ..*message }, sink, token)
+            }
+        }
     }
 }
 

@@ -27,6 +27,8 @@ enum Owner {
     Mapping(MmapRaw),
     #[allow(dead_code, reason = "keeps the memory that `base` points into")]
     Heap(Arc<Memory>),
+    #[allow(dead_code, reason = "keeps the memory that `base` points into")]
+    Bytes(Vec<u8>),
 }
 
 /// A piece of memory of fixed length.
@@ -76,6 +78,13 @@ impl Region {
             tracing::warn!(%error, length, "a transient pool buffer cannot be locked");
         }
         Ok(region)
+    }
+
+    /// Takes bytes that never change again.
+    pub(crate) fn of_bytes(mut bytes: Vec<u8>) -> Self {
+        let base = NonNull::new(bytes.as_mut_ptr()).unwrap_or(NonNull::dangling());
+        let (length, owner) = (bytes.len(), Owner::Bytes(bytes));
+        Self { base, length, access: Access::Read, guard: None, owner }
     }
 
     /// Allocates zeroed memory on the heap.
@@ -188,7 +197,7 @@ impl Region {
     pub(crate) fn lock(&self) -> io::Result<()> {
         match &self.owner {
             Owner::Mapping(mapping) => mapping.lock(),
-            Owner::Heap(_) => Ok(()),
+            Owner::Heap(_) | Owner::Bytes(_) => Ok(()),
         }
     }
 
@@ -196,7 +205,7 @@ impl Region {
     pub(crate) fn unlock(&self) -> io::Result<()> {
         match &self.owner {
             Owner::Mapping(mapping) => mapping.unlock(),
-            Owner::Heap(_) => Ok(()),
+            Owner::Heap(_) | Owner::Bytes(_) => Ok(()),
         }
     }
 }

@@ -20,6 +20,8 @@ pub(crate) const CHECK_MAX_TIME_TOPIC: &str = "TRANS_CHECK_MAX_TIME_TOPIC";
 pub(crate) const LIGHT_QUEUE_PREFIX: &str = "%LMQ%";
 /// Begins the topic of the messages that a group gets again.
 pub(crate) const RETRY_TOPIC_PREFIX: &str = "%RETRY%";
+/// On a cluster, the beginning of the topic with the retries of a group.
+pub(crate) const CLUSTER_RETRY_PREFIX: &str = "%CAIRN_RETRY%";
 /// Begins the topic of a group's messages that were given up.
 pub(crate) const DEAD_LETTER_TOPIC_PREFIX: &str = "%DLQ%";
 /// Begins the names of RocketMQ's own groups.

@@ -157,6 +157,15 @@ numbers! {
         NotEnoughReplicas = 113, "NOT_ENOUGH_REPLICAS";
         /// The program has interrupted the poll. The consumer can poll again.
         Interrupted = 114, "INTERRUPTED";
+        /// A cluster does not have this call or option. Nothing was changed.
+        Unsupported = 115, "UNSUPPORTED";
+        /// The answer of a broker was lost. The message may or may not be stored.
+        OutcomeUnknown = 116, "OUTCOME_UNKNOWN";
+        /// A broker or all name servers were down or busy for `cluster_timeout_ms`. An append has
+        /// stored nothing.
+        BrokerUnavailable = 117, "BROKER_UNAVAILABLE";
+        /// A broker has refused the request. The text has its reason.
+        BrokerRefused = 118, "BROKER_REFUSED";
 
         /// A system call failed. The error has the operating system's error number.
         Io = 200, "IO";

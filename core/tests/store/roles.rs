@@ -1,5 +1,5 @@
-//! Runs a test in three roles: with an exclusive store, as the leader of a shared store, and as its
-//! client.
+//! Runs a test in four roles: with an exclusive store, as the leader of a shared store, as its
+//! client, and on a cluster. The fourth needs brokers, so it has its own program, `cluster.rs`.
 //!
 //! A test is a function that its file names in [`in_each_role`]. It opens stores with
 //! [`TestStore::open`]. `calls.rs` lists the calls that a role refuses.
@@ -15,8 +15,12 @@
 //! | one in `retention.rs` | it checks options, and opens no store |
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader};
+use std::net::TcpStream;
 use std::ops::Deref;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 use cairnlog::{RecoveryReport, Result, Store, StoreOptions};
 
@@ -52,6 +56,7 @@ pub(crate) enum TestRole {
     Exclusive,
     Leader,
     Client,
+    Cluster,
 }
 
 thread_local! {
@@ -91,6 +96,10 @@ impl TestStore {
     pub(crate) fn open(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Self> {
         let role = TestRole::current();
         let mut options = options.clone();
+        if role == TestRole::Cluster {
+            let store = Store::open(cluster_of(path.as_ref()), &options)?;
+            return Ok(Self { store, leader: None });
+        }
         options.set("shared", &(role != TestRole::Exclusive).to_string())?;
         let first = Store::open(&path, &options)?;
         assert!(first.is_written_here(), "the store has a leader already");
@@ -125,6 +134,19 @@ impl Deref for TestStore {
     fn deref(&self) -> &Store {
         &self.store
     }
+}
+
+/// The address of a new cluster for each directory. The server that `CAIRNLOG_CLUSTERS` names keeps
+/// a cluster while its connection is open.
+fn cluster_of(directory: &Path) -> String {
+    static KNOWN: Mutex<BTreeMap<PathBuf, (String, TcpStream)>> = Mutex::new(BTreeMap::new());
+    let start = || {
+        let server = std::env::var("CAIRNLOG_CLUSTERS").expect("`make cluster` starts the brokers");
+        let (connection, mut name_server) = (TcpStream::connect(server).unwrap(), String::new());
+        BufReader::new(&connection).read_line(&mut name_server).unwrap();
+        (format!("rocketmq://{}?producer_group=tests", name_server.trim()), connection)
+    };
+    KNOWN.lock().unwrap().entry(directory.to_owned()).or_insert_with(start).0.clone()
 }
 
 /// Opens a store with small log files in the role of the test.

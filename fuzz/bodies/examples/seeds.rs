@@ -203,4 +203,7 @@ fn main() {
         random_inputs(8, &mut random).iter().map(|input| with_head(&[1], input)).collect();
     write("replication", &seeds);
     write("sharing", &random_inputs(16, &mut random));
+    let seeds: Vec<_> =
+        random_inputs(8, &mut random).iter().map(|input| with_head(&[1], input)).collect();
+    write("answers", &seeds);
 }

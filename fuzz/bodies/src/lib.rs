@@ -6,6 +6,7 @@
 //! input there are zeros, so every input is valid.
 
 pub mod abi;
+pub mod answers;
 pub mod batch;
 pub mod filter;
 pub mod image;
@@ -26,8 +27,9 @@ pub mod state;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
-pub const TARGETS: [Target; 10] = [
+pub const TARGETS: [Target; 11] = [
     ("abi", abi::run),
+    ("answers", answers::run),
     ("batch", batch::run),
     ("filter", filter::run),
     ("properties", properties::run),

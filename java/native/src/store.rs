@@ -55,6 +55,17 @@ pub(crate) fn append_with(
     Ok(())
 }
 
+/// Like [`append_with`], for an append whose result goes to a sink.
+fn submit_with(
+    mut scratch: ScratchAddress,
+    length: jint,
+    capacity: jint,
+    use_topic: UseTopic,
+    submit: impl FnOnce(&Message<'_>) -> Result<()>,
+) -> Outcome<()> {
+    Ok(with_message(request(scratch.bytes(capacity)?, length)?, use_topic, submit)?)
+}
+
 /// Reads a request to open a store: its directory, then names and values of options.
 fn read_open_request(bytes: &[u8]) -> Result<(PathBuf, StoreOptions)> {
     let mut reader = Reader::new(bytes);
@@ -79,7 +90,7 @@ pub(crate) fn store_open<'local>(
     let _listening = listen(env, &mut options, &listener)?;
     interrupts::end_waits(&mut options);
     let store = Store::open(&path, &options)?;
-    tracing::debug!(path = %path.display(), "opened a store for Java");
+    tracing::debug!(path = %store.path().display(), "opened a store for Java");
     Ok(Handle::give(cairnlog::StoreHandle::Store(store)))
 }
 
@@ -163,8 +174,8 @@ pub(crate) fn store_append_async<'local>(
 ) {
     boundary::without_env(env, || {
         let store = store.writer()?;
-        append_with(scratch, length, capacity, UseTopic::Yes, |message| {
-            store.append_to_sink(message, completion_sink(), token.cast_unsigned())
+        submit_with(scratch, length, capacity, UseTopic::Yes, |message| {
+            store.submit(message, completion_sink(), token.cast_unsigned())
         })
     });
 }
@@ -381,8 +392,8 @@ pub(crate) fn queue_append_async<'local>(
 ) {
     boundary::without_env(env, || {
         let queue = queue.get()?;
-        append_with(scratch, length, capacity, UseTopic::No, |message| {
-            queue.append_to_sink(message, completion_sink(), token.cast_unsigned())
+        submit_with(scratch, length, capacity, UseTopic::No, |message| {
+            queue.submit(message, completion_sink(), token.cast_unsigned())
         })
     });
 }

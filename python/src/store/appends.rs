@@ -45,7 +45,7 @@ impl Store {
         given: &Given,
     ) -> PyResult<Py<PyAny>> {
         let append = |sink: &_, token| {
-            given.lend(topic, body, |message| self.engine.append_to_sink(message, sink, token))
+            given.lend(topic, body, |message| self.engine.submit(message, sink, token))
         };
         self.append_to_future(py, append).map(Bound::unbind)
     }

@@ -136,9 +136,6 @@ impl Drop for Store {
     }
 }
 
-/// The result of the engine's asynchronous appends.
-type Placed = cairnlog::Result<cairnlog::AppendResult>;
-
 impl Store {
     pub(crate) fn engine(&self) -> &cairnlog::Store {
         &self.engine
@@ -153,11 +150,11 @@ impl Store {
     pub(crate) fn append_to_future<'py>(
         &self,
         py: Python<'py>,
-        append: impl FnOnce(&Arc<dyn CompletionSink>, u64) -> Placed + Send,
+        append: impl FnOnce(&Arc<dyn CompletionSink>, u64) -> cairnlog::Result<()> + Send,
     ) -> PyResult<Bound<'py, PyAny>> {
         let (token, future) = self.futures.begin(py)?;
-        let placed = blocking::run(py, || append(&self.future_sink, token)).or_raise(py);
-        placed.map(|_| future).inspect_err(|_| self.futures.forget(token))
+        let begun = blocking::run(py, || append(&self.future_sink, token)).or_raise(py);
+        begun.map(|()| future).inspect_err(|_| self.futures.forget(token))
     }
 
     /// Whether `close` may wait for a flush without a time limit. A client must not, because its

@@ -266,12 +266,11 @@ impl Store {
         group: &CompletionGroup,
         token: u64,
         message: &crate::message::Message,
-    ) -> PyResult<AppendResult> {
+    ) -> PyResult<()> {
         let lists = message.lists();
         let message = message.lend(&lists);
         let sink = group.sink();
-        let placed = blocking::run(py, || self.engine.append_to_sink(&message, sink, token));
-        Ok(placed.or_raise(py)?.into())
+        blocking::run(py, || self.engine.submit(&message, sink, token)).or_raise(py)
     }
 
     /// Returns a QueueAppender, which is faster for many appends to one queue.

@@ -159,7 +159,7 @@ impl Worker {
             return Ok(());
         };
         let appended =
-            self.try_while_busy(line, || self.store.append_to_sink(message, &pipeline.sink, token));
+            self.try_while_busy(line, || self.store.submit(message, &pipeline.sink, token));
         if let Err(failure) = appended {
             pipeline.window.give_back(token);
             return Err(failure);
@@ -195,11 +195,11 @@ impl Worker {
     }
 
     /// Appends a message. While the store is busy, tries again for at most [`BUSY_LIMIT`].
-    fn try_while_busy(
+    fn try_while_busy<T>(
         &self,
         line: &Line,
-        append: impl Fn() -> StoreResult<AppendResult>,
-    ) -> Result<AppendResult, Failure> {
+        append: impl Fn() -> StoreResult<T>,
+    ) -> Result<T, Failure> {
         let started = Instant::now();
         loop {
             let error = match append() {

@@ -4,10 +4,12 @@
 //! options of the store (`options`), and the command line (`identity`). Each writes settings and
 //! warnings into a `Plan`, which begins with the `broker.conf` that the store already has.
 
+mod cluster;
 mod contents;
 mod identity;
 mod options;
 mod plan;
+mod spreading;
 mod survey;
 
 use std::collections::BTreeSet;
@@ -59,6 +61,7 @@ pub(crate) fn run(command: &Handover, conf: Option<&Path>) -> Outcome {
     output.line(format!("{waiting} delayed messages wait. RocketMQ 4 knows only delay levels."))?;
     output.line(format!("{open} transactions are open. The broker asks their producers."))?;
     plan.print_differences(&mut output)?;
+    cluster::print(&mut output, &plan, &options, &survey.features)?;
     if conf.is_none() {
         output.line("If your program sets options, such as flush_mode, pass them with --conf.")?;
     }
@@ -114,6 +117,7 @@ fn complete_groups(store: &Store) -> Outcome {
 fn write_files(output: &mut Output, dir: &Path, plan: &Plan, survey: &Survey) -> Outcome {
     // This text has all that the file had before.
     broker::write(&dir.join("config/subscriptionGroup.json"), survey.settings.groups.as_bytes())?;
+    spreading::write(dir, &survey.in_first_queue)?;
     plan.print_changes(output)?;
     broker::write_and_keep(output, &dir.join(CONF), &plan.to_bytes())?;
     let rocksdb = dir.join(ROCKSDB);

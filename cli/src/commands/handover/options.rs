@@ -57,6 +57,7 @@ macro_rules! plain {
 const ADDRESS: &str = "--address";
 const OF_OPENING: &str = "it says how a program opens the store";
 const OF_PROCESS: &str = "it tunes cairnlog's own process, and changes no message";
+const OF_CLIENT: &str = "it is for a program that uses the broker";
 const OF_SLAVE: &str = "the broker is a master";
 
 /// The decision for each option, in the order of their table.
@@ -133,6 +134,11 @@ const DECISIONS: &[(&str, Decision)] = &[
     ("stock_slave_address", With("role")),
     ("in_sync_replicas", With("role")),
     ("replica_timeout_ms", With("role")),
+    ("cluster_timeout_ms", Irrelevant(OF_CLIENT)),
+    ("cluster_lease_ms", Irrelevant(OF_CLIENT)),
+    ("producer_group", Irrelevant(OF_CLIENT)),
+    ("access_key", Irrelevant(OF_CLIENT)),
+    ("secret_key", Irrelevant(OF_CLIENT)),
 ];
 
 /// The directories of the log, as a broker gets them.

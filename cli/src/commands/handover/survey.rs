@@ -6,6 +6,8 @@ use std::path::Path;
 
 use cairnlog::{BrokerSettings, DelayQuery, QueueKind, Store, StoreOptions, Topics};
 
+use super::cluster::Feature;
+use super::spreading;
 use crate::failure::{Failure, cannot_read};
 use crate::formats::consume_queue::ConsumeQueues;
 use crate::formats::index::{self, Geometry, IndexFile};
@@ -22,7 +24,9 @@ pub(super) struct Survey {
     /// The number of delayed messages that wait.
     pub(super) waiting: u64,
     pub(super) open_transactions: usize,
+    pub(super) features: BTreeSet<Feature>,
     pub(super) topics: BTreeSet<String>,
+    pub(super) in_first_queue: BTreeSet<String>,
     pub(super) topics_with_priorities: Vec<String>,
     pub(super) log_file_bytes: u64,
     pub(super) files: Files,
@@ -51,6 +55,8 @@ impl Survey {
         let waiting = store.delays(&DelayQuery { limit: 0, ..DelayQuery::default() })?.count;
         let open_transactions = store.open_transactions()?.len();
         let (topics, log_file_bytes) = (store.topics()?, store.segment_size_bytes());
+        let features = Feature::all_of(&store)?;
+        let in_first_queue = spreading::in_first_queue(&store)?;
         // From now on, the files say what a broker needs to know.
         store.close()?;
 
@@ -70,7 +76,9 @@ impl Survey {
             settings,
             waiting,
             open_transactions,
+            features,
             topics,
+            in_first_queue,
             topics_with_priorities,
             log_file_bytes,
             files,

@@ -12,7 +12,7 @@ use cairnlog::{Condition, LogEntry, LogReader, MessageView, StoreOptions};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::commands::groups::GroupRow;
+use crate::commands::group_row::GroupRow;
 use crate::commands::jobs::{BacklogRow, Counts};
 use crate::failure::Failure;
 use crate::open;

@@ -13,7 +13,8 @@ use serde_json::json;
 
 use super::ranges::Ranges;
 use super::site::{Group, GroupQueue, Site, Survey, piece, text_of};
-use crate::commands::groups::{self, GroupRow};
+use crate::commands::group_row::GroupRow;
+use crate::commands::groups;
 use crate::commands::jobs::{self, Counts};
 use crate::commands::stats::SecondRow;
 use crate::failure::Outcome;

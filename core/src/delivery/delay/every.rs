@@ -101,7 +101,7 @@ impl Recurrence {
 
     /// Reads the property of a waiting message. If this machine does not know the time zone, this
     /// logs an error, and the series continues in UTC. Otherwise it would end for good.
-    pub(super) fn of_property(text: &str) -> Result<Self> {
+    pub(crate) fn of_property(text: &str) -> Result<Self> {
         let recurrence = Self::read(text, |name| {
             zone_named(name).or_else(|error| {
                 tracing::error!(%error, text, "a recurring message comes as if it were in UTC");

@@ -56,6 +56,11 @@ enum Kind {
 }
 
 impl Filter {
+    /// The text for a broker, if this is a filter by tags alone.
+    pub(crate) fn tag_expression(&self) -> Option<&str> {
+        matches!(self.kind, Kind::Tags(_)).then_some(&*self.text)
+    }
+
     /// Creates a filter for all messages.
     #[must_use]
     pub fn all() -> Self {

@@ -23,14 +23,14 @@ pub(crate) enum Failure {
 
 /// What becomes of a message that has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(crate) enum Outcome {
     /// A retry after this delay. `None` for the delay of RocketMQ.
     Retry(Option<Duration>),
     DeadLetter,
 }
 
 #[derive(Debug)]
-pub(super) struct Backoff {
+pub(crate) struct Backoff {
     /// How often a message can fail before it is given up.
     most: i32,
     delays: Vec<Duration>,
@@ -38,7 +38,7 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    pub(super) fn new(options: &ConsumerOptions, store: &StoreOptions) -> Result<Self> {
+    pub(crate) fn new(options: &ConsumerOptions, store: &StoreOptions) -> Result<Self> {
         let most = match (options.max_reconsume_times, options.order) {
             (-1, ConsumeOrder::Orderly) => i32::MAX,
             (-1, ConsumeOrder::Concurrent) => DEFAULT_TRIES,
@@ -56,7 +56,7 @@ impl Backoff {
     }
 
     /// The outcome for a message that failed now, and `before` times before.
-    pub(super) fn outcome(&self, failure: Failure, before: i32) -> Outcome {
+    pub(crate) fn outcome(&self, failure: Failure, before: i32) -> Outcome {
         match failure {
             _ if before >= self.most => Outcome::DeadLetter,
             Failure::GiveUp => Outcome::DeadLetter,

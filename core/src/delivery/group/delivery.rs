@@ -245,6 +245,11 @@ impl Delivery {
         (self.queue_index, self.offset, self.epoch)
     }
 
+    /// On a cluster, the `queue_index` of the receipt is the id of a lease.
+    pub(crate) fn lease(&self) -> u64 {
+        self.queue_index as u64
+    }
+
     /// The queue from which the message was read, and its offset there.
     pub(crate) fn queue_and_offset(&self) -> (String, i32, u64) {
         (self.way.queue.0.clone(), self.way.queue.1, self.offset)

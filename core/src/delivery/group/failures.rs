@@ -88,7 +88,7 @@ impl Membership {
         let mut wanted = vec![job];
         self.writer.jobs()?.take_withdrawn(&mut wanted, |job| job.record())?;
         let retry = Retry { group: &self.group.name };
-        wanted.into_iter().try_for_each(|job| retry.send_back(&self.writer, job, outcome, error))
+        wanted.into_iter().try_for_each(|job| retry.send_back(&*self.writer, job, outcome, error))
     }
 
     fn end_return(&self, place: usize, offset: u64, epoch: u32, arrived: bool) {

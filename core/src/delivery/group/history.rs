@@ -17,7 +17,7 @@ const IS_TIMEOUT: i32 = 2;
 const COUNT_SHIFT: u32 = 2;
 
 /// The error of a message that has timed out.
-pub(super) const TIMED_OUT: &str = "the job outlasted its visibility timeout";
+pub(crate) const TIMED_OUT: &str = "the job outlasted its visibility timeout";
 
 /// Whether a message was in the log before a physical offset. A delayed one may have waited there,
 /// and a power failure may have removed its first delivery.

@@ -273,7 +273,7 @@ impl ConsumerOptions {
         if self.max_per_poll == 0 { asked } else { asked.min(self.max_per_poll) }
     }
 
-    pub(super) fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> Result<()> {
         if self.subscriptions.is_empty() {
             let what = "a consumer subscribes to at least one topic";
             return Err(Error::new(Status::InvalidArgument, what));

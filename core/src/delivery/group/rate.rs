@@ -55,7 +55,7 @@ pub(super) fn both_times(clock: &dyn Clock) -> (Instant, u64) {
 
 /// The messages that were delivered in the last period of a rate.
 #[derive(Debug, Default)]
-pub(super) struct Window {
+pub(crate) struct Window {
     /// The time of the last message of each entry, and their number.
     entries: VecDeque<(Instant, usize)>,
     count: usize,
@@ -65,7 +65,7 @@ pub(super) struct Window {
 
 impl Window {
     /// How many more messages the rate allows now.
-    pub(super) fn allowed(&mut self, rate: Rate, now: Instant) -> usize {
+    pub(crate) fn allowed(&mut self, rate: Rate, now: Instant) -> usize {
         while let Some((_, count)) = self.entries.pop_front_if(|(at, _)| rate.end_of(*at) <= now) {
             self.count -= count;
         }
@@ -73,11 +73,11 @@ impl Window {
     }
 
     /// When the next messages leave the window, if it is full.
-    pub(super) fn allowed_at(&self, rate: Rate) -> Option<Instant> {
+    pub(crate) fn allowed_at(&self, rate: Rate) -> Option<Instant> {
         self.entries.front().filter(|_| self.count >= rate.count).map(|(at, _)| rate.end_of(*at))
     }
 
-    pub(super) fn add(&mut self, rate: Rate, count: usize, now: Instant) {
+    pub(crate) fn add(&mut self, rate: Rate, count: usize, now: Instant) {
         self.count += count;
         match self.entries.back_mut() {
             _ if count == 0 => {}

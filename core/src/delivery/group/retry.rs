@@ -25,7 +25,7 @@ use crate::log::commit_log::MessageView;
 use crate::log::writer::Writer;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Due, Message};
-use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX};
+use crate::types::names::{CLUSTER_RETRY_PREFIX, DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
@@ -58,7 +58,7 @@ const LEFT_OUT: [&str; 15] = [
 
 /// The topic to which a message was first appended. `topic` is the topic from which the group read
 /// it. Only messages in retry and dead-letter topics name another one.
-pub(super) fn first_topic(group: &str, topic: &str, message: &MessageView) -> String {
+pub(crate) fn first_topic(group: &str, topic: &str, message: &MessageView) -> String {
     let named = message.property(PROPERTY_RETRY_TOPIC).filter(|_| is_of_failed_messages(topic));
     let topic = named.as_deref().unwrap_or(topic);
     pop_origin(group, topic).unwrap_or(topic).to_owned()
@@ -87,7 +87,8 @@ pub(crate) fn is_retry_of(record: &RecordView<'_>, group: &str, id: &str, attemp
 
 /// Whether a topic has messages that a group could not process.
 pub(super) fn is_of_failed_messages(topic: &str) -> bool {
-    [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX].iter().any(|prefix| topic.starts_with(prefix))
+    let prefixes = [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX, CLUSTER_RETRY_PREFIX];
+    topic.starts_with('%') && prefixes.iter().any(|prefix| topic.starts_with(prefix))
 }
 
 /// Whether retention has moved a message to a retry topic before its first failure.
@@ -143,6 +144,24 @@ pub(crate) struct SentBack<'m> {
     pub(crate) most_retries: Option<i32>,
 }
 
+/// Where the copies of messages are appended: the log, or a broker.
+pub(crate) trait CopyLog {
+    /// Fails if the topic has no priorities.
+    fn queue_of_priority(&self, topic: &str, priority: u32) -> Result<i32>;
+    /// A copy that retention has `moved` does not wait for a sync.
+    fn append_copy(&self, copy: &Message<'_>, moved: bool) -> Result<AppendResult>;
+}
+
+impl CopyLog for Writer {
+    fn queue_of_priority(&self, topic: &str, priority: u32) -> Result<i32> {
+        self.queue_of_priority(topic, priority)
+    }
+
+    fn append_copy(&self, copy: &Message<'_>, moved: bool) -> Result<AppendResult> {
+        if moved { self.write_moved(copy) } else { self.append_taken(copy) }
+    }
+}
+
 /// Appends copies of messages to the retry and dead-letter topics of one group.
 pub(crate) struct Retry<'g> {
     pub(crate) group: &'g str,
@@ -150,9 +169,9 @@ pub(crate) struct Retry<'g> {
 
 impl Retry<'_> {
     /// Appends a message that has failed to the retry topic or to the dead-letter topic.
-    pub(super) fn send_back(
+    pub(crate) fn send_back(
         &self,
-        writer: &Writer,
+        writer: &dyn CopyLog,
         message: &MessageView,
         outcome: Outcome,
         error: Option<&str>,
@@ -209,13 +228,24 @@ impl Retry<'_> {
         writer.append_taken(&again)
     }
 
+    /// Appends a message to the retry topic, perhaps with a delay. This is no attempt.
+    pub(crate) fn give_back(
+        &self,
+        writer: &dyn CopyLog,
+        message: &MessageView,
+        delay: Option<Duration>,
+    ) -> Result<()> {
+        let to = Destination::retry(message.reconsume_times());
+        self.put(writer, message, Destination { wait: delay.map(Wait::Time), ..to })
+    }
+
     /// Lets the group try a dead letter again, at once and with all retries.
-    pub(crate) fn revive(&self, writer: &Writer, message: &MessageView) -> Result<()> {
+    pub(crate) fn revive(&self, writer: &dyn CopyLog, message: &MessageView) -> Result<()> {
         self.put(writer, message, Destination::retry(0))
     }
 
     /// Appends a copy to a topic of the group.
-    fn put(&self, writer: &Writer, message: &MessageView, to: Destination<'_>) -> Result<()> {
+    fn put(&self, writer: &dyn CopyLog, message: &MessageView, to: Destination<'_>) -> Result<()> {
         self.put_into(&format!("{}{}", to.prefix, self.group), writer, message, to).map(drop)
     }
 
@@ -224,7 +254,7 @@ impl Retry<'_> {
     fn put_into(
         &self,
         topic: &str,
-        writer: &Writer,
+        writer: &dyn CopyLog,
         message: &MessageView,
         to: Destination<'_>,
     ) -> Result<Option<AppendResult>> {
@@ -247,7 +277,7 @@ impl Retry<'_> {
     /// first topic. Only if it still does not fit, it loses properties of its own.
     fn put_one(
         &self,
-        writer: &Writer,
+        writer: &dyn CopyLog,
         topic: &str,
         message: &MessageView,
         item: &BatchItem<'_>,
@@ -315,9 +345,7 @@ impl Retry<'_> {
             again.born_host = Some(message.born_host());
             again.reconsume_times = to.attempts;
             again.due = due;
-            let append =
-                if to.moved.is_some() { Writer::write_moved } else { Writer::append_taken };
-            match append(writer, &again) {
+            match writer.append_copy(&again, to.moved.is_some()) {
                 Err(error) if is_too_long(&error) => {
                     let has_note = properties.last().is_some_and(|(name, _)| is_note(name));
                     if due != Due::Now && !has_note {

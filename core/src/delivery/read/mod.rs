@@ -5,6 +5,7 @@ mod async_tail;
 mod follow;
 mod gap;
 mod key;
+mod remote;
 mod search;
 mod select;
 mod tail;
@@ -14,6 +15,7 @@ mod wait;
 
 pub use async_tail::AsyncTail;
 pub(crate) use key::KeyKind;
+pub(crate) use remote::{AnyQueues, RemoteQueues};
 pub(crate) use search::Search;
 pub use tail::Tail;
 pub use wait::WaitFuture;
@@ -119,6 +121,15 @@ pub struct QueueBatch {
 }
 
 impl QueueBatch {
+    pub(crate) fn new(
+        outcome: ReadOutcome,
+        messages: Vec<MessageView>,
+        next_offset: i64,
+        range: std::ops::Range<u64>,
+    ) -> Self {
+        Self { outcome, messages, next_offset, range }
+    }
+
     /// The outcome, which says why there are no messages if there are none.
     #[must_use]
     pub fn outcome(&self) -> ReadOutcome {

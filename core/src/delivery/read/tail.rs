@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use super::{ReadRequest, Reading, WaitFuture};
+use super::{AnyQueues, ReadRequest, WaitFuture};
 use crate::delivery::filter::Filter;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Result;
@@ -20,7 +20,7 @@ const READ_AHEAD: usize = 32;
 /// that is there.
 #[derive(Debug)]
 pub struct Tail {
-    reading: Reading,
+    queues: AnyQueues,
     topic: String,
     queue_id: i32,
     filter: Filter,
@@ -32,7 +32,7 @@ pub struct Tail {
 
 impl Tail {
     pub(crate) fn new(
-        reading: Reading,
+        queues: AnyQueues,
         topic: &str,
         queue_id: i32,
         from: QueueOffset,
@@ -40,7 +40,7 @@ impl Tail {
     ) -> Self {
         let position = from.to_i64();
         let topic = topic.to_owned();
-        Self { reading, topic, queue_id, filter, position, ahead: VecDeque::new() }
+        Self { queues, topic, queue_id, filter, position, ahead: VecDeque::new() }
     }
 
     /// The queue offset after the last returned message. A later tail can resume there.
@@ -63,7 +63,7 @@ impl Tail {
                 return Ok(Some(message));
             }
             let position = self.position.cast_unsigned();
-            if !self.reading.wait_message(&self.topic, self.queue_id, position, deadline) {
+            if !self.queues.wait_message(&self.topic, self.queue_id, position, deadline)? {
                 return self.step();
             }
         }
@@ -91,7 +91,7 @@ impl Tail {
         let request = ReadRequest::new(&self.topic, self.queue_id, self.position)
             .max_messages(READ_AHEAD)
             .filter(self.filter.clone());
-        let batch = self.reading.read(&request)?;
+        let batch = self.queues.read(&request)?;
         let moved = batch.next_offset() > self.position;
         match batch.outcome() {
             ReadOutcome::OffsetOverflowOne
@@ -109,7 +109,7 @@ impl Tail {
     /// Waits for the next message after the end of the queue.
     pub(super) fn wait_async(&self) -> Result<WaitFuture> {
         let position = self.position.cast_unsigned();
-        self.reading.wait_message_async(&self.topic, self.queue_id, position)
+        self.queues.wait_message_async(&self.topic, self.queue_id, position)
     }
 }
 

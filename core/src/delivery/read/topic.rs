@@ -1,9 +1,8 @@
 //! Follows all queues of a topic, also those that it gets later.
 
-use std::future::{Future, poll_fn};
 use std::sync::Arc;
 
-use super::{Reading, Source, WaitFuture, poll_any};
+use super::{Reading, Source, WaitFuture};
 use crate::indexes::consume_queue::ConsumeQueue;
 use crate::runtime::error::Result;
 use crate::types::offset::QueueOffset;
@@ -17,12 +16,13 @@ impl Reading {
         Ok(self.queues.of_topic(topic))
     }
 
-    /// Waits until one of the queues can be read at its offset, or the topic has another queue.
-    pub(crate) fn wait_topic_async(
+    /// One of these waits is over when one of the queues can be read at its offset, or when the
+    /// topic has another queue.
+    pub(super) fn waits_for_topic(
         &self,
         topic: &str,
         queues: &[(i32, QueueOffset)],
-    ) -> Result<impl Future<Output = ()> + Send + use<>> {
+    ) -> Result<Vec<WaitFuture>> {
         let mut waits = Vec::new();
         match &self.source {
             Source::Dispatcher(_) => {
@@ -44,7 +44,7 @@ impl Reading {
                 waits.push(follower.wait_async(brings)?);
             }
         }
-        Ok(poll_fn(move |context| poll_any(&mut waits, context)))
+        Ok(waits)
     }
 
     /// Whether a topic has a queue that is not in the list, or one that brings something at its

@@ -11,7 +11,7 @@ use super::region_writer::{FETCH_MOST_BYTES, published};
 use super::staging::StagingBuffer;
 use super::transient_pool::PoolBuffer;
 use crate::runtime::error::{Error, OrFail, Result};
-use crate::sys::disk::{Access, Disk, DiskFile};
+use crate::sys::disk::{Access, Disk, DiskFile, OsDisk};
 use crate::sys::region::{Region, fetch};
 use crate::sys::sync::atomic::{AtomicU64, Ordering};
 use crate::sys::{SYNC_COVERS_MAPPINGS, errors};
@@ -334,6 +334,13 @@ impl Pin {
         let end = file.index(to).min(file.region.len());
         let range = file.index(from).min(end)..end;
         Self { file, range }
+    }
+
+    /// Pins bytes that a broker has sent, as if they were a file that begins at offset 0.
+    pub(crate) fn of_bytes(bytes: Vec<u8>) -> Self {
+        let (range, disk): (_, Arc<dyn Disk>) = (0..bytes.len(), Arc::new(OsDisk));
+        let file = MappedFile::new(&disk, PathBuf::new(), 0, Region::of_bytes(bytes), None);
+        Self { file: Arc::new(file), range }
     }
 
     pub(crate) fn bytes(&self) -> &[u8] {

@@ -21,7 +21,7 @@ pub(super) fn count_values(text: &str) -> usize {
 }
 
 /// The fields of the object in a file. `None` if the file is blank.
-pub(super) fn parse(bytes: &[u8]) -> Result<Option<Map<String, Value>>, String> {
+pub(crate) fn parse(bytes: &[u8]) -> Result<Option<Map<String, Value>>, String> {
     if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
         return Err("it was saved as UTF-16, not as UTF-8".to_owned());
     }

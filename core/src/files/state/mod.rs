@@ -35,6 +35,7 @@ pub use consumer_offsets::ConsumerOffsets;
 pub use delay_offsets::DelayOffsets;
 pub(crate) use file::MAX_STATE_FILE_BYTES;
 use file::StateFile;
+pub(crate) use json::parse as parse_json;
 use live::Left;
 pub(crate) use live::{Counts, LivePosition};
 pub(crate) use timer_check::{Delivered, TimerCheck, TimerExport};

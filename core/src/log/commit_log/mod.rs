@@ -17,10 +17,8 @@ mod walk;
 pub(crate) mod walk_files;
 
 pub(crate) use append::{CommitLog, CommitLogParts, LockedLog, Publish};
-#[cfg(feature = "fuzzing")]
-pub(crate) use build_record::properties_of;
 pub(crate) use build_record::{
-    Delayed, RecordBuilder, SPECIAL, check_queue_id, check_topic, waits,
+    Delayed, RecordBuilder, SPECIAL, check_queue_id, check_topic, properties_of, waits,
 };
 pub use message_view::MessageView;
 #[cfg(test)]

@@ -222,6 +222,8 @@ impl Future for Pending {
 #[derive(Default)]
 struct FutureState {
     result: Option<Result<AppendResult>>,
+    /// The position in the result, which stays when that is taken.
+    placed: Option<AppendResult>,
     waker: Option<Waker>,
 }
 
@@ -236,6 +238,8 @@ impl CompletionSink for FutureSink {
     fn complete(&self, group: Vec<Completion>) {
         let mut state = self.state.lock();
         state.result = group.into_iter().next().map(|completion| completion.result);
+        let placed = state.result.clone().and_then(|it| it.map_or_else(|it| it.appended(), Some));
+        state.placed = Some(placed.unwrap_or(AppendResult::NOWHERE));
         let waker = state.waker.take();
         drop(state);
         self.done.notify_all();
@@ -250,7 +254,8 @@ impl CompletionSink for FutureSink {
 #[must_use = "the message may not be acknowledged yet"]
 pub struct AppendFuture {
     sink: Arc<FutureSink>,
-    placed: AppendResult,
+    /// `None` on a cluster, where only the answer has it.
+    placed: Option<AppendResult>,
 }
 
 impl std::fmt::Debug for AppendFuture {
@@ -262,7 +267,7 @@ impl std::fmt::Debug for AppendFuture {
 impl AppendFuture {
     /// A future for the append that `submit` gives to the sink.
     pub(crate) fn new(
-        submit: impl FnOnce(&Arc<dyn CompletionSink>) -> Result<AppendResult>,
+        submit: impl FnOnce(&Arc<dyn CompletionSink>) -> Result<Option<AppendResult>>,
     ) -> Result<Self> {
         let sink = Arc::new(FutureSink::default());
         let placed = submit(&(Arc::clone(&sink) as _))?;
@@ -270,9 +275,18 @@ impl AppendFuture {
     }
 
     /// The position of the message, which is known before the message is acknowledged.
+    ///
+    /// On a cluster, this waits for the answer. If the append has failed there, the result has a
+    /// `message_count` of 0.
     #[must_use]
     pub fn placed(&self) -> AppendResult {
-        self.placed
+        self.placed.unwrap_or_else(|| {
+            let mut state = self.sink.state.lock();
+            while state.placed.is_none() {
+                self.sink.done.wait(&mut state);
+            }
+            state.placed.unwrap_or(AppendResult::NOWHERE)
+        })
     }
 
     /// Blocks the thread until the message is acknowledged.

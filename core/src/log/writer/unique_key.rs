@@ -1,5 +1,6 @@
 //! The unique keys that RocketMQ's clients give to their messages.
 
+use std::hash::{BuildHasher, RandomState};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -26,6 +27,12 @@ impl KeyGenerator {
             IpAddr::V6(ip) => format!("{:032X}", ip.to_bits()),
         };
         Self { prefix: format!("{address}{process:04X}{first:08X}") }
+    }
+
+    /// For one of many machines, whose addresses may be the same, as in containers.
+    pub(crate) fn random() -> Self {
+        let random = || u128::from(RandomState::new().hash_one(std::process::id()));
+        Self { prefix: format!("{:020X}", (random() << 64 | random()) >> 48) }
     }
 
     pub(crate) fn next(&self, now_ms: i64) -> String {

@@ -88,9 +88,13 @@ impl<T: AsFd + From<OwnedFd> + Into<OwnedFd>> Own<T> {
 
     /// Like [`Own::new`], for a descriptor that a child made by `fork` must not keep.
     pub(crate) fn not_inherited(opened: T) -> io::Result<Self> {
-        let mut own = Self::new(opened)?;
-        own.not_inherited = Some(NotInherited::new(own.opened.as_fd().as_raw_fd()));
-        Ok(own)
+        Self::new(opened).map(Self::not_for_children)
+    }
+
+    /// From now on, a child made by `fork` does not keep the descriptor.
+    pub(crate) fn not_for_children(mut self) -> Self {
+        self.not_inherited = Some(NotInherited::new(self.opened.as_fd().as_raw_fd()));
+        self
     }
 }
 

@@ -30,6 +30,18 @@ pub struct AppendResult {
 }
 
 impl AppendResult {
+    /// The result of a call on a cluster that has stored no message.
+    pub(crate) const NOWHERE: Self = Self {
+        physical_offset: PhysicalOffset::new(0),
+        size_bytes: 0,
+        queue_offset: QueueOffset::new(0),
+        queue_id: 0,
+        message_count: 0,
+        store_timestamp_ms: 0,
+        store_host: SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::UNSPECIFIED), 0),
+        is_repeated: false,
+    };
+
     /// The result that is last in the log. A duplicate has the position of an earlier message.
     pub(crate) fn latest<'a>(results: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
         results.into_iter().max_by_key(|placed| placed.physical_offset).copied()

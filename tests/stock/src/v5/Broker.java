@@ -123,7 +123,7 @@ public final class Broker implements Conversation {
         return config;
     }
 
-    private static NettyServerConfig server() {
+    static NettyServerConfig server() {
         NettyServerConfig config = new NettyServerConfig();
         config.setBindAddress("127.0.0.1");
         config.setListenPort(0);

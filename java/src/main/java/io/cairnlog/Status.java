@@ -105,6 +105,17 @@ public enum Status {
   NOT_ENOUGH_REPLICAS(113),
   /** The program has interrupted the poll. The consumer can poll again. */
   INTERRUPTED(114),
+  /** A cluster does not have this call or option. Nothing was changed. */
+  UNSUPPORTED(115),
+  /** The answer of a broker was lost. The message may or may not be stored. */
+  OUTCOME_UNKNOWN(116),
+  /**
+   * A broker or all name servers were down or busy for {@code cluster_timeout_ms}. An append has
+   * stored nothing.
+   */
+  BROKER_UNAVAILABLE(117),
+  /** A broker has refused the request. The text has its reason. */
+  BROKER_REFUSED(118),
   /** A system call failed. The error has the operating system's error number. */
   IO(200),
   /** The disk or the quota is full. Nothing was stored. Appends work again when there is room. */

@@ -59,7 +59,9 @@ public final class StoreOptions {
 
   @Override
   public String toString() {
-    return "StoreOptions" + values.entrySet();
+    Map<String, String> shown = new LinkedHashMap<>(values);
+    shown.replace("secret_key", "(hidden)");
+    return "StoreOptions" + shown.entrySet();
   }
 
   /**
@@ -737,6 +739,46 @@ public final class StoreOptions {
      */
     public Builder replicaTimeoutMs(long value) {
       return set("replica_timeout_ms", value);
+    }
+
+    /**
+     * For a cluster: how long a call waits for a broker that is down, busy or silent. 100 ms to
+     * 3600000 ms; default 10000 ms.
+     */
+    public Builder clusterTimeoutMs(long value) {
+      return set("cluster_timeout_ms", value);
+    }
+
+    /**
+     * For a cluster: how soon the jobs of a dead worker are redelivered. A living worker renews
+     * this time for its jobs. 2000 ms to 3600000 ms; default 30000 ms.
+     */
+    public Builder clusterLeaseMs(long value) {
+      return set("cluster_lease_ms", value);
+    }
+
+    /**
+     * For a cluster: the name of the programs that answer for each other's transactions.
+     * Transactions need one. Default none.
+     */
+    public Builder producerGroup(String value) {
+      return set("producer_group", value);
+    }
+
+    /**
+     * For a cluster: the name of the user. If it is empty, {@code ROCKETMQ_ACCESS_KEY} in the
+     * environment counts. Default none.
+     */
+    public Builder accessKey(String value) {
+      return set("access_key", value);
+    }
+
+    /**
+     * For a cluster: the password of the user. If it is empty, {@code ROCKETMQ_SECRET_KEY} in the
+     * environment counts. Default none.
+     */
+    public Builder secretKey(String value) {
+      return set("secret_key", value);
     }
   }
 }

@@ -42,6 +42,9 @@ class ApiTest extends StoreTestCase {
             .flushMode(FlushMode.SYNC)
             .build()
             .toString());
+    assertEquals(
+        "StoreOptions[secret_key=(hidden)]",
+        StoreOptions.builder().secretKey("pears").build().toString());
     StoreOptions options = small().flushMode(FlushMode.SYNC).build();
     ConsumerOptions billing =
         ConsumerOptions.builder("billing").subscribe(TOPIC, Filter.tags("new || paid")).build();

@@ -1,0 +1,57 @@
+//! Positions and waits. A cluster has no single log, so an offset alone means nothing.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::Cluster;
+use crate::backend::{Positions, Waiting};
+use crate::delivery::read::WaitFuture;
+use crate::log::writer::{Caller, Pending};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::watermark::Watermark;
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
+
+impl Waiting for Cluster {
+    fn positions(&self) -> Positions {
+        let none = PhysicalOffset::new(0);
+        Positions { end: none, durable: none, dispatched: none }
+    }
+
+    fn begin_flush(&self, _: Caller) -> Result<Pending> {
+        self.flusher.begin()
+    }
+
+    fn wait_durable(&self, _: PhysicalOffset, _: Duration) -> Result<()> {
+        self.refuse("wait_durable")
+    }
+
+    fn wait_durable_async(&self, _: PhysicalOffset) -> Result<Pending> {
+        self.refuse("wait_durable")
+    }
+
+    fn dispatch_error(&self) -> Option<Error> {
+        None
+    }
+
+    /// Waits for all messages of this client, on the brokers that are up.
+    fn wait_dispatched(&self, _: PhysicalOffset, timeout: Duration) -> Result<bool> {
+        self.client().check()?;
+        let deadline = Instant::now().checked_add(timeout);
+        let mut is_done = self.producer.wait_answered(deadline);
+        for broker in self.client().brokers().iter().filter(|broker| !broker.is_down()) {
+            is_done = is_done && self.offsets.queues.wait_for_broker(broker, deadline)?;
+        }
+        // The notifications of these messages may be on their way still.
+        self.consumers().iter().for_each(|consumer| consumer.session.look_everywhere());
+        Ok(is_done)
+    }
+
+    /// No broker tells when it has dispatched, so this call itself waits.
+    fn wait_dispatched_async(&self, end: PhysicalOffset) -> Result<WaitFuture> {
+        match self.wait_dispatched(end, self.client().timeout)? {
+            true => Ok(WaitFuture::new(Arc::<Watermark>::default(), 0)),
+            false => Err(Error::new(Status::BrokerUnavailable, "a broker's queues are behind")),
+        }
+    }
+}

@@ -1,0 +1,298 @@
+//! Finds the brokers of a cluster, and sends them requests.
+//!
+//! A thread asks the name servers for brokers and routes, and tries brokers that are down. All
+//! other parts avoid such a broker, so that it does not keep them from the others.
+
+mod broker_log;
+mod connection;
+#[cfg(feature = "fuzzing")]
+pub(super) mod fuzzing;
+mod peer;
+mod records;
+mod request;
+mod routes;
+mod slot;
+mod topics;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+pub(super) use broker_log::BrokerLog;
+use parking_lot::{Mutex, RwLock};
+pub(super) use peer::Peer;
+use peer::Settings;
+pub(super) use records::Records;
+use request::Keys;
+pub(super) use request::{Answer, Call, code};
+pub(super) use routes::{Queue, Route};
+use serde_json::Value;
+pub(super) use slot::Slot;
+
+use super::address::Address;
+use crate::log::writer::KeyGenerator;
+use crate::options::{FlushMode, StoreOptions};
+use crate::replication::remoting::Request;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{ServiceThread, Signal, Wake};
+use crate::runtime::watermark::Watermark;
+use crate::sys::{Origin, wall_time};
+use crate::types::status::Status;
+
+/// After this, the next name server is asked.
+const NAME_SERVER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often routes are looked up, and how often while a broker is down or a topic is missing.
+const REFRESH_EVERY: Duration = Duration::from_secs(10);
+const PROBE_EVERY: Duration = Duration::from_millis(500);
+/// The pause before a request is sent again.
+pub(super) const RETRY_AFTER: Duration = Duration::from_millis(50);
+
+#[derive(Debug)]
+pub(super) struct Client {
+    pub(super) address: Address,
+    pub(super) options: StoreOptions,
+    pub(super) timeout: Duration,
+    pub(super) settings: Arc<Settings>,
+    /// Tells this client from all others.
+    pub(super) id: String,
+    /// Counts the changes of routes.
+    pub(super) routes_changed: Arc<Watermark>,
+    name_servers: Vec<Peer>,
+    /// The index of the name server that answered last.
+    name_server: AtomicUsize,
+    brokers: RwLock<BTreeMap<String, Arc<Peer>>>,
+    /// `None` for a topic that was wanted, and does not exist.
+    routes: RwLock<HashMap<String, Option<Arc<Route>>>>,
+    keys: KeyGenerator,
+    threads: Mutex<Vec<ServiceThread>>,
+    origin: Origin,
+}
+
+impl Client {
+    /// Fails unless a name server answers. Call [`Client::close`] at the end.
+    pub(super) fn connect(address: Address, options: StoreOptions) -> Result<Arc<Self>> {
+        let (doubt, checks, check_arrived) = Default::default();
+        let (keys, is_closed) = (Keys::of(&options)?, AtomicBool::new(false));
+        let settings = Arc::new(Settings { keys, is_closed, doubt, checks, check_arrived });
+        let timeout = Duration::from_millis(options.cluster_timeout_ms);
+        let name_server = |address: &String| {
+            let peer = Peer::new(address, timeout.min(NAME_SERVER_TIMEOUT), &settings);
+            peer.set_address(address);
+            peer
+        };
+        let keys = KeyGenerator::random();
+        let client = Arc::new(Self {
+            name_servers: address.name_servers.iter().map(name_server).collect(),
+            address,
+            options,
+            timeout,
+            id: keys.next(now_ms()),
+            routes_changed: Arc::default(),
+            name_server: AtomicUsize::new(0),
+            brokers: RwLock::default(),
+            routes: RwLock::default(),
+            keys,
+            threads: Mutex::default(),
+            origin: Origin::here(),
+            settings,
+        });
+        client.present_brokers()?;
+        client.warn_of_async_brokers();
+        let (own, doubt) = (Arc::clone(&client), Arc::clone(&client.settings.doubt));
+        client.spawn("cairn-routes", doubt, move |signal| own.keep_routes(signal))?;
+        Ok(client)
+    }
+
+    /// Starts a thread that ends with the client.
+    pub(super) fn spawn(
+        &self,
+        name: &'static str,
+        signal: Arc<Signal>,
+        body: impl FnOnce(&Signal) + Send + 'static,
+    ) -> Result<()> {
+        let mut threads = self.threads.lock();
+        self.check()?;
+        let on_panic = move |message: String| tracing::error!(message, "{name} panicked");
+        threads.push(ServiceThread::start(name, signal, body, on_panic)?);
+        Ok(())
+    }
+
+    pub(super) fn refuse_calls(&self) {
+        self.settings.is_closed.store(true, Ordering::Release);
+    }
+
+    /// Ends all requests and threads.
+    pub(super) fn close(&self) {
+        self.refuse_calls();
+        let threads = std::mem::take(&mut *self.threads.lock());
+        threads.iter().for_each(ServiceThread::stop);
+        self.name_servers.iter().for_each(Peer::disconnect);
+        self.brokers().iter().for_each(|broker| broker.disconnect());
+        self.routes_changed.close();
+        threads.iter().for_each(ServiceThread::stop_and_join);
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.settings.is_closed.load(Ordering::Acquire)
+    }
+
+    pub(super) fn is_of_parent(&self) -> bool {
+        self.origin.is_parent()
+    }
+
+    /// Fails if the client cannot be used. Call this before taking any lock.
+    pub(super) fn check(&self) -> Result<()> {
+        if self.is_of_parent() {
+            return Err(Error::new(Status::Forked, "this belongs to the parent process"));
+        }
+        if self.is_closed() {
+            return Err(Error::new(Status::StoreClosed, "the store was closed"));
+        }
+        Ok(())
+    }
+
+    /// A new value for the property `UNIQ_KEY`.
+    pub(super) fn new_key(&self) -> String {
+        self.keys.next(now_ms())
+    }
+
+    /// All brokers that were ever listed, sorted by name.
+    pub(super) fn brokers(&self) -> Vec<Arc<Peer>> {
+        self.brokers.read().values().cloned().collect()
+    }
+
+    pub(super) fn broker(&self, name: &str) -> Option<Arc<Peer>> {
+        self.brokers.read().get(name).cloned()
+    }
+
+    /// Waits for a result, unless the program ends the wait, as after Ctrl-C.
+    pub(super) fn wait<T>(&self, slot: &Slot<T>) -> Result<T> {
+        slot.take(|| self.keeps_waiting())
+    }
+
+    fn keeps_waiting(&self) -> bool {
+        self.options.leader_wait.0.as_ref().is_none_or(|keeps_waiting| keeps_waiting())
+    }
+
+    /// Sends a request, and returns where its answer will be.
+    pub(super) fn begin(peer: &Peer, call: &Call) -> Arc<Slot<Answer>> {
+        let slot = Slot::new();
+        let filled = Arc::clone(&slot);
+        peer.send(call, move |answer| filled.fill(answer));
+        slot
+    }
+
+    /// Sends a request once, and waits for the answer.
+    pub(super) fn exchange(&self, peer: &Peer, call: &Call) -> Result<Answer> {
+        self.check()?;
+        self.wait(&Self::begin(peer, call))
+    }
+
+    /// Sends a request that can safely be repeated, until the broker takes it or the time is over.
+    pub(super) fn call(&self, broker: &Peer, call: &Call) -> Result<Answer> {
+        let begin = Instant::now();
+        loop {
+            let error = match self.exchange(broker, call) {
+                Ok(answer) if answer.is_busy() => answer.refusal(),
+                Err(error) if is_unanswered(&error) => error,
+                answered => return answered,
+            };
+            self.pause_or_fail(begin, error)?;
+        }
+    }
+
+    /// Pauses before the next try of a call, unless its time is over.
+    fn pause_or_fail(&self, begin: Instant, cause: Error) -> Result<()> {
+        if begin.elapsed() >= self.timeout {
+            return Err(cause.with_status(Status::BrokerUnavailable));
+        }
+        if begin.elapsed() > Duration::from_secs(1) && !self.keeps_waiting() {
+            return Err(slot::interrupted());
+        }
+        std::thread::sleep(RETRY_AFTER);
+        Ok(())
+    }
+
+    /// Asks one name server after the other, until one answers.
+    pub(super) fn look_up(&self, call: &Call) -> Result<Answer> {
+        let (first, count) = (self.name_server.load(Ordering::Relaxed), self.name_servers.len());
+        let mut causes = Vec::new();
+        for (index, peer) in self.name_servers.iter().enumerate().cycle().skip(first).take(count) {
+            match self.exchange(peer, call) {
+                Ok(answer) if answer.is_busy() => causes.push(answer.refusal().to_string()),
+                Err(error) if is_unanswered(&error) => causes.push(error.to_string()),
+                answered => {
+                    self.name_server.store(index, Ordering::Relaxed);
+                    return answered;
+                }
+            }
+        }
+        let what = format!("no name server answers: {}", causes.join("; "));
+        Err(Error::new(Status::BrokerUnavailable, what))
+    }
+
+    /// The brokers that a name server lists now, sorted by name.
+    pub(super) fn present_brokers(&self) -> Result<Vec<Arc<Peer>>> {
+        let listed = self.look_up(&Call::new(Request::Brokers))?.accepted()?.json()?;
+        let table = listed.get("brokerAddrTable").and_then(Value::as_object);
+        let listed = table.into_iter().flat_map(|table| table.values());
+        let mut brokers: Vec<_> = listed.filter_map(|broker| self.note_broker(broker)).collect();
+        brokers.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(brokers)
+    }
+
+    /// Takes over a broker as a name server lists it. One without a master keeps its last address.
+    fn note_broker(&self, listed: &Value) -> Option<Arc<Peer>> {
+        let name = listed["brokerName"].as_str()?;
+        let mut brokers = self.brokers.write();
+        let new = || Arc::new(Peer::new(name, self.timeout, &self.settings));
+        let broker = brokers.entry(name.to_owned()).or_insert_with(new);
+        if let Some(master) = listed["brokerAddrs"]["0"].as_str() {
+            broker.set_address(master);
+        }
+        Some(Arc::clone(broker))
+    }
+
+    /// Brokers decide about syncs, whatever `flush_mode` says.
+    fn warn_of_async_brokers(&self) {
+        if self.options.flush_mode != FlushMode::Sync {
+            return;
+        }
+        for broker in self.brokers() {
+            let asked = self.exchange(&broker, &Call::new(Request::Configuration));
+            let settings = asked.map(|mut answer| answer.take_body()).unwrap_or_default();
+            if String::from_utf8_lossy(&settings).contains("flushDiskType=ASYNC_FLUSH") {
+                let broker = &broker.name;
+                tracing::warn!(broker, "flush_mode is sync, but this broker has ASYNC_FLUSH");
+            }
+        }
+    }
+
+    fn keep_routes(&self, signal: &Signal) {
+        let mut pause = REFRESH_EVERY;
+        while signal.wait(Some(pause)) != Wake::Stopped && !signal.rest(RETRY_AFTER) {
+            if let Err(error) = self.present_brokers().and_then(|_| self.refresh_routes()) {
+                tracing::debug!(%error, "the known routes stay in use");
+            }
+            let mut down = self.brokers();
+            down.retain(|broker| broker.is_down());
+            for broker in &down {
+                // Any answer will do.
+                broker.send(&Call::new(Request::MaxOffset).on("TBW102", 0), drop);
+            }
+            let is_settled = down.is_empty() && self.routes.read().values().all(Option::is_some);
+            pause = if is_settled { REFRESH_EVERY } else { PROBE_EVERY };
+        }
+    }
+}
+
+/// Whether a request has failed because of its connection.
+pub(super) fn is_unanswered(error: &Error) -> bool {
+    matches!(error.status(), Status::BrokerUnavailable | Status::OutcomeUnknown)
+}
+
+/// Milliseconds since 1970.
+pub(super) fn now_ms() -> i64 {
+    wall_time().map_or(0, |(ms, _)| ms)
+}

@@ -1,0 +1,130 @@
+//! A broker or a name server, which is connected again whenever its connection has ended.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::connection::{Callback, Connection};
+use super::request::{Answer, Call, Keys};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::Signal;
+use crate::types::status::Status;
+
+/// For so long, the error of an attempt to connect also counts for other threads.
+const RECONNECT_AFTER: Duration = Duration::from_millis(200);
+/// Brokers ask again, so more checks than this are dropped.
+const MAX_CHECKS: usize = 1024;
+
+/// What all peers of a client share.
+#[derive(Debug)]
+pub(in crate::cluster) struct Settings {
+    pub(super) keys: Option<Keys>,
+    pub(super) is_closed: AtomicBool,
+    /// Wakes the thread that looks for new routes.
+    pub(super) doubt: Arc<Signal>,
+    /// The questions about transactions, with the names of their brokers.
+    pub(in crate::cluster) checks: Mutex<VecDeque<(String, Answer)>>,
+    pub(in crate::cluster) check_arrived: Arc<Signal>,
+}
+
+#[derive(Debug)]
+pub(in crate::cluster) struct Peer {
+    pub(in crate::cluster) name: String,
+    timeout: Duration,
+    settings: Arc<Settings>,
+    /// Of a broker, that of its master. Empty if none is known.
+    address: Mutex<String>,
+    attempt: Mutex<Attempt>,
+    /// Whether the last request has failed for lack of an answer.
+    is_down: Arc<AtomicBool>,
+}
+
+#[derive(Debug, Default)]
+enum Attempt {
+    #[default]
+    None,
+    Connected(String, Arc<Connection>),
+    Failed(Instant, Error),
+}
+
+impl Peer {
+    pub(super) fn new(name: &str, timeout: Duration, settings: &Arc<Settings>) -> Self {
+        let (address, attempt, is_down) = Default::default();
+        let (name, settings) = (name.to_owned(), Arc::clone(settings));
+        Self { name, timeout, settings, address, attempt, is_down }
+    }
+
+    pub(in crate::cluster) fn address(&self) -> String {
+        self.address.lock().clone()
+    }
+
+    pub(super) fn set_address(&self, address: &str) {
+        address.clone_into(&mut self.address.lock());
+    }
+
+    pub(in crate::cluster) fn is_down(&self) -> bool {
+        self.is_down.load(Ordering::Relaxed)
+    }
+
+    /// Sends a request once. `callback` is called exactly once, perhaps before this returns.
+    pub(in crate::cluster) fn send(
+        &self,
+        call: &Call,
+        callback: impl FnOnce(Result<Answer>) + Send + 'static,
+    ) {
+        let (is_down, doubt) = (Arc::clone(&self.is_down), Arc::clone(&self.settings.doubt));
+        let callback: Callback = Box::new(move |answer| {
+            if !is_down.swap(answer.is_err(), Ordering::Relaxed) && answer.is_err() {
+                doubt.wakeup();
+            }
+            callback(answer);
+        });
+        match self.connection() {
+            Ok(open) => open.send(call, self.settings.keys.as_ref(), self.timeout, callback),
+            Err(error) => callback(Err(error)),
+        }
+    }
+
+    fn connection(&self) -> Result<Arc<Connection>> {
+        let (address, mut attempt) = (self.address(), self.attempt.lock());
+        match &*attempt {
+            _ if self.settings.is_closed.load(Ordering::Acquire) => {
+                return Err(Error::new(Status::StoreClosed, "the store was closed"));
+            }
+            _ if address.is_empty() => {
+                let what = format!("the broker {} has no master", self.name);
+                return Err(Error::new(Status::BrokerUnavailable, what));
+            }
+            Attempt::Connected(to, open) if *to == address && open.is_open() => {
+                return Ok(Arc::clone(open));
+            }
+            Attempt::Failed(at, error) if at.elapsed() < RECONNECT_AFTER => {
+                return Err(error.clone());
+            }
+            _ => {}
+        }
+        let (name, settings) = (self.name.clone(), Arc::clone(&self.settings));
+        let asked = move |check| {
+            let mut checks = settings.checks.lock();
+            checks.truncate(MAX_CHECKS);
+            checks.push_back((name.clone(), check));
+            settings.check_arrived.wakeup();
+        };
+        let opened = Connection::open(&address, self.timeout, asked).map(Arc::new);
+        *attempt = match &opened {
+            Ok(open) => Attempt::Connected(address, Arc::clone(open)),
+            Err(error) => Attempt::Failed(Instant::now(), error.clone()),
+        };
+        opened
+    }
+
+    pub(super) fn disconnect(&self) {
+        let attempt = std::mem::take(&mut *self.attempt.lock());
+        if let Attempt::Connected(_, open) = attempt {
+            open.close();
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! The thread of a consumer, which sends the ends of leases and renews the others.
+//!
+//! A renewal replaces the handle of a message. Only this thread uses handles, so an acknowledgement
+//! always has the newest one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use serde_json::{Value, json};
+
+use super::Session;
+use super::leases::{Handle, State};
+use crate::cluster::client::{Answer, Call, Client, RETRY_AFTER, Slot};
+use crate::delivery::group::{Failure, TIMED_OUT};
+use crate::replication::remoting::Request;
+use crate::runtime::service::{Signal, Wake};
+
+/// The most acknowledgements in one request.
+const MAX_ACKNOWLEDGED: usize = 4096;
+
+impl Session {
+    /// How long the broker hides a message at a time. If the process is stopped, its messages
+    /// should not stay hidden much longer than their visibility timeout.
+    pub(super) fn lease(&self) -> Duration {
+        let lease_ms = self.client.options.cluster_lease_ms;
+        Duration::from_millis(match self.options.consume_timeout_ms {
+            0 => lease_ms,
+            timeout_ms => lease_ms.min(timeout_ms.max(5000)),
+        })
+    }
+
+    pub(super) fn keep(&self, signal: &Signal) {
+        let mut pause = None;
+        while signal.wait(pause) != Wake::Stopped {
+            let is_all_sent = self.send_ends();
+            self.look_after_leases();
+            self.changed.count_up();
+            let next = self.leases.lock().next_look;
+            pause = next.map(|next| next.saturating_duration_since(Instant::now()));
+            if !is_all_sent && !signal.rest(RETRY_AFTER) {
+                pause = Some(Duration::ZERO);
+            }
+        }
+    }
+
+    /// Returns false if some must be sent again.
+    fn send_ends(&self) -> bool {
+        let (mut acknowledged, mut calls) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let (mut leases, now) = (self.leases.lock(), Instant::now());
+        let (count, mut lapsed) = (leases.ended.len(), Vec::new());
+        for (order, id) in &leases.ended {
+            let Some(lease) = leases.all.get(id) else { continue };
+            let handle = lease.handle.clone();
+            match lease.state {
+                _ if lease.ends <= now && handle.broker.is_down() => lapsed.push(*order),
+                _ if handle.broker.is_down() => {}
+                State::Hidden(time) => {
+                    calls.push((self.hide(&handle, time), vec![(*order, handle)]))
+                }
+                _ => acknowledged
+                    .entry(handle.broker.name.clone())
+                    .or_default()
+                    .push((*order, handle)),
+            }
+        }
+        leases.has_lost_one |= !lapsed.is_empty();
+        drop(leases);
+        for part in acknowledged.values().flat_map(|all| all.chunks(MAX_ACKNOWLEDGED)) {
+            calls.push((self.acknowledgement(part), part.to_vec()));
+        }
+        let begun = calls
+            .iter()
+            .filter_map(|(call, ends)| Some((Client::begin(&ends.first()?.1.broker, call), ends)));
+        let mut done = lapsed;
+        for (answer, ends) in begun.collect::<Vec<_>>() {
+            let answer = self.client.wait(&answer).and_then(Answer::accepted);
+            let mut leases = self.leases.lock();
+            // A refusal is final once the lease is over.
+            let is_over = |order: &u64| {
+                let lease = leases.ended.get(order).and_then(|id| leases.all.get(id));
+                answer.is_ok() || lease.is_none_or(|lease| lease.ends <= now)
+            };
+            let before = done.len();
+            done.extend(ends.iter().map(|(order, _)| *order).filter(is_over));
+            if let Err(error) = answer {
+                leases.has_lost_one |= done.len() > before;
+                leases.last_error = Some(error);
+            }
+        }
+        let mut leases = self.leases.lock();
+        let mut frees_queue = false;
+        for order in &done {
+            let lease = leases.ended.remove(order).and_then(|id| leases.all.remove(&id));
+            frees_queue |= lease.is_some_and(|lease| lease.handle.is_orderly());
+        }
+        drop(leases);
+        if frees_queue {
+            // A broker does not notify anyone when an orderly queue is free again.
+            self.sources.lock().wake_all();
+        }
+        done.len() == count
+    }
+
+    /// One request for messages of one broker. It has a set of bits for each queue of each POP.
+    fn acknowledgement(&self, ends: &[(u64, Handle)]) -> Call {
+        let mut sets = BTreeMap::<_, Vec<u8>>::new();
+        for (_, it) in ends {
+            let pop = (
+                &*it.topic,
+                it.queue_id,
+                it.start,
+                it.pop_time_ms,
+                it.invisible_ms,
+                it.revive_queue,
+            );
+            let (bits, bit) = (sets.entry(pop).or_default(), (it.offset - it.start) as usize);
+            bits.resize(bits.len().max(bit / 8 + 1), 0);
+            bits.iter_mut().skip(bit / 8).take(1).for_each(|byte| *byte |= 1 << (bit % 8));
+        }
+        let set = |((topic, queue_id, start, pop_time_ms, invisible_ms, revive_queue), bits)| {
+            json!({
+                "c": &*self.copies.group, "t": topic, "r": "0", "q": queue_id, "so": start,
+                "pt": pop_time_ms, "it": invisible_ms, "rq": revive_queue,
+                "b": BASE64_STANDARD.encode(bits),
+            })
+        };
+        let sets: Vec<Value> = sets.into_iter().map(set).collect();
+        let broker = ends.first().map(|(_, handle)| &handle.broker.name);
+        Call::new(Request::Acknowledge)
+            .body(json!({ "brokerName": broker, "acks": sets }).to_string())
+    }
+
+    /// The request that hides a message for this time from now.
+    fn hide(&self, handle: &Handle, time: Duration) -> Call {
+        let Handle {
+            broker,
+            topic,
+            queue_id,
+            offset,
+            start,
+            pop_time_ms,
+            invisible_ms,
+            revive_queue,
+        } = handle;
+        let name = &broker.name;
+        let words = format!(
+            "{start} {pop_time_ms} {invisible_ms} {revive_queue} 0 {name} {queue_id} {offset}"
+        );
+        Call::new(Request::Hide)
+            .on(topic, *queue_id)
+            .with("consumerGroup", &self.copies.group)
+            .with("offset", offset)
+            .with("extraInfo", words)
+            .with("invisibleTime", time.as_millis())
+    }
+
+    /// Renews leases of which half is over, and ends those whose visibility timeout has passed.
+    fn look_after_leases(&self) {
+        let (mut leases, now, length) = (self.leases.lock(), Instant::now(), self.lease());
+        if leases.next_look.take_if(|next| *next <= now).is_none() {
+            return;
+        }
+        let is_running = |state| matches!(state, State::Held | State::Copying);
+        leases.all.retain(|_, lease| !is_running(lease.state) || lease.ends > now);
+        let (mut renewed, mut overdue) = (Vec::new(), Vec::new());
+        for (id, lease) in leases.all.iter().filter(|(_, lease)| is_running(lease.state)) {
+            if lease.state == State::Held && lease.due.is_some_and(|due| due <= now) {
+                overdue.push(*id);
+            } else if lease.ends <= now + length * 5 / 8 && !lease.handle.broker.is_down() {
+                renewed.push((*id, lease.handle.clone()));
+            }
+        }
+        drop(leases);
+        let begin = |(id, handle): &(u64, Handle)| -> (u64, Arc<Slot<Answer>>) {
+            (*id, Client::begin(&handle.broker, &self.hide(handle, length)))
+        };
+        for (id, answer) in renewed.iter().map(begin).collect::<Vec<_>>() {
+            let renewal = self.client.wait(&answer).and_then(Answer::accepted).and_then(|it| {
+                Ok((it.number("popTime")?, it.number("invisibleTime")?, it.number("reviveQid")?))
+            });
+            match (renewal, self.leases.lock().all.get_mut(&id)) {
+                (Ok(new), Some(lease)) => {
+                    let handle = &mut lease.handle;
+                    (handle.pop_time_ms, handle.invisible_ms, handle.revive_queue) = new;
+                    (handle.start, lease.ends) = (handle.offset, now + length);
+                }
+                (Err(error), _) => tracing::warn!(%error, "the lease of a message was not renewed"),
+                (Ok(_), None) => {}
+            }
+        }
+        overdue.sort_unstable();
+        overdue.into_iter().for_each(|id| self.time_out(id));
+        let mut leases = self.leases.lock();
+        let running = leases.all.values().filter(|lease| is_running(lease.state));
+        let times = running.flat_map(|lease| [lease.ends.checked_sub(length / 2), lease.due]);
+        if let Some(next) = times.flatten().min() {
+            leases.look_at(next.max(Instant::now() + RETRY_AFTER));
+        }
+    }
+
+    /// For a listener, the end of the visibility timeout is a failed attempt. Else it is a crash.
+    fn time_out(&self, id: u64) {
+        if !self.is_listener {
+            self.release_lease(id, true);
+        } else if self.fail_lease(id, Failure::Retry, Some(TIMED_OUT)).is_err() {
+            self.forget(id);
+        }
+    }
+}

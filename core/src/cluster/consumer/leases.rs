@@ -1,0 +1,144 @@
+//! The messages that a consumer has taken, until their brokers know what has become of them.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use crate::cluster::client::Peer;
+use crate::delivery::group::Window;
+use crate::log::commit_log::MessageView;
+use crate::runtime::error::Error;
+
+/// The revive queue in the handle of a message from an orderly queue.
+const ORDERLY_REVIVE_QUEUE: i64 = 999;
+
+/// What identifies one delivery to its broker. Each renewal replaces it.
+#[derive(Debug, Clone)]
+pub(super) struct Handle {
+    pub(super) broker: Arc<Peer>,
+    /// The topic in which the record is. This can be a retry topic of the broker.
+    pub(super) topic: Arc<str>,
+    pub(super) queue_id: i32,
+    pub(super) offset: u64,
+    /// The first offset of the POP in this queue.
+    pub(super) start: u64,
+    pub(super) pop_time_ms: i64,
+    pub(super) invisible_ms: i64,
+    pub(super) revive_queue: i64,
+}
+
+impl Handle {
+    pub(super) fn is_orderly(&self) -> bool {
+        self.revive_queue == ORDERLY_REVIVE_QUEUE
+    }
+}
+
+/// A message as the program sees it, with what the consumer knows beside.
+#[derive(Debug, Clone)]
+pub(super) struct Job {
+    pub(super) message: MessageView,
+    /// Its failed attempts.
+    pub(super) attempts: i32,
+    /// How often a lease of it has ended without an answer.
+    pub(super) crashes: i32,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum State {
+    /// The program has it.
+    Held,
+    /// A thread appends its copy.
+    Copying,
+    /// The broker is to forget it.
+    Acknowledged,
+    /// The broker is to deliver it again after this time.
+    Hidden(Duration),
+}
+
+#[derive(Debug)]
+pub(super) struct Lease {
+    pub(super) handle: Handle,
+    pub(super) job: Job,
+    pub(super) state: State,
+    /// Until this time, the broker certainly hides the message.
+    pub(super) ends: Instant,
+    /// The end of its visibility timeout.
+    pub(super) due: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Leases {
+    pub(super) all: HashMap<u64, Lease>,
+    /// The leases whose end is not sent yet, in the order in which they ended.
+    pub(super) ended: BTreeMap<u64, u64>,
+    ends: u64,
+    /// When a lease must next be renewed, or times out.
+    pub(super) next_look: Option<Instant>,
+    /// How many messages the POPs in flight may bring.
+    pub(super) reserved: usize,
+    /// For `max_per_second`.
+    pub(super) window: Window,
+    pub(super) last_error: Option<Error>,
+    /// Whether a lease ran out before its acknowledgement could be sent.
+    pub(super) has_lost_one: bool,
+}
+
+impl Leases {
+    /// Returns the id of the lease, which no other consumer uses.
+    pub(super) fn add(&mut self, lease: Lease, renew_at: Instant) -> u64 {
+        static IDS: AtomicU64 = AtomicU64::new(0);
+        let id = IDS.fetch_add(1, Ordering::Relaxed);
+        self.look_at(lease.due.map_or(renew_at, |due| due.min(renew_at)));
+        self.all.insert(id, lease);
+        id
+    }
+
+    pub(super) fn look_at(&mut self, time: Instant) {
+        self.next_look = Some(self.next_look.map_or(time, |next| next.min(time)));
+    }
+
+    /// How many messages the program has.
+    pub(super) fn held(&self) -> usize {
+        self.all.len() - self.ended.len()
+    }
+
+    /// In the order of their delivery.
+    pub(super) fn held_ids(&self) -> Vec<u64> {
+        let held = self.all.iter().filter(|(_, lease)| lease.state == State::Held);
+        let mut ids: Vec<_> = held.map(|(id, _)| *id).collect();
+        ids.sort_unstable();
+        ids
+    }
+
+    /// The lease, if the program has its message and no other consumer can have got it.
+    pub(super) fn get_held(&mut self, id: u64) -> Option<&mut Lease> {
+        let is_held = |it: &&mut Lease| it.state == State::Held && it.ends > Instant::now();
+        self.all.get_mut(&id).filter(is_held)
+    }
+
+    pub(super) fn extend(&mut self, id: u64, time: Duration) -> bool {
+        let Some(lease) = self.get_held(id) else { return false };
+        lease.due = lease.due.and(Instant::now().checked_add(time));
+        lease.due.into_iter().for_each(|due| self.look_at(due));
+        true
+    }
+
+    /// Leaves it to the thread to tell the broker.
+    pub(super) fn end(&mut self, id: u64, state: State) {
+        if let Some(lease) = self.all.get_mut(&id) {
+            lease.state = state;
+            self.ends += 1;
+            self.ended.insert(self.ends, id);
+        }
+    }
+
+    /// Stands for the leases that have ended so far.
+    pub(super) fn mark(&self) -> u64 {
+        self.ends
+    }
+
+    pub(super) fn is_sent_up_to(&self, mark: u64) -> bool {
+        self.ended.first_key_value().is_none_or(|(first, _)| *first > mark)
+    }
+}

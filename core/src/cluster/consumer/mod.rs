@@ -1,0 +1,349 @@
+//! A member of a consumer group on a cluster.
+//!
+//! A poll takes messages with POP. The broker then hides them from the group for a short time, the
+//! lease. A thread renews the lease until the message is acknowledged, so the jobs of a dead worker
+//! soon come again. It also sends the acknowledgements, many at a time.
+//!
+//! A POP that waits cannot be cancelled, and would take messages after its poll has ended. So an
+//! idle consumer waits with NOTIFICATION, which takes nothing.
+//!
+//! A job that fails or is given back is copied to the topic `%CAIRN_RETRY%group`, and then
+//! acknowledged. Only an orderly queue keeps its message, and is hidden for the backoff.
+//!
+//! No lease may name `%RETRY%group`. A broker cannot parse that name when the lease ends, and from
+//! then on redelivers nothing to any group. So the retries from before a handover are taken with an
+//! orderly POP, whose leases a broker keeps in another way, and are copied at once.
+
+mod copies;
+mod keeper;
+mod leases;
+mod pop;
+mod sources;
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+pub(super) use copies::Copies;
+use leases::Leases;
+use parking_lot::Mutex;
+use sources::Sources;
+
+use super::client::{Client, is_unanswered};
+use super::offsets::Offsets;
+use super::producer::Producer;
+use crate::delivery::group::{
+    Backoff, ConsumeMode, ConsumeOrder, ConsumerOptions, ConsumerWait, Delivery, Failure,
+    Interrupts, Leaseholder, Member, Polled, Receipt, StartFrom,
+};
+use crate::delivery::read::WaitFuture;
+use crate::files::clock::{Clock, SystemClock};
+use crate::files::state::consumer_offsets::check_group;
+use crate::runtime::error::{Error, Result, unsupported};
+use crate::runtime::service::{ServiceThread, Signal};
+use crate::runtime::watermark::Watermark;
+use crate::types::names::RETRY_TOPIC_PREFIX;
+use crate::types::offset::QueueOffset;
+use crate::types::status::Status;
+
+/// Leaves the group when it is dropped.
+#[derive(Debug)]
+pub(super) struct ClusterConsumer {
+    pub(super) session: Arc<Session>,
+    keeper: ServiceThread,
+}
+
+/// What a consumer shares with its thread and its deliveries.
+#[derive(Debug)]
+pub(super) struct Session {
+    client: Arc<Client>,
+    offsets: Offsets,
+    copies: Copies,
+    pub(super) options: ConsumerOptions,
+    backoff: Backoff,
+    is_listener: bool,
+    own: Weak<Self>,
+    sources: Mutex<Sources>,
+    leases: Mutex<Leases>,
+    /// Counts the events after which a poll, a commit or a close must look again.
+    changed: Arc<Watermark>,
+    interrupts: Interrupts,
+    keeper: Arc<Signal>,
+    /// Whether polls have ended.
+    is_stopped: AtomicBool,
+    is_closed: AtomicBool,
+    /// Counts the messages that had expired.
+    expired: Arc<AtomicU64>,
+}
+
+impl ClusterConsumer {
+    pub(super) fn join(
+        (producer, offsets, expired): (&Arc<Producer>, &Offsets, &Arc<AtomicU64>),
+        group: &str,
+        options: ConsumerOptions,
+        is_listener: bool,
+    ) -> Result<Arc<Self>> {
+        let client = Arc::clone(&producer.client);
+        check_group(group)?;
+        check_options(&options)?;
+        for topic in options.subscriptions.keys() {
+            // The second try avoids a broker that the first one has found to be down.
+            let begin = || offsets.begin(group, topic, options.start_from);
+            begin().or_else(|error| if is_unanswered(&error) { begin() } else { Err(error) })?;
+        }
+        let backoff = Backoff::new(&options, &client.options)?;
+        let session = Arc::new_cyclic(|own| Session {
+            client,
+            offsets: offsets.clone(),
+            copies: Copies::new(producer, group),
+            options,
+            backoff,
+            is_listener,
+            own: Weak::clone(own),
+            sources: Mutex::default(),
+            leases: Mutex::default(),
+            changed: Arc::default(),
+            interrupts: Interrupts::default(),
+            keeper: Arc::default(),
+            is_stopped: AtomicBool::new(false),
+            is_closed: AtomicBool::new(false),
+            expired: Arc::clone(expired),
+        });
+        // Each poll looks again for the sources on a broker that is down.
+        session.find_sources().or_else(|it| if is_unanswered(&it) { Ok(()) } else { Err(it) })?;
+        let own = Arc::clone(&session);
+        let body = move |signal: &Signal| own.keep(signal);
+        let on_panic = |message: String| tracing::error!(message, "a consumer's thread panicked");
+        let keeper =
+            ServiceThread::start("cairn-leases", Arc::clone(&session.keeper), body, on_panic)?;
+        Ok(Arc::new(Self { session, keeper }))
+    }
+
+    /// Waits until a listener has finished its messages, or until `deadline`.
+    pub(super) fn wait_for_listener(&self, deadline: Instant) {
+        let session = &self.session;
+        session.wait_until(deadline, || !session.is_listener || session.leases.lock().held() == 0);
+    }
+
+    /// Leaves the group. Fails if an acknowledgement did not reach its broker.
+    pub(super) fn leave(&self, is_crash: bool) -> Result<()> {
+        let session = &self.session;
+        if session.client.is_of_parent() || session.is_closed.swap(true, Ordering::SeqCst) {
+            return Ok(());
+        }
+        self.stop_polls();
+        // A POP in flight may still bring messages.
+        let deadline = Instant::now() + session.client.timeout;
+        session.wait_until(deadline, || !session.sources.lock().is_popping());
+        let held = session.leases.lock().held_ids();
+        for id in held {
+            session.release_lease(id, is_crash);
+        }
+        let flushed = session.flush();
+        self.keeper.stop_and_join();
+        flushed
+    }
+}
+
+fn check_options(options: &ConsumerOptions) -> Result<()> {
+    options.check()?;
+    if let StartFrom::Timestamp(ms) = options.start_from {
+        SystemClock.check_not_seconds(ms, "start_from")?;
+    }
+    let has_retry_topic = options.subscriptions.keys().any(|it| it.starts_with(RETRY_TOPIC_PREFIX));
+    let refused = [
+        (has_retry_topic, "a subscription to a retry topic"),
+        (options.mode == ConsumeMode::Broadcasting, "a consumer with mode = broadcasting"),
+        (options.group_max_in_flight > 0, "a consumer with group_max_in_flight"),
+        (options.group_rate.is_some(), "a consumer with group_rate"),
+    ];
+    refused.iter().find(|(is_set, _)| *is_set).map_or(Ok(()), |(_, what)| Err(unsupported(what)))
+}
+
+impl Drop for ClusterConsumer {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+impl Session {
+    fn is_orderly(&self) -> bool {
+        self.options.order == ConsumeOrder::Orderly
+    }
+
+    /// Lets the next poll ask each broker.
+    pub(super) fn look_everywhere(&self) {
+        self.sources.lock().wake_all();
+        self.changed.count_up();
+    }
+
+    fn is_usable(&self) -> bool {
+        self.client.check().is_ok()
+    }
+
+    /// Waits until `is_done`, which is asked again after each change, or until the deadline.
+    fn wait_until(&self, deadline: Instant, is_done: impl Fn() -> bool) -> bool {
+        loop {
+            let seen = self.changed.get();
+            if is_done() {
+                return true;
+            }
+            if !self.changed.wait_past(seen, Some(deadline)) {
+                return is_done();
+            }
+        }
+    }
+
+    /// Waits until the brokers have the acknowledgements so far.
+    fn flush(&self) -> Result<()> {
+        let deadline = Instant::now() + self.client.timeout;
+        let mark = self.leases.lock().mark();
+        let is_sent = self.wait_until(deadline, || self.leases.lock().is_sent_up_to(mark));
+        let mut leases = self.leases.lock();
+        let cause = leases.last_error.clone();
+        if is_sent && !std::mem::take(&mut leases.has_lost_one) {
+            return Ok(());
+        }
+        let cause = cause.map_or("the broker is down".to_owned(), |cause| cause.to_string());
+        let what = format!("an acknowledgement has not reached its broker: {cause}");
+        Err(Error::new(Status::BrokerUnavailable, what).advise("the message can be redelivered"))
+    }
+}
+
+impl Member for ClusterConsumer {
+    fn group(&self) -> &str {
+        &self.session.copies.group
+    }
+
+    fn assigned(&self) -> Vec<(String, i32)> {
+        let Session { client, options, .. } = &*self.session;
+        let of_topic = |topic: &String| {
+            let count = client.known_route(topic).map_or(0, |route| route.queues.len());
+            (0..).take(count).map(|number| (topic.clone(), number)).collect::<Vec<_>>()
+        };
+        options.subscriptions.keys().filter(|_| !self.is_at_end()).flat_map(of_topic).collect()
+    }
+
+    fn poll(&self, max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>> {
+        let session = &self.session;
+        session.client.check()?;
+        let (deadline, watch) = (Instant::now().checked_add(timeout), session.interrupts.watch());
+        loop {
+            let seen = session.changed.get();
+            watch.check()?;
+            if self.is_at_end() {
+                return Ok(Vec::new());
+            }
+            let (found, again_at) = session.take(max_messages)?;
+            if !found.is_empty() || deadline.is_some_and(|deadline| deadline <= Instant::now()) {
+                return Ok(found);
+            }
+            session.changed.wait_past(seen, Some(deadline.map_or(again_at, |it| it.min(again_at))));
+        }
+    }
+
+    fn poll_async(&self, max_messages: usize) -> Result<Polled> {
+        let session = &self.session;
+        session.client.check()?;
+        let seen = session.changed.get();
+        session.interrupts.watch().check()?;
+        if self.is_at_end() {
+            return Err(Error::new(Status::StoreClosed, "the consumer was closed"));
+        }
+        let (found, again_at) = session.take(max_messages)?;
+        if !found.is_empty() {
+            return Ok(Polled::Messages(found));
+        }
+        let wait = WaitFuture::new(Arc::clone(&session.changed), seen + 1);
+        Ok(Polled::Nothing(ConsumerWait::new(vec![wait], Some(again_at))))
+    }
+
+    fn interrupt(&self) {
+        if !self.session.client.is_of_parent() {
+            self.session.interrupts.raise();
+            self.session.changed.count_up();
+        }
+    }
+
+    fn commit(&self) -> Result<()> {
+        self.session.client.check()?;
+        self.session.flush()
+    }
+
+    fn seek(&self, _: &str, _: i32, _: QueueOffset) -> bool {
+        false
+    }
+
+    fn close(&self) {
+        if let Err(error) = self.leave(false) {
+            tracing::warn!(%error, group = self.group(), "a consumer has left its group");
+        }
+    }
+
+    fn abandon(&self) {
+        if self.session.options.max_crashes > 0 {
+            // The program ends with an error of its own.
+            let _ = self.leave(true);
+        }
+    }
+
+    fn is_closed(&self) -> bool {
+        self.session.is_closed.load(Ordering::SeqCst)
+    }
+
+    fn is_at_end(&self) -> bool {
+        self.session.is_stopped.load(Ordering::SeqCst) || !self.session.is_usable()
+    }
+
+    fn check_store(&self) -> Result<()> {
+        self.session.client.check()
+    }
+
+    fn acknowledge(&self, delivery: &Delivery) -> bool {
+        let session = &self.session;
+        session.is_usable() && session.acknowledge(delivery.lease())
+    }
+
+    fn retry_later(&self, delivery: &Delivery) -> Result<bool> {
+        Leaseholder::fail(&*self.session, delivery, Failure::Retry)
+    }
+
+    fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()> {
+        let retry = |one: &Delivery| {
+            let retried = self.retry_later(one).map(drop);
+            retried.inspect_err(|_| self.session.forget(one.lease()))
+        };
+        deliveries.iter().map(retry).fold(Ok(()), Result::and)
+    }
+
+    fn give_back(&self, delivery: &Delivery) -> bool {
+        self.session.release(delivery)
+    }
+
+    fn stop_polls(&self) {
+        if !self.session.client.is_of_parent() {
+            self.session.is_stopped.store(true, Ordering::SeqCst);
+            self.session.changed.count_up();
+        }
+    }
+}
+
+impl Leaseholder for Session {
+    fn extend(&self, message: &Receipt, time: Duration) -> bool {
+        let is_held = self.is_usable() && self.leases.lock().extend(message.queue_index, time);
+        if is_held {
+            self.keeper.wakeup();
+        }
+        is_held
+    }
+
+    fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
+        self.client.check()?;
+        let failed = self.fail_lease(delivery.lease(), failure, delivery.error().as_deref());
+        failed.inspect(|_| delivery.forget_error())
+    }
+
+    fn release(&self, delivery: &Delivery) -> bool {
+        self.is_usable() && self.release_lease(delivery.lease(), false)
+    }
+}

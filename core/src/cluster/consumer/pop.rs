@@ -1,0 +1,330 @@
+//! Takes messages from a broker with POP, and decides which of them the program gets.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use super::Session;
+use super::leases::{Handle, Job, Lease, State};
+use super::sources::{Content, LOOK_EVERY, Popped, Source};
+use crate::cluster::client::{Answer, Call, Records, code, is_unanswered, now_ms};
+use crate::cluster::producer::PROPERTY_ATTEMPTS;
+use crate::delivery::group::{
+    Delivery, Failure, Leaseholder, Outcome, Rate, Receipt, Receiver, first_topic,
+};
+use crate::files::codec::RecordView;
+use crate::files::codec::pop::{pop_origin, pop_retry_topics};
+use crate::files::codec::properties::{
+    PROPERTY_EXPIRES, PROPERTY_MOVED, PROPERTY_RETRY_TOPIC, PROPERTY_UNIQUE_KEY,
+};
+use crate::log::commit_log::MessageView;
+use crate::replication::remoting::Request;
+use crate::runtime::error::Result;
+use crate::types::names::RETRY_TOPIC_PREFIX;
+
+/// The most messages that a broker returns for one POP.
+const MAX_POPPED: usize = 32;
+/// The most POPs of one call that find nothing for the program, and the most that are repeated
+/// because the queue was in use. After that, the call looks at its time limit.
+const MAX_POPS: usize = 64;
+const MAX_REPEATS: usize = 8;
+/// A broker looks at fewer offsets of a queue for one POP.
+const MAX_SPAN: u64 = 1 << 20;
+/// After so long, the group gets a retry again that this member does not subscribe to.
+const PASS_ON_AFTER: Duration = Duration::from_secs(2);
+
+/// What the record of a message does not say as the program must see it.
+struct Taken {
+    handle: Handle,
+    attempts: i32,
+    crashes: i32,
+    /// Whether a broker has copied it after a lease had ended.
+    is_revived: bool,
+}
+
+impl Session {
+    /// Returns messages if there are any now, and else when to look again.
+    pub(super) fn take(&self, max_messages: usize) -> Result<(Vec<Delivery>, Instant)> {
+        let mut failure = self.find_sources().err().filter(|error| !is_unanswered(error));
+        let mut repeats = 0;
+        for _ in 0..MAX_POPS {
+            let now = Instant::now();
+            let count = match self.reserve(max_messages, now) {
+                Ok(count) => count,
+                Err(again_at) => return Ok((Vec::new(), again_at)),
+            };
+            let begun = self.sources.lock().begin(now);
+            let Some((index, source)) = begun else {
+                self.unreserve(count, 0);
+                let again_at = self.sources.lock().next_at(now);
+                return failure.map_or(Ok((Vec::new(), again_at)), Err);
+            };
+            let mut outcome = self.pop(&source, count);
+            while matches!(outcome, Ok((Popped::NoneYet, _))) && repeats < MAX_REPEATS {
+                repeats += 1;
+                std::thread::sleep(Duration::from_micros(100 << repeats));
+                outcome = self.pop(&source, count);
+            }
+            let (popped, found) = outcome.unwrap_or_else(|error| {
+                // The consumer continues when the broker is back.
+                failure = Some(error).filter(|error| !is_unanswered(error)).or(failure.take());
+                (Popped::Failed, Vec::new())
+            });
+            self.unreserve(count, found.len());
+            if self.sources.lock().end(index, popped) {
+                self.watch(index, &source);
+            }
+            self.changed.count_up();
+            if !found.is_empty() {
+                return Ok((found, now));
+            }
+        }
+        Ok((Vec::new(), Instant::now()))
+    }
+
+    fn rate(&self) -> Option<Rate> {
+        let count = self.options.max_per_second;
+        (count > 0).then_some(Rate::new(count, Duration::from_secs(1)))
+    }
+
+    /// How many messages the next POP may take. If none, when to look again.
+    fn reserve(&self, max_messages: usize, now: Instant) -> std::result::Result<usize, Instant> {
+        let (options, mut leases) = (&self.options, self.leases.lock());
+        let most = match options.max_in_flight {
+            0 => options.max_in_hand,
+            most => most.min(options.max_in_hand),
+        };
+        let allowed = self.rate().map_or(usize::MAX, |rate| leases.window.allowed(rate, now));
+        let room = most.saturating_sub(leases.held()).min(allowed).saturating_sub(leases.reserved);
+        // A broker counts an attempt for all messages of an orderly POP when one of them fails.
+        let per_pop = if self.is_orderly() { 1 } else { MAX_POPPED };
+        let count = options.per_poll(max_messages).min(per_pop).min(room);
+        if count == 0 || self.is_stopped.load(Ordering::SeqCst) {
+            let allowed_at = self.rate().and_then(|rate| leases.window.allowed_at(rate));
+            return Err(allowed_at.unwrap_or(now + LOOK_EVERY));
+        }
+        leases.reserved += count;
+        Ok(count)
+    }
+
+    fn unreserve(&self, count: usize, delivered: usize) {
+        let mut leases = self.leases.lock();
+        leases.reserved -= count;
+        self.rate().into_iter().for_each(|rate| leases.window.add(rate, delivered, Instant::now()));
+    }
+
+    fn pop(&self, source: &Source, count: usize) -> Result<(Popped, Vec<Delivery>)> {
+        let filter = self.options.subscriptions.get(&*source.topic);
+        let (begin, lease) = (Instant::now(), self.lease());
+        let call = Call::new(Request::Pop)
+            .on(&source.topic, source.queue_id)
+            .with("consumerGroup", &self.copies.group)
+            .with("maxMsgNums", count)
+            .with("invisibleTime", lease.as_millis())
+            .with("pollTime", 0)
+            .with("bornTime", 0)
+            // A queue without an offset begins with its first message.
+            .with("initMode", 0)
+            .with("expType", "TAG")
+            .with("exp", filter.and_then(|filter| filter.tag_expression()).unwrap_or("*"))
+            .with("order", self.pops_in_order(source))
+            .with("attemptId", self.client.new_key());
+        let mut answer = self.client.exchange(&source.broker, &call)?;
+        match answer.code() {
+            code::SUCCESS => {}
+            code::PULL_NOT_FOUND | code::POLLING_FULL | code::POLLING_TIMEOUT => {
+                let has_more = answer.number::<i64>("restNum").is_ok_and(|rest| rest > 0);
+                return Ok((if has_more { Popped::NoneYet } else { Popped::Nothing }, Vec::new()));
+            }
+            code::NO_GROUP => {
+                // The broker was killed before it had saved the group.
+                self.client.ensure_group(&source.broker, &self.copies.group)?;
+                return Ok((Popped::NoneYet, Vec::new()));
+            }
+            _ => return Err(answer.refusal()),
+        }
+        let mut records = Records::parse(answer.take_body())?;
+        let mut all = Vec::with_capacity(records.len());
+        for index in 0..records.len() {
+            let taken = records.get(index).and_then(|record| self.taken(source, &answer, &record));
+            let taken = taken.ok_or_else(|| answer.malformed("the handle of a message"))?;
+            self.restore(&mut records, index, &taken);
+            all.push(taken);
+        }
+        let consumer: std::sync::Weak<dyn Leaseholder> = self.own.clone();
+        let receiver = Receiver::new(Arc::clone(&self.copies.group), consumer);
+        let messages = all.into_iter().zip(records.into_messages());
+        let found =
+            messages.filter_map(|(taken, it)| self.deliver(source, taken, it, begin, &receiver));
+        let found = found.collect();
+        self.keeper.wakeup();
+        Ok((Popped::Messages, found))
+    }
+
+    /// Reads the handle of a message, and its history. `None` if the answer is malformed.
+    fn taken(&self, source: &Source, answer: &Answer, record: &RecordView<'_>) -> Option<Taken> {
+        let pop_time_ms = answer.number("popTime").ok()?;
+        let (mut topic, queue_id) = (record.topic().into_owned(), record.queue_id());
+        let offset = record.queue_offset().get();
+        // The broker gives a message of its own retry topic the first topic, and a handle.
+        let given = record.property("POP_CK").unwrap_or_default();
+        let start = match given.split(' ').collect::<Vec<_>>()[..] {
+            [start, time, _, _, kind, ..] if time.parse() == Ok(pop_time_ms) && kind != "0" => {
+                let [first, second] = pop_retry_topics(&self.copies.group, &source.topic);
+                topic = if kind == "1" { first } else { second };
+                start.parse().ok()?
+            }
+            _ => lookup(answer.text("startOffsetInfo"), &topic, &queue_id.to_string())?,
+        };
+        offset.checked_sub(start).filter(|span| *span < MAX_SPAN)?;
+        let is_elsewhere = topic != *source.topic;
+        let tried =
+            lookup(answer.text("orderCountInfo"), &topic, &format!("qo{queue_id}%{offset}"));
+        let tried = tried.filter(|_| source.content == Content::Messages);
+        let times = record.reconsume_times().saturating_add(tried.unwrap_or(0));
+        let attempts = match record.property(PROPERTY_ATTEMPTS).and_then(|it| it.parse().ok()) {
+            Some(attempts) if source.content == Content::Copies => attempts,
+            _ if is_elsewhere => 0,
+            _ => times,
+        };
+        let handle = Handle {
+            broker: Arc::clone(&source.broker),
+            topic: if is_elsewhere { topic.into() } else { Arc::clone(&source.topic) },
+            queue_id,
+            offset,
+            start,
+            pop_time_ms,
+            invisible_ms: answer.number("invisibleTime").ok()?,
+            revive_queue: answer.number("reviveQid").ok()?,
+        };
+        let crashes = times.saturating_sub(attempts).max(0);
+        Some(Taken { handle, attempts, crashes, is_revived: is_elsewhere })
+    }
+
+    /// Lets a record look as it would in a directory. There, a crash is no attempt, and does not
+    /// change the id of a message.
+    fn restore(&self, records: &mut Records, index: usize, taken: &Taken) {
+        let (broker, Some(record)) = (&taken.handle.broker, records.get(index)) else { return };
+        let first = taken.is_revived.then(|| self.original(taken, &record)).flatten();
+        let route = self.client.known_route(&record.topic());
+        let number = route.and_then(|route| route.number_of(broker, record.queue_id()));
+        records.set_reconsume_times(index, taken.attempts);
+        if let Some(number) = first.as_ref().map(MessageView::queue_id).or(number) {
+            records.set_queue_id(index, number);
+        }
+        first.iter().for_each(|first| records.set_physical_offset(index, first.physical_offset()));
+    }
+
+    /// The record of which a broker has made this copy, if it can be found by its key.
+    fn original(&self, taken: &Taken, copy: &RecordView<'_>) -> Option<MessageView> {
+        let topic = copy.topic();
+        let topic = pop_origin(&self.copies.group, &topic).unwrap_or(&topic);
+        let key = copy.property(PROPERTY_UNIQUE_KEY)?;
+        let found = self.offsets.queues.search(&taken.handle.broker, (topic, &key), (0, i64::MAX));
+        let is_it = |it: &MessageView| {
+            (it.born_timestamp_ms(), it.body_crc()) == (copy.born_timestamp_ms(), copy.body_crc())
+        };
+        found.ok()?.0.into_iter().find(is_it)
+    }
+
+    /// Begins the lease of a message. Returns it unless the consumer ends it itself.
+    fn deliver(
+        &self,
+        source: &Source,
+        Taken { handle, attempts, crashes, is_revived }: Taken,
+        message: MessageView,
+        begin: Instant,
+        receiver: &Arc<Receiver>,
+    ) -> Option<Delivery> {
+        let ConsumerLimits { timeout, max_crashes } = self.limits();
+        let (topic, is_orderly) = (message.topic().into_owned(), handle.is_orderly());
+        let (queue_id, offset) = (message.queue_id(), message.queue_offset().get());
+        let job = Job { message: message.clone(), attempts, crashes };
+        let (ends, due) = (begin + self.lease(), timeout.and_then(|it| begin.checked_add(it)));
+        let lease = Lease { handle, job, state: State::Held, ends, due };
+        let id = self.leases.lock().add(lease, begin + self.lease() / 2);
+        let is_copy = source.content != Content::Messages;
+        let first = match is_copy {
+            true => first_topic(&self.copies.group, &topic, &message),
+            false => source.topic.to_string(),
+        };
+        let is_new = attempts == 0 && (!is_copy || message.property(PROPERTY_MOVED).is_some());
+        let expires_ms = message.property(PROPERTY_EXPIRES).and_then(|it| it.parse::<i64>().ok());
+        let copy_after =
+            |delay| self.replace(id, crashes, |retry, log| retry.give_back(log, &message, delay));
+        let ended = match self.options.subscriptions.get(&first) {
+            Some(filter) if (is_new || !is_copy) && !filter.matches(&message) => {
+                Ok(self.acknowledge(id))
+            }
+            _ if is_new && expires_ms.is_some_and(|end_ms| end_ms <= now_ms()) => {
+                self.expired.fetch_add(1, Ordering::Relaxed);
+                Ok(self.acknowledge(id))
+            }
+            _ if source.content == Content::Inherited => copy_after(None),
+            None if message.property(PROPERTY_RETRY_TOPIC).is_some() => {
+                copy_after(Some(PASS_ON_AFTER))
+            }
+            _ if crashes >= max_crashes => {
+                let error = format!("max_crashes was reached after {crashes} crashes and timeouts");
+                self.fail_lease(id, Failure::GiveUp, Some(&error))
+            }
+            // A broker counts the crashes in an orderly queue as attempts.
+            _ if is_orderly && self.is_far_beyond_limit(attempts, max_crashes) => {
+                self.fail_lease(id, Failure::GiveUp, Some("max_crashes was reached"))
+            }
+            _ => {
+                let was_delivered = is_revived || is_copy || attempts > 0;
+                let physical_offset = message.physical_offset();
+                let receipt = Receipt {
+                    topic,
+                    queue_id,
+                    offset,
+                    queue_index: id,
+                    epoch: 0,
+                    tries: 0,
+                    was_delivered,
+                    physical_offset,
+                    job: physical_offset.get(),
+                };
+                return Some(Delivery::new(message, receiver, &receipt));
+            }
+        };
+        if ended.is_err() {
+            self.forget(id);
+        }
+        None
+    }
+
+    fn limits(&self) -> ConsumerLimits {
+        let options = &self.options;
+        let is_exempt = options.auto_extend || self.is_listener && self.is_orderly();
+        let timeout = Duration::from_millis(options.consume_timeout_ms);
+        let max_crashes = i32::try_from(options.max_crashes).ok().filter(|most| *most > 0);
+        ConsumerLimits {
+            timeout: (!is_exempt && !timeout.is_zero()).then_some(timeout),
+            max_crashes: max_crashes.unwrap_or(i32::MAX),
+        }
+    }
+
+    /// Whether a message has had more attempts than failures and crashes together allow.
+    fn is_far_beyond_limit(&self, attempts: i32, max_crashes: i32) -> bool {
+        attempts >= max_crashes
+            && self.backoff.outcome(Failure::Retry, attempts - max_crashes) == Outcome::DeadLetter
+    }
+}
+
+struct ConsumerLimits {
+    /// The visibility timeout.
+    timeout: Option<Duration>,
+    max_crashes: i32,
+}
+
+/// Finds a number in a list such as `0 3 170;1 0 12`. Each entry has the kind of its topic, a name
+/// and the number.
+fn lookup<T: std::str::FromStr>(list: &str, topic: &str, name: &str) -> Option<T> {
+    let is_retry = topic.starts_with(RETRY_TOPIC_PREFIX);
+    list.split(';').find_map(|entry| match entry.split(' ').collect::<Vec<_>>()[..] {
+        [kind, own, number] if (kind != "0") == is_retry && own == name => number.parse().ok(),
+        _ => None,
+    })
+}

@@ -1,0 +1,66 @@
+//! A cluster that stays usable in a child made by `fork`.
+
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use super::address::Address;
+use super::backend::Cluster;
+use crate::backend::Backend;
+use crate::options::StoreOptions;
+use crate::runtime::error::Result;
+
+/// A cluster as a process has opened it, and as its child has.
+pub(crate) struct ClusterHandle {
+    cluster: Arc<Cluster>,
+    child: OnceLock<Box<Self>>,
+}
+
+impl ClusterHandle {
+    pub(crate) fn open(address: &Path, options: &StoreOptions) -> Result<Self> {
+        let address = Address::parse(address)?;
+        Self::connect(address.clone(), address.options(options)?)
+    }
+
+    /// These options, with those that the address has.
+    pub(crate) fn options_in_effect(
+        address: &Path,
+        options: &StoreOptions,
+    ) -> Result<StoreOptions> {
+        Address::parse(address)?.options(options)
+    }
+
+    fn connect(address: Address, options: StoreOptions) -> Result<Self> {
+        Ok(Self { cluster: Arc::new(Cluster::open(address, options)?), child: OnceLock::new() })
+    }
+
+    /// A child connects anew at its first call, unless the store was closed. If that fails, the
+    /// call fails with [`Status::Forked`](crate::Status::Forked).
+    pub(crate) fn of_this_process(&self) -> &Cluster {
+        let client = self.cluster.client();
+        if client.is_of_parent() && self.child.get().is_none() && !client.is_closed() {
+            let child = Self::connect(client.address.clone(), client.options.clone());
+            match child.map(|child| self.child.set(Box::new(child))) {
+                Ok(Ok(())) => {}
+                // Another thread was quicker.
+                Ok(Err(second)) => drop(second.cluster.close(Duration::ZERO)),
+                Err(error) => tracing::error!(%error, "a forked child cannot reach the cluster"),
+            }
+        }
+        self.child.get().map_or(&self.cluster, |child| child.of_this_process())
+    }
+
+    /// Like [`ClusterHandle::of_this_process`], but does not connect in a child.
+    pub(crate) fn last_opened(&self) -> &Cluster {
+        self.child.get().map_or(&self.cluster, |child| child.last_opened())
+    }
+}
+
+impl Drop for ClusterHandle {
+    fn drop(&mut self) {
+        // The threads are in the parent, so this process cannot stop them.
+        if self.cluster.client().is_of_parent() {
+            std::mem::forget(Arc::clone(&self.cluster));
+        }
+    }
+}

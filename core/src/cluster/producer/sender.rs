@@ -1,0 +1,218 @@
+//! Sends the messages for one broker, on a thread of its own.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::{End, Entry, Producer};
+use crate::cluster::client::{Answer, Peer, RETRY_AFTER, code, now_ms};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{Signal, Wake};
+use crate::types::offset::{AppendResult, QueueOffset, decode_offset_message_id};
+use crate::types::status::Status;
+
+/// The limits of a batch that is made of single messages.
+const MAX_BATCH_BYTES: usize = 512 << 10;
+const MAX_BATCH_MESSAGES: usize = 512;
+
+/// A topic, and the id of its queue on the broker.
+type LaneKey = (String, i32);
+
+pub(super) struct Sender {
+    inbox: Mutex<Inbox>,
+    signal: Arc<Signal>,
+}
+
+#[derive(Default)]
+struct Inbox {
+    entries: Vec<Entry>,
+    answers: Vec<(LaneKey, Result<Answer>)>,
+}
+
+/// The messages for one queue.
+#[derive(Default)]
+struct Lane {
+    queued: VecDeque<Entry>,
+    /// Those of the request in flight.
+    sent: Vec<Entry>,
+    /// While the broker takes nothing: since when, and when to try again.
+    refused: Option<(Instant, Instant)>,
+}
+
+/// What only the thread uses.
+struct Lanes {
+    producer: Arc<Producer>,
+    broker: Arc<Peer>,
+    sender: Arc<Sender>,
+    lanes: HashMap<LaneKey, Lane>,
+}
+
+impl std::fmt::Debug for Sender {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Sender")
+    }
+}
+
+impl Sender {
+    pub(super) fn start(producer: Arc<Producer>, broker: &Arc<Peer>) -> Result<Arc<Self>> {
+        let sender = Arc::new(Self { inbox: Mutex::default(), signal: Arc::default() });
+        let (client, broker) = (Arc::clone(&producer.client), Arc::clone(broker));
+        let mut lanes =
+            Lanes { producer, broker, sender: Arc::clone(&sender), lanes: HashMap::new() };
+        client.spawn("cairn-send", Arc::clone(&sender.signal), move |signal| {
+            let mut pause = None;
+            while signal.wait(pause) != Wake::Stopped {
+                pause = lanes.work();
+            }
+        })?;
+        Ok(sender)
+    }
+
+    pub(super) fn add(&self, entry: Entry) {
+        self.inbox.lock().entries.push(entry);
+        self.signal.wakeup();
+    }
+}
+
+impl Lanes {
+    /// Returns the time until a lane tries again.
+    fn work(&mut self) -> Option<Duration> {
+        let Inbox { entries, answers } = std::mem::take(&mut *self.sender.inbox.lock());
+        for entry in entries {
+            let key = (entry.message.topic.clone(), entry.target.queue.id);
+            self.lanes.entry(key).or_default().queued.push_back(entry);
+        }
+        let mut lanes = std::mem::take(&mut self.lanes);
+        for (key, answer) in answers {
+            if let Some(lane) = lanes.get_mut(&key) {
+                self.settle(&key, lane, answer);
+            }
+        }
+        let now = Instant::now();
+        lanes.retain(|key, lane| {
+            if lane.sent.is_empty() && lane.refused.is_none_or(|(_, again)| again <= now) {
+                self.send(key, lane);
+            }
+            !lane.sent.is_empty() || !lane.queued.is_empty()
+        });
+        self.lanes = lanes;
+        let paused = self.lanes.values().filter(|lane| lane.sent.is_empty());
+        let next = paused.filter_map(|lane| lane.refused).map(|(_, again)| again).min();
+        next.map(|next| next.saturating_duration_since(now))
+    }
+
+    /// Sends the first message of a lane, and those behind it that can share its request.
+    fn send(&self, key: &LaneKey, lane: &mut Lane) {
+        let mut bytes = 0;
+        while let Some(entry) = lane.queued.pop_front() {
+            if entry.is_cancelled.as_ref().is_some_and(|it| it.load(Ordering::Relaxed)) {
+                let what = "another message of the call has failed, so this one was not sent";
+                self.producer.finish(entry, Err(Error::new(Status::BrokerUnavailable, what)));
+                continue;
+            }
+            bytes += entry.message.size_bytes();
+            let fits = bytes <= MAX_BATCH_BYTES && lane.sent.len() < MAX_BATCH_MESSAGES;
+            let joins =
+                |first: &Entry| fits && first.message.can_join() && entry.message.can_join();
+            if !lane.sent.first().is_none_or(joins) {
+                lane.queued.push_front(entry);
+                break;
+            }
+            lane.sent.push(entry);
+        }
+        let Some((first, others)) = lane.sent.split_first() else { return };
+        let group = self.producer.client.options.producer_group_or_default();
+        let (sender, own_key) = (Arc::clone(&self.sender), key.clone());
+        let answered = move |answer| {
+            sender.inbox.lock().answers.push((own_key, answer));
+            sender.signal.wakeup();
+        };
+        match first.message.call(others.iter().map(|entry| &entry.message), group, key.1) {
+            Ok(call) => self.broker.send(&call, answered),
+            Err(error) => answered(Err(error)),
+        }
+    }
+
+    fn settle(&self, key: &LaneKey, lane: &mut Lane, answer: Result<Answer>) {
+        let sent = std::mem::take(&mut lane.sent);
+        match answer.and_then(|answer| positions(&answer, &sent)) {
+            Ok((placed, late)) => {
+                lane.refused = None;
+                if let Some((entry, placed)) = sent.last().zip(placed.last()) {
+                    let queue = entry.message.is_direct().then_some(key);
+                    self.producer.note_appended(&self.broker, End::of(placed, queue));
+                }
+                for (entry, placed) in sent.into_iter().zip(placed) {
+                    let late = late.clone().map(|late| late.with_appended(placed));
+                    self.producer.finish(entry, late.map_or(Ok(placed), Err));
+                }
+            }
+            Err(error) if error.status() == Status::BrokerUnavailable => {
+                sent.into_iter().rev().for_each(|entry| lane.queued.push_front(entry));
+                self.postpone(lane, &error);
+            }
+            Err(error) => {
+                let error = match error.status() {
+                    Status::OutcomeUnknown => error.advise("the message may or may not be stored"),
+                    _ => error,
+                };
+                sent.into_iter().for_each(|entry| self.producer.finish(entry, Err(error.clone())));
+            }
+        }
+    }
+
+    /// The broker has taken nothing. Messages go elsewhere if they can, or wait for some time.
+    fn postpone(&self, lane: &mut Lane, cause: &Error) {
+        let now = Instant::now();
+        let since = lane.refused.map_or(now, |(since, _)| since);
+        let staying = lane.queued.drain(..).filter_map(|entry| self.producer.move_elsewhere(entry));
+        lane.queued = staying.collect();
+        lane.refused = Some((since, now + RETRY_AFTER));
+        if now - since >= self.producer.client.timeout {
+            let error = cause.clone().advise("the message was not stored");
+            lane.queued.drain(..).for_each(|entry| self.producer.finish(entry, Err(error.clone())));
+        }
+    }
+}
+
+/// Where the broker has stored the messages, and why they are not as safe as it wants them to be.
+fn positions(answer: &Answer, sent: &[Entry]) -> Result<(Vec<AppendResult>, Option<Error>)> {
+    let late = |status, what| Some(Error::new(status, what));
+    let late = match answer.code() {
+        code::SUCCESS => None,
+        code::FLUSH_DISK_TIMEOUT => late(Status::FlushTimeout, "the broker's sync took too long"),
+        code::SLAVE_NOT_AVAILABLE => late(Status::NotEnoughReplicas, "the broker has no slave"),
+        code::FLUSH_SLAVE_TIMEOUT => late(Status::ReplicaTimeout, "the broker's slave is late"),
+        code::SYSTEM_ERROR if answer.remark().starts_with("in-sync replicas not enough") => {
+            return Err(answer.refusal().with_status(Status::BrokerUnavailable));
+        }
+        // This can be an exception after the message was stored.
+        code::SYSTEM_ERROR if !answer.remark().contains("timer message") => {
+            return Err(answer.refusal().with_status(Status::OutcomeUnknown));
+        }
+        _ => return Err(answer.refusal()),
+    };
+    let unknown = |error: Error| error.with_status(Status::OutcomeUnknown);
+    let mut offset: u64 = answer.number("queueOffset").map_err(unknown)?;
+    let (mut ids, now_ms) = (answer.text("msgId").split(','), now_ms());
+    let position = |entry: &Entry| {
+        let id = ids.next().and_then(decode_offset_message_id);
+        let (store_host, physical_offset) = id.ok_or_else(|| unknown(answer.malformed("msgId")))?;
+        let (queue_offset, message_count) = (QueueOffset::new(offset), entry.message.count());
+        offset = offset.saturating_add(message_count.into());
+        Ok(AppendResult {
+            physical_offset,
+            size_bytes: 0,
+            queue_offset,
+            queue_id: entry.target.number,
+            message_count,
+            store_timestamp_ms: now_ms,
+            store_host,
+            is_repeated: false,
+        })
+    };
+    Ok((sent.iter().map(position).collect::<Result<_>>()?, late))
+}

@@ -1,0 +1,443 @@
+//! Reads the queues of a cluster, follows them, and searches its key indexes.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use serde_json::Value;
+
+use super::client::{Answer, BrokerLog, Call, Client, Peer, Queue, RETRY_AFTER, Records, code};
+use super::producer::Producer;
+use crate::delivery::read::{QueueBatch, ReadRequest, RemoteQueues, TimeBoundary};
+use crate::files::codec::properties::PROPERTY_UNIQUE_KEY;
+use crate::log::commit_log::{MessageView, check_queue_id, check_topic};
+use crate::replication::remoting::Request;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{Signal, Wake};
+use crate::runtime::watermark::Watermark;
+use crate::types::names::{CHECK_MAX_TIME_TOPIC, is_store_topic};
+use crate::types::offset::{QueueOffset, decode_offset_message_id};
+use crate::types::status::{ReadOutcome, Status};
+
+/// The most messages that a broker returns for a key.
+pub(super) const MAX_FOUND: usize = 64;
+/// The topic whose offsets hold the state of recurring jobs. Their groups begin with it, too.
+pub(super) const SERIES_TOPIC: &str = "cairnlog_series";
+/// Every broker has these topics for itself.
+const BROKER_TOPICS: [&str; 6] = [
+    "TBW102",
+    "BenchmarkTest",
+    "SELF_TEST_TOPIC",
+    "OFFSET_MOVED_EVENT",
+    CHECK_MAX_TIME_TOPIC,
+    SERIES_TOPIC,
+];
+/// How long a broker waits for a queue's next message, and how long an unused queue is followed.
+const FOLLOW_FOR: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub(super) struct Queues {
+    client: Arc<Client>,
+    pub(super) producer: Arc<Producer>,
+    own: Weak<Self>,
+    /// `None` until the first queue is followed.
+    followed: Mutex<Option<HashMap<(String, i32), Followed>>>,
+    follower: Arc<Signal>,
+}
+
+#[derive(Debug)]
+struct Followed {
+    /// The queue offset after its last message.
+    end: Arc<Watermark>,
+    used_at: Instant,
+    asked: Arc<Asked>,
+}
+
+/// The request that waits for a followed queue.
+#[derive(Debug, Default)]
+struct Asked {
+    is_in_flight: AtomicBool,
+    /// The end of the queue in the last answer.
+    end: AtomicU64,
+}
+
+impl Queues {
+    pub(super) fn new(producer: &Arc<Producer>) -> Arc<Self> {
+        Arc::new_cyclic(|own| Self {
+            client: Arc::clone(&producer.client),
+            producer: Arc::clone(producer),
+            own: Weak::clone(own),
+            followed: Mutex::default(),
+            follower: Arc::default(),
+        })
+    }
+
+    /// Ends the waits for messages. The client is closed already.
+    pub(super) fn close(&self) {
+        let followed = self.followed.lock();
+        followed.iter().flat_map(HashMap::values).for_each(|queue| queue.end.close());
+    }
+
+    /// `None` if there is no such queue.
+    pub(super) fn find(&self, topic: &str, number: i32) -> Result<Option<Queue>> {
+        if check_topic(topic).is_err() || number < 0 {
+            return self.client.check().map(|()| None);
+        }
+        Ok(self.client.route(topic)?.and_then(|route| route.queue(number).cloned()))
+    }
+
+    /// Waits until this client's messages are in the queues and the index of a broker. Returns
+    /// false if that was known before.
+    pub(super) fn wait_dispatched(&self, broker: &Peer) -> Result<bool> {
+        if self.producer.undispatched.get(&broker.name).is_none() {
+            return Ok(false);
+        }
+        match self.wait_for_broker(broker, None) {
+            // A user may lack the right to see this.
+            Err(error) if error.status() == Status::PermissionDenied => Ok(true),
+            waited => waited.map(|_| true),
+        }
+    }
+
+    /// Like [`Queues::wait_dispatched`], but returns whether the broker was in time.
+    pub(super) fn wait_for_broker(&self, broker: &Peer, deadline: Option<Instant>) -> Result<bool> {
+        let ends = &self.producer.undispatched;
+        let Some(end) = ends.get(&broker.name) else { return Ok(true) };
+        let (begin, mut wanted) = (Instant::now(), None);
+        // A broker that has lost the message never gets there.
+        while begin.elapsed() < self.client.timeout {
+            // A broker dispatches in the order of its log.
+            let is_done = match &end.in_queue {
+                Some((topic, id, after)) => {
+                    self.ask(Request::MaxOffset, broker, topic, *id)? >= *after
+                }
+                None => {
+                    let log = BrokerLog::of(&self.client, broker)?;
+                    log.dispatched >= *wanted.get_or_insert(log.end)
+                }
+            };
+            if is_done {
+                break;
+            }
+            if deadline.is_some_and(|deadline| deadline <= Instant::now()) {
+                return Ok(false);
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        ends.forget(&broker.name, &end);
+        Ok(true)
+    }
+
+    /// Asks for the first or the last offset of a queue.
+    pub(super) fn offset(&self, request: Request, topic: &str, queue: &Queue) -> Result<u64> {
+        self.ask(request, &queue.broker, topic, queue.id)
+    }
+
+    fn ask(&self, request: Request, broker: &Peer, topic: &str, id: i32) -> Result<u64> {
+        let answer = self.client.call(broker, &Call::new(request).on(topic, id))?;
+        Ok(answer.accepted()?.number::<i64>("offset")?.max(0).cast_unsigned())
+    }
+
+    pub(super) fn range(&self, topic: &str, queue: &Queue) -> Result<Range<u64>> {
+        self.wait_dispatched(&queue.broker)?;
+        let start = self.offset(Request::MinOffset, topic, queue)?;
+        Ok(start..self.offset(Request::MaxOffset, topic, queue)?)
+    }
+
+    pub(super) fn at_time(
+        &self,
+        topic: &str,
+        queue: &Queue,
+        ms: i64,
+        bound: TimeBoundary,
+    ) -> Result<u64> {
+        self.wait_dispatched(&queue.broker)?;
+        let bound = if bound == TimeBoundary::Lower { "LOWER" } else { "UPPER" };
+        let call = Call::new(Request::OffsetAtTime).on(topic, queue.id);
+        let call = call.with("timestamp", ms).with("boundaryType", bound);
+        let answer = self.client.call(&queue.broker, &call)?.accepted()?;
+        Ok(answer.number::<i64>("offset")?.max(0).cast_unsigned())
+    }
+
+    /// The messages with a key on one broker, stored in a range of times: at most [`MAX_FOUND`].
+    /// Also returns whether there may be older ones.
+    pub(super) fn search(
+        &self,
+        broker: &Peer,
+        (topic, key): (&str, &str),
+        (begin_ms, end_ms): (i64, i64),
+    ) -> Result<(Vec<MessageView>, bool)> {
+        self.wait_dispatched(broker)?;
+        // The index knows times only to the second.
+        let call = Call::new(Request::Search)
+            .with("topic", topic)
+            .with("key", key)
+            .with("maxNum", MAX_FOUND)
+            .with("beginTimestamp", begin_ms.saturating_sub(1000).max(0))
+            .with("endTimestamp", end_ms);
+        let answer = self.client.call(broker, &call)?.unless(code::NOT_FOUND)?;
+        let body = answer.map(|mut answer| answer.take_body()).unwrap_or_default();
+        let mut found = self.messages(broker, body)?;
+        let is_full = found.len() >= MAX_FOUND;
+        // The index has only hashes.
+        found.retain(|message| {
+            let is_unique_key = message.property(PROPERTY_UNIQUE_KEY).is_some_and(|it| it == key);
+            message.topic() == topic
+                && (begin_ms..=end_ms).contains(&message.store_timestamp_ms())
+                && (is_unique_key || message.keys().iter().any(|own| own == key))
+        });
+        found.sort_by_key(MessageView::physical_offset);
+        found.dedup_by_key(|message| message.physical_offset());
+        Ok((found, is_full))
+    }
+
+    /// The message with an `offsetMsgId`, in any topic, and its broker.
+    pub(super) fn with_offset_id(
+        &self,
+        topic: &str,
+        id: &str,
+    ) -> Result<Option<(Arc<Peer>, MessageView)>> {
+        let Some((_, offset)) = decode_offset_message_id(id) else { return Ok(None) };
+        // The host in an id from before a handover or a failover is not that of a master.
+        for broker in self.brokers_of(topic)? {
+            let call = Call::new(Request::View).with("topic", topic).with("offset", offset.get());
+            let body = self.client.call(&broker, &call)?.take_body();
+            let mut found = self.messages(&broker, body).unwrap_or_default();
+            if let Some(message) = found.pop().filter(|it| it.offset_message_id() == id) {
+                return Ok(Some((broker, message)));
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) fn brokers_of(&self, topic: &str) -> Result<Vec<Arc<Peer>>> {
+        check_topic(topic)?;
+        let route = self.client.route(topic)?;
+        Ok(route.iter().flat_map(|route| route.brokers()).cloned().collect())
+    }
+
+    /// The messages of an answer, each with the number that its queue has in the route.
+    fn messages(&self, broker: &Peer, body: Vec<u8>) -> Result<Vec<MessageView>> {
+        let mut records = Records::parse(body)?;
+        for index in 0..records.len() {
+            let number = records.get(index).and_then(|record| {
+                self.client.known_route(&record.topic())?.number_of(broker, record.queue_id())
+            });
+            number.into_iter().for_each(|number| records.set_queue_id(index, number));
+        }
+        Ok(records.into_messages())
+    }
+
+    /// Keeps a request waiting at the broker of each queue that the program follows.
+    fn follow(&self) {
+        let mut unasked = Vec::new();
+        if let Some(followed) = &mut *self.followed.lock() {
+            followed.retain(|_, queue| {
+                Arc::strong_count(&queue.end) > 1 || queue.used_at.elapsed() < FOLLOW_FOR
+            });
+            let idle =
+                followed.iter().filter(|it| !it.1.asked.is_in_flight.load(Ordering::Acquire));
+            unasked.extend(idle.map(|(key, it)| (key.clone(), it.end.clone(), it.asked.clone())));
+        }
+        for ((topic, number), end, asked) in unasked {
+            // This wakes tasks, which may read at once. So the connection's thread must not do it.
+            let offset = asked.end.load(Ordering::Relaxed).max(end.get());
+            end.advance(offset);
+            let queue = self.client.known_route(&topic).and_then(|it| it.queue(number).cloned());
+            let Some(queue) = queue.filter(|queue| !queue.broker.is_down()) else { continue };
+            asked.is_in_flight.store(true, Ordering::Release);
+            let follower = Arc::clone(&self.follower);
+            let call = pull(&topic, queue.id, offset.cast_signed(), 1, FOLLOW_FOR);
+            queue.broker.send(&call, move |answer| {
+                let now = answer.and_then(|answer| answer.number("maxOffset")).unwrap_or(0);
+                asked.end.store(now, Ordering::Relaxed);
+                asked.is_in_flight.store(false, Ordering::Release);
+                // After an error, the thread pauses.
+                if now > offset {
+                    follower.wakeup();
+                }
+            });
+        }
+    }
+}
+
+fn pull(topic: &str, queue_id: i32, offset: i64, count: usize, wait: Duration) -> Call {
+    /// The bits for a request that waits, and for one that has its subscription.
+    const SUSPEND: i32 = 2;
+    const SUBSCRIPTION: i32 = 4;
+    Call::new(Request::Pull)
+        .on(topic, queue_id)
+        .with("consumerGroup", "TOOLS_CONSUMER")
+        .with("queueOffset", offset)
+        .with("maxMsgNums", count.clamp(1, 1024))
+        .with("sysFlag", if wait.is_zero() { SUBSCRIPTION } else { SUBSCRIPTION | SUSPEND })
+        .with("commitOffset", 0)
+        .with("suspendTimeoutMillis", wait.as_millis())
+        .with("subscription", "*")
+        .with("subVersion", 0)
+        // A broker looks at its waiting requests only every five seconds.
+        .waiting(if wait.is_zero() { wait } else { wait + Duration::from_secs(5) })
+}
+
+/// Fails unless the answer to a pull says what the queue has.
+fn pulled(answer: Answer) -> Result<Answer> {
+    match answer.code() {
+        code::SUCCESS | code::PULL_NOT_FOUND..=code::PULL_OFFSET_MOVED => Ok(answer),
+        _ => Err(answer.refusal()),
+    }
+}
+
+impl RemoteQueues for Queues {
+    fn check(&self) -> Result<()> {
+        self.client.check()
+    }
+
+    fn is_closed(&self) -> bool {
+        self.client.is_closed()
+    }
+
+    fn read(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
+        let ReadRequest { topic, offset, max_messages, .. } = *request;
+        let Some(queue) = self.find(topic, request.queue_id)? else {
+            return Ok(QueueBatch::new(ReadOutcome::NoMatchedLogicQueue, Vec::new(), 0, 0..0));
+        };
+        let call = pull(topic, queue.id, offset, max_messages, Duration::ZERO);
+        let mut answer = pulled(self.client.call(&queue.broker, &call)?)?;
+        if answer.number::<i64>("nextBeginOffset")? >= answer.number("maxOffset")?
+            && self.wait_dispatched(&queue.broker)?
+        {
+            answer = pulled(self.client.call(&queue.broker, &call)?)?;
+        }
+        let range = answer.number("minOffset")?..answer.number("maxOffset")?;
+        let (mut next, mut bytes) = (answer.number("nextBeginOffset")?, 0);
+        let found = self.messages(&queue.broker, answer.take_body())?;
+        let (was_found, mut messages) = (!found.is_empty(), Vec::new());
+        for message in found.into_iter().filter(|message| request.filter.matches(message)) {
+            bytes += message.size_bytes() as usize;
+            if !messages.is_empty() && bytes > request.max_bytes {
+                next = message.queue_offset().to_i64();
+                break;
+            }
+            messages.push(message);
+        }
+        let named = ReadOutcome::ALL.iter().find(|outcome| outcome.name() == answer.remark());
+        let outcome = match (was_found, messages.is_empty()) {
+            (true, true) => ReadOutcome::NoMatchedMessage,
+            (true, false) => ReadOutcome::Found,
+            (false, _) => *named.ok_or_else(|| answer.malformed("its remark"))?,
+        };
+        Ok(QueueBatch::new(outcome, messages, next, range))
+    }
+
+    fn queue_range(&self, topic: &str, queue_id: i32) -> Result<Option<Range<QueueOffset>>> {
+        let range = self.find(topic, queue_id)?.map(|it| self.range(topic, &it)).transpose()?;
+        let used = range.filter(|range| range.end > 0);
+        Ok(used.map(|range| QueueOffset::new(range.start)..QueueOffset::new(range.end)))
+    }
+
+    fn offset_at_time(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        time_ms: i64,
+        boundary: TimeBoundary,
+    ) -> Result<Option<QueueOffset>> {
+        let queue = self.queue_range(topic, queue_id)?.and(self.find(topic, queue_id)?);
+        let found = queue.map(|queue| self.at_time(topic, &queue, time_ms, boundary));
+        Ok(found.transpose()?.map(QueueOffset::new))
+    }
+
+    fn topics(&self) -> Result<Vec<String>> {
+        let listed = self.client.look_up(&Call::new(Request::TopicNames))?.accepted()?.json()?;
+        let brokers = self.client.look_up(&Call::new(Request::Brokers))?.accepted()?.json()?;
+        let is_of_broker = |topic: &str| {
+            let name = topic.strip_suffix("_REPLY_TOPIC").unwrap_or(topic);
+            brokers.values().any(|table| table.get(name).is_some())
+                || BROKER_TOPICS.contains(&topic)
+                || is_store_topic(topic)
+                || topic.starts_with("RMQ_SYS_")
+        };
+        let names = listed.get("topicList").and_then(Value::as_array).into_iter().flatten();
+        let names = names.filter_map(Value::as_str).filter(|topic| !is_of_broker(topic));
+        let mut topics: Vec<_> = names.map(str::to_owned).collect();
+        topics.extend(self.client.known_topics().into_iter().filter(|it| !is_of_broker(it)));
+        topics.sort_unstable();
+        topics.dedup();
+        Ok(topics)
+    }
+
+    fn queues_of(&self, topic: &str) -> Result<Vec<i32>> {
+        let used = |number| self.queue_range(topic, number).map(|it| it.map(|_| number));
+        self.all_queues_of(topic)?.into_iter().filter_map(|it| used(it).transpose()).collect()
+    }
+
+    fn all_queues_of(&self, topic: &str) -> Result<Vec<i32>> {
+        let route = check_topic(topic).ok().map(|()| self.client.route(topic)).transpose()?;
+        let route = route.flatten();
+        Ok(route.iter().flat_map(|route| route.numbered()).map(|(number, _)| number).collect())
+    }
+
+    fn end_of(&self, topic: &str, queue_id: i32) -> Result<Arc<Watermark>> {
+        self.client.check()?;
+        check_topic(topic)?;
+        check_queue_id(queue_id)?;
+        let key = (topic.to_owned(), queue_id);
+        if let Some(queue) = self.followed.lock().as_mut().and_then(|all| all.get_mut(&key)) {
+            queue.used_at = Instant::now();
+            return Ok(Arc::clone(&queue.end));
+        }
+        let known = self.queue_range(topic, queue_id)?.map_or(0, |range| range.end.get());
+        self.client.await_route(topic);
+        let mut followed = self.followed.lock();
+        if followed.is_none() {
+            let own =
+                self.own.upgrade().ok_or_else(|| Error::new(Status::StoreClosed, "closed"))?;
+            self.client.spawn("cairn-follow", Arc::clone(&self.follower), move |signal| {
+                while signal.wait(Some(4 * RETRY_AFTER)) != Wake::Stopped {
+                    own.follow();
+                }
+            })?;
+        }
+        // A queue that is added after the close would never end its waits.
+        self.client.check()?;
+        let (end, asked) = Default::default();
+        let new = Followed { end, used_at: Instant::now(), asked };
+        let end = Arc::clone(&followed.get_or_insert_default().entry(key).or_insert(new).end);
+        drop(followed);
+        end.advance(known.max(end.get()));
+        self.follower.wakeup();
+        Ok(end)
+    }
+
+    fn routes_changed(&self, topic: &str) -> Arc<Watermark> {
+        self.client.await_route(topic);
+        Arc::clone(&self.client.routes_changed)
+    }
+
+    fn query_key(
+        &self,
+        topic: &str,
+        key: &str,
+        times: (i64, i64),
+        max_messages: usize,
+    ) -> Result<Vec<MessageView>> {
+        let mut found = BTreeMap::new();
+        for (index, broker) in self.brokers_of(topic)?.iter().enumerate() {
+            let place = |it: &MessageView| (it.store_timestamp_ms(), index, it.physical_offset());
+            let messages = self.search(broker, (topic, key), times)?.0;
+            found.extend(messages.into_iter().map(|message| (place(&message), message)));
+        }
+        let older = found.len().saturating_sub(max_messages);
+        Ok(found.into_values().skip(older).collect())
+    }
+
+    fn find_by_message_id(&self, topic: &str, id: &str) -> Result<Option<MessageView>> {
+        match self.with_offset_id(topic, id)? {
+            Some((_, message)) => Ok(Some(message).filter(|message| message.topic() == topic)),
+            None => Ok(self.query_key(topic, id, (0, i64::MAX), 1)?.pop()),
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! An append is stored once and acknowledged, or its error says what is known.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::scripted::{Broker, Reply};
+use super::{LONG, job, open, wait_until};
+use crate::replication::remoting::Request;
+use crate::{Status, Store, StoreOptions};
+
+const SENDS: &[Request] = &[Request::Send, Request::SendBatch];
+const LONG_MS: u64 = LONG.as_millis() as u64;
+/// No test listens on a reserved port.
+const NOWHERE: &str = "127.0.0.1:1";
+
+#[test]
+fn appends_to_a_busy_broker_are_stored_once_and_in_order() {
+    let broker = Broker::start();
+    broker.on(SENDS, |count| if count % 3 == 2 { Reply::Usual } else { Reply::code(2) });
+    let store = open(&broker.address, LONG_MS);
+    let bodies: Vec<_> = (0..2000).map(|number| number.to_string()).collect();
+    let futures: Vec<_> = bodies.iter().map(|it| store.append_async(&job(it)).unwrap()).collect();
+    let placed = futures.into_iter().map(|future| future.wait().unwrap());
+    assert!(
+        placed.map(|it| (it.queue_offset.get(), it.physical_offset.get())).eq((0..2000).zip(0..))
+    );
+    assert_eq!(broker.stored(), bodies);
+}
+
+#[test]
+fn a_broker_that_stays_busy_has_stored_nothing() {
+    let broker = Broker::start();
+    broker.on(SENDS, |_| Reply::code(2));
+    let error = open(&broker.address, 2000).append(&job("a")).unwrap_err();
+    assert_eq!(error.status(), Status::BrokerUnavailable, "{error}");
+    assert!(broker.stored().is_empty() && broker.seen(Request::Send).len() > 1);
+}
+
+#[test]
+fn after_a_lost_or_malformed_answer_the_outcome_is_unknown_and_nothing_is_sent_twice() {
+    let replies: [fn() -> Reply; 5] = [
+        || Reply::Close,
+        || Reply::Bytes(Vec::new()),
+        || Reply::Bytes(b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec()),
+        || Reply::Bytes(b"\0\0\0\x06\0\0\0\x02{]".to_vec()),
+        || Reply::Bytes(b"\0\0\0\x40\0\0\0\x10{\"code\"".to_vec()),
+    ];
+    for reply in replies {
+        let broker = Broker::start();
+        broker.on(SENDS, move |count| if count == 0 { reply() } else { Reply::Usual });
+        let store = open(&broker.address, 2000);
+        let error = store.append(&job("lost")).unwrap_err();
+        assert_eq!(error.status(), Status::OutcomeUnknown, "{error}");
+        store.append(&job("next")).unwrap();
+        assert_eq!(broker.stored(), ["lost", "next"]);
+    }
+}
+
+#[test]
+fn each_answer_to_an_append_has_its_status() {
+    let broker = Broker::start();
+    let store = open(&broker.address, LONG_MS);
+    let placed = json!({ "msgId": "7F00000100002A9F0000000000000007", "queueOffset": "3" });
+    for (code, fields, status) in [
+        (0, json!({ "queueOffset": "3" }), Status::OutcomeUnknown),
+        (0, json!({ "msgId": placed["msgId"], "queueOffset": "x" }), Status::OutcomeUnknown),
+        (1, json!({}), Status::OutcomeUnknown),
+        (10, placed.clone(), Status::FlushTimeout),
+        (11, placed.clone(), Status::NotEnoughReplicas),
+        (12, placed.clone(), Status::ReplicaTimeout),
+        (13, json!({}), Status::BrokerRefused),
+        (16, json!({}), Status::PermissionDenied),
+    ] {
+        let offset = (fields == placed).then_some(7);
+        broker.on(SENDS, move |_| Reply::With(code, fields.clone(), Vec::new()));
+        let error = store.append(&job("a")).unwrap_err();
+        let appended = error.appended().map(|it| it.physical_offset.get());
+        assert_eq!((error.status(), appended), (status, offset), "{error}");
+    }
+    assert_eq!(broker.seen(Request::Send).len(), 8);
+}
+
+#[test]
+fn only_a_message_without_key_and_queue_leaves_a_broker_that_is_down() {
+    let broker = Broker::start();
+    broker.state.lock().brokers.push(("b", NOWHERE.to_owned()));
+    let store = open(&format!("{NOWHERE},{}", broker.address), 2000);
+    (0..6).for_each(|_| assert_eq!(store.append(&job("free")).unwrap().queue_id, 0));
+    // The hash of "a" is odd.
+    for fixed in [job("fixed").queue_id(1), job("fixed").keys(&["a"])] {
+        assert_eq!(store.append(&fixed).unwrap_err().status(), Status::BrokerUnavailable);
+    }
+    assert_eq!(broker.stored(), ["free"; 6]);
+}
+
+#[test]
+fn an_append_follows_its_broker_to_a_new_master() {
+    let [name_server, master] = [(); 2].map(|()| Broker::start());
+    name_server.state.lock().brokers = vec![("a", NOWHERE.to_owned())];
+    let store = open(&name_server.address, LONG_MS);
+    std::thread::scope(|scope| {
+        let appended = scope.spawn(|| store.append(&job("a")));
+        wait_until(|| !name_server.seen(Request::Route).is_empty());
+        name_server.state.lock().brokers = vec![("a", master.address.clone())];
+        appended.join().unwrap().unwrap();
+    });
+    assert_eq!(master.stored(), ["a"]);
+}
+
+#[test]
+fn a_name_server_that_is_down_or_malformed_fails_the_opening() {
+    let status = |address| {
+        let opened = Store::open(format!("rocketmq://{address}"), &StoreOptions::default());
+        opened.unwrap_err().status()
+    };
+    let broker = Broker::start();
+    broker.on(&[Request::Brokers], |_| Reply::With(0, json!({}), b"{\"a\":".to_vec()));
+    assert_eq!(status(NOWHERE), Status::BrokerUnavailable);
+    assert_eq!(status(&broker.address), Status::Corruption);
+}
+
+#[test]
+fn a_commit_whose_answer_is_lost_is_not_sent_again() {
+    let broker = Broker::start();
+    broker.on(&[Request::EndTransaction], |_| Reply::Close);
+    let store = open(&broker.address, LONG_MS);
+    let transaction = store.begin_transaction(&job("a")).unwrap();
+    for ended in [transaction.commit().map(drop), transaction.commit().map(drop)] {
+        assert_eq!(ended.unwrap_err().status(), Status::OutcomeUnknown);
+    }
+    assert_eq!(transaction.rollback().unwrap_err().status(), Status::OutcomeUnknown);
+    assert_eq!(broker.seen(Request::EndTransaction).len(), 1);
+}
+
+#[test]
+fn a_flush_waits_until_the_broker_has_synced() {
+    let (broker, has_synced) = (Broker::start(), Arc::<AtomicBool>::default());
+    let synced = Arc::clone(&has_synced);
+    broker.on(&[Request::State], move |_| {
+        let left = if synced.load(Ordering::SeqCst) { "0 B" } else { "1 B" };
+        Reply::body(&json!({ "table": {
+            "commitLogMaxOffset": "1", "dispatchBehindBytes": "0", "remainHowManyDataToFlush": left,
+        } }))
+    });
+    let store = open(&broker.address, LONG_MS);
+    drop(store.append_async(&job("a")).unwrap());
+    let flush = store.begin_flush().unwrap();
+    wait_until(|| broker.seen(Request::State).len() > 1);
+    assert!(flush.wait_for(Duration::ZERO).is_none());
+    has_synced.store(true, Ordering::SeqCst);
+    flush.wait().unwrap();
+}
+
+#[test]
+fn closing_waits_for_appends_in_flight() {
+    let broker = Broker::start();
+    broker.on(SENDS, |count| if count < 3 { Reply::code(2) } else { Reply::Usual });
+    let store = open(&broker.address, LONG_MS);
+    let future = store.append_async(&job("a")).unwrap();
+    store.close().unwrap();
+    assert_eq!((broker.stored().len(), future.wait().unwrap().message_count), (1, 1));
+}
+
+#[test]
+fn the_secret_key_signs_and_is_shown_nowhere() {
+    let (broker, mut options) = (Broker::start(), StoreOptions::default());
+    options.set("access_key", "ada").and(options.set("secret_key", "pears")).unwrap();
+    broker.on(SENDS, |_| Reply::code(16));
+    let store = Store::open(format!("rocketmq://{}", broker.address), &options).unwrap();
+    let error = store.append(&job("a")).unwrap_err();
+    let (fields, _) = &broker.seen(Request::Send)[0];
+    assert!(fields["AccessKey"] == "ada" && fields["Signature"].is_string());
+    assert!(!format!("{options:?} {store:?} {error:?} {fields}").contains("pears"));
+}

@@ -1,0 +1,177 @@
+//! A consumer acknowledges only what is done, and tells when an acknowledgement is lost.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Wake};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+
+use super::scripted::{Broker, Reply};
+use super::{LONG, job, open, wait_until};
+use crate::replication::remoting::Request;
+use crate::{
+    Consumer, ConsumerOptions, ConsumerWait, Delivery, Polled, Status, Store, StoreOptions,
+};
+
+/// A record of the topic `t` with the queue offset 0.
+fn record() -> Vec<u8> {
+    let (directory, mut options) = (tempfile::tempdir().unwrap(), StoreOptions::default());
+    options.segment_size_bytes = 1 << 16;
+    let store = Store::open(directory.path(), &options).unwrap();
+    let placed = store.append(&job("a job")).unwrap();
+    store.read_at(placed.physical_offset).unwrap().record().bytes().to_vec()
+}
+
+fn handle(pop_time_ms: u64) -> Value {
+    json!({
+        "popTime": pop_time_ms.to_string(), "invisibleTime": "30000", "reviveQid": "1",
+        "startOffsetInfo": "0 0 0",
+    })
+}
+
+/// A broker that answers the first POP of `t` with this. The POP before it is for retries.
+fn broker_with(fields: Value, body: Vec<u8>) -> Broker {
+    let broker = Broker::start();
+    broker.on(&[Request::Pop], move |count| match count {
+        1 => Reply::With(0, fields.clone(), body.clone()),
+        _ => Reply::Usual,
+    });
+    broker
+}
+
+fn join(store: &Store) -> Consumer {
+    store.consumer("g", ConsumerOptions::of_topic("t")).unwrap()
+}
+
+fn next(consumer: &Consumer) -> Delivery {
+    consumer.poll(1, LONG).unwrap().pop().expect("a job is delivered")
+}
+
+#[test]
+fn a_malformed_record_or_handle_is_an_error_and_is_not_acknowledged() {
+    let (whole, mut changed) = (record(), record());
+    let body = whole.windows(5).position(|bytes| bytes == b"a job").unwrap();
+    changed[body] ^= 1;
+    let mut beyond = handle(1);
+    beyond["startOffsetInfo"] = json!("0 0 1");
+    let cut = whole[..whole.len() - 1].to_vec();
+    for (fields, body) in
+        [(handle(1), changed), (handle(1), cut), (json!({}), whole.clone()), (beyond, whole)]
+    {
+        let broker = broker_with(fields, body);
+        let store = open(&broker.address, 60_000);
+        assert_eq!(join(&store).poll(1, LONG).unwrap_err().status(), Status::Corruption);
+        assert!(broker.seen(Request::Acknowledge).is_empty());
+    }
+}
+
+#[test]
+fn an_acknowledgement_is_repeated_until_the_broker_has_it() {
+    let broker = broker_with(handle(1), record());
+    broker.on(&[Request::Acknowledge], |count| match count {
+        0 => Reply::code(2),
+        1 => Reply::Close,
+        _ => Reply::Usual,
+    });
+    let store = open(&broker.address, 60_000);
+    let consumer = join(&store);
+    assert!(consumer.acknowledge(&next(&consumer)));
+    consumer.commit().unwrap();
+    assert_eq!(broker.seen(Request::Acknowledge).len(), 3);
+}
+
+#[test]
+fn commit_and_close_report_an_acknowledgement_that_is_refused() {
+    let broker = broker_with(handle(1), record());
+    broker.on(&[Request::Acknowledge], |_| Reply::code(16));
+    let store = open(&broker.address, 2000);
+    let consumer = join(&store);
+    assert!(consumer.acknowledge(&next(&consumer)));
+    for error in [consumer.commit().unwrap_err(), store.close().unwrap_err()] {
+        assert_eq!(error.status(), Status::BrokerUnavailable);
+        assert!(error.to_string().contains("code 16"), "{error}");
+    }
+}
+
+#[test]
+fn a_job_is_not_acknowledged_before_its_retry_is_stored() {
+    let broker = broker_with(handle(1), record());
+    broker.on(&[Request::Send], |count| if count == 0 { Reply::code(13) } else { Reply::Usual });
+    let store = open(&broker.address, 60_000);
+    let consumer = join(&store);
+    let failed = next(&consumer);
+    assert_eq!(consumer.retry_later(&failed).unwrap_err().status(), Status::BrokerRefused);
+    consumer.commit().unwrap();
+    assert!(broker.seen(Request::Acknowledge).is_empty());
+    assert!(consumer.retry_later(&failed).unwrap());
+    consumer.commit().unwrap();
+    assert_eq!(
+        (broker.stored(), broker.seen(Request::Acknowledge).len()),
+        (vec!["a job".into()], 1)
+    );
+}
+
+#[test]
+fn the_acknowledgement_has_the_handle_of_the_last_renewal() {
+    let broker = broker_with(handle(1), record());
+    broker.on(&[Request::Hide], |_| Reply::fields(handle(77)));
+    let store = open(&broker.address, 60_000);
+    let mut options = ConsumerOptions::of_topic("t");
+    // The lease is then five seconds.
+    (options.consume_timeout_ms, options.auto_extend) = (1, true);
+    let consumer = store.consumer("g", options).unwrap();
+    let running = next(&consumer);
+    wait_until(|| !broker.seen(Request::Hide).is_empty());
+    assert!(consumer.acknowledge(&running));
+    consumer.commit().unwrap();
+    assert!(broker.seen(Request::Acknowledge)[0].1.contains(r#""pt":77"#));
+}
+
+#[test]
+fn a_poll_outlasts_lost_answers() {
+    let (broker, record) = (Broker::start(), record());
+    broker.on(&[Request::Pop], |_| Reply::Close);
+    let store = open(&broker.address, 60_000);
+    let consumer = join(&store);
+    assert!(consumer.poll(1, Duration::from_millis(100)).unwrap().is_empty());
+    broker.on(&[Request::Pop], move |_| Reply::With(0, handle(1), record.clone()));
+    assert_eq!(next(&consumer).message().body(), b"a job");
+}
+
+/// Polls again as soon as it is woken, on the thread that wakes it.
+struct PollsAtOnce(Consumer, Mutex<Option<ConsumerWait>>, AtomicBool);
+
+impl Wake for PollsAtOnce {
+    fn wake(self: Arc<Self>) {
+        // The poll itself can wake the task again.
+        let Some(mut kept) = self.1.try_lock() else { return };
+        *kept = None;
+        while let Ok(Polled::Nothing(mut wait)) = self.0.poll_async(1) {
+            let waker = Arc::clone(&self).into();
+            if Pin::new(&mut wait).poll(&mut Context::from_waker(&waker)).is_pending() {
+                *kept = Some(wait);
+                return;
+            }
+        }
+        self.2.store(true, Ordering::SeqCst);
+    }
+}
+
+#[test]
+fn a_task_that_polls_when_it_is_woken_does_not_block_the_connection() {
+    let (broker, record) = (Broker::start(), record());
+    let store = open(&broker.address, 60_000);
+    let task = Arc::new(PollsAtOnce(join(&store), Mutex::default(), AtomicBool::default()));
+    broker.on(&[Request::Pop], move |count| match count {
+        ..20 => Reply::Usual,
+        _ => Reply::With(0, handle(1), record.clone()),
+    });
+    // This stands for the timer of a runtime.
+    wait_until(|| {
+        Arc::clone(&task).wake();
+        task.2.load(Ordering::SeqCst)
+    });
+}

@@ -1,0 +1,189 @@
+//! A broker that is also a name server. Each topic has one queue on each broker that it lists. A
+//! script can replace any answer.
+
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
+
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+
+use crate::files::codec::batch::BatchItems;
+use crate::replication::remoting::{Command, Request};
+
+pub(super) enum Reply {
+    /// The broker does its work and answers.
+    Usual,
+    /// It does nothing, and answers with a code, fields and a body.
+    With(i64, Value, Vec<u8>),
+    /// It does its work, and sends these bytes in the place of the answer.
+    Bytes(Vec<u8>),
+    /// It does its work, and closes the connection.
+    Close,
+}
+
+impl Reply {
+    pub(super) fn code(code: i64) -> Self {
+        Self::With(code, json!({}), Vec::new())
+    }
+
+    pub(super) fn fields(fields: Value) -> Self {
+        Self::With(0, fields, Vec::new())
+    }
+
+    pub(super) fn body(body: &Value) -> Self {
+        Self::With(0, json!({}), body.to_string().into_bytes())
+    }
+}
+
+/// Gets the number of earlier requests of its kind.
+type Script = Box<dyn FnMut(usize) -> Reply + Send>;
+
+#[derive(Default)]
+pub(super) struct State {
+    /// The names and addresses of the brokers that it lists.
+    pub(super) brokers: Vec<(&'static str, String)>,
+    /// The bodies of the stored messages.
+    pub(super) stored: Vec<String>,
+    requests: Vec<Command>,
+    scripts: Vec<(Vec<i64>, usize, Script)>,
+}
+
+pub(super) struct Broker {
+    pub(super) address: String,
+    pub(super) state: Arc<Mutex<State>>,
+    is_stopped: Arc<AtomicBool>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Broker {
+    /// It lists itself as the broker `a`.
+    pub(super) fn start() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let brokers = vec![("a", address.clone())];
+        let state = Arc::new(Mutex::new(State { brokers, ..State::default() }));
+        let is_stopped = Arc::<AtomicBool>::default();
+        let (shared, stops) = (Arc::clone(&state), Arc::clone(&is_stopped));
+        let accept = move || {
+            std::thread::scope(|scope| {
+                let mut open = Vec::new();
+                for socket in listener.incoming().take_while(|_| !stops.load(Ordering::SeqCst)) {
+                    let (socket, shared) = (socket.unwrap(), &shared);
+                    open.push(socket.try_clone().unwrap());
+                    scope.spawn(move || {
+                        while serve(&socket, shared).is_some() {}
+                        let _ = socket.shutdown(Shutdown::Both);
+                    });
+                }
+                open.iter().for_each(|socket| drop(socket.shutdown(Shutdown::Both)));
+            });
+        };
+        Self { address, state, is_stopped, thread: Some(std::thread::spawn(accept)) }
+    }
+
+    /// Lets a script answer these requests from now on.
+    pub(super) fn on(
+        &self,
+        requests: &[Request],
+        script: impl FnMut(usize) -> Reply + Send + 'static,
+    ) {
+        let codes = requests.iter().map(|request| *request as i64).collect();
+        self.state.lock().scripts.insert(0, (codes, 0, Box::new(script)));
+    }
+
+    pub(super) fn stored(&self) -> Vec<String> {
+        self.state.lock().stored.clone()
+    }
+
+    /// The fields and the body of each request of a kind.
+    pub(super) fn seen(&self, request: Request) -> Vec<(Value, String)> {
+        let state = self.state.lock();
+        let seen = state.requests.iter().filter(|it| it.code() == Some(request as i64));
+        seen.map(|it| (it.fields().clone(), String::from_utf8_lossy(&it.body).into())).collect()
+    }
+}
+
+impl Drop for Broker {
+    fn drop(&mut self) {
+        self.is_stopped.store(true, Ordering::SeqCst);
+        drop(TcpStream::connect(&self.address));
+        self.thread.take().unwrap().join().unwrap();
+    }
+}
+
+/// Answers one request. `None` ends the connection.
+fn serve(mut socket: &TcpStream, state: &Mutex<State>) -> Option<()> {
+    let mut read = |length: usize| {
+        let mut bytes = vec![0; length];
+        socket.read_exact(&mut bytes).ok().map(|()| bytes)
+    };
+    let [all, header] =
+        [(); 2].map(|()| read(4).map(|it| u32::from_be_bytes(it.try_into().unwrap())));
+    let (all, header) = (all? as usize, header? as usize);
+    let (head, body) = (read(header)?, read(all - 4 - header)?);
+    let request = Command { header: serde_json::from_slice(&head).unwrap(), body };
+    let (mut state, opaque) = (state.lock(), request.header["opaque"].clone());
+    let script = state.scripts.iter_mut().find(|it| it.0.contains(&request.code().unwrap()));
+    let reply = script.map_or(Reply::Usual, |(_, count, script)| {
+        *count += 1;
+        script(*count - 1)
+    });
+    let usual = (!matches!(reply, Reply::With(..))).then(|| state.work(&request));
+    state.requests.push(request);
+    drop(state);
+    let bytes = match (reply, usual) {
+        (Reply::With(code, fields, body), _)
+        | (Reply::Usual, Some(Reply::With(code, fields, body))) => {
+            let header = json!({ "code": code, "flag": 1, "opaque": opaque, "extFields": fields });
+            let header = header.to_string().into_bytes();
+            let lengths = [4 + header.len() + body.len(), header.len()];
+            [lengths.map(|it| (it as u32).to_be_bytes()).as_flattened(), &header, &body].concat()
+        }
+        (Reply::Bytes(bytes), _) => bytes,
+        _ => return None,
+    };
+    socket.write_all(&bytes).ok()
+}
+
+impl State {
+    fn work(&mut self, request: &Command) -> Reply {
+        let is = |kind: Request| request.code() == Some(kind as i64);
+        let queues = json!({ "readQueueNums": 1, "writeQueueNums": 1, "perm": 6 });
+        let listed = |(name, address): &(&str, String)| {
+            let mut broker = queues.clone();
+            (broker["brokerName"], broker["brokerAddrs"]) = (json!(name), json!({ "0": address }));
+            broker
+        };
+        let brokers: Vec<_> = self.brokers.iter().map(listed).collect();
+        if is(Request::Brokers) {
+            let table = brokers.into_iter().map(|it| (it["brokerName"].to_string(), it));
+            Reply::body(&json!({ "brokerAddrTable": table.collect::<Value>() }))
+        } else if is(Request::Route) && request.fields()["topic"] == "%RETRY%g" {
+            Reply::code(17)
+        } else if is(Request::Route) {
+            Reply::body(&json!({ "brokerDatas": brokers, "queueDatas": brokers }))
+        } else if is(Request::Topic) {
+            Reply::body(&queues)
+        } else if is(Request::Send) {
+            self.store([&*request.body])
+        } else if is(Request::SendBatch) {
+            self.store(BatchItems::new(&request.body).map(|item| item.unwrap().body))
+        } else if is(Request::Pop) {
+            Reply::code(210)
+        } else {
+            Reply::fields(json!({ "offset": "0" }))
+        }
+    }
+
+    /// The physical offset of a message is its queue offset.
+    fn store<'b>(&mut self, bodies: impl IntoIterator<Item = &'b [u8]>) -> Reply {
+        let first = self.stored.len();
+        self.stored.extend(bodies.into_iter().map(|body| String::from_utf8_lossy(body).into()));
+        let ids = (first..self.stored.len()).map(|offset| format!("7F00000100002A9F{offset:016X}"));
+        let ids = ids.collect::<Vec<_>>().join(",");
+        Reply::fields(json!({ "msgId": ids, "queueOffset": first.to_string() }))
+    }
+}

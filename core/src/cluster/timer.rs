@@ -1,0 +1,142 @@
+//! Finds and cancels the messages that wait in the timers of brokers.
+//!
+//! Such a message is in the key index under the timer's topic. A cancellation is a message there,
+//! too, with the same `UNIQ_KEY`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE;
+
+use super::client::{Call, Client, Peer, code, now_ms};
+use super::producer::End;
+use super::queues::Queues;
+use crate::delivery::delay::{DelayedMessage, DelayedMessages};
+use crate::files::codec::properties::{
+    PROPERTY_CANCELS, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_REAL_QUEUE_ID,
+    PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY,
+};
+use crate::log::commit_log::MessageView;
+use crate::replication::remoting::Request;
+use crate::runtime::error::{Result, unsupported};
+use crate::types::names::TIMER_TOPIC;
+
+pub(super) struct Timers<'c> {
+    pub(super) client: &'c Client,
+    pub(super) queues: &'c Queues,
+}
+
+/// A message that waits.
+struct Waiting {
+    broker: Arc<Peer>,
+    message: MessageView,
+    unique_key: String,
+    /// The beginning of its interval in the timer.
+    slot_ms: i64,
+}
+
+impl Timers<'_> {
+    pub(super) fn list(&self, topic: &str, key: &str, limit: usize) -> Result<DelayedMessages> {
+        let route = self.client.route(topic)?;
+        let listed = |Waiting { broker, message, slot_ms, .. }| {
+            let id = number(&message, PROPERTY_REAL_QUEUE_ID).unwrap_or(0) as i32;
+            let delayed = number(&message, "TIMER_DELAY_MS")
+                .map(|delay| message.store_timestamp_ms().saturating_add(delay));
+            DelayedMessage {
+                deliver_at_ms: number(&message, PROPERTY_DELIVER_MS).or(delayed).unwrap_or(slot_ms),
+                topic: topic.to_owned(),
+                queue_id: route.as_ref().and_then(|it| it.number_of(&broker, id)).unwrap_or(id),
+                every: None,
+                message,
+            }
+        };
+        let mut first: Vec<_> = self.waiting(topic, key)?.into_iter().map(listed).collect();
+        let count = first.len() as u64;
+        first.sort_by_key(|one| one.deliver_at_ms);
+        first.truncate(limit);
+        Ok(DelayedMessages { count, first })
+    }
+
+    /// Cancels the waiting messages with a key that are `wanted`, and returns their number.
+    pub(super) fn cancel(
+        &self,
+        topic: &str,
+        key: &str,
+        wanted: impl Fn(&MessageView) -> bool,
+    ) -> Result<u64> {
+        let mut count = 0;
+        let waiting = self.waiting(topic, key)?.into_iter().filter(|it| wanted(&it.message));
+        for Waiting { broker, unique_key, slot_ms, .. } in waiting {
+            let handle = format!("v1 {topic} {} {} {unique_key}", broker.name, slot_ms + 1);
+            let call = Call::new(Request::Recall)
+                .with("topic", topic)
+                .with("producerGroup", self.client.options.producer_group_or_default())
+                .with("recallHandle", BASE64_URL_SAFE.encode(handle));
+            let answer = self.client.call(&broker, &call)?;
+            match answer.code() {
+                code::SUCCESS => count += 1,
+                code::NO_PERMISSION => {
+                    return Err(answer.refusal().advise("a broker needs recallMessageEnable=true"));
+                }
+                // It has become due meanwhile.
+                _ if slot_ms <= now_ms() + 1000 => {}
+                _ => return Err(answer.refusal()),
+            }
+            self.queues.producer.note_appended(&broker, End::UNKNOWN);
+        }
+        Ok(count)
+    }
+
+    /// The messages of a topic that wait, and have a key or an id.
+    fn waiting(&self, topic: &str, key: &str) -> Result<Vec<Waiting>> {
+        let mut found = Vec::from_iter(self.queues.with_offset_id(topic, key)?);
+        for broker in self.queues.brokers_of(topic)? {
+            let with_key = self.all_with_key(&broker, key)?;
+            found.extend(with_key.into_iter().map(|message| (Arc::clone(&broker), message)));
+        }
+        // A message that waits for days is appended to the timer's topic several times.
+        let mut waiting = BTreeMap::new();
+        for (broker, message) in found {
+            let unique_key = message.property(PROPERTY_UNIQUE_KEY).unwrap_or_default().into_owned();
+            let slot_ms = number(&message, PROPERTY_DUE).unwrap_or(0);
+            if message.topic() != TIMER_TOPIC
+                || message.property(PROPERTY_REAL_TOPIC).is_none_or(|real| real != topic)
+                || is_cancellation(&message)
+                || slot_ms <= now_ms()
+            {
+                continue;
+            }
+            let ends_it =
+                |it: &MessageView| is_cancellation(it) && number(it, PROPERTY_DUE) == Some(slot_ms);
+            if !self.all_with_key(&broker, &unique_key)?.iter().any(ends_it) {
+                let name = (broker.name.clone(), unique_key.clone(), slot_ms);
+                waiting.insert(name, Waiting { broker, message, unique_key, slot_ms });
+            }
+        }
+        Ok(waiting.into_values().collect())
+    }
+
+    /// Goes back in time until the broker has returned all messages with the key.
+    fn all_with_key(&self, broker: &Peer, key: &str) -> Result<Vec<MessageView>> {
+        let (mut all, mut end_ms) = (BTreeMap::new(), i64::MAX);
+        loop {
+            let (found, is_full) = self.queues.search(broker, (TIMER_TOPIC, key), (0, end_ms))?;
+            let oldest_ms = found.iter().map(MessageView::store_timestamp_ms).min();
+            all.extend(found.into_iter().map(|message| (message.physical_offset(), message)));
+            match oldest_ms.filter(|oldest_ms| *oldest_ms < end_ms) {
+                _ if !is_full => return Ok(all.into_values().collect()),
+                Some(oldest_ms) => end_ms = oldest_ms,
+                None => return Err(unsupported("finding 64 jobs that got one key in one second")),
+            }
+        }
+    }
+}
+
+fn is_cancellation(message: &MessageView) -> bool {
+    message.property(PROPERTY_CANCELS).is_some()
+}
+
+fn number(message: &MessageView, property: &str) -> Option<i64> {
+    message.property(property)?.parse().ok()
+}

@@ -1,0 +1,63 @@
+"""Runs the tests of the engine's roles with a cluster of their own each.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+import json
+import os
+import re
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from build_outputs import CHECKOUT
+from not_on_a_cluster import LEFT_OUT
+from servers import LIMIT_SECONDS, SETTINGS, SHORT_LIVED, write_settings
+from stock_broker import BROKER_RELEASES
+from stock_judge import java
+
+AT_ONCE = 4
+# A broker that has stopped does not free all its memory.
+PER_PROCESS = 15
+
+
+def program():
+    command = ["cargo", "build-tested", "--offline", "--test", "cluster", "--message-format=json"]
+    built = subprocess.run(command, cwd=CHECKOUT, check=True, stdout=subprocess.PIPE, text=True)
+    messages = map(json.loads, built.stdout.splitlines())
+    return next(it["executable"] for it in messages if it.get("profile", {}).get("test"))
+
+
+def run(tests, names, release, work):
+    """Returns the output of the tests that fail."""
+    command = java(release, work, "io.cairnlog.stock.Clusters", *SHORT_LIVED)
+    command.append(write_settings(work / "broker.conf", SETTINGS))
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as jvm:
+        port = jvm.stdout.readline().split()[-1]
+
+        def failure(name):
+            ended = subprocess.run(
+                ["timeout", str(LIMIT_SECONDS), tests, "--exact", f"{name}::cluster"],
+                env={**os.environ, "CAIRNLOG_CLUSTERS": f"127.0.0.1:{port}"},
+                capture_output=True,
+                text=True,
+            )
+            print(name, ended.stdout if ended.returncode else "passed", flush=True)
+            return f"{name}\n{ended.stdout}" if ended.returncode else ""
+
+        with ThreadPoolExecutor(AT_ONCE) as pool:
+            return "".join(pool.map(failure, names))
+
+
+@pytest.mark.parametrize("release", BROKER_RELEASES)
+def test_the_role_of_a_cluster(release, tmp_path):
+    tests = program()
+    listed = subprocess.run([tests, "--list"], check=True, stdout=subprocess.PIPE, text=True).stdout
+    names = set(re.findall(r"^(.+)::cluster: test$", listed, re.MULTILINE))
+    left_out = {name for some in LEFT_OUT.values() for name in some}
+    assert left_out <= names
+    chosen = sorted(names - left_out)
+    batches = [chosen[first : first + PER_PROCESS] for first in range(0, len(chosen), PER_PROCESS)]
+    failures = "".join(run(tests, batch, release, tmp_path) for batch in batches)
+    assert chosen and not failures, failures

@@ -1,0 +1,257 @@
+"""Python, the tool and RocketMQ's own client on a cluster with two masters.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+import asyncio
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+
+import pytest
+
+import cairnlog
+import cairnlog.aio
+from build_outputs import built
+from servers import LIMIT_SECONDS, Cluster, wait_for
+from stock_broker import BROKER_RELEASES
+
+
+@pytest.fixture(scope="module", params=BROKER_RELEASES)
+def cluster(request, tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("cluster"), request.param) as cluster:
+        for name in "ab":
+            cluster.add_broker(name)
+        cluster.wait_for_masters(2)
+        yield cluster
+
+
+@pytest.fixture
+def store(cluster):
+    with cluster.open(preset="jobs") as store:
+        yield store
+
+
+def take(consumer, count):
+    jobs = []
+    while len(jobs) < count:
+        found = consumer.poll(count - len(jobs), LIMIT_SECONDS)
+        assert found, f"only {texts(jobs)} were delivered"
+        jobs += found
+    return jobs
+
+
+def crash(cluster, group, topic):
+    """Lets a worker take one job and die."""
+    program = (
+        "import cairnlog, os, sys\n"
+        "store = cairnlog.Store.open(sys.argv[1], preset='jobs', cluster_lease_ms='6s')\n"
+        "consumer = store.consumer(*sys.argv[2:])\n"
+        "consumer.poll(1, 60) and os.kill(os.getpid(), 9)"
+    )
+    ended = subprocess.run([sys.executable, "-c", program, cluster.address, group, topic])
+    assert ended.returncode == -signal.SIGKILL
+
+
+def texts(jobs):
+    return [job.message.text() for job in jobs]
+
+
+def test_we_read_what_the_stock_client_sends(cluster, store):
+    store.create_topic("from-stock", 1)
+    cluster.stock_client("send", "from-stock", 0)
+    with store.consumer("ours", "from-stock") as consumer:
+        jobs = []
+        for _ in range(5):
+            [job] = take(consumer, 1)
+            jobs.append(job)
+            job.acknowledge()
+    expected = ["plain", "long " * 2000, "first of a batch", "second of a batch", "delayed"]
+    assert sorted(texts(jobs)) == sorted(expected)
+    for message in (job.message for job in jobs):
+        assert (message.tag, message.keys) == ("red", ["k1", "k2"])
+        assert message.properties["colour"] == "gr\u00fcn"
+
+
+def test_the_stock_client_reads_what_we_send(cluster, store):
+    store.create_topic("to-stock", 2)
+    fields = {"tag": "red", "keys": ["k1", "k2"], "properties": {"colour": "gr\u00fcn"}}
+    futures = [store.append_async("to-stock", f"\u20ac{number}", **fields) for number in range(50)]
+    store.append("to-stock", "delayed", delay=1, **fields)
+    assert all(future.result() for future in futures)
+    seen = [json.loads(line) for line in cluster.stock_client("print", "to-stock", 51)[:-1]]
+    assert {it["body"] for it in seen} == {"delayed", *(f"\u20ac{n}" for n in range(50))}
+    assert {(it["TAGS"], it["KEYS"], it["colour"]) for it in seen} == {
+        ("red", "k1 k2", "gr\u00fcn")
+    }
+    assert len({it["id"] for it in seen}) == 51
+
+
+def test_messages_of_one_key_keep_their_order_while_many_are_in_flight(store):
+    store.create_topic("keyed", 2)
+    futures = [store.append_async("keyed", str(n), keys=[f"k{n % 8}"]) for n in range(4000)]
+    assert {future.result().queue_id for future in futures} == {0, 1, 2, 3}
+    for queue_id in range(4):
+        with store.tail("keyed", queue_id, 0) as tail:
+            numbers = [int(next(tail).text()) for _ in range(1000)]
+        assert numbers == sorted(set(numbers))
+    assert store.query_key("keyed", "k3", max_messages=1)[0].text() == "3995"
+
+
+def test_filters_are_exact_and_expired_jobs_are_skipped(store):
+    store.create_topic("mixed", 1)
+    store.append("mixed", "expired", tag="Aa", expires=0.001, properties={"weight": "9"})
+    # These two tags have the same hash.
+    for number, tag in enumerate(["BB", "Aa", "BB", "Aa"]):
+        store.append("mixed", str(number), tag=tag, properties={"weight": str(number)})
+    store.wait_dispatched(store.max_offset)
+    for group, wanted, expected in [("tags", "Aa", "13"), ("sql", "weight > 1", "23")]:
+        with store.consumer(group, "mixed", filter=wanted, max_in_flight=9) as consumer:
+            assert sorted(texts(take(consumer, 2))) == list(expected)
+            assert not consumer.poll(9, 1)
+            with pytest.raises(cairnlog.UnsupportedError, match="two filters"):
+                store.consumer(group, "mixed", filter="BB")
+
+
+def test_a_long_job_keeps_its_lease_and_a_dead_worker_loses_it(cluster, store):
+    """The leases of retries come first, because a broker stops at a lease that it cannot read."""
+    ids = {body: store.append("leased", body).offset_message_id for body in ("long", "orphan")}
+    with (
+        cluster.open(preset="jobs", cluster_lease_ms="2s") as hasty,
+        hasty.consumer("others", "leased") as consumer,
+    ):
+        for _ in range(32):
+            take(consumer, 1)[0].give_back()
+    with (
+        cluster.open(preset="jobs", cluster_lease_ms="6s") as patient,
+        patient.consumer("leases", "leased") as slow,
+    ):
+        [running] = take(slow, 1)
+        crash(cluster, "leases", "leased")
+        with store.consumer("leases", "leased") as other:
+            [orphan] = take(other, 1)
+            assert (orphan.id, orphan.reconsume_times) == (ids["orphan"], 0)
+            assert orphan.redelivered and orphan.acknowledge()
+            assert running.acknowledge()
+            assert not other.poll(1, 12)
+
+
+def test_a_retry_outlives_its_worker_and_keeps_its_attempts(cluster, store):
+    job_id = store.append("crashing", "job").offset_message_id
+    with store.consumer("crashing", "crashing", retry_delays=["0s"]) as consumer:
+        take(consumer, 1)[0].retry_later()
+    crash(cluster, "crashing", "crashing")
+    with store.consumer("crashing", "crashing") as consumer:
+        [job] = take(consumer, 1)
+        assert (job.id, job.topic, job.reconsume_times) == (job_id, "crashing", 1)
+
+
+def test_a_job_times_out_unless_it_is_extended(store):
+    for body in ("extended", "late"):
+        store.append("timed", body)
+    with store.consumer("timed", "timed", consume_timeout_ms=3000, max_in_flight=9) as consumer:
+        extended, late = take(consumer, 2)
+        assert extended.extend(LIMIT_SECONDS)
+        [again] = take(consumer, 1)
+        assert (again.id, again.reconsume_times, again.redelivered) == (late.id, 0, True)
+        assert (late.acknowledge(), again.acknowledge(), extended.acknowledge()) == (
+            False,
+            True,
+            True,
+        )
+
+
+def test_a_retry_waits_for_its_backoff(store):
+    job_id = store.append("failing", "job").offset_message_id
+    with store.consumer("failing", "failing", retry_delays=["3s"]) as consumer:
+        [first] = take(consumer, 1)
+        begin = time.monotonic()
+        first.retry_later()
+        [second] = take(consumer, 1)
+        assert time.monotonic() - begin >= 3
+        assert (second.id, second.topic, second.reconsume_times) == (job_id, "failing", 1)
+
+
+def test_a_forked_child_connects_anew(store):
+    store.append("forked", "parent")
+    if (child := os.fork()) == 0:
+        signal.alarm(LIMIT_SECONDS)
+        os._exit(store.append("forked", "child").queue_offset)
+    assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 1
+    assert store.append("forked", "parent").queue_offset == 2
+
+
+def test_tasks_append_flush_and_consume(cluster):
+    async def main():
+        async with await cairnlog.aio.AsyncStore.open(cluster.address, preset="jobs") as store:
+            placed = await asyncio.gather(*(store.append("tasks", str(n)) for n in range(100)))
+            assert [one.queue_offset for one in placed] == list(range(100))
+            await store.flush()
+            seen = []
+            async with await store.consumer("tasks", "tasks") as consumer:
+                async for job in consumer:
+                    seen.append(int(job.message.text()))
+                    job.acknowledge()
+                    if len(seen) == 100:
+                        return seen
+
+    assert asyncio.run(asyncio.wait_for(main(), LIMIT_SECONDS)) == list(range(100))
+
+
+def test_the_tool_appends_consumes_and_counts(cluster, store):
+    def tool(command, *words, text="", status=0):
+        words = [built("cairnlog"), command, cluster.address, *words]
+        ended = subprocess.run(words, input=text, capture_output=True, text=True)
+        assert ended.returncode == status, ended.stderr
+        return ended.stderr if status else ended.stdout
+
+    def rows(*words):
+        return [
+            json.loads(row) for row in tool("groups", "-g", "sh", "--json", *words).splitlines()
+        ]
+
+    def lag():
+        return sum(row["lag"] or 0 for row in rows("-t", "lines"))
+
+    tool("append", "-t", "lines", "--inflight", "64", text="".join(f"{n}\n" for n in range(500)))
+    assert tool("consume", "-g", "sh", "-t", "lines", "--max", "2") == "0\n1\n"
+    wait_for(lambda: lag() == 498)
+    assert tool("consume", "-g", "sh", "-t", "lines").split() == [str(n) for n in range(2, 500)]
+    wait_for(lambda: lag() == 0)
+    tool("groups", "-g", "sh", "-t", "lines", "--reset-to", "499")
+    with store.consumer("sh", "lines") as consumer:
+        [last] = take(consumer, 1)
+        last.give_up()
+    [letter] = wait_for(lambda: rows("--dead-letters"))
+    assert (letter["id"], letter["topic"], letter["body"]) == (last.id, "lines", "499")
+    assert [(row["ready"], row["dead"]) for row in rows("--backlog")] == [(0, 1)]
+    assert "1 dead letters" in tool("groups", "-g", "sh", "--retry-dead-letters")
+    assert tool("consume", "-g", "sh", "-t", "lines") == "499\n"
+    assert "cluster" in tool("verify", status=1)
+
+
+def test_access_keys(tmp_path, monkeypatch):
+    provider = "org.apache.rocketmq.auth.authentication.provider"
+    with Cluster(tmp_path, "533") as cluster:
+        cluster.add_broker(
+            "a",
+            authenticationEnabled="true",
+            authenticationMetadataProvider=f"{provider}.LocalAuthenticationMetadataProvider",
+            initAuthenticationUser='{"username":"ada","password":"pears"}',
+        )
+        cluster.wait_until_started()
+        for keys in ({}, {"access_key": "ada", "secret_key": "plums"}):
+            with cluster.open(**keys) as store, pytest.raises(cairnlog.Error) as refused:
+                store.append("t", "job")
+            assert refused.value.status == cairnlog.Status.PERMISSION_DENIED
+            assert "plums" not in str(refused.value)
+        monkeypatch.setenv("ROCKETMQ_SECRET_KEY", "pears")
+        with cluster.open(access_key="ada", preset="jobs") as store:
+            store.append("t", "job", properties={"colour": "gr\u00fcn"})
+            with store.consumer("g", "t") as consumer:
+                [job] = take(consumer, 1)
+                assert job.acknowledge()
+                consumer.commit()
