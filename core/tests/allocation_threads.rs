@@ -47,8 +47,10 @@ static BY_ENGINE: AtomicU64 = AtomicU64::new(0);
 /// Recognizes the threads of a store by their name. Reading the name allocates nothing.
 fn role_by_name() -> Role {
     let mut name = [0u8; 16];
-    // SAFETY: the call writes at most 16 bytes to an array of 16.
-    unsafe { libc::prctl(libc::PR_GET_NAME, name.as_mut_ptr()) };
+    // SAFETY: the call has no arguments, and cannot fail.
+    let thread = unsafe { libc::pthread_self() };
+    // SAFETY: this thread exists, and the call writes at most 16 bytes to an array of 16.
+    unsafe { libc::pthread_getname_np(thread, name.as_mut_ptr().cast(), 16) };
     if name.starts_with(b"cairn-") { Role::Engine } else { Role::Other }
 }
 

@@ -5,8 +5,7 @@ use std::fmt::Write as _;
 use std::fs::{OpenOptions, remove_file};
 use std::io::{BufWriter, Write as _};
 use std::path::{Path, PathBuf};
-
-use rustix::fs::{CWD, FileType, Mode, mknodat};
+use std::process::Command;
 
 use crate::content::{Bodies, Name, QUEUES, Random, TOPICS, mix};
 use crate::failure::Result;
@@ -62,9 +61,9 @@ impl Pipes {
     pub(crate) fn make(directory: &Path, life: &LifePlan) -> Result<Self> {
         let paths: Vec<_> =
             (0..life.threads).map(|thread| directory.join(format!("calls-{thread}"))).collect();
-        for path in &paths {
-            mknodat(CWD, path, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)
-                .map_err(std::io::Error::from)?;
+        // macOS has no `mknodat`.
+        if !Command::new("mkfifo").args(&paths).status()?.success() {
+            return Err(std::io::Error::other("mkfifo has failed").into());
         }
         Ok(Self { paths })
     }
