@@ -198,7 +198,7 @@ def test_a_store_and_its_backup_take_little_space(path):
     copy = path.with_name("copy")
     assert tool("backup", path, copy).returncode == 0
     assert used_bytes(copy) < 8 * MIB
-    assert tool("query", copy, "--key", "key").stdout.count(b"two") == 1
+    assert tool("query", copy, "--topic", "t", "--key", "key").stdout.count(b"two") == 1
 
 
 def test_a_durable_append_syncs_only_its_own_pages(path):
