@@ -168,8 +168,13 @@ def check_glibc() -> int:
 
 def main() -> None:
     with Progress() as progress:
-        if not (libraries := check_glibc()):
+        if not list(DIST.glob("cairnlog*")):
             sys.exit("elsewhere: dist/ has no packages: run make dist")
+        if not list(DIST.glob("*linux*")):
+            progress.say("LEFT OUT: packages in Debian systems: dist/ has none for Linux")
+            return
+        if not (libraries := check_glibc()):
+            sys.exit("elsewhere: the packages in dist/ have no library for glibc")
         progress.say(f"{libraries} libraries work with glibc 2.{OLDEST_GLIBC}")
         for machine in MACHINES:
             system = System(machine)

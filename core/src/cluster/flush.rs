@@ -4,8 +4,6 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::client::{BrokerLog, Peer};
 use super::producer::Producer;
 use crate::log::flush::FlushGroups;
@@ -23,24 +21,19 @@ pub(super) struct Flusher {
     producer: Arc<Producer>,
     groups: FlushGroups,
     signal: Arc<Signal>,
-    is_started: Mutex<bool>,
 }
 
 impl Flusher {
     pub(super) fn new(producer: &Arc<Producer>) -> Arc<Self> {
-        let (groups, signal, is_started) = Default::default();
-        Arc::new(Self { producer: Arc::clone(producer), groups, signal, is_started })
+        let (groups, signal) = Default::default();
+        Arc::new(Self { producer: Arc::clone(producer), groups, signal })
     }
 
     pub(super) fn begin(self: &Arc<Self>) -> Result<Pending> {
         let client = &self.producer.client;
         client.check()?;
-        let mut is_started = self.is_started.lock();
-        if !*is_started {
-            let own = Arc::clone(self);
-            client.spawn("cairn-flush", Arc::clone(&self.signal), move |signal| own.run(signal))?;
-            *is_started = true;
-        }
+        let own = Arc::clone(self);
+        client.spawn("cairn-flush", &self.signal, move |signal| own.run(signal))?;
         let group = self.groups.join();
         self.signal.wakeup();
         Ok(Pending::of_group(group, None, None))

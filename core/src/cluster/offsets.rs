@@ -10,15 +10,13 @@ use serde_json::Value;
 
 use super::client::{Call, Client, Queue, code};
 use super::queues::{Queues, SERIES_TOPIC};
-use crate::delivery::group::{GroupProgress, StartFrom};
+use crate::delivery::group::{GroupProgress, StartFrom, has_failed_jobs_of};
 use crate::delivery::read::TimeBoundary;
 use crate::files::codec::pop::pop_origin;
 use crate::replication::remoting::Request;
 use crate::runtime::error::Result;
 use crate::types::jobs::{Backlog, GroupBacklog};
-use crate::types::names::{
-    CLUSTER_RETRY_PREFIX, DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, SYSTEM_GROUP_PREFIX,
-};
+use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, SYSTEM_GROUP_PREFIX, retry_topics};
 use crate::types::offset::QueueOffset;
 
 #[derive(Debug, Clone)]
@@ -90,10 +88,10 @@ impl Offsets {
 
     pub(super) fn progress(&self, group: &str) -> Result<Vec<GroupProgress>> {
         let Some(mut topics) = self.groups()?.remove(group) else { return Ok(Vec::new()) };
-        topics.extend([format!("{RETRY_TOPIC_PREFIX}{group}"), topic_of_copies(group)]);
+        topics.extend(retry_topics(group));
         let of_topics = topics.iter().map(|topic| self.progress_in(group, topic));
         let mut all = of_topics.collect::<Result<Vec<_>>>()?.concat();
-        all.retain(|queue| queue.max_offset.get() > 0 || !is_of_group(group, &queue.topic));
+        all.retain(|queue| queue.max_offset.get() > 0 || !has_failed_jobs_of(group, &queue.topic));
         Ok(all)
     }
 
@@ -135,10 +133,11 @@ impl Offsets {
                 let mut revived = topics.iter().filter(|it| pop_origin(name, it) == Some(topic));
                 revived.try_fold(lag(topic)?, |sum, it| lag(it).map(|count| sum + count))
             };
-            let inherited = lag(&format!("{RETRY_TOPIC_PREFIX}{name}"))?;
-            let retries = inherited + with_revived(&topic_of_copies(name))?;
+            let [inherited, copies] = retry_topics(name);
+            let retries = lag(&inherited)? + with_revived(&copies)?;
             let dead = lag(&format!("{DEAD_LETTER_TOPIC_PREFIX}{name}"))?;
-            let wanted = |own: &&String| topic.map_or(!is_of_group(name, own), |it| it == *own);
+            let wanted =
+                |own: &&String| topic.map_or(!has_failed_jobs_of(name, own), |it| it == *own);
             for own in topics.iter().filter(wanted) {
                 let ready = with_revived(own)? + retries;
                 let counts = Backlog { ready, dead, ..Backlog::default() };
@@ -147,16 +146,4 @@ impl Offsets {
         }
         Ok(found)
     }
-}
-
-/// Where the jobs of a group wait that have failed or were given back.
-pub(super) fn topic_of_copies(group: &str) -> String {
-    format!("{CLUSTER_RETRY_PREFIX}{group}")
-}
-
-/// Whether a topic has the retries or the dead letters of a group.
-fn is_of_group(group: &str, topic: &str) -> bool {
-    let prefixes = [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX, CLUSTER_RETRY_PREFIX];
-    prefixes.map(|it| topic.strip_prefix(it)).contains(&Some(group))
-        || pop_origin(group, topic).is_some()
 }

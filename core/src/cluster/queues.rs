@@ -23,7 +23,7 @@ use crate::types::offset::{QueueOffset, decode_offset_message_id};
 use crate::types::status::{ReadOutcome, Status};
 
 /// The most messages that a broker returns for a key.
-pub(super) const MAX_FOUND: usize = 64;
+const MAX_FOUND: usize = 64;
 /// The topic whose offsets hold the state of recurring jobs. Their groups begin with it, too.
 pub(super) const SERIES_TOPIC: &str = "cairnlog_series";
 /// Every broker has these topics for itself.
@@ -43,8 +43,7 @@ pub(super) struct Queues {
     client: Arc<Client>,
     pub(super) producer: Arc<Producer>,
     own: Weak<Self>,
-    /// `None` until the first queue is followed.
-    followed: Mutex<Option<HashMap<(String, i32), Followed>>>,
+    followed: Mutex<HashMap<(String, i32), Followed>>,
     follower: Arc<Signal>,
 }
 
@@ -54,6 +53,16 @@ struct Followed {
     end: Arc<Watermark>,
     used_at: Instant,
     asked: Arc<Asked>,
+}
+
+/// The result of a search on one broker.
+pub(super) struct Found {
+    /// At most [`MAX_FOUND`], in the order of the log.
+    pub(super) messages: Vec<MessageView>,
+    /// Whether there may be older ones.
+    pub(super) is_full: bool,
+    /// When the broker stored the last message in its index, by its own clock.
+    pub(super) indexed_ms: Option<i64>,
 }
 
 /// The request that waits for a followed queue.
@@ -77,8 +86,7 @@ impl Queues {
 
     /// Ends the waits for messages. The client is closed already.
     pub(super) fn close(&self) {
-        let followed = self.followed.lock();
-        followed.iter().flat_map(HashMap::values).for_each(|queue| queue.end.close());
+        self.followed.lock().values().for_each(|queue| queue.end.close());
     }
 
     /// `None` if there is no such queue.
@@ -162,14 +170,13 @@ impl Queues {
         Ok(answer.number::<i64>("offset")?.max(0).cast_unsigned())
     }
 
-    /// The messages with a key on one broker, stored in a range of times: at most [`MAX_FOUND`].
-    /// Also returns whether there may be older ones.
+    /// The messages with a key on one broker, stored in a range of times.
     pub(super) fn search(
         &self,
         broker: &Peer,
         (topic, key): (&str, &str),
         (begin_ms, end_ms): (i64, i64),
-    ) -> Result<(Vec<MessageView>, bool)> {
+    ) -> Result<Found> {
         self.wait_dispatched(broker)?;
         // The index knows times only to the second.
         let call = Call::new(Request::Search)
@@ -179,6 +186,7 @@ impl Queues {
             .with("beginTimestamp", begin_ms.saturating_sub(1000).max(0))
             .with("endTimestamp", end_ms);
         let answer = self.client.call(broker, &call)?.unless(code::NOT_FOUND)?;
+        let indexed_ms = answer.as_ref().and_then(|it| it.number("indexLastUpdateTimestamp").ok());
         let body = answer.map(|mut answer| answer.take_body()).unwrap_or_default();
         let mut found = self.messages(broker, body)?;
         let is_full = found.len() >= MAX_FOUND;
@@ -191,7 +199,7 @@ impl Queues {
         });
         found.sort_by_key(MessageView::physical_offset);
         found.dedup_by_key(|message| message.physical_offset());
-        Ok((found, is_full))
+        Ok(Found { messages: found, is_full, indexed_ms: indexed_ms.filter(|ms| *ms > 0) })
     }
 
     /// The message with an `offsetMsgId`, in any topic, and its broker.
@@ -233,15 +241,14 @@ impl Queues {
 
     /// Keeps a request waiting at the broker of each queue that the program follows.
     fn follow(&self) {
-        let mut unasked = Vec::new();
-        if let Some(followed) = &mut *self.followed.lock() {
-            followed.retain(|_, queue| {
-                Arc::strong_count(&queue.end) > 1 || queue.used_at.elapsed() < FOLLOW_FOR
-            });
-            let idle =
-                followed.iter().filter(|it| !it.1.asked.is_in_flight.load(Ordering::Acquire));
-            unasked.extend(idle.map(|(key, it)| (key.clone(), it.end.clone(), it.asked.clone())));
-        }
+        let mut followed = self.followed.lock();
+        followed.retain(|_, queue| {
+            Arc::strong_count(&queue.end) > 1 || queue.used_at.elapsed() < FOLLOW_FOR
+        });
+        let idle = followed.iter().filter(|it| !it.1.asked.is_in_flight.load(Ordering::Acquire));
+        let unasked: Vec<_> =
+            idle.map(|(key, it)| (key.clone(), it.end.clone(), it.asked.clone())).collect();
+        drop(followed);
         for ((topic, number), end, asked) in unasked {
             // This wakes tasks, which may read at once. So the connection's thread must not do it.
             let offset = asked.end.load(Ordering::Relaxed).max(end.get());
@@ -385,27 +392,24 @@ impl RemoteQueues for Queues {
         check_topic(topic)?;
         check_queue_id(queue_id)?;
         let key = (topic.to_owned(), queue_id);
-        if let Some(queue) = self.followed.lock().as_mut().and_then(|all| all.get_mut(&key)) {
+        if let Some(queue) = self.followed.lock().get_mut(&key) {
             queue.used_at = Instant::now();
             return Ok(Arc::clone(&queue.end));
         }
         let known = self.queue_range(topic, queue_id)?.map_or(0, |range| range.end.get());
         self.client.await_route(topic);
+        let own = self.own.upgrade().ok_or_else(|| Error::new(Status::StoreClosed, "closed"))?;
+        self.client.spawn("cairn-follow", &self.follower, move |signal| {
+            while signal.wait(Some(4 * RETRY_AFTER)) != Wake::Stopped {
+                own.follow();
+            }
+        })?;
         let mut followed = self.followed.lock();
-        if followed.is_none() {
-            let own =
-                self.own.upgrade().ok_or_else(|| Error::new(Status::StoreClosed, "closed"))?;
-            self.client.spawn("cairn-follow", Arc::clone(&self.follower), move |signal| {
-                while signal.wait(Some(4 * RETRY_AFTER)) != Wake::Stopped {
-                    own.follow();
-                }
-            })?;
-        }
         // A queue that is added after the close would never end its waits.
         self.client.check()?;
         let (end, asked) = Default::default();
         let new = Followed { end, used_at: Instant::now(), asked };
-        let end = Arc::clone(&followed.get_or_insert_default().entry(key).or_insert(new).end);
+        let end = Arc::clone(&followed.entry(key).or_insert(new).end);
         drop(followed);
         end.advance(known.max(end.get()));
         self.follower.wakeup();
@@ -427,7 +431,7 @@ impl RemoteQueues for Queues {
         let mut found = BTreeMap::new();
         for (index, broker) in self.brokers_of(topic)?.iter().enumerate() {
             let place = |it: &MessageView| (it.store_timestamp_ms(), index, it.physical_offset());
-            let messages = self.search(broker, (topic, key), times)?.0;
+            let messages = self.search(broker, (topic, key), times)?.messages;
             found.extend(messages.into_iter().map(|message| (place(&message), message)));
         }
         let older = found.len().saturating_sub(max_messages);

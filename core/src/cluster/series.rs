@@ -36,8 +36,8 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub(super) struct Series {
     producer: Arc<Producer>,
     offsets: Offsets,
-    /// By the name of their group. `None` until the thread is started.
-    kept: Mutex<Option<BTreeMap<String, Kept>>>,
+    /// By the name of their group.
+    kept: Mutex<BTreeMap<String, Kept>>,
     signal: Arc<Signal>,
 }
 
@@ -104,21 +104,18 @@ impl Series {
                 stored.define(&job)?
             }
         };
-        let mut kept = self.kept.lock();
-        if kept.is_none() {
-            let own = Arc::clone(self);
-            client.spawn("cairn-series", Arc::clone(&self.signal), move |it| own.keep(it))?;
-        }
-        kept.get_or_insert_default().insert(group.clone(), (job, due_ms));
+        let own = Arc::clone(self);
+        client.spawn("cairn-series", &self.signal, move |signal| own.keep(signal))?;
+        self.kept.lock().insert(group.clone(), (job, due_ms));
         self.signal.wakeup();
         Ok(AppendResult { is_repeated, ..AppendResult::NOWHERE })
     }
 
-    /// The next run of a series from before a handover waits in the timer. It would come twice.
+    /// The next run of a series from before a handover waits in the timer, and would be a duplicate.
     fn end_handed_over(&self, topic: &str, key: &str) {
         let timers = Timers { client: &self.offsets.client, queues: &self.offsets.queues };
         if let Err(error) = timers.cancel(topic, key, |it| it.property(PROPERTY_EVERY).is_some()) {
-            tracing::warn!(%error, topic, key, "the next run of a series may come twice");
+            tracing::warn!(%error, topic, key, "the next run of a series may be delivered twice");
         }
     }
 
@@ -127,7 +124,7 @@ impl Series {
         let Some(route) = self.offsets.client.route(SERIES_TOPIC)? else { return Ok(false) };
         let group = group_of(topic, key);
         let stored = self.stored(&group, &route)?;
-        self.kept.lock().iter_mut().for_each(|kept| drop(kept.remove(&group)));
+        self.kept.lock().remove(&group);
         if stored.read()?.0.is_none_or(|fingerprint| fingerprint == CANCELLED) {
             return Ok(false);
         }
@@ -147,10 +144,10 @@ impl Series {
         let mut pause = Duration::ZERO;
         while signal.wait(Some(pause)) != Wake::Stopped {
             pause = PAUSE;
-            let kept = self.kept.lock().clone().unwrap_or_default();
+            let kept = self.kept.lock().clone();
             for (group, (job, due_ms)) in kept {
                 let left_ms = due_ms.saturating_sub(now_ms());
-                if left_ms > 0 {
+                if left_ms > 0 && !job.recurrence.is_too_late(due_ms, now_ms()) {
                     pause = pause.min(Duration::from_millis(left_ms.cast_unsigned()));
                     continue;
                 }
@@ -159,7 +156,7 @@ impl Series {
                     Some(due_ms)
                 });
                 // The program may have replaced the job meanwhile.
-                self.kept.lock().get_or_insert_default().retain(|_, (kept, due_ms)| {
+                self.kept.lock().retain(|_, (kept, due_ms)| {
                     !Arc::ptr_eq(kept, &job) || next.map(|next| *due_ms = next).is_some()
                 });
             }
@@ -174,6 +171,9 @@ impl Series {
         }
         let next = stored.read().and_then(|found| match found {
             (Some(other), _) if other != job.fingerprint => Ok(None),
+            (Some(_), Some(due_ms)) if job.recurrence.is_too_late(due_ms, now_ms()) => {
+                stored.define(job).map(Some)
+            }
             (Some(_), Some(due_ms)) if due_ms > now_ms() => Ok(Some(due_ms)),
             (Some(_), Some(due_ms)) => {
                 job.with_message(|run| self.producer.append_all(&[*run], &mut Vec::new()))?;

@@ -11,7 +11,7 @@ use base64::prelude::BASE64_URL_SAFE;
 
 use super::client::{Call, Client, Peer, code, now_ms};
 use super::producer::End;
-use super::queues::Queues;
+use super::queues::{Found, Queues};
 use crate::delivery::delay::{DelayedMessage, DelayedMessages};
 use crate::files::codec::properties::{
     PROPERTY_CANCELS, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_REAL_QUEUE_ID,
@@ -90,26 +90,27 @@ impl Timers<'_> {
 
     /// The messages of a topic that wait, and have a key or an id.
     fn waiting(&self, topic: &str, key: &str) -> Result<Vec<Waiting>> {
-        let mut found = Vec::from_iter(self.queues.with_offset_id(topic, key)?);
+        let mut found = Vec::new();
+        if let Some((broker, message)) = self.queues.with_offset_id(topic, key)? {
+            let mut same = self.not_due(&broker, &unique_key_of(&message))?;
+            same.retain(|it| it.physical_offset() == message.physical_offset());
+            found.extend(same.pop().map(|message| (broker, message)));
+        }
         for broker in self.queues.brokers_of(topic)? {
-            let with_key = self.all_with_key(&broker, key)?;
+            let with_key = self.not_due(&broker, key)?;
             found.extend(with_key.into_iter().map(|message| (Arc::clone(&broker), message)));
         }
         // A message that waits for days is appended to the timer's topic several times.
         let mut waiting = BTreeMap::new();
         for (broker, message) in found {
-            let unique_key = message.property(PROPERTY_UNIQUE_KEY).unwrap_or_default().into_owned();
-            let slot_ms = number(&message, PROPERTY_DUE).unwrap_or(0);
-            if message.topic() != TIMER_TOPIC
-                || message.property(PROPERTY_REAL_TOPIC).is_none_or(|real| real != topic)
+            let (unique_key, slot_ms) = (unique_key_of(&message), slot_ms_of(&message));
+            if message.property(PROPERTY_REAL_TOPIC).is_none_or(|real| real != topic)
                 || is_cancellation(&message)
-                || slot_ms <= now_ms()
             {
                 continue;
             }
-            let ends_it =
-                |it: &MessageView| is_cancellation(it) && number(it, PROPERTY_DUE) == Some(slot_ms);
-            if !self.all_with_key(&broker, &unique_key)?.iter().any(ends_it) {
+            let ends_it = |it: &MessageView| is_cancellation(it) && slot_ms_of(it) == slot_ms;
+            if !self.not_due(&broker, &unique_key)?.iter().any(ends_it) {
                 let name = (broker.name.clone(), unique_key.clone(), slot_ms);
                 waiting.insert(name, Waiting { broker, message, unique_key, slot_ms });
             }
@@ -117,13 +118,18 @@ impl Timers<'_> {
         Ok(waiting.into_values().collect())
     }
 
-    /// Goes back in time until the broker has returned all messages with the key.
-    fn all_with_key(&self, broker: &Peer, key: &str) -> Result<Vec<MessageView>> {
+    /// The messages with a key in the timer that are not due. The clock of this machine may be
+    /// wrong, so the broker's index tells the time: it has every message that was delivered.
+    fn not_due(&self, broker: &Peer, key: &str) -> Result<Vec<MessageView>> {
         let (mut all, mut end_ms) = (BTreeMap::new(), i64::MAX);
+        // Goes back in time until the broker has returned all messages with the key.
         loop {
-            let (found, is_full) = self.queues.search(broker, (TIMER_TOPIC, key), (0, end_ms))?;
-            let oldest_ms = found.iter().map(MessageView::store_timestamp_ms).min();
-            all.extend(found.into_iter().map(|message| (message.physical_offset(), message)));
+            let Found { mut messages, is_full, indexed_ms } =
+                self.queues.search(broker, (TIMER_TOPIC, key), (0, end_ms))?;
+            let oldest_ms = messages.iter().map(MessageView::store_timestamp_ms).min();
+            let time_ms = indexed_ms.unwrap_or_else(now_ms);
+            messages.retain(|message| slot_ms_of(message) > time_ms);
+            all.extend(messages.into_iter().map(|message| (message.physical_offset(), message)));
             match oldest_ms.filter(|oldest_ms| *oldest_ms < end_ms) {
                 _ if !is_full => return Ok(all.into_values().collect()),
                 Some(oldest_ms) => end_ms = oldest_ms,
@@ -131,6 +137,14 @@ impl Timers<'_> {
             }
         }
     }
+}
+
+fn unique_key_of(message: &MessageView) -> String {
+    message.property(PROPERTY_UNIQUE_KEY).unwrap_or_default().into_owned()
+}
+
+fn slot_ms_of(message: &MessageView) -> i64 {
+    number(message, PROPERTY_DUE).unwrap_or(0)
 }
 
 fn is_cancellation(message: &MessageView) -> bool {

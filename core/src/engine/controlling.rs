@@ -18,7 +18,7 @@ use crate::log::jobs::{
 use crate::runtime::error::{Error, Result};
 use crate::types::jobs::JobState;
 use crate::types::message::Message;
-use crate::types::names::{RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC};
+use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, retry_topics};
 use crate::types::offset::decode_offset_message_id;
 use crate::types::status::Status;
 
@@ -146,7 +146,7 @@ impl Engine {
         let mut found: Vec<_> = timed.iter().filter_map(|job| find_at(log, job.offset)).collect();
         self.dispatch_appended()?;
         let groups = self.all_groups()?.consumers_of(topic).into_iter();
-        let retries = groups.map(|group| format!("{RETRY_TOPIC_PREFIX}{group}"));
+        let retries = groups.flat_map(|group| retry_topics(&group));
         for place in retries.chain([topic, SCHEDULE_TOPIC].map(String::from)).filter(|_| has_index)
         {
             found.extend(self.readable.query_key(&place, key, 0, i64::MAX, usize::MAX)?);

@@ -12,14 +12,16 @@ use crate::log::commit_log::find_at;
 use crate::log::jobs::Withdrawal;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::{
-    CHECK_MAX_TIME_TOPIC, DEAD_LETTER_TOPIC_PREFIX, HALF_TOPIC, LIGHT_QUEUE_PREFIX, OP_TOPIC,
-    RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, SYSTEM_TOPIC_PREFIX,
+    CHECK_MAX_TIME_TOPIC, CLUSTER_RETRY_PREFIX, DEAD_LETTER_TOPIC_PREFIX, HALF_TOPIC,
+    LIGHT_QUEUE_PREFIX, OP_TOPIC, RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, SYSTEM_TOPIC_PREFIX,
+    topics_of_failed,
 };
 use crate::types::status::Status;
 
 /// The beginnings of the names of topics that belong to the store.
-const OF_THE_STORE: [&str; 8] = [
+const OF_THE_STORE: [&str; 9] = [
     RETRY_TOPIC_PREFIX,
+    CLUSTER_RETRY_PREFIX,
     DEAD_LETTER_TOPIC_PREFIX,
     LIGHT_QUEUE_PREFIX,
     SYSTEM_TOPIC_PREFIX,
@@ -28,11 +30,6 @@ const OF_THE_STORE: [&str; 8] = [
     OP_TOPIC,
     CHECK_MAX_TIME_TOPIC,
 ];
-
-/// The retry topic and the dead-letter topic of a group.
-fn topics_of_failed(group: &str) -> [String; 2] {
-    [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX].map(|prefix| format!("{prefix}{group}"))
-}
 
 impl Engine {
     /// Withdraws all jobs of a topic. Returns the queue offset at which each of its queues ended.
@@ -86,7 +83,7 @@ impl Engine {
     /// Marks the withdrawn retries and dead letters of a group as done.
     fn finish_withdrawn_failed(&self, groups: &Groups, group: &str) -> Result<()> {
         let (jobs, queues) = (self.writer.jobs()?, self.dispatching()?.queues());
-        for queue in topics_of_failed(group).iter().flat_map(|topic| queues.of_topic(topic)) {
+        for queue in topics_of_failed(group).flat_map(|topic| queues.of_topic(&topic)) {
             let (topic, queue_id, range) = (queue.topic(), queue.queue_id(), queue.range());
             let next = groups.with_queue(group, topic, queue_id, |queue| queue.next());
             for unit in queue.units(next.max(range.start)..range.end) {

@@ -19,7 +19,7 @@ use crate::options::delay_levels::{DEFAULT_DELAY_LEVELS, DelayLevels};
 use crate::runtime::error::Result;
 use crate::runtime::watermark::Watermark;
 use crate::sys::disk::{Access, OsDisk};
-use crate::types::names::RETRY_TOPIC_PREFIX;
+use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_retries};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
@@ -87,13 +87,15 @@ impl LogReader {
         let schedule = schedule_of(self, |_| true)?;
         let mut waiting = WaitingRetries::default();
         waiting.update(&schedule, dispatched)?;
-        let counts = waiting.counts().iter().filter(|(_, count)| **count > 0);
-        let mut counts: BTreeMap<_, _> =
-            counts.map(|(topic, count)| (topic.to_string(), *count)).collect();
         let (path, parts) = (self.parts().0, &schedule.parts);
         let timed = parts.jobs.with(|table| Ok(table.summary.topics.clone()))?;
-        for (topic, count) in timed.all().filter(|it| it.0.starts_with(RETRY_TOPIC_PREFIX)) {
-            *counts.entry(topic.to_owned()).or_default() += count;
+        let mut counts = BTreeMap::<_, u64>::new();
+        let mut add = |group: &str, count| {
+            *counts.entry(format!("{RETRY_TOPIC_PREFIX}{group}")).or_default() += count;
+        };
+        let in_levels = waiting.counts().iter().map(|(topic, count)| (&**topic, *count));
+        for (topic, count) in in_levels.filter(|(_, count)| *count > 0).chain(timed.all()) {
+            group_of_retries(topic).into_iter().for_each(|group| add(group, count));
         }
         let (topics, offsets) = (Topics::read(path)?, ConsumerOffsets::read(path)?);
         let source = PoppedSource {
@@ -103,7 +105,7 @@ impl LogReader {
             offsets: &offsets,
         };
         for (group, count) in Popped::find(source, |topic| schedule.timed_for(topic))?.counts() {
-            *counts.entry(format!("{RETRY_TOPIC_PREFIX}{group}")).or_default() += count;
+            add(group, count);
         }
         Ok(counts)
     }

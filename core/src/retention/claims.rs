@@ -11,7 +11,7 @@ use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
 use crate::log::writer::Writer;
 use crate::runtime::error::Result;
 use crate::types::names::{
-    DEAD_LETTER_TOPIC_PREFIX, LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX, is_store_topic,
+    DEAD_LETTER_TOPIC_PREFIX, LIGHT_QUEUE_PREFIX, group_of_retries, is_store_topic,
 };
 
 /// For whom the store keeps messages.
@@ -143,7 +143,7 @@ impl Queued<'_> {
             return None;
         };
         let offsets = &self.groups.offsets;
-        let is_own = topic.strip_prefix(RETRY_TOPIC_PREFIX) == Some(group);
+        let is_own = group_of_retries(topic) == Some(group);
         let kind = if offsets.is_orderly(group) {
             "is orderly"
         } else if !is_own && !offsets.has_begun(group, topic) {
@@ -175,9 +175,10 @@ pub(super) fn is_running(group: &str, topic: &str) -> String {
 
 /// For whom the messages of a topic are kept. `known` are all groups of the store.
 fn holders(topic: &str, consumers: &[String], known: &[String]) -> Vec<Holder> {
-    let owner = |prefix| known.iter().find(|group| topic.strip_prefix(prefix) == Some(group));
-    let own = owner(RETRY_TOPIC_PREFIX).cloned().map(Holder::Group);
-    let own = own.or_else(|| owner(DEAD_LETTER_TOPIC_PREFIX).cloned().map(Holder::DeadLetters));
+    let owner = |name: Option<&str>| known.iter().find(|group| name == Some(group)).cloned();
+    let of_dead_letters = || owner(topic.strip_prefix(DEAD_LETTER_TOPIC_PREFIX));
+    let own = owner(group_of_retries(topic)).map(Holder::Group);
+    let own = own.or_else(|| of_dead_letters().map(Holder::DeadLetters));
     let is_other = |group: &&String| own.as_ref().and_then(Holder::group) != Some(group);
     let mut holders: Vec<_> =
         consumers.iter().filter(is_other).cloned().map(Holder::Group).collect();

@@ -20,7 +20,7 @@ pub(crate) const CHECK_MAX_TIME_TOPIC: &str = "TRANS_CHECK_MAX_TIME_TOPIC";
 pub(crate) const LIGHT_QUEUE_PREFIX: &str = "%LMQ%";
 /// Begins the topic of the messages that a group gets again.
 pub(crate) const RETRY_TOPIC_PREFIX: &str = "%RETRY%";
-/// On a cluster, the beginning of the topic with the retries of a group.
+/// Begins the topic of the retries that consumers have made on a cluster.
 pub(crate) const CLUSTER_RETRY_PREFIX: &str = "%CAIRN_RETRY%";
 /// Begins the topic of a group's messages that were given up.
 pub(crate) const DEAD_LETTER_TOPIC_PREFIX: &str = "%DLQ%";
@@ -35,4 +35,32 @@ pub(crate) const CHECKPOINT_FILE: &str = "checkpoint";
 pub(crate) fn is_store_topic(topic: &str) -> bool {
     [SCHEDULE_TOPIC, HALF_TOPIC, OP_TOPIC].contains(&topic)
         || topic.starts_with(SYSTEM_TOPIC_PREFIX)
+}
+
+/// The two topics with the retries of a group: the usual one, and that of a cluster.
+pub(crate) fn retry_topics(group: &str) -> [String; 2] {
+    [format!("{RETRY_TOPIC_PREFIX}{group}"), cluster_retry_topic(group)]
+}
+
+pub(crate) fn cluster_retry_topic(group: &str) -> String {
+    format!("{CLUSTER_RETRY_PREFIX}{group}")
+}
+
+/// The retry topics and the dead-letter topic of a group.
+pub(crate) fn topics_of_failed(group: &str) -> impl Iterator<Item = String> + use<> {
+    retry_topics(group).into_iter().chain([format!("{DEAD_LETTER_TOPIC_PREFIX}{group}")])
+}
+
+/// The group whose retries are in a topic. For a retry topic of POP, the result has a suffix.
+pub(crate) fn group_of_retries(topic: &str) -> Option<&str> {
+    topic.strip_prefix(RETRY_TOPIC_PREFIX).or_else(|| topic.strip_prefix(CLUSTER_RETRY_PREFIX))
+}
+
+/// The group whose retries or dead letters are in a topic.
+pub(crate) fn group_of_failed(topic: &str) -> Option<&str> {
+    group_of_retries(topic).or_else(|| topic.strip_prefix(DEAD_LETTER_TOPIC_PREFIX))
+}
+
+pub(crate) fn is_retry_topic(topic: &str) -> bool {
+    group_of_retries(topic).is_some()
 }

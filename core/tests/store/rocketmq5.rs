@@ -14,6 +14,7 @@ use crate::roles::TestStore;
 
 in_each_role!(
     a_group_gets_the_retries_of_pop_consumption,
+    a_group_gets_and_counts_the_retries_that_it_made_on_a_cluster,
     light_queues_are_built_and_read,
     an_inner_batch_hides_no_message_behind_it_in_a_light_queue,
     a_dead_letter_does_not_take_the_place_of_its_message_in_light_queues,
@@ -65,6 +66,33 @@ fn a_group_gets_the_retries_of_pop_consumption() {
     assert!(store.group_progress("billing").unwrap().iter().all(|queue| queue.lag() == 0));
     assert!(received(&store, "billing", "orders").is_empty());
     assert!(received(&store, "billing", "invoices").is_empty());
+}
+
+/// A broker has made the second retry, after the lease of a dead worker had ended.
+fn a_group_gets_and_counts_the_retries_that_it_made_on_a_cluster() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = TestStore::open(directory.path(), &options()).unwrap();
+    let (copies, revived) = ("%CAIRN_RETRY%billing", "%RETRY%billing_%CAIRN_RETRY%billing");
+    store.create_topic(copies, 1).unwrap();
+    store.commit_offset("billing", revived, 0, QueueOffset::new(0)).unwrap();
+    let hour = Duration::from_secs(3600);
+    for (topic, delay) in [(copies, Duration::ZERO), (revived, Duration::ZERO), (copies, hour)] {
+        let id = store.append(&Message::new("orders", b"job")).unwrap().offset_message_id();
+        let properties = [("RETRY_TOPIC", "orders"), ("ORIGIN_MESSAGE_ID", &*id)];
+        let retry = Message::new(topic, b"retry").properties(&properties);
+        let end = store.append(&if delay.is_zero() { retry } else { retry.delay(delay) });
+        assert!(store.wait_dispatched(end.unwrap().end_offset(), LONG).unwrap());
+    }
+    store.commit_offset("billing", "orders", 0, QueueOffset::new(3)).unwrap();
+    let counts = || store.backlog("billing", "orders").map(|it| (it.ready, it.scheduled)).unwrap();
+    let lag = || store.group_progress("billing").unwrap().iter().map(|it| it.lag()).sum::<u64>();
+    assert_eq!(counts(), (2, 1));
+    assert!(received(&store, "billing", "invoices").is_empty());
+    let retry = (b"retry".to_vec(), "orders".to_owned());
+    assert_eq!(received(&store, "billing", "orders"), [retry.clone(), retry]);
+    assert_eq!((counts(), lag()), ((0, 1), 1));
+    store.purge_topic("orders").unwrap();
+    assert_eq!((counts(), lag()), ((0, 0), 0));
 }
 
 /// Appends messages to `orders`, one per call, and closes the store.

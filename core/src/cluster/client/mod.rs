@@ -65,7 +65,7 @@ pub(super) struct Client {
     /// `None` for a topic that was wanted, and does not exist.
     routes: RwLock<HashMap<String, Option<Arc<Route>>>>,
     keys: KeyGenerator,
-    threads: Mutex<Vec<ServiceThread>>,
+    threads: Mutex<Vec<(Arc<Signal>, ServiceThread)>>,
     origin: Origin,
 }
 
@@ -99,22 +99,26 @@ impl Client {
         });
         client.present_brokers()?;
         client.warn_of_async_brokers();
-        let (own, doubt) = (Arc::clone(&client), Arc::clone(&client.settings.doubt));
-        client.spawn("cairn-routes", doubt, move |signal| own.keep_routes(signal))?;
+        let own = Arc::clone(&client);
+        client
+            .spawn("cairn-routes", &client.settings.doubt, move |signal| own.keep_routes(signal))?;
         Ok(client)
     }
 
-    /// Starts a thread that ends with the client.
+    /// Starts the thread that waits for `signal`, unless it runs. It ends with the client.
     pub(super) fn spawn(
         &self,
         name: &'static str,
-        signal: Arc<Signal>,
+        signal: &Arc<Signal>,
         body: impl FnOnce(&Signal) + Send + 'static,
     ) -> Result<()> {
         let mut threads = self.threads.lock();
         self.check()?;
-        let on_panic = move |message: String| tracing::error!(message, "{name} panicked");
-        threads.push(ServiceThread::start(name, signal, body, on_panic)?);
+        if !threads.iter().any(|(other, _)| Arc::ptr_eq(other, signal)) {
+            let on_panic = move |message: String| tracing::error!(message, "{name} panicked");
+            let thread = ServiceThread::start(name, Arc::clone(signal), body, on_panic)?;
+            threads.push((Arc::clone(signal), thread));
+        }
         Ok(())
     }
 
@@ -126,11 +130,11 @@ impl Client {
     pub(super) fn close(&self) {
         self.refuse_calls();
         let threads = std::mem::take(&mut *self.threads.lock());
-        threads.iter().for_each(ServiceThread::stop);
+        threads.iter().for_each(|(_, thread)| thread.stop());
         self.name_servers.iter().for_each(Peer::disconnect);
         self.brokers().iter().for_each(|broker| broker.disconnect());
         self.routes_changed.close();
-        threads.iter().for_each(ServiceThread::stop_and_join);
+        threads.iter().for_each(|(_, thread)| thread.stop_and_join());
     }
 
     pub(super) fn is_closed(&self) -> bool {

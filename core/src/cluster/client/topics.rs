@@ -85,6 +85,16 @@ impl Client {
         if self.known_route(topic).is_some_and(|it| it.number_of(broker, count - 1).is_some()) {
             return Ok(());
         }
+        self.restore_queues(broker, topic, count)
+    }
+
+    /// Like [`Client::ensure_queues`], but asks the broker even if the route has the queues.
+    pub(in crate::cluster) fn restore_queues(
+        &self,
+        broker: &Arc<Peer>,
+        topic: &str,
+        count: i32,
+    ) -> Result<()> {
         let old = self.topic_settings(broker, topic)?;
         let priorities = old.as_ref().is_some_and(has_priorities);
         let share = match old.as_ref().map(|old| Share::of(Arc::clone(broker), old)) {

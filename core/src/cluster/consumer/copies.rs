@@ -6,13 +6,12 @@ use std::time::Duration;
 use super::Session;
 use super::leases::{Handle, Job, State};
 use crate::cluster::client::Peer;
-use crate::cluster::offsets::topic_of_copies;
 use crate::cluster::producer::{PROPERTY_ATTEMPTS, Producer, Target};
 use crate::delivery::group::{CopyLog, Failure, Outcome, Retry};
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
-use crate::types::names::RETRY_TOPIC_PREFIX;
+use crate::types::names::{RETRY_TOPIC_PREFIX, cluster_retry_topic};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
@@ -63,7 +62,7 @@ impl CopyLog for OnBroker<'_> {
 
     fn append_copy(&self, copy: &Message<'_>, _: bool) -> Result<AppendResult> {
         let (client, attempts) = (&self.producer.client, copy.reconsume_times.to_string());
-        let retries = copy.topic.strip_prefix(RETRY_TOPIC_PREFIX).map(topic_of_copies);
+        let retries = copy.topic.strip_prefix(RETRY_TOPIC_PREFIX).map(cluster_retry_topic);
         let copy = &Message { topic: retries.as_deref().unwrap_or(copy.topic), ..*copy };
         // A broker adds to this number at each crash.
         let reconsume_times = copy.reconsume_times.saturating_add(self.crashes);

@@ -2,7 +2,7 @@
 //!
 //! A poll takes messages with POP. The broker then hides them from the group for a short time, the
 //! lease. A thread renews the lease until the message is acknowledged, so the jobs of a dead worker
-//! soon come again. It also sends the acknowledgements, many at a time.
+//! are soon redelivered. It also sends the acknowledgements, many at a time.
 //!
 //! A POP that waits cannot be cancelled, and would take messages after its poll has ended. So an
 //! idle consumer waits with NOTIFICATION, which takes nothing.

@@ -141,6 +141,13 @@ impl Session {
                 self.client.ensure_group(&source.broker, &self.copies.group)?;
                 return Ok((Popped::NoneYet, Vec::new()));
             }
+            // A slave that has become the master can have the records without the topic.
+            code::NO_TOPIC if source.content != Content::Messages => {
+                let route = self.client.known_route(&source.topic);
+                let count = route.iter().flat_map(|it| &it.queues).map(|it| it.id + 1).max();
+                self.client.restore_queues(&source.broker, &source.topic, count.unwrap_or(1))?;
+                return Ok((Popped::NoneYet, Vec::new()));
+            }
             _ => return Err(answer.refusal()),
         }
         let mut records = Records::parse(answer.take_body())?;
@@ -224,7 +231,7 @@ impl Session {
         let is_it = |it: &MessageView| {
             (it.born_timestamp_ms(), it.body_crc()) == (copy.born_timestamp_ms(), copy.body_crc())
         };
-        found.ok()?.0.into_iter().find(is_it)
+        found.ok()?.messages.into_iter().find(is_it)
     }
 
     /// Begins the lease of a message. Returns it unless the consumer ends it itself.

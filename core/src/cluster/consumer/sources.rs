@@ -6,10 +6,9 @@ use std::time::{Duration, Instant};
 
 use super::Session;
 use crate::cluster::client::{Call, Peer};
-use crate::cluster::offsets::topic_of_copies;
 use crate::replication::remoting::Request;
 use crate::runtime::error::Result;
-use crate::types::names::RETRY_TOPIC_PREFIX;
+use crate::types::names::retry_topics;
 
 /// All queues of a topic on a broker.
 pub(super) const ALL_QUEUES: i32 = -1;
@@ -196,8 +195,7 @@ impl Session {
 
     /// Each source of copies comes before those whose copies it gets.
     fn wanted_sources(&self) -> Result<Vec<Source>> {
-        let group = &self.copies.group;
-        let (copies, inherited) = (topic_of_copies(group), format!("{RETRY_TOPIC_PREFIX}{group}"));
+        let [inherited, copies] = retry_topics(&self.copies.group);
         let subscribed = self.options.subscriptions.keys().map(|it| (&**it, Content::Messages));
         let own = [(&*copies, Content::Copies), (&*inherited, Content::Inherited)];
         let mut wanted = Vec::new();

@@ -62,7 +62,7 @@ impl Sender {
         let (client, broker) = (Arc::clone(&producer.client), Arc::clone(broker));
         let mut lanes =
             Lanes { producer, broker, sender: Arc::clone(&sender), lanes: HashMap::new() };
-        client.spawn("cairn-send", Arc::clone(&sender.signal), move |signal| {
+        client.spawn("cairn-send", &sender.signal, move |signal| {
             let mut pause = None;
             while signal.wait(pause) != Wake::Stopped {
                 pause = lanes.work();

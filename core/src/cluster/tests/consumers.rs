@@ -141,6 +141,20 @@ fn a_poll_outlasts_lost_answers() {
     assert_eq!(next(&consumer).message().body(), b"a job");
 }
 
+#[test]
+fn a_broker_without_the_topic_of_retries_gets_it_again() {
+    let broker = Broker::start();
+    let store = open(&broker.address, 60_000);
+    let (consumer, record) = (join(&store), record());
+    broker.on(&[Request::Topic], |_| Reply::code(17));
+    broker.on(&[Request::Pop], move |count| match count {
+        0 => Reply::code(17),
+        _ => Reply::With(0, handle(1), record.clone()),
+    });
+    assert_eq!(next(&consumer).message().body(), b"a job");
+    assert_eq!(broker.seen(Request::CreateTopic)[0].0["topic"], "%CAIRN_RETRY%g");
+}
+
 /// Polls again as soon as it is woken, on the thread that wakes it.
 struct PollsAtOnce(Consumer, Mutex<Option<ConsumerWait>>, AtomicBool);
 

@@ -14,7 +14,7 @@ use crate::log::jobs::Jobs;
 use crate::log::writer::Writer;
 use crate::options::delay_levels::DelayLevels;
 use crate::runtime::error::Result;
-use crate::types::names::{RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC};
+use crate::types::names::{SCHEDULE_TOPIC, retry_topics};
 
 /// The delayed messages of a store. If the store does not deliver them, their service is
 /// created on first use, and its thread never starts.
@@ -136,11 +136,13 @@ impl Delays {
         let Some(service) = self.service()? else {
             return Ok(0);
         };
-        let topic = format!("{RETRY_TOPIC_PREFIX}{group}");
         let mut retries = self.retries.lock();
         retries.update(service, dispatched)?;
-        let query = DelayQuery { topic: Some(&topic), key: None, limit: 0 };
-        let in_timer = service.list_timed(&query)?.count;
-        Ok(in_timer + retries.counts().get(&*topic).copied().unwrap_or(0))
+        let count = |topic: &String| {
+            let query = DelayQuery { topic: Some(topic), key: None, limit: 0 };
+            let in_levels = retries.counts().get(&**topic).copied().unwrap_or(0);
+            Ok(service.list_timed(&query)?.count + in_levels)
+        };
+        retry_topics(group).iter().map(count).sum()
     }
 }

@@ -160,6 +160,13 @@ impl Recurrence {
         cron.next(from, zone).map(Timestamp::as_millisecond).ok_or_else(never)
     }
 
+    /// Whether a run is due so late that the clock must have been set back, or another one was
+    /// ahead. The times of a cron expression follow the clock, so none of them is too late.
+    pub(crate) fn is_too_late(&self, due_ms: i64, now_ms: i64) -> bool {
+        let left_ms = due_ms.saturating_sub(now_ms);
+        matches!(self.times, Times::Interval(ms) if left_ms > ms.saturating_add(LEAST_INTERVAL_MS))
+    }
+
     /// Whether a waiting message is `message` with this schedule, apart from its time.
     pub(crate) fn has_made(&self, record: &RecordView<'_>, message: &Message<'_>) -> bool {
         let number = |name| record.property(name).and_then(|text| text.parse::<i64>().ok());

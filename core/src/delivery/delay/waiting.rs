@@ -14,7 +14,7 @@ use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::ConsumeQueue;
 use crate::log::commit_log::{LogItem, Walk, find_at};
 use crate::runtime::error::Result;
-use crate::types::names::{RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC};
+use crate::types::names::{SCHEDULE_TOPIC, is_retry_topic};
 
 /// The messages that wait for their next delivery. The first [`Self::update`] reads the records of
 /// all delayed messages. Later calls read only the new ones.
@@ -106,7 +106,7 @@ impl WaitingRetries {
 
     fn add(&mut self, queue_id: i32, index: u64, record: &RecordView<'_>) {
         let topic = record.property(PROPERTY_REAL_TOPIC);
-        let Some(topic) = topic.filter(|topic| topic.starts_with(RETRY_TOPIC_PREFIX)) else {
+        let Some(topic) = topic.filter(|topic| is_retry_topic(topic)) else {
             return;
         };
         let known = self.counts.get_key_value(&*topic).map(|(name, _)| Arc::clone(name));
@@ -133,7 +133,7 @@ impl WaitingRetries {
 /// there.
 fn waited_at(log: &MappedFileQueue, delivered: &RecordView<'_>) -> Option<(i32, u64)> {
     let offset = u64::try_from(delivered.prepared_transaction_offset()).ok()?;
-    if !delivered.topic_bytes().starts_with(RETRY_TOPIC_PREFIX.as_bytes()) {
+    if !delivered.topic_bytes().starts_with(b"%") || !is_retry_topic(&delivered.topic()) {
         return None;
     }
     let waited = find_at(log, offset)?;

@@ -17,9 +17,9 @@ pub(super) use contents::Contents;
 pub(super) use positions::without;
 pub(crate) use positions::{Positions, SavedPositions};
 
-use super::retry::{first_topic, is_of_failed_messages};
+use super::retry::{first_topic, has_failed_jobs_of, is_of_failed_messages};
 use crate::delivery::delay::ScheduleMessageService;
-use crate::files::codec::pop::{pop_origin, pop_retry_topics};
+use crate::files::codec::pop::pop_retry_topics;
 use crate::files::codec::properties::PROPERTY_REAL_TOPIC;
 use crate::files::mapped::MappedFileQueue;
 use crate::files::state::consumer_offsets::check_group;
@@ -29,8 +29,8 @@ use crate::log::jobs::{Job, Jobs};
 use crate::runtime::error::Result;
 use crate::types::jobs::{Backlog, GroupBacklog};
 use crate::types::names::{
-    CHECK_MAX_TIME_TOPIC, DEAD_LETTER_TOPIC_PREFIX, LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX,
-    SCHEDULE_TOPIC, SYSTEM_TOPIC_PREFIX,
+    CHECK_MAX_TIME_TOPIC, DEAD_LETTER_TOPIC_PREFIX, LIGHT_QUEUE_PREFIX, SCHEDULE_TOPIC,
+    SYSTEM_TOPIC_PREFIX, cluster_retry_topic, group_of_retries, topics_of_failed,
 };
 use positions::{Consumed, GroupPositions};
 
@@ -124,7 +124,7 @@ impl JobSource<'_> {
             let topics = &table.summary.topics;
             let (mut timed, mut numbers, mut count) = (Timed::default(), BTreeSet::new(), 0);
             for (name, jobs) in topics.all() {
-                match name.strip_prefix(RETRY_TOPIC_PREFIX) {
+                match group_of_retries(name) {
                     Some(group) if groups.contains_key(group) => {
                         numbers.extend(topics.number(name));
                         count += jobs as usize;
@@ -213,7 +213,7 @@ impl JobSource<'_> {
         let retries = retries.into_iter().filter_map(|offset| find_at(self.log, offset)).map(Ok);
         self.for_each(retries.chain(contents.in_levels()), |message, is_withdrawn| {
             let topic = message.property(PROPERTY_REAL_TOPIC).unwrap_or_default();
-            let group = topic.strip_prefix(RETRY_TOPIC_PREFIX);
+            let group = group_of_retries(&topic);
             match group.and_then(|group| Some((group, groups.get_mut(group)?))) {
                 _ if is_withdrawn => {}
                 Some((group, counts)) => {
@@ -246,20 +246,8 @@ impl JobSource<'_> {
 
 /// The topics in whose queues a group can have jobs that were first appended to `topic`.
 fn topics_with_jobs(group: &str, topic: &str) -> Vec<String> {
-    let topics = own_topics(group).into_iter().chain(pop_retry_topics(group, topic));
-    topics.chain([topic.to_owned()]).collect()
-}
-
-/// The retry topic and the dead-letter topic of a group.
-fn own_topics(group: &str) -> [String; 2] {
-    [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX].map(|prefix| format!("{prefix}{group}"))
-}
-
-/// Whether a topic has the retries or the dead letters of this group.
-fn has_failed_jobs_of(group: &str, topic: &str) -> bool {
-    let prefixes = [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX];
-    prefixes.iter().any(|prefix| topic.strip_prefix(prefix) == Some(group))
-        || pop_origin(group, topic).is_some()
+    let of_pop = [topic, &cluster_retry_topic(group)].map(|it| pop_retry_topics(group, it));
+    topics_of_failed(group).chain(of_pop.into_iter().flatten()).chain([topic.to_owned()]).collect()
 }
 
 /// Whether a program appends to a topic, and not the store or a broker.

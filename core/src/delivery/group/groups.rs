@@ -26,7 +26,7 @@ use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::runtime::watermark::Watermark;
 use crate::sys::sync::Condvar;
-use crate::types::names::{LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX};
+use crate::types::names::{LIGHT_QUEUE_PREFIX, is_retry_topic, retry_topics};
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 
@@ -354,7 +354,7 @@ impl Groups {
     ) -> Result<(Vec<(i32, u64)>, u64)> {
         let keeps_offsets = group.keeps_offsets;
         let has_begun = keeps_offsets && self.offsets.has_begun(&group.name, topic);
-        let start_from = match topic.starts_with(RETRY_TOPIC_PREFIX) {
+        let start_from = match is_retry_topic(topic) {
             true => StartFrom::First,
             false => start_from,
         };
@@ -437,18 +437,21 @@ impl Groups {
         self.changed();
     }
 
-    /// The topics with retries of POP consumption that members with these topics get, too. The
-    /// group has a committed offset in each of them, because the broker stores one with the first
-    /// retry.
-    pub(super) fn pop_retry_topics<'t>(
+    /// The retry topics that a member with these topics gets, too. A broker has left all but the
+    /// usual one. The group has a committed offset in each retry topic of POP, because the broker
+    /// stores one with the first retry.
+    pub(super) fn retry_topics<'t>(
         &self,
         group: &str,
         topics: impl Iterator<Item = &'t String>,
     ) -> Vec<String> {
-        topics
-            .flat_map(|topic| pop_retry_topics(group, topic))
-            .filter(|retry_topic| self.offsets.has(group, retry_topic))
-            .collect()
+        let [usual, of_cluster] = retry_topics(group);
+        let of_pop = topics.flat_map(|topic| pop_retry_topics(group, topic));
+        let mut found: Vec<_> = of_pop.chain(pop_retry_topics(group, &of_cluster)).collect();
+        found.retain(|retry_topic| self.offsets.has(group, retry_topic));
+        found.extend(self.topics.get(&of_cluster).map(|_| of_cluster));
+        found.push(usual);
+        found
     }
 
     fn take_offsets(&self, group: &Group, state: &mut GroupState) {

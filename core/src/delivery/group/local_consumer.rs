@@ -78,8 +78,7 @@ impl LocalConsumer {
         }
         let is_clustering = options.mode == ConsumeMode::Clustering;
         if is_clustering {
-            let mut retries = groups.pop_retry_topics(group, options.subscriptions.keys());
-            retries.push(format!("{RETRY_TOPIC_PREFIX}{group}"));
+            let retries = groups.retry_topics(group, options.subscriptions.keys());
             options.subscriptions.extend(retries.into_iter().map(|topic| (topic, Filter::all())));
         }
         // An orderly listener has no time limit, because a redelivery would break the order. With

@@ -25,7 +25,7 @@ use crate::log::writer::Writer;
 use crate::runtime::error::Result;
 use crate::runtime::metrics::Measured;
 use crate::runtime::service::Signal;
-use crate::types::names::RETRY_TOPIC_PREFIX;
+use crate::types::names::is_retry_topic;
 use crate::types::offset::QueueOffset;
 use crate::types::status::ReadOutcome;
 
@@ -243,7 +243,7 @@ impl Membership {
 
     /// Whether retention has moved a message to the retry topic that no filter of the group wants.
     fn is_refused(&self, one: &Delivery) -> bool {
-        one.way.queue.0.starts_with(RETRY_TOPIC_PREFIX)
+        is_retry_topic(&one.way.queue.0)
             && is_moved_unfailed(&one.message)
             && self.group.state.lock().refuses(self.id, &one.topic(), &one.message)
     }
@@ -329,7 +329,7 @@ impl Membership {
     /// subscribe to the topic from which it came. If the group never consumed that topic, any
     /// member may get the message. It can be a dead letter of another group, for example.
     fn is_for_me(&self, state: &GroupState, topic: &str, message: &MessageView) -> bool {
-        if !topic.starts_with(RETRY_TOPIC_PREFIX) {
+        if !is_retry_topic(topic) {
             return true;
         }
         let first = first_topic(&self.group.name, topic, message);

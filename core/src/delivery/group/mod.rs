@@ -59,5 +59,7 @@ pub(crate) use prefetch::Used;
 pub use push::{ConsumeStatus, MessageListener, PushConsumer, PushOptions};
 pub use rate::Rate;
 pub(crate) use rate::Window;
-pub(crate) use retry::{CopyLog, Retry, SentBack, first_id, first_topic, is_retry_of};
+pub(crate) use retry::{
+    CopyLog, Retry, SentBack, first_id, first_topic, has_failed_jobs_of, is_retry_of,
+};
 pub use wake::{ConsumerWait, Polled};

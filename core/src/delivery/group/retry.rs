@@ -25,7 +25,9 @@ use crate::log::commit_log::MessageView;
 use crate::log::writer::Writer;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Due, Message};
-use crate::types::names::{CLUSTER_RETRY_PREFIX, DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX};
+use crate::types::names::{
+    DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, group_of_failed, is_retry_topic,
+};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
@@ -78,17 +80,19 @@ pub(crate) fn first_id(topic: &str, message: &MessageView) -> String {
 pub(crate) fn is_retry_of(record: &RecordView<'_>, group: &str, id: &str, attempts: i32) -> bool {
     let topic = record.property(PROPERTY_REAL_TOPIC).unwrap_or_else(|| record.topic());
     let first = record.property(PROPERTY_JOB).or(record.property(PROPERTY_ORIGIN_MESSAGE_ID));
-    [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX]
-        .iter()
-        .any(|prefix| topic.strip_prefix(prefix) == Some(group))
+    group_of_failed(&topic) == Some(group)
         && record.reconsume_times() > attempts
         && first.is_some_and(|first| first == id)
 }
 
 /// Whether a topic has messages that a group could not process.
 pub(super) fn is_of_failed_messages(topic: &str) -> bool {
-    let prefixes = [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX, CLUSTER_RETRY_PREFIX];
-    topic.starts_with('%') && prefixes.iter().any(|prefix| topic.starts_with(prefix))
+    topic.starts_with('%') && group_of_failed(topic).is_some()
+}
+
+/// Whether a topic has the retries or the dead letters of this group.
+pub(crate) fn has_failed_jobs_of(group: &str, topic: &str) -> bool {
+    group_of_failed(topic) == Some(group) || pop_origin(group, topic).is_some()
 }
 
 /// Whether retention has moved a message to a retry topic before its first failure.
@@ -100,7 +104,7 @@ pub(super) fn is_moved_unfailed(message: &MessageView) -> bool {
 /// which the group read it.
 pub(super) fn is_copy_of_delivered(topic: &str, message: &MessageView) -> bool {
     let has = |name| message.property(name).is_some();
-    topic.starts_with(RETRY_TOPIC_PREFIX) && (!has(PROPERTY_MOVED) || has(PROPERTY_DELIVERED))
+    is_retry_topic(topic) && (!has(PROPERTY_MOVED) || has(PROPERTY_DELIVERED))
 }
 
 /// Where a copy of a message goes.

@@ -39,7 +39,7 @@ use crate::delivery::filter::Filter;
 use crate::files::state::consumer_offsets::Ahead;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Error;
-use crate::types::names::RETRY_TOPIC_PREFIX;
+use crate::types::names::is_retry_topic;
 
 /// How long messages wait after the only member that wants them has left. A new worker can take its
 /// place in that time.
@@ -206,7 +206,7 @@ impl GroupState {
             wants.topics.iter().map(|(topic, filter)| topic.clone() + &filter.identity()).collect();
         let interest = |(topic, filter): (&String, &Filter)| {
             // A retry topic has messages of all topics.
-            let text = if is_retry(topic) { whole.clone() } else { filter.identity() };
+            let text = if is_retry_topic(topic) { whole.clone() } else { filter.identity() };
             (topic.clone(), intern(&mut self.interests, text))
         };
         let interests = wants.topics.iter().map(interest).collect();
@@ -359,7 +359,7 @@ impl GroupState {
             self.is_mixed |= readers.len() > 1;
             // Messages of a retry topic keep their priorities.
             let is_ranked =
-                self.ranked.contains(topic) || is_retry(topic) && !self.ranked.is_empty();
+                self.ranked.contains(topic) || is_retry_topic(topic) && !self.ranked.is_empty();
             let mut processes: BTreeMap<usize, BTreeSet<u32>> = BTreeMap::new();
             for readers in readers.values() {
                 let readers = self.without_stalled(readers);
@@ -412,7 +412,7 @@ impl GroupState {
         let with_queues: HashSet<&str> = self.places.keys().map(|(topic, _)| &**topic).collect();
         let has_none = |topic: &&String| {
             let topic = topic.as_str();
-            !is_retry(topic) && with_queues.contains(topic) && !own.contains(topic)
+            !is_retry_topic(topic) && with_queues.contains(topic) && !own.contains(topic)
         };
         let topics = self.members.get(&member).map(|member| member.wants.topics.keys());
         topics.into_iter().flatten().filter(has_none).cloned().collect()
@@ -625,10 +625,6 @@ impl GroupState {
     pub(super) fn is_listened_to(&self, except: &[ThreadId]) -> bool {
         self.queues.iter().any(|queue| queue.position.is_listened_to(except))
     }
-}
-
-fn is_retry(topic: &str) -> bool {
-    topic.starts_with(RETRY_TOPIC_PREFIX)
 }
 
 fn intern(texts: &mut Vec<String>, text: String) -> InterestId {

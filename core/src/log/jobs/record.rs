@@ -13,7 +13,7 @@ use crate::files::codec::{PropertyIter, RecordView};
 use crate::options::delay_levels::TIMER_PRECISION_MS;
 use crate::types::message::{DEBOUNCE, Message, UNTIL_FINISHED};
 use crate::types::names::{
-    DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC,
+    DEAD_LETTER_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, group_of_retries,
 };
 use crate::types::offset::decode_offset_message_id;
 
@@ -157,7 +157,7 @@ impl<'a> JobProperties<'a> {
             topic => topic,
         };
         let dead_in = goes_to.strip_prefix(DEAD_LETTER_TOPIC_PREFIX);
-        let group = dead_in.or(goes_to.strip_prefix(RETRY_TOPIC_PREFIX));
+        let group = dead_in.or(group_of_retries(goes_to));
         let own = record.physical_offset();
         let id = self.id.or(group.and(self.origin_id)).map(text).and_then(decode_offset_message_id);
         // A record from another store can name any offset.

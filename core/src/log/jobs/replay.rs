@@ -12,7 +12,7 @@ use crate::indexes::consume_queue::ConsumeQueue;
 use crate::log::commit_log::{LogItem, Walk, find_at, find_record};
 use crate::runtime::error::Result;
 use crate::sys::disk::Access;
-use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC};
+use crate::types::names::{SCHEDULE_TOPIC, group_of_failed};
 use crate::types::status::Status;
 
 /// A broker may have delivered jobs this long before it wrote that in `timercheck`.
@@ -95,9 +95,8 @@ impl JobsParts {
             return Ok(());
         }
         table.summary.position = table.summary.position.max(end);
-        let places = [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX, SCHEDULE_TOPIC];
         let mut queues = self.queues.all();
-        queues.retain(|queue| places.iter().any(|place| queue.topic().starts_with(place)));
+        queues.retain(|it| it.topic() == SCHEDULE_TOPIC || group_of_failed(it.topic()).is_some());
         queues.iter().try_for_each(|queue| {
             self.visit_before(queue, end, |record| {
                 table.track(record, &JobProperties::of(record), None)?;

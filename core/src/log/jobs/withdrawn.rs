@@ -17,7 +17,7 @@ use crate::indexes::consume_queue::MAX_BATCH_MESSAGES;
 use crate::indexes::sorted_set::Entry;
 use crate::log::commit_log::find_at;
 use crate::runtime::error::Result;
-use crate::types::names::RETRY_TOPIC_PREFIX;
+use crate::types::names::{group_of_retries, is_retry_topic};
 
 /// What one item of [`Withdrawal::spared`] takes in a note, at most.
 const SPARED_BYTES: u64 = 64;
@@ -189,7 +189,7 @@ impl Table {
         Ok(self.records_of(identity.id)?.iter().any(|message| {
             let (record, properties) = (message.record(), JobProperties::of(&message.record()));
             offsets.contains(&record.physical_offset().get())
-                && record.topic().strip_prefix(RETRY_TOPIC_PREFIX) == identity.group
+                && group_of_retries(&record.topic()) == identity.group
                 && record.reconsume_times() == 0
                 && !properties.is_moved
         }))
@@ -270,7 +270,7 @@ impl Table {
         }
         self.for_each_row(0..at, |table, job| {
             let goes_to = table.summary.topics.name(job.topic);
-            if (goes_to == topic || goes_to.starts_with(RETRY_TOPIC_PREFIX))
+            if (goes_to == topic || is_retry_topic(goes_to))
                 && let Some(waiting) = find_at(&table.log, job.offset)
                 && table.is_withdrawn(&waiting.record())?
             {

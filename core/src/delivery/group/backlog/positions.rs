@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::{Contents, has_failed_jobs_of, own_topics};
-use crate::delivery::group::Groups;
+use super::Contents;
+use crate::delivery::group::{Groups, has_failed_jobs_of};
 use crate::files::state::ConsumerOffsets;
-use crate::types::names::SYSTEM_GROUP_PREFIX;
+use crate::types::names::{SYSTEM_GROUP_PREFIX, topics_of_failed};
 
 /// The position of a group in one queue. Both lists have queue offsets, and are sorted.
 #[derive(Debug)]
@@ -85,7 +85,7 @@ pub(super) fn read(
         let mut topics: BTreeSet<_> = with_offsets.chain(offsets.begun(name)).collect();
         topics
             .retain(|one| topic.is_none_or(|topic| topic == one) || has_failed_jobs_of(name, one));
-        topics.extend(own_topics(name));
+        topics.extend(topics_of_failed(name));
         topics.extend(group.and(topic).map(str::to_owned));
         let with_queues = |topic: String| {
             let ids = contents.ranges(&topic).map(|(queue_id, _)| queue_id);
