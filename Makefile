@@ -32,6 +32,12 @@ pytest = $(in_network) $(venv)/bin/python -m pytest -q tests --part $@
 # No target is a file, although some have the name of a directory.
 .PHONY: $(shell sed -n 's/^\([a-z][a-z-]*\):.*/\1/p' Makefile)
 
+# Recipes start with defined signals, umask, limits and variables. tests/needs.sh reports a missing
+# Python. Builds for users and measurements keep the settings of their caller.
+SHELL := $(if $(shell command -v $(PYTHON) 2>/dev/null),$(PYTHON) -I tests/defined_start.py )/bin/sh
+build install doc clean growth bench bench-quick: SHELL := /bin/sh
+bench-cluster bench-failover bench-steady bench-workers: SHELL := /bin/sh
+
 # The optimized tool `cairnlog` and libraries for C, Java and Python, in target/release.
 build:
 	$(CARGO) build --release $(all) --lib --bin cairnlog

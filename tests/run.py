@@ -14,6 +14,7 @@ import argparse
 import os
 import random
 import re
+import signal
 import subprocess
 import sys
 import threading
@@ -45,7 +46,8 @@ TOOLS = {
 class Result:
     """How a part ended."""
 
-    passed: bool
+    status: int
+    """The exit status, or the negative number of a signal."""
     output: str
     seconds: float
     processor_seconds: float
@@ -68,7 +70,8 @@ def make(part: Part, log: Path, variables: Sequence[str]) -> Result:
         _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
     text = log.read_text("utf-8", "replace")
-    return Result(status == 0, text, time.monotonic() - began, usage.ru_utime + usage.ru_stime)
+    seconds = time.monotonic() - began
+    return Result(process.returncode, text, seconds, usage.ru_utime + usage.ru_stime)
 
 
 class Run:
@@ -85,12 +88,20 @@ class Run:
         self.passed: list[str] = []
         self.failed: list[str] = []
         self.left_out: list[str] = []
+        self.is_stopped = False
         self._changed = threading.Condition()
 
     def work(self) -> None:
         """Runs parts until none is left."""
         while part := self._next():
             self._end(part, make(part, self.logs / f"{part.name}.log", self.variables))
+
+    def stop(self) -> None:
+        """Lets no other part begin."""
+        with self._changed:
+            self.is_stopped = True
+            self.waiting.clear()
+            self._changed.notify_all()
 
     def _next(self) -> Part | None:
         with self._changed:
@@ -110,10 +121,13 @@ class Run:
             self.running.remove(part.name)
             self.left_out += LEFT_OUT.findall(result.output)
             took = f"{clock(result.seconds)} (processor time {clock(result.processor_seconds)})"
-            if result.passed:
+            if result.status == -signal.SIGINT:
+                # The main thread may not have handled the same signal yet.
+                self.stop()
+            elif result.status == 0:
                 self.passed.append(part.name)
                 self.progress.say(f"{part.name} passed in {took}")
-            else:
+            elif not self.is_stopped:
                 self.failed.append(part.name)
                 end = "\n".join(result.output.splitlines()[-SHOWN_LINES:])
                 self.progress.say(f"{part.name} FAILED after {took}:\n{end}\n")
@@ -177,11 +191,15 @@ def main() -> int:
         run.left_out = [why for reasons in absent.values() for why in reasons]
         with_seed = "".join(f" with {variable}" for variable in variables)
         progress.say(f"{len(parts)} parts{with_seed}; their output is in {logs.relative_to(ROOT)}")
+        # The terminal sends Ctrl-C to the running parts, too.
+        signal.signal(signal.SIGINT, lambda *_: run.stop())
         lanes = [threading.Thread(target=run.work) for _ in range(LANES)]
         for lane in lanes:
             lane.start()
         for lane in lanes:
             lane.join()
+        if run.is_stopped:
+            return 128 + signal.SIGINT
         for why in dict.fromkeys(run.left_out):
             progress.say(f"left out: {why}")
         for name in run.failed:
