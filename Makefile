@@ -89,7 +89,7 @@ rust: programs
 	$(PYTHON) tests/rust.py $(if $(NAME),--only $(NAME))
 	$(if $(NAME),,$(CARGO) test $(all) --doc)
 
-# Runs the tests and examples of the C ABI in C and C++, also under AddressSanitizer.
+# Runs the tests and examples of the C ABI in C and C++.
 c: programs
 	BUILD_DIR=$(debug) tests/c/run.sh
 
@@ -103,10 +103,6 @@ java: python-package
 # Checks the manual, the layout of the code, and the helpers of tests and benchmarks.
 project: python-package
 	$(pytest)
-
-# Like `crash`, with 40 kills.
-crash-short: python-package
-	KILLS=40 tests/crash/run.sh
 
 # --- Parts of `make check` ------------------------------------------------------------------------
 
@@ -132,6 +128,14 @@ released: python-package
 	$(pytest)
 	$(PYTHON) tests/released/run.py $(if $(ALL),--all)
 
+# Like `crash`, with 40 kills.
+crash-short: python-package
+	KILLS=40 tests/crash/run.sh
+
+# Like `c`, but as C17 and under AddressSanitizer. Also tries the static library and clang.
+c-variants: programs
+	BUILD_DIR=$(debug) tests/c/run.sh variants
+
 # Tests `cairnlog web` in Chromium, which must be installed. CHROMIUM=... names the program.
 in_browser = PYTHONPATH=python:tests $(PYTHON) tests/loopback.py target/browser-venv/bin/python
 browser: python-package
@@ -155,15 +159,11 @@ deployment-short: python-package
 go-and-node: programs
 	$(PYTHON) tests/go_and_node.py
 
-# Installs cairnlog for each language below target/ with the README's commands, and tries it. The
-# compiler does not optimize. LANGUAGES="python c" chooses languages.
+# Installs cairnlog below target/ with the README's commands, and tries it. The compiler does not
+# optimize. Each language compiles the engine again, so the default is those with packaging of
+# their own. LANGUAGES="rust shell" chooses others.
 installed:
-	$(PYTHON) tests/installed.py --unoptimized $(LANGUAGES)
-
-# Like `portable`, with only the faults that macOS could show and the examples in Python.
-portable_tests = PYTHONPATH=tests $(venv)/bin/python tests/portable/run.py
-portable-short: venv
-	$(portable_tests) --short
+	$(PYTHON) tests/installed.py --unoptimized $(or $(LANGUAGES),python c java)
 
 # Checks that the product and its tests compile for macOS and for musl. Needs rustup.
 other_systems := aarch64-apple-darwin x86_64-unknown-linux-musl
@@ -175,7 +175,7 @@ cross:
 
 # --- Parts of `make test-long` --------------------------------------------------------------------
 
-# Like `installed`, but optimized. Also tries the commands that take a git URL.
+# Like `installed`, but optimized and for all languages. Also tries the commands with a git URL.
 installed-long:
 	$(PYTHON) tests/installed.py $(LANGUAGES)
 	$(PYTHON) tests/installed.py --unoptimized docs/packages.md#from-git $(LANGUAGES)
@@ -183,7 +183,7 @@ installed-long:
 # Runs the tests in Rust and Python on the code for macOS, and imitates the rules of its kernel.
 # NAME=... runs only the tests in Rust whose name contains it.
 portable: venv
-	$(portable_tests) $(if $(NAME),--only $(NAME))
+	PYTHONPATH=tests $(venv)/bin/python tests/portable/run.py $(if $(NAME),--only $(NAME))
 
 # Runs all tests and examples of the released versions with the present libraries.
 released-all: python-package

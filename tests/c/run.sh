@@ -1,11 +1,14 @@
 #!/bin/sh
-# Compiles the C tests and examples as C11 and C17, with every warning an error. Runs them with the
-# shared library, once as they are and once under the address and undefined behaviour sanitizers.
-# Also runs the quick start with the static library, and a program in C++17. A program without
-# sanitizers may leave allocated memory when it ends, but no thread, descriptor or mapping. Only
-# Linux can check this. All output goes to target/c. Each run starts with an empty directory.
+# Compiles the tests and examples as C11 or C++17, with every warning an error, and runs them with
+# the shared library. A program may leave allocated memory when it ends, but no thread, descriptor
+# or mapping. Only Linux can check this. All output goes to target/c, or to a directory beside it.
+# Each run starts with an empty directory.
 #
-#     BUILD_DIR=target/release tests/c/run.sh
+#     BUILD_DIR=target/release tests/c/run.sh [variants]
+#
+# With `variants`, the programs in C are compiled as C17 and run under the address and undefined
+# behaviour sanitizers. The quick start also runs with the static library, and clang checks the
+# headers.
 #
 # BUILD_DIR holds the shared and the static library. The default is target/release, or target/debug
 # if there is no release build.
@@ -36,13 +39,19 @@ for library in "$(shared_library cairnlog)" libcairnlog.a; do
 done
 build=$(cd "$build" && pwd)
 sanitizer=${SANITIZER:-}
-work=$root/target/c${sanitizer:+-$sanitizer}
+form=${1:-}
+case $form in
+'' | variants) ;;
+*) echo "usage: $0 [variants]" >&2 && exit 2 ;;
+esac
+work=$root/target/c${form:+-$form}${sanitizer:+-$sanitizer}
 limit_seconds=120
 rm -rf "$work"
 mkdir -p "$work/lib" "$work/logs" "$work/stores"
 link_c_library "$build" "$work/lib"
 
 warnings="-Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wsign-conversion -Werror"
+posix=-D_POSIX_C_SOURCE=200809L
 include="-I$root/include -I$root/tests/c"
 shared="-L$work/lib -lcairnlog -Wl,-rpath,$work/lib -pthread"
 static="$build/libcairnlog.a -lpthread -lm -ldl"
@@ -64,7 +73,7 @@ failed=0
 step() {
     step=$1
     shift
-    if "$python" tests/c/time_limit.py "$limit_seconds" "$@" >"$work/logs/$step.log" 2>&1; then
+    if "$@" >"$work/logs/$step.log" 2>&1; then
         passed=$((passed + 1))
         echo "ok      $step"
     else
@@ -74,13 +83,16 @@ step() {
     fi
 }
 
+# Runs a program that could hang.
+limited() {
+    "$python" -S tests/c/time_limit.py "$limit_seconds" "$@"
+}
+
 # Succeeds if the hook looked at the program once and found nothing left.
-cat >"$work/nothing_left" <<'END'
-#!/bin/sh
-cat "$1"
-[ "$(wc -l <"$1")" -eq 1 ] && grep -q '^looked ' "$1"
-END
-chmod +x "$work/nothing_left"
+nothing_left() {
+    cat "$1"
+    [ "$(wc -l <"$1")" -eq 1 ] && grep -q '^looked ' "$1"
+}
 
 # Compiles a source file in one way and runs it in an empty directory of its own.
 compile_and_run() {
@@ -95,11 +107,12 @@ compile_and_run() {
     if [ -x "$work/$program" ]; then
         # A sanitizer checks memory itself, and its runtime must be loaded before any other library.
         if [ -z "$hook" ] || [ "$way" = sanitized ]; then
-            step "run-$program" "$work/$program" "$store"
+            step "run-$program" limited "$work/$program" "$store"
         else
-            step "run-$program" env LD_PRELOAD="$hook" LEAKS_REPORT="$work/logs/left-$program" \
+            report=$work/logs/left-$program
+            step "run-$program" limited env LD_PRELOAD="$hook" LEAKS_REPORT="$report" \
                 "$work/$program" "$store"
-            step "nothing-left-$program" "$work/nothing_left" "$work/logs/left-$program"
+            step "nothing-left-$program" nothing_left "$report"
         fi
     fi
     if grep -q '^// Output:$' "$source"; then
@@ -112,7 +125,7 @@ compile_and_run() {
 
 # Runs the tests with instrumented libraries.
 instrumented() {
-    options="-std=c17 -D_POSIX_C_SOURCE=200809L -g -fsanitize=$sanitizer -fno-omit-frame-pointer"
+    options="-std=c17 $posix -g -fsanitize=$sanitizer -fno-omit-frame-pointer"
     for source in "$pointers" tests/c/test_*.c ffi/examples/*.c; do
         case $source in
         *"${ONLY:-}"*) ;;
@@ -126,74 +139,32 @@ instrumented() {
         compile_and_run "$source" "$sanitizer-static" \
             "${CC:-clang}" $options $warnings $include "$source" $static
     done
-    echo "c: $passed passed, $failed failed"
-    [ "$failed" -eq 0 ]
 }
 
-if [ -n "$sanitizer" ]; then
-    instrumented
-    exit
-fi
-
-# Checks first that the hook finds a thread, a descriptor and a mapping that a program leaves.
-if uses_linux; then
+# Builds the hook, and checks that it finds a thread, a descriptor and a mapping that are left.
+prepare_hook() {
+    if ! uses_linux; then
+        echo "LEFT OUT: leaks of threads, descriptors and memory in C:" \
+            "the search needs Linux, for LD_PRELOAD and LeakSanitizer"
+        export ASAN_OPTIONS=detect_leaks=0
+        return
+    fi
     hook=$work/hook.so
     step compile-hook cc -std=gnu11 -O1 -shared -fPIC -pthread -o "$hook" tests/leaks/hook.c
     step compile-leaker cc -std=gnu11 -pthread -o "$work/leaker" tests/leaks/leaker.c
     for left in nothing thread descriptor mapping; do
         report=$work/logs/left-leaker-$left
-        step "leave-$left" env TMPDIR="$work" LD_PRELOAD="$hook" LEAKS_WAIT_MS=100 \
+        step "leave-$left" limited env TMPDIR="$work" LD_PRELOAD="$hook" LEAKS_WAIT_MS=100 \
             LEAKS_REPORT="$report" "$work/leaker" "$left"
         case $left in
-        nothing) step "nothing-left-leaker" "$work/nothing_left" "$report" ;;
+        nothing) step "nothing-left-leaker" nothing_left "$report" ;;
         *) step "found-$left" grep -q "^$left " "$report" ;;
         esac
     done
-else
-    echo "LEFT OUT: leaks of threads, descriptors and memory in C:" \
-        "the search needs Linux, for LD_PRELOAD and LeakSanitizer"
-    export ASAN_OPTIONS=detect_leaks=0
-fi
-
-for source in "$pointers" tests/c/test_*.c ffi/examples/*.c; do
-    # The options must be split into words.
-    # shellcheck disable=SC2086
-    step "c17-$(basename "$source" .c)" \
-        cc -std=c17 -D_POSIX_C_SOURCE=200809L -fsyntax-only $warnings $include "$source"
-    # shellcheck disable=SC2086
-    compile_and_run "$source" c11 \
-        cc -std=c11 -D_POSIX_C_SOURCE=200809L -g $warnings $include "$source" $shared
-    # shellcheck disable=SC2086
-    compile_and_run "$source" sanitized \
-        cc -std=c11 -D_POSIX_C_SOURCE=200809L -g $sanitize $warnings $include "$source" $shared
-done
-# shellcheck disable=SC2086
-compile_and_run ffi/examples/quickstart.c static \
-    cc -std=c11 -D_POSIX_C_SOURCE=200809L -g $warnings $include ffi/examples/quickstart.c $static
-# shellcheck disable=SC2086
-for source in tests/c/*.cc ffi/examples/*.cc; do
-    # shellcheck disable=SC2086
-    compile_and_run "$source" cpp17 c++ -std=c++17 $warnings $include "$source" $shared
-done
-
-# Other programs include the headers, so no compiler may warn about them.
-if command -v clang >"$work/logs/clang"; then
-    for source in ffi/examples/*.c tests/c/*.cc; do
-        language="c -std=c11 -D_POSIX_C_SOURCE=200809L"
-        [ "${source%.cc}" = "$source" ] || language="c++ -std=c++17"
-        # shellcheck disable=SC2086
-        step "clang-$(basename "$source")" \
-            clang -x $language -fsyntax-only $warnings $include "$source"
-    done
-fi
-
-# Ignoring a returned status must be a compile error.
-# shellcheck disable=SC2086
-step status-must-be-checked sh -c "! cc -std=c11 $warnings $include -c tests/c/must_check.c \
-    -o $work/must_check.o && grep -q unused-result '$work/logs/status-must-be-checked.log'"
+}
 
 # Fails if these two programs do not call every exported function.
-missing() {
+calls_every_function() {
     while read -r symbol; do
         grep -q "[^[:alnum:]_]$symbol(" "$pointers" tests/c/test_null.c ||
             echo "no test calls $symbol"
@@ -201,11 +172,49 @@ missing() {
     cat "$work/missing"
     [ ! -s "$work/missing" ]
 }
-if missing; then
-    passed=$((passed + 1))
-else
-    failed=$((failed + 1))
-fi
 
+# The options must be split into words.
+# shellcheck disable=SC2086
+plain() {
+    prepare_hook
+    for source in "$pointers" tests/c/test_*.c ffi/examples/*.c; do
+        compile_and_run "$source" c11 cc -std=c11 $posix -g $warnings $include "$source" $shared
+    done
+    for source in tests/c/*.cc ffi/examples/*.cc; do
+        compile_and_run "$source" cpp17 c++ -std=c++17 $warnings $include "$source" $shared
+    done
+    # Ignoring a returned status must be a compile error.
+    step status-must-be-checked sh -c "! cc -std=c11 $warnings $include -c tests/c/must_check.c \
+        -o $work/must_check.o && grep -q unused-result '$work/logs/status-must-be-checked.log'"
+    step every-function-is-called calls_every_function
+}
+
+# The options must be split into words.
+# shellcheck disable=SC2086
+variants() {
+    prepare_hook
+    for source in "$pointers" tests/c/test_*.c ffi/examples/*.c; do
+        compile_and_run "$source" sanitized \
+            cc -std=c17 $posix -g $sanitize $warnings $include "$source" $shared
+    done
+    source=ffi/examples/quickstart.c
+    compile_and_run $source static cc -std=c11 $posix -g $warnings $include $source $static
+    # Other programs include the headers, so no compiler may warn about them.
+    command -v clang >"$work/logs/clang" || return 0
+    for source in ffi/examples/*.c tests/c/*.cc; do
+        language="c -std=c11 $posix"
+        [ "${source%.cc}" = "$source" ] || language="c++ -std=c++17"
+        step "clang-$(basename "$source")" \
+            clang -x $language -fsyntax-only $warnings $include "$source"
+    done
+}
+
+if [ -n "$sanitizer" ]; then
+    instrumented
+elif [ -n "$form" ]; then
+    variants
+else
+    plain
+fi
 echo "c: $passed passed, $failed failed"
 [ "$failed" -eq 0 ]

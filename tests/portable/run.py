@@ -1,10 +1,10 @@
 """Runs the code for macOS on Linux, with the rules of that system where they differ.
 
-    python3 tests/portable/run.py [--short] [--only TEXT]
+    python3 tests/portable/run.py [--only TEXT]
 
 Builds with `--cfg cairnlog_portable` in target/portable. Everything runs with xnu.c, 256
-descriptors and a long temporary directory. The short form runs only faults.py and the examples in
-Python. The full one adds all tests in Rust and Python, and more plans of the simulation.
+descriptors and a long temporary directory: faults.py, all tests in Rust and Python, and more plans
+of the simulation.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -33,13 +33,10 @@ SIMULATED_PLANS = 200
 TEST_TIMEOUT_S = 900
 
 
-def build(short: bool) -> list[Test]:
-    """Builds the tool and the package for Python. In the full form, returns the tests in Rust."""
+def build() -> list[Test]:
+    """Builds the tool and the package for Python. Returns the tests in Rust."""
     os.environ.update(RUSTFLAGS="--cfg cairnlog_portable", CARGO_TARGET_DIR=str(TARGET))
-    cargo = [os.environ.get("CARGO", "cargo"), "build-tested", "--quiet"]
-    tests = [] if short else list(built_tests())
-    if short:
-        subprocess.run([*cargo, "--lib", "--bin", "cairnlog"], cwd=ROOT, check=True)
+    tests = list(built_tests())
     package = TARGET / "package" / "cairnlog"
     shutil.rmtree(package, ignore_errors=True)
     shutil.copytree(ROOT / "python" / "cairnlog", package, ignore=shutil.ignore_patterns("*.so"))
@@ -90,10 +87,9 @@ def pytest(*arguments: str | Path) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description="Runs the code for macOS on Linux.")
-    parser.add_argument("--short", action="store_true", help="without the usual tests")
     parser.add_argument("--only", help="runs only the tests in Rust whose names contain this text")
     given = parser.parse_args()
-    tests = [test for test in build(given.short) if (given.only or "") in test.name]
+    tests = [test for test in build() if (given.only or "") in test.name]
     for name in sorted(NEEDS_LINUX.keys() & {test.name for test in tests}):
         print(f"LEFT OUT: {name}: it needs Linux, for {NEEDS_LINUX[name]}")
     tests = [test for test in tests if test.name not in NEEDS_LINUX]
@@ -102,8 +98,7 @@ def main() -> int:
         imitate(temporary)
         if given.only is None:
             passed.append(pytest("--confcutdir", HERE, HERE / "faults.py"))
-            chosen = ["-k", "test_examples"] if given.short else []
-            passed.append(pytest(ROOT / "python" / "tests", *chosen))
+            passed.append(pytest(ROOT / "python" / "tests"))
         with ThreadPoolExecutor(TESTS_PER_CORE * (os.cpu_count() or 1)) as pool:
             results = list(pool.map(passes, tests))
     if tests:
