@@ -189,6 +189,12 @@ portable: venv
 released-all: python-package
 	$(PYTHON) tests/released/run.py --all
 
+# Builds the last release from git, once, and shares stores with it, as its leader and its client.
+# Also checks how a later format can keep that release out.
+mixed-versions: python-package
+	PYTHONPATH=tests $(PYTHON) tests/mixed/versions.py
+	$(pytest)
+
 # Compares cairnlog with stock RocketMQ in random queries, and hands stores to brokers and back.
 # One of them has JOBS=200000 delayed jobs.
 compat: python-package stock-judge

@@ -25,6 +25,7 @@ PARTS_OF_FILES = {
     **dict.fromkeys(["test_differential.py", "test_stock_*.py"], "compat"),
     "test_released_*.py": "released",
     "cluster/*.py": "cluster",
+    "mixed/*.py": "mixed-versions",
     "frameworks/*.py": "frameworks",
     "*": "project",
 }

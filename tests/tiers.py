@@ -75,6 +75,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("soak"),
         Part("deployments", _PACKAGE, needs="java", on_disk=True),
         Part("failover", _PACKAGE, needs="java"),
+        Part("mixed-versions", _PACKAGE),
         Part("deny"),
         Part("loom"),
         Part("address"),

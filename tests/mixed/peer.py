@@ -1,0 +1,96 @@
+"""A process with one version of cairnlog. It makes the calls that peers.py sends to it.
+
+Calls and results are pickled, on standard input and output. A call names a method of `Peer`, or
+else of its store. At the end of its input, the process closes the store.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+import pickle
+import sys
+from pathlib import Path
+from typing import Any
+
+import cairnlog
+from cairnlog import Consumer, Delivery, Store
+from workload import Workload
+
+PATIENCE_SECONDS = 60
+
+
+class Peer:
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self.store: Any = None
+        self.consumers: dict[str, Consumer] = {}
+        self.running: dict[str, Delivery] = {}
+        self.workload: Workload | None = None
+
+    def package(self) -> str:
+        return cairnlog.__file__
+
+    def open(self, **options: Any) -> None:
+        self.store = Store.open(self.path, **options)
+
+    def open_reader(self) -> None:
+        self.store = Store.open_reader(self.path)
+
+    def plan_recovery(self) -> None:
+        Store.plan_recovery(self.path)
+
+    def backup(self, destination: Path) -> None:
+        cairnlog.backup(self.path, destination)
+
+    def bodies(self, topic: str) -> list[str]:
+        return [message.text() for message in self.store.scan(topic=topic)]
+
+    def scheduled(self, topic: str) -> list[str]:
+        return sorted(job.message.text() for job in self.store.delays(topic).first)
+
+    def counts(self, topic: str) -> tuple[int, int, int, int]:
+        backlog = self.store.backlog(topic, topic)
+        return backlog.ready, backlog.running, backlog.scheduled, backlog.dead
+
+    def take(self, topic: str) -> tuple[str, int]:
+        """Starts a job of the group with the topic's name. Returns its id and failed attempts."""
+        if topic not in self.consumers:
+            self.consumers[topic] = self.store.consumer(topic, topic, prefetch=0)
+        (delivery,) = self.consumers[topic].poll(1, PATIENCE_SECONDS)
+        self.running[delivery.id] = delivery
+        return delivery.id, delivery.reconsume_times
+
+    def end(self, job_id: str, how: str, **arguments: Any) -> bool:
+        return bool(getattr(self.running.pop(job_id), how)(**arguments))
+
+    def work(self, name: str, ledger: Path, seed: int) -> None:
+        self.workload = Workload(self.store, name, ledger, seed)
+
+    def stop_appending(self) -> None:
+        assert self.workload
+        self.workload.stop_appending()
+
+    def close(self) -> None:
+        if self.workload:
+            self.workload.stop()
+        if self.store:
+            self.store.close()
+
+
+def main() -> None:
+    peer = Peer(Path(sys.argv[1]))
+    while sys.stdin.buffer.peek():
+        name, arguments, keywords = pickle.load(sys.stdin.buffer)
+        call = getattr(peer, name, None) or getattr(peer.store, name)
+        try:
+            answer = None, call(*arguments, **keywords)
+        except cairnlog.Error as error:
+            answer = f"{error.status.name}: {error}", None
+        pickle.dump(answer, sys.stdout.buffer)
+        sys.stdout.flush()
+    peer.close()
+
+
+if __name__ == "__main__":
+    main()

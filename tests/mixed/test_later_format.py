@@ -1,0 +1,220 @@
+"""What the last release offers to a later format that must keep it out.
+
+docs/formats.md has the rule that follows from these tests. No later format exists yet, so the tests
+add its marker to a store of this checkout, and imitate the greeting of its leader.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+import os
+import select
+import signal
+import socket
+import struct
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from peers import MAX_SECONDS, QUEUE, CallError, Peers
+
+MARKER = "needs-a-later-cairnlog"
+SHARING_BYTE = 2
+LATER_PROTOCOL = 7
+OPENINGS: list[dict[str, Any]] = [
+    {},
+    {"shared": False, "preset": "none"},
+    {"shared": True},
+    {"preset": "jobs", "max_message_size_bytes": "8K"},
+    {"damage_policy": "truncate"},
+    {"consume_queue_enable": False},
+    {"role": "async_master", "ha_listen_address": "127.0.0.1", "ha_listen_port": 0},
+]
+# The store follows the first word of each command.
+SHARING_COMMANDS = (
+    "append -t jobs",
+    "append -t jobs --preset jobs",
+    "consume -g jobs -t jobs",
+    "cancel -t jobs key",
+    "retain --max-bytes 1 --yes",
+    "serve",
+    "groups --group jobs -t jobs --reset-to last",
+    "topics --purge jobs --yes",
+    "topics --delete jobs --yes",
+)
+EXCLUSIVE_COMMANDS = ("recover", "recover --truncate", "handover")
+READING_COMMANDS = (
+    *("cat", "cat -t jobs", "query -t jobs --key key", "topics", "groups", "delays", "verify"),
+    *("inspect records", "recover --dry-run", "retain --dry-run", "backup copy"),
+)
+
+
+@pytest.fixture
+def peers(tmp_path: Path) -> Iterator[Peers]:
+    with Peers(tmp_path / "store") as started:
+        yield started
+
+
+def write_store(peers: Peers, ending: str = "close", preset: str = "jobs") -> None:
+    writer = peers.open("new", **QUEUE | {"preset": preset, "max_hash_slot_num": 50})
+    writer.append("jobs", "ready", keys=["key"])
+    writer.append("jobs", "later", keys=["key"], delay=3600)
+    writer.commit_offset("jobs", "jobs", 0, 0)
+    getattr(writer, ending)()
+
+
+def mark(store: Path) -> None:
+    (store / "commitlog" / MARKER).touch()
+
+
+def contents(store: Path) -> dict[Path, tuple[int, bytes]]:
+    """Each file and directory, with the time of its last change and a hash of its bytes."""
+    found = {}
+    for path in (store, *store.rglob("*")):
+        content = path.read_bytes() if path.is_file() else b""
+        found[path] = path.stat().st_mtime_ns, hashlib.sha256(content).digest()
+    return found
+
+
+def check_refused(peers: Peers, commands: tuple[str, ...], reason: str) -> None:
+    for command in commands:
+        ended = peers.tool("old", *command.split(), text="a line\n")
+        assert ended.returncode == 1 and reason in ended.stdout + ended.stderr, ended
+
+
+@pytest.mark.parametrize("preset", ["none", "jobs"])
+@pytest.mark.parametrize("ending", ["close", "kill"])
+def test_a_marker_in_the_log_directory_fails_each_opening_and_nothing_changes(
+    peers: Peers, ending: str, preset: str, tmp_path: Path
+) -> None:
+    write_store(peers, ending, preset)
+    mark(peers.store)
+    before, old, refusal = contents(peers.store), peers.start("old"), f"^FOREIGN_FILE.*{MARKER}"
+    for options in OPENINGS:
+        with pytest.raises(CallError, match=refusal):
+            old.open(**options)
+    for name, *arguments in (["open_reader"], ["plan_recovery"], ["backup", tmp_path / "copy"]):
+        with pytest.raises(CallError, match=refusal):
+            old.call(str(name), *arguments)
+    check_refused(peers, SHARING_COMMANDS + EXCLUSIVE_COMMANDS + READING_COMMANDS, MARKER)
+    assert contents(peers.store) == before
+
+
+def test_the_release_ignores_other_signs_of_a_later_format(peers: Peers) -> None:
+    write_store(peers)
+    (peers.store / "format").write_text("5\n")
+    settings, checkpoint = peers.store / "config" / "settings.json", peers.store / "checkpoint"
+    settings.write_text(settings.read_text().replace("{", '{"format": "5",', 1))
+    checkpoint.write_bytes(checkpoint.read_bytes().replace(b"CAIRNCK5", b"CAIRNCK6"))
+    peers.open("old").append("jobs", "of the release")
+
+
+def test_the_marker_does_not_keep_a_client_from_changing_settings(peers: Peers) -> None:
+    """A client greets the leader and sends its settings before it looks at the log."""
+    peers.open("new", **QUEUE).append("jobs", "ready")
+    mark(peers.store)
+    with pytest.raises(CallError):
+        peers.open("old", dedup_window_ms=12345)
+    assert "12345" in (peers.store / "config" / "settings.json").read_text()
+
+
+@contextmanager
+def later_leader() -> Iterator[None]:
+    """Answers each greeting with a protocol of its own. The store is the current directory."""
+    name, has_ended = b"9.9.9", threading.Event()
+    answer = struct.pack("<?III", True, LATER_PROTOCOL, LATER_PROTOCOL, len(name)) + name
+
+    def greet(server: socket.socket) -> None:
+        while not has_ended.is_set():
+            if select.select([server], [], [], 0.05)[0]:
+                with server.accept()[0] as connection:
+                    if connection.recv(4096):
+                        connection.sendall(struct.pack("<I", len(answer)) + answer)
+
+    with socket.socket(socket.AF_UNIX) as server, ThreadPoolExecutor() as threads:
+        # A relative path, because the address of a socket is short.
+        server.bind("socket")
+        server.listen()
+        threads.submit(greet, server)
+        try:
+            yield
+        finally:
+            has_ended.set()
+
+
+def test_a_leader_with_a_later_protocol_refuses_each_client_and_nothing_changes(
+    peers: Peers, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_store(peers)
+    mark(peers.store)
+    monkeypatch.chdir(peers.store)
+    with later_leader():
+        before, old = contents(peers.store), peers.start("old")
+        with lock_bytes(peers.store, 0, 2):
+            for options in ({}, {"shared": True, "dedup_window_ms": 12345}):
+                with pytest.raises(CallError, match=r"^STORE_LOCKED.*version 9\.9\.9"):
+                    old.open(**options)
+            check_refused(peers, SHARING_COMMANDS, "version 9.9.9")
+        assert contents(peers.store) == before
+
+
+@contextmanager
+def lock_bytes(store: Path, first: int, count: int) -> Iterator[None]:
+    """Locks bytes of the file `lock`, or raises OSError if another process has one of them."""
+    with (store / "lock").open("r+b") as file:
+        fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB, count, first)
+        yield
+
+
+def is_locked(store: Path, byte: int) -> bool:
+    try:
+        with lock_bytes(store, byte, 1):
+            return False
+    except (BlockingIOError, PermissionError):
+        return True
+
+
+def test_a_lock_shows_a_client_also_between_two_leaders(peers: Peers) -> None:
+    leader, client = peers.open("new", **QUEUE), peers.open("old")
+    client.process.send_signal(signal.SIGSTOP)
+    os.waitpid(client.process.pid, os.WUNTRACED)
+    leader.kill()
+    assert not is_locked(peers.store, 0) and is_locked(peers.store, SHARING_BYTE)
+    client.kill()
+    assert not is_locked(peers.store, SHARING_BYTE)
+
+
+def test_a_client_that_outlives_its_leader_cannot_lead_a_marked_store(peers: Peers) -> None:
+    leader, client = peers.open("new", **QUEUE), peers.open("old")
+    client.append("jobs", "ready")
+    client.process.send_signal(signal.SIGSTOP)
+    os.waitpid(client.process.pid, os.WUNTRACED)
+    leader.close()
+    mark(peers.store)
+    before = contents(peers.store)
+    client.process.send_signal(signal.SIGCONT)
+    with pytest.raises(CallError, match=f"^FOREIGN_FILE.*{MARKER}"):
+        client.append("jobs", "too late")
+    client.kill()
+    assert contents(peers.store) == before
+
+
+def test_an_open_reader_has_no_lock_and_does_not_see_the_marker(peers: Peers) -> None:
+    write_store(peers)
+    reader = peers.start("old")
+    reader.open_reader()
+    with lock_bytes(peers.store, 0, 0):
+        pass
+    writer = peers.open("new")
+    mark(peers.store)
+    writer.append("jobs", "in the later format")
+    assert reader.wait_message("jobs", 0, 1, MAX_SECONDS / 2)
+    assert reader.bodies("jobs") == ["ready", "in the later format"]

@@ -1,0 +1,203 @@
+"""The last release and this checkout share a store, each as the leader and as a client.
+
+Two processes have the store open, one of each version. So each failover changes the version.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from ledger import Ledger
+from peers import OTHER, QUEUE, CallError, Peers, Process, until
+from workload import GROUP, JOBS, TICKS
+
+HOUR = 3600
+# In this order, each version is killed and closed three times.
+ENDINGS = ("kill", "kill", "close", "close") * 3
+
+each_leader = pytest.mark.parametrize("first", OTHER, ids=lambda name: f"{name}-leads")
+each_ending = pytest.mark.parametrize("ending", ["kill", "close"])
+
+
+@pytest.fixture
+def peers(tmp_path: Path) -> Iterator[Peers]:
+    with Peers(tmp_path / "store") as started:
+        yield started
+
+
+def pair(peers: Peers, first: str) -> tuple[Process, Process]:
+    """A leader, and a client of the other version that inherits all settings."""
+    leader, client = peers.open(first, **QUEUE), peers.open(OTHER[first])
+    assert peers.leads(leader)
+    return leader, client
+
+
+def fail_over(peers: Peers, leader: Process, client: Process, ending: str) -> Process:
+    """Ends the leader. Returns a new client of its version."""
+    assert peers.leads(leader)
+    getattr(leader, ending)()
+    until(lambda: peers.leads(client), f"the {client.version} version leads")
+    return peers.open(leader.version)
+
+
+def append(process: Process, topic: str, body: str, **fields: object) -> str:
+    return str(process.append(topic, body, **fields).offset_message_id)
+
+
+def schedule(process: Process, topic: str) -> list[str]:
+    """Appends a job with each kind of key, and a series. Returns ids for `change_schedule`."""
+    process.append(topic, "unique", delay=HOUR, unique_key="unique")
+    process.append(topic, "held", delay=HOUR, unique_key="held", unique="until_finished")
+    process.append(topic, "replaced", delay=HOUR, debounce_key="document")
+    process.append(topic, "by key", delay=HOUR, keys=["key"])
+    process.every("1h", topic, "series", key="series")
+    return [append(process, topic, "by id", delay=HOUR), append(process, topic, "ready")]
+
+
+def change_schedule(process: Process, topic: str, ids: list[str]) -> None:
+    """Finds each job of `schedule`, which a process of the other version has called."""
+    assert process.counts(topic) == (1, 0, 6, 0)
+    assert process.append(topic, "again", unique_key="unique").repeated
+    assert process.append(topic, "again", unique_key="held", unique="until_finished").repeated
+    process.append(topic, "debounced", delay=HOUR, debounce_key="document")
+    process.every("1h", topic, "series", key="series")
+    assert [process.job_state(topic, job) for job in ids] == ["scheduled", "ready"]
+    assert [process.cancel(topic, key, ready=True) for key in ("key", *ids)] == [1, 1, 1]
+    assert process.scheduled(topic) == ["debounced", "held", "series", "unique"]
+    assert process.cancel(topic, "series") == 1
+
+
+@each_leader
+@each_ending
+def test_scheduled_jobs_and_keys_count_in_the_other_version(
+    peers: Peers, first: str, ending: str
+) -> None:
+    leader, client = pair(peers, first)
+    topics = []
+    for term in range(2):
+        for writer, other in ((leader, client), (client, leader)):
+            topics.append(topic := f"{writer.version}-{term}")
+            change_schedule(other, topic, schedule(writer, topic))
+        topics.append(topic := f"failover-{term}")
+        ids = schedule(leader, topic)
+        leader, client = client, fail_over(peers, leader, client, ending)
+        change_schedule(leader, topic, ids)
+    for topic in topics:
+        for process in (leader, client):
+            assert process.scheduled(topic) == ["debounced", "held", "unique"]
+            assert process.counts(topic) == (0, 0, 3, 0)
+    client.close()
+    leader.close()
+    peers.verify()
+
+
+@each_leader
+@each_ending
+def test_attempts_continue_in_the_other_version(peers: Peers, first: str, ending: str) -> None:
+    leader, client = pair(peers, first)
+    for _ in range(2):
+        ids = {topic: append(client, topic, "job") for topic in ("level", "timer", "dead", "left")}
+        for topic, job in ids.items():
+            assert leader.take(topic) == (job, 0)
+        assert leader.end(ids["level"], "retry_later")
+        assert leader.end(ids["timer"], "retry_later", delay=1)
+        assert leader.end(ids["dead"], "give_up")
+        kept = append(leader, "kept", "job")
+        assert client.take("kept") == (kept, 0)
+
+        leader, client = client, fail_over(peers, leader, client, ending)
+        assert client.job_state("kept", kept) == "running"
+        assert leader.end(kept, "acknowledge")
+        assert client.retry_dead_letter("dead", ids["dead"])
+        for topic, job in ids.items():
+            assert leader.take(topic) == (job, int(topic in ("level", "timer")))
+            assert leader.end(job, "acknowledge")
+        assert {client.counts(topic) for topic in (*ids, "kept")} == {(0, 0, 0, 0)}
+
+
+@each_leader
+def test_a_setting_of_one_version_counts_in_the_other(peers: Peers, first: str) -> None:
+    leader = peers.open(first, **QUEUE)
+    leader.append("jobs", "x" * 10_000)
+    client = peers.open(OTHER[first], max_message_size_bytes="8K")
+    for process in (leader, client):
+        process.append("jobs", "small")
+    client.kill()
+    leader.close()
+    for name in OTHER:
+        process = peers.open(name)
+        with pytest.raises(CallError, match="TOO_LARGE"):
+            process.append("jobs", "x" * 10_000)
+        assert process.counts("jobs") == (3, 0, 0, 0)
+        process.close()
+
+
+@each_leader
+def test_the_tool_of_the_other_version_joins(peers: Peers, first: str) -> None:
+    def tool(*words: str, text: str = "") -> str:
+        ended = peers.tool(OTHER[first], *words, text=text)
+        assert ended.returncode == 0, ended
+        return ended.stdout
+
+    leader = peers.open(first, **QUEUE)
+    job = tool("append", "-t", "jobs", "--ids", text="of the tool\n").strip()
+    assert leader.take("jobs") == (job, 0)
+    assert leader.end(job, "acknowledge")
+    leader.append("jobs", "of the leader")
+    assert tool("consume", "-g", "jobs", "-t", "jobs", "--max", "1") == "of the leader\n"
+    leader.append("jobs", "later", delay=HOUR, keys=["later"])
+    tool("cancel", "-t", "jobs", "later")
+    assert leader.counts("jobs") == (0, 0, 0, 0)
+    assert peers.leads(leader)
+
+
+def has_worked(ledger: Ledger, since: int, names: set[str]) -> bool:
+    """Whether both processes have appended and finished jobs, and the series has run."""
+    lines = ledger.read()[since:]
+    seen = {(line["process"], line["event"]) for line in lines}
+    wanted = {(name, event) for name in names for event in ("appended", "finished")}
+    return wanted <= seen and any(line["job"].endswith("tick") for line in lines)
+
+
+def test_no_job_is_lost_doubled_or_stuck_in_failovers(peers: Peers, tmp_path: Path) -> None:
+    ledger, seed = Ledger(tmp_path / "ledger"), int(os.environ.get("CAIRNLOG_SEED", 1))
+    names: dict[Process, str] = {}
+
+    def let_work(process: Process) -> None:
+        names[process] = f"{process.version}{len(names)}"
+        process.work(names[process], ledger.path, seed)
+
+    leader, client = pair(peers, "old")
+    let_work(leader)
+    for ending in ENDINGS:
+        let_work(client)
+        both = {names[leader], names[client]}
+        until(partial(has_worked, ledger, len(ledger.read()), both), f"{both} work")
+        if ending == "kill":
+            ledger.killed.add(names[leader])
+        leader, client = client, fail_over(peers, leader, client, ending)
+
+    leader.stop_appending()
+    assert leader.scheduled(TICKS) == ["tick"]
+    assert client.cancel(TICKS, "tick") == 1
+
+    def is_idle() -> bool:
+        ledger.read()
+        backlogs = [client.backlog(GROUP, topic) for topic in (JOBS, TICKS)]
+        return not any(one.ready or one.running or one.scheduled for one in backlogs)
+
+    until(is_idle, "all jobs end")
+    leader.close()
+    assert ledger.faults() == []
+    assert client.backlog(GROUP, JOBS).dead in ledger.dead_letters()
+    client.remove_expired()
+    assert not (peers.store / "commitlog" / f"{0:020}").exists(), "retention has deleted nothing"
+    client.close()
+    peers.verify()
