@@ -25,8 +25,11 @@ from cairnlog import MessageView, ReadableStore, Store, StoreReader
 
 FIXTURES = Path(__file__).parent / "fixtures"
 MANIFESTS = sorted(FIXTURES.glob("format-*/*/manifest.json"))
-STORES = [path.parent for path in MANIFESTS if "messages" in json.loads(path.read_text())]
-JOB_STORES = [path.parent for path in MANIFESTS if path.parent not in STORES]
+CONTENTS = {path.parent: json.loads(path.read_text()) for path in MANIFESTS}
+STORES = [kept for kept, manifest in CONTENTS.items() if "messages" in manifest]
+JOB_STORES = [kept for kept, manifest in CONTENTS.items() if "work" in manifest]
+PRESET_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "preset"]
+TASK_STORES = [kept for kept, manifest in CONTENTS.items() if "ids" in manifest]
 # A message must become visible within this time on a busy machine, in seconds.
 PATIENCE = 60
 # When a store with jobs is opened, in minutes after it was written. No job is due in the 20 minutes
@@ -54,11 +57,12 @@ class Copy:
             subprocess.run(unpack, cwd=directory, check=True)
         self.manifest: dict[str, Any] = json.loads((directory / "manifest.json").read_text())
         self.path = directory / "store"
-        self.options: dict[str, Any] = self.manifest["options"]
+        self.options: dict[str, Any] = self.manifest.get("options", {})
         logs = [str(directory / name) for name in self.manifest.get("log_directories", [])]
         if logs:
             self.options["commit_log_paths"] = ",".join(logs)
-        if self.options.get("shared") and self.manifest["closed"] == "killed":
+        is_shared = self.options.get("shared") or kept in PRESET_STORES
+        if is_shared and self.manifest["closed"] == "killed":
             # The leader has left its socket, which an archive cannot hold.
             os.mknod(self.path / "socket", stat.S_IFSOCK | 0o600)
         self.has_queues: bool = self.options.get("consume_queue_enable", True)
@@ -197,8 +201,9 @@ def go_on(store: Store, manifest: dict[str, Any]) -> None:
 
 
 def test_there_are_stores_of_each_format() -> None:
-    counts = Counter(path.parent.name for path in STORES + JOB_STORES)
-    assert counts == {"format-1": 7, "format-1-076129b": 7, "format-2": 10}
+    tested = STORES + JOB_STORES + PRESET_STORES + TASK_STORES
+    counts = Counter(path.parent.name for path in tested)
+    assert counts == {"format-1": 7, "format-1-076129b": 7, "format-2": 10, "format-4": 14}
 
 
 def test_a_reader_finds_everything_and_changes_nothing(copy: Copy) -> None:
@@ -288,3 +293,32 @@ def test_jobs_continue(kept: Path, where: str, moment_library: Path, tmp_path: P
         environment = moment(copy, moment_library, minutes, where)
         output_of([*check, "open", str(number), where], environment)
         copy.verify(environment)
+
+
+@pytest.mark.parametrize("where", ["same-boot", "next-boot", "copy"])
+@pytest.mark.parametrize("kept", PRESET_STORES, ids=name_of)
+def test_a_job_queue_continues(
+    kept: Path, where: str, moment_library: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy = Copy(kept, tmp_path)
+    monkeypatch.chdir(tmp_path)
+    if where != "copy":
+        copy.pass_for_the_original()
+    for step, minutes in (("read", 1), ("waiting", 1), ("due", 145)):
+        environment, before = moment(copy, moment_library, minutes, where), copy.files()
+        output_of([sys.executable, FIXTURES / "check_preset.py", step], environment)
+        copy.verify(environment)
+        assert step != "read" or copy.files() == before
+
+
+@pytest.mark.parametrize("kept", TASK_STORES, ids=name_of)
+def test_a_worker_runs_the_waiting_tasks(
+    kept: Path, moment_library: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy = Copy(kept, tmp_path)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PYTHONPATH", str(FIXTURES), prepend=os.pathsep)
+    environment = moment(copy, moment_library, 80, "copy")
+    program = f"from tasks_of_{copy.manifest['kind']} import check; check({copy.manifest})"
+    output_of([sys.executable, "-c", program], environment)
+    copy.verify(environment)
