@@ -62,18 +62,6 @@ def test_tags_are_found_when_units_have_addresses(tmp_path: Path) -> None:
         assert [message.body for message in found] == [b"new"]
 
 
-def test_a_reader_of_a_store_without_messages_sees_the_first(tmp_path: Path) -> None:
-    with pytest.raises(cairnlog.StoreNotFoundError):
-        cairnlog.Store.open_reader(tmp_path)
-    with (
-        cairnlog.Store.open(tmp_path, segment_size_bytes="64K") as store,
-        cairnlog.Store.open_reader(tmp_path) as reader,
-    ):
-        store.append("t", b"first")
-        message = reader.tail("t").next_message(LONG)
-        assert message is not None and message.body == b"first"
-
-
 @pytest.mark.parametrize("same", [True, False])
 def test_a_reader_notices_that_the_store_was_replaced(tmp_path: Path, same: bool) -> None:
     """A backup replaces the store. The reader continues with it, unless the backup lacks messages

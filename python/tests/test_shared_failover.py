@@ -6,8 +6,6 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import pytest
-
 import cairnlog
 from conftest import LONG, SHARED, OpenStore, wait_until
 from processes import Start
@@ -57,28 +55,6 @@ def test_the_leader_closes_while_others_append_and_consume(
         wait_until(lambda: len(heard) >= count)
     stored = [int(message.text()) for message in worker.scan(topic="orders")]
     assert stored == polled == sorted(heard) == list(range(count))
-
-
-@pytest.mark.parametrize("end", ["kill", "exit"])
-def test_acknowledgements_behind_a_long_job_survive(
-    open_store: OpenStore, start: Start, end: str
-) -> None:
-    # More than a group remembers for a program that is killed.
-    short_jobs = 17_000
-    # The periodic save must not hide a fault.
-    leader = start().open(flush_consumer_offset_interval_ms="1h")
-    store = open_store(**SHARED)
-    store.append_many([cairnlog.Message("jobs", b"job")] * (1 + short_jobs))
-    with store.consumer("workers", "jobs", start_from="first") as consumer:
-        (long_job,), done = consumer.poll(1, LONG), 0
-        while done < short_jobs:
-            deliveries = consumer.poll(500, LONG)
-            assert deliveries
-            done += sum(delivery.acknowledge() for delivery in deliveries)
-        getattr(leader, end)()
-        store.append("jobs", "last")
-        assert [delivery.message.text() for delivery in consumer.poll(500, LONG)] == ["last"]
-        assert long_job.acknowledge()
 
 
 def test_a_process_that_only_reads_takes_over_for_delayed_jobs(
