@@ -37,7 +37,9 @@ if ! cmp -s "$requirements" "$venv/cairnlog-requirements.txt"; then
         exit 1
     }
     [ -x "$venv/bin/python" ] || "$python" -m venv "$venv"
-    "$venv/bin/python" -m pip install --quiet --disable-pip-version-check -r "$requirements"
+    # The tests import few of these modules. Python compiles each at its first import.
+    "$venv/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile \
+        -r "$requirements"
     cp "$requirements" "$venv/cairnlog-requirements.txt"
 fi
 [ -z "$only_environment" ] || exit 0
