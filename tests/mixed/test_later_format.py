@@ -35,7 +35,7 @@ OPENINGS: list[dict[str, Any]] = [
     {"shared": True},
     {"preset": "jobs", "max_message_size_bytes": "8K"},
     {"damage_policy": "truncate"},
-    {"consume_queue_enable": False},
+    {"preset": "none", "consume_queue_enable": False},
     {"role": "async_master", "ha_listen_address": "127.0.0.1", "ha_listen_port": 0},
 ]
 # The store follows the first word of each command.
@@ -43,7 +43,7 @@ SHARING_COMMANDS = (
     "append -t jobs",
     "append -t jobs --preset jobs",
     "consume -g jobs -t jobs",
-    "cancel -t jobs key",
+    "cancel jobs key",
     "retain --max-bytes 1 --yes",
     "serve",
     "groups --group jobs -t jobs --reset-to last",
@@ -154,7 +154,6 @@ def test_a_leader_with_a_later_protocol_refuses_each_client_and_nothing_changes(
     peers: Peers, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     write_store(peers)
-    mark(peers.store)
     monkeypatch.chdir(peers.store)
     with later_leader():
         before, old = contents(peers.store), peers.start("old")

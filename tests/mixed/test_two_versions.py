@@ -153,7 +153,7 @@ def test_the_tool_of_the_other_version_joins(peers: Peers, first: str) -> None:
     leader.append("jobs", "of the leader")
     assert tool("consume", "-g", "jobs", "-t", "jobs", "--max", "1") == "of the leader\n"
     leader.append("jobs", "later", delay=HOUR, keys=["later"])
-    tool("cancel", "-t", "jobs", "later")
+    tool("cancel", "jobs", "later")
     assert leader.counts("jobs") == (0, 0, 0, 0)
     assert peers.leads(leader)
 
