@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -26,8 +27,8 @@ BUILT = (ROOT / os.environ.get("CAIRNLOG_TARGET", "target/debug")).resolve()
 PYTHON = ROOT / os.environ.get("CAIRNLOG_VENV", "target/venv") / "bin" / "python"
 # An alias in .cargo/config.toml. With other arguments, cargo would compile the engine again.
 BUILD = ("cargo", "programs")
-# The directories of a release that its programs need.
-TAKEN = ("cli", "core", "ffi", "include", "java", "python", "tests/c", "tests/fixtures")
+# The directories of a release that its programs and tests need.
+TAKEN = ("cli", "core", "docs", "ffi", "include", "java", "python", "tests", "Makefile")
 LIMIT_SECONDS = 900
 
 CORES = os.cpu_count() or 2
@@ -83,15 +84,17 @@ class Release:
         return list(listed.get("difference", []))
 
     def take(self) -> None:
-        """Takes its files from git, and replaces the texts that differences.toml names."""
+        """Takes its files from git, adds its lists, and replaces the texts in differences.toml."""
         self.tree.mkdir(parents=True)
         archive = self.work / "release.tar"
         must(["git", "archive", f"--output={archive}", self.commit, *TAKEN])
         must(["tar", "-xf", archive, "-C", self.tree])
         archive.unlink()
+        for listed in files(self.notes, "*.txt"):
+            shutil.copy(listed, self.tree)
         for difference in self.differences():
-            if "old" not in difference:
-                continue
+            if set(difference) != {"file", "old", "new", "reason"}:
+                sys.exit(f"released: expected file, old, new and reason, found {difference}")
             path = self.tree / difference["file"]
             text = path.read_text()
             if difference["old"] not in text:

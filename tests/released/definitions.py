@@ -8,7 +8,7 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache, cached_property
 from pathlib import Path
 
@@ -21,6 +21,8 @@ TOKEN = re.compile(
     re.DOTALL | re.VERBOSE,
 )
 DIRECTIVE = re.compile(r"^#(?:\\\n|[^\n])*", re.MULTILINE)
+# In Rust, this macro makes a test for each role from the functions that it names.
+IN_EACH_ROLE = re.compile(r"^in_each_role!\(([\w\s,]*)\);", re.MULTILINE)
 # In Rust, the name of a definition follows one of these words.
 KINDS = {"fn", "const", "static", "struct", "enum", "trait", "type", "mod", "macro_rules"}
 
@@ -54,7 +56,9 @@ def definitions(path: Path) -> list[Definition]:
                 macros.append(Definition(name[1], tuple(line.split()), is_function=True))
         text = DIRECTIVE.sub(lambda directive: " " * len(directive[0]), text)
     tokens = [token for token in TOKEN.finditer(text) if not token["comment"]]
-    return macros + [_with_braces(path.suffix, part) for part in _split(path.suffix, tokens)]
+    found = [_with_braces(path.suffix, part) for part in _split(path.suffix, tokens)]
+    in_roles = re.findall(r"\w+", " ".join(IN_EACH_ROLE.findall(text)))
+    return macros + [replace(one, is_test=True) if one.name in in_roles else one for one in found]
 
 
 def code(path: Path) -> tuple[str, ...]:
@@ -110,6 +114,9 @@ def _with_braces(suffix: str, tokens: list[re.Match[str]]) -> Definition:
         name = [*re.findall(r"(\w+) (?:[(=;\[]|extends|implements)|(\w+)$", head), ("", "")][0]
         name = "".join(name)
     is_test = text.startswith("@ Test ") or "# [ test ]" in text.partition(" fn ")[0]
+    if is_test:
+        # A test stays the same when a macro takes the place of its attribute.
+        text = text.removeprefix("# [ test ] ")
     is_function = " =" not in head.partition(" (")[0]
     # A formatter adds a comma at the end of a list that it has spread over several lines.
     text = re.sub(r" ,(?= [)\]}])", "", text.replace(f" {name} (", " _ (", 1))

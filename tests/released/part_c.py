@@ -33,6 +33,8 @@ from choice import Choice
 from definitions import code, definitions
 
 PROGRAMS = ("tests/c/test_*.c", "tests/c/*.cc", "ffi/examples/*.c", "ffi/examples/*.cc")
+# These programs need each other, and one of them does not end.
+ONLY_COMPILED = ("ffi/examples/mailer/*.c", "ffi/examples/mailer/*.cc")
 COMPILERS = {".c": ["cc", "-std=c11", "-D_POSIX_C_SOURCE=200809L"], ".cc": ["c++", "-std=c++17"]}
 
 
@@ -54,6 +56,8 @@ def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, 
             if runs:
                 leave_out_timed_calls(source, choice)
             yield release, partial(program, release, source, runs)
+        for source in files(release.tree, *ONLY_COMPILED):
+            yield release, partial(program, release, source, False)
 
 
 def program_code(root: Path, source: Path, with_helpers: bool) -> tuple[str, ...]:

@@ -90,6 +90,9 @@ def check(release: Release, chosen: dict[Path, list[str]]) -> Iterator[Outcome]:
         classes, offered = build()
     for name, members in interface(old).items():
         yield lost(name, members, offered.get(name, ()))
+    if examples := files(release.tree, "java/examples/**/*.java"):
+        built = release.work / "java-examples"
+        yield outcome("java/examples", run([*javac, "-cp", classes, "-d", built, *examples]))
     if not chosen:
         return
     jars = files(TARGET / "m2/org", *(f"{group}/**/*.jar" for group in JUNIT_GROUPS))

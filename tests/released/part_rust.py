@@ -31,8 +31,10 @@ from checkout import (
     run,
 )
 from choice import Choice, Sources, tests_in
+from definitions import IN_EACH_ROLE
 
-VERSION = "0.1.0"
+# The tests of a release compare their own version with that of the tool, which is this one.
+VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 VERSION_PARTS = [f"CARGO_PKG_VERSION_{part}" for part in ("MAJOR", "MINOR", "PATCH")]
 # These use nearly every function that the engine has.
 LIBRARIES = ("ffi/src/lib.rs", "java/native/src/lib.rs")
@@ -46,7 +48,7 @@ def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, 
     now = defaults()
     known = documented(ROOT)
     for release in releases:
-        recorded = (release.notes / "defaults.txt").read_text().splitlines()
+        recorded = (release.tree / "defaults.txt").read_text().splitlines()
         yield release, partial(list, [lost("defaults", recorded, now)])
         for library in LIBRARIES:
             yield release, partial(compiles, release, release.tree / library)
@@ -70,6 +72,11 @@ def test_jobs(
         chosen = choice.tests(sources(release.tree / package))
         for main, modules in programs(release.tree / package / "tests").items():
             yield release, partial(program, release, main, modules, chosen)
+        manifest = tomllib.loads((release.tree / package / "Cargo.toml").read_text())
+        # These programs need brokers, so they are only compiled.
+        for target in manifest.get("test", []):
+            if not target.get("test", True):
+                yield release, partial(checked, release, release.tree / package / target["path"])
 
 
 def sources(package: Path) -> Sources:
@@ -81,7 +88,7 @@ def programs(tests: Path) -> dict[Path, list[Path]]:
 
     Files that can be modules become one program, because each program takes seconds to link.
     """
-    found = {main: files(main.parent, "**/*.rs") for main in files(tests, "*/main.rs")}
+    found = {main: modules_of(main) for main in files(tests, "*/main.rs")}
     merged = []
     for path in files(tests, "*.rs"):
         if re.search(r"current_exe|global_allocator|mod counting|crate::", path.read_text()):
@@ -98,6 +105,13 @@ def programs(tests: Path) -> dict[Path, list[Path]]:
         (tests / "merged.rs").write_text("".join(modules))
         found[tests / "merged.rs"] = merged
     return found
+
+
+def modules_of(main: Path) -> list[Path]:
+    """A main file and its modules. Its directory can also have files of another program."""
+    names = re.findall(r"\bmod (\w+);", main.read_text())
+    patterns = [pattern for name in names for pattern in (f"{name}.rs", f"{name}/**/*.rs")]
+    return [main, *files(main.parent, *patterns)]
 
 
 def package_of(source: Path) -> Path:
@@ -119,6 +133,7 @@ def rustc(source: Path, output: Path, *flags: str, compiler: str = "rustc") -> E
     environment = {
         "CARGO_MANIFEST_DIR": package,
         "CARGO_BIN_EXE_cairnlog": BUILT / "cairnlog",
+        "CARGO_TARGET_TMPDIR": output.parent,
         "CARGO_PKG_NAME": manifest["package"]["name"],
         "CARGO_PKG_DESCRIPTION": "",
         "CARGO_PKG_VERSION": VERSION,
@@ -136,6 +151,12 @@ def compiles(release: Release, library: Path) -> Iterator[Outcome]:
     yield outcome(name, rustc(library, output, "--crate-type=lib", CHECK_ONLY))
 
 
+def checked(release: Release, main: Path) -> Iterator[Outcome]:
+    """Compiles a test program without making code."""
+    output = release.work / "checked" / main.stem
+    yield outcome(str(main.relative_to(release.tree)), rustc(main, output, "--test", CHECK_ONLY))
+
+
 def keep_only(modules: list[Path], chosen: Chosen) -> None:
     """Turns the tests that do not run into plain functions, which the compiler still checks.
 
@@ -147,7 +168,16 @@ def keep_only(modules: list[Path], chosen: Chosen) -> None:
         unused = {test.name for test in tests_in(path)} - named - set(chosen.get(path, []))
         for name in unused:
             text = re.sub(rf"#\[test\](?=\s*(#\[.*\s*)*fn {name}\()", "", text)
-        path.write_text(text)
+        # In one step, because the compiler may read this file for another program.
+        changed = path.with_suffix(".new")
+        changed.write_text(IN_EACH_ROLE.sub(partial(without, unused), text))
+        changed.replace(path)
+
+
+def without(unused: set[str], call: re.Match[str]) -> str:
+    """A call of `in_each_role!` without some of its tests."""
+    names = [name for name in re.findall(r"\w+", call[1]) if name not in unused]
+    return f"in_each_role!({', '.join(names)});" if names else ""
 
 
 def program(release: Release, main: Path, modules: list[Path], chosen: Chosen) -> Iterator[Outcome]:
@@ -170,9 +200,11 @@ def program(release: Release, main: Path, modules: list[Path], chosen: Chosen) -
         path, test = one
         inside = test if path == main else f"{path.stem}::{test}"
         shown = f"{path.relative_to(release.tree)}::{test}"
-        if inside not in listed:
+        in_roles = [full for full in listed if inside in (full, full.rpartition("::")[0])]
+        if not in_roles:
             return Outcome(shown, f"{name} has no test {inside}")
-        return outcome(shown, run([binary, "--exact", inside], package, lanes=TESTING))
+        ends = (run([binary, "--exact", full], package, lanes=TESTING) for full in in_roles)
+        return outcome(shown, next((ended for ended in ends if ended[0]), (0, "")))
 
     yield from in_parallel(run_test, wanted)
 
@@ -191,7 +223,7 @@ def examples(release: Release, package: Path, tests: list[str]) -> list[Outcome]
         output = release.work / package.name / "examples" / example.stem
         return outcome(str(example.relative_to(release.tree)), rustc(example, output, *flags))
 
-    return in_parallel(build, files(package, "examples/*.rs"))
+    return in_parallel(build, files(package, "examples/**/*.rs"))
 
 
 def documented(root: Path) -> set[str]:

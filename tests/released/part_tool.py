@@ -19,7 +19,7 @@ def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, 
 
 
 def interface(release: Release, now: dict[str, list[str]]) -> Iterator[Outcome]:
-    for line in (release.notes / "flags.txt").read_text().splitlines():
+    for line in (release.tree / "flags.txt").read_text().splitlines():
         flag = line.split()[0]
         yield lost(f"cairnlog {flag}", line.split(), now.get(flag, []))
 

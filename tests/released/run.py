@@ -8,8 +8,9 @@ and examples, which come from git. choice.py says which of them also run. The pa
 PARTS.
 
 Each release has a directory here. flags.txt lists the flags of its tool, and defaults.txt the
-defaults of its engine. differences.toml has the intended differences, with their reasons. A file in
-Rust there calls the functions that no program of the release calls.
+defaults of its engine. differences.toml changes single expectations, each with its reason, and
+cannot turn off a test. A file in Rust there calls the functions that no program of the release
+calls.
 
 To add a release, write the two lists with --record at its commit, delete the lines of private
 fields from defaults.txt, and add the commit to RELEASES.
@@ -35,6 +36,7 @@ from checkout import BUILT, CORES, WORK, Job, Outcome, Release, leave_out, run
 
 # The newest is first, so that of several equal tests the newest one runs.
 RELEASES = (
+    Release("6d55f12f741a6c84f1d9d1962ab63248365b25c5"),
     Release("1bf42829d7fba0eb6a7cb89c35fedd2b09d7873a"),
     Release("076129b636a53e0cc42e74043bb0f01e2495a7be"),
     Release("6f5d509cd91dfeddf69d85c8a6081bc567d29ec1"),
@@ -68,7 +70,7 @@ def finish(job: Job) -> list[Outcome]:
 
 
 def check(parts: Sequence[str], is_full: bool, is_verbose: bool) -> int:
-    """Prints each failure and a summary. Returns the number of failures without a reason."""
+    """Prints each failure and a summary. Returns the number of failures."""
     started, releases = time.monotonic(), take_releases()
     tried, failed = Counter[str](), Counter[str]()
     with ThreadPoolExecutor(8 * CORES) as pool:
@@ -79,10 +81,9 @@ def check(parts: Sequence[str], is_full: bool, is_verbose: bool) -> int:
         }
         for future in as_completed(running):
             release, part = running[future]
-            expected = {difference.get("test") for difference in release.differences()}
             for ended in future.result():
                 tried[f"{release.name}, {part}"] += 1
-                if ended.why and ended.name not in expected:
+                if ended.why:
                     failed[f"{release.name}, {part}"] += 1
                     print(f"FAILED {release.name} {ended.name}\n{ended.why[-3000:]}\n", flush=True)
                 elif is_verbose:
