@@ -23,6 +23,8 @@ fi
 uses_linux || echo "LEFT OUT: leaks of threads, descriptors and mappings in Java:" \
   "the search needs Linux, for /proc"
 
+# Maven ends too soon to gain from the optimizing compiler. The JVM of the tests still has it.
+export MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}"
 status=0
 mvn --batch-mode --no-transfer-progress --file "$root/java/pom.xml" \
   "-Dmaven.repo.local=$repository" "-Dcairnlog.native.dir=$built" \

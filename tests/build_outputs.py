@@ -17,6 +17,8 @@ from pathlib import Path
 from systems import SONAME, shared_library
 
 CHECKOUT = Path(__file__).resolve().parent.parent
+# A compiler or Maven ends too soon to gain from the optimizing compiler of the JVM.
+QUICK_JVM = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 
 
 def built(name: str) -> Path:
@@ -52,10 +54,13 @@ def c_program(source: Path, folder: Path) -> list[str]:
 
 def java_program(source: Path, folder: Path, *flags: str) -> list[str]:
     """Compiles a program in Java that uses the library. Returns the command that runs it."""
-    sources = [*sorted((CHECKOUT / "java" / "src" / "main" / "java").rglob("*.java")), source]
     classes = folder / "classes"
-    command = ["javac", "--release", "11", "-encoding", "UTF-8", "-d", str(classes)]
-    subprocess.run([*command, *map(str, sources)], check=True)
+    # Programs in one folder share the classes of the package.
+    is_first = not (classes / "io" / "cairnlog").is_dir()
+    package = (CHECKOUT / "java" / "src" / "main").rglob("*.java") if is_first else ()
+    command = ["javac", *(f"-J{option}" for option in QUICK_JVM), "--release", "11"]
+    command += ["-encoding", "UTF-8", "-cp", str(classes), "-d", str(classes)]
+    subprocess.run([*command, *sorted(package), source], check=True)
     library = f"-Dio.cairnlog.library.path={built(shared_library('cairnlog_jni'))}"
     return ["java", *flags, library, "-cp", str(classes), source.stem]
 

@@ -21,6 +21,7 @@ import sys
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
+from build_outputs import QUICK_JVM
 from progress import Progress
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -85,7 +86,7 @@ def run(command: str, directory: Path = CHECKOUT, **variables: str) -> str:
         "CARGO_HOME": os.environ.get("CARGO_HOME", str(home / ".cargo")),
         "RUSTUP_HOME": os.environ.get("RUSTUP_HOME", str(home / ".rustup")),
         "CARGO_INSTALL_ROOT": str(HOME),
-        "MAVEN_OPTS": f"-Dmaven.repo.local={M2}",
+        "MAVEN_OPTS": " ".join([*QUICK_JVM, f"-Dmaven.repo.local={M2}"]),
         "URL": f"file://{ROOT}",
         "PATH": ":".join([*(str(HOME / path) for path in BINARIES), os.environ["PATH"]]),
         **variables,

@@ -44,7 +44,8 @@ launcher() {
 # macOS has the command even if no JDK is installed.
 if javac -version >/dev/null 2>&1; then
   find "$root/java/src/main/java" -name '*.java' -print0 |
-    xargs -0 javac --release 11 -encoding UTF-8 -d "$work/classes" "$writers/Write.java"
+    xargs -0 javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC --release 11 -encoding UTF-8 \
+      -d "$work/classes" "$writers/Write.java"
   launcher java "java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xshare:auto \
     '-Dio.cairnlog.library.path=$built/$(shared_library cairnlog_jni)' -cp '$work/classes' Write"
 else

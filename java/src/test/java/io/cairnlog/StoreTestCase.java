@@ -138,6 +138,10 @@ abstract class StoreTestCase {
       throws IOException {
     List<String> command = new ArrayList<>(java);
     command.addAll(List.of("-Xmx64m", "-cp", System.getProperty("java.class.path")));
+    // Without the path, each JVM computes two digests of the library to extract it.
+    if (main != NativeLoaderTest.Loader.class) {
+      command.add("-Dio.cairnlog.library.path=" + System.getProperty("cairnlog.test.native"));
+    }
     command.addAll(options);
     command.add(main.getName());
     command.addAll(Arrays.asList(arguments));
