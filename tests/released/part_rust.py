@@ -5,6 +5,7 @@ The compiler checks every test and example. It makes code only for the tests tha
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import tomllib
@@ -39,6 +40,8 @@ VERSION_PARTS = [f"CARGO_PKG_VERSION_{part}" for part in ("MAJOR", "MINOR", "PAT
 # These use nearly every function that the engine has.
 LIBRARIES = ("ffi/src/lib.rs", "java/native/src/lib.rs")
 CHECK_ONLY = "--emit=metadata"
+# Without this variable, the models of the releases before 0.1.0 draw a seed of their own.
+SEED = {"CAIRNLOG_MODEL_SEED": os.environ.get("CAIRNLOG_SEED", "1")}
 
 Chosen = dict[Path, list[str]]
 
@@ -52,8 +55,8 @@ def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, 
         yield release, partial(list, [lost("defaults", recorded, now)])
         for library in LIBRARIES:
             yield release, partial(compiles, release, release.tree / library)
-        for library in files(release.notes, "*.rs"):
-            copied = Path(shutil.copy(library, release.tree / "core"))
+        for calls in files(release.notes, "*.rs"):
+            copied = Path(shutil.copy(calls, release.tree / "core"))
             yield release, partial(compiles, release, copied)
         if new := sorted(documented(release.tree) - known):
             known.update(new)
@@ -203,7 +206,7 @@ def program(release: Release, main: Path, modules: list[Path], chosen: Chosen) -
         in_roles = [full for full in listed if inside in (full, full.rpartition("::")[0])]
         if not in_roles:
             return Outcome(shown, f"{name} has no test {inside}")
-        ends = (run([binary, "--exact", full], package, lanes=TESTING) for full in in_roles)
+        ends = (run([binary, "--exact", full], package, SEED, TESTING) for full in in_roles)
         return outcome(shown, next((ended for ended in ends if ended[0]), (0, "")))
 
     yield from in_parallel(run_test, wanted)
