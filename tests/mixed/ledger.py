@@ -44,7 +44,8 @@ class Job:
         starts = self.of("started")
         if starts and starts[-1]["process"] in killed and starts[-1] in self.cut_short():
             # The killed process may have ended the job, unless that attempt was to be retried.
-            return starts[-1]["attempt"] == 0 and starts[-1]["job"].endswith(("level", "timer"))
+            last = starts[-1]
+            return bool(last["attempt"] == 0 and last["job"].endswith(("level", "timer")))
         return bool(starts or self.of("appended"))
 
     def faults(self, killed: set[str]) -> Iterator[str]:

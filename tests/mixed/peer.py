@@ -80,13 +80,16 @@ class Peer:
 
 def main() -> None:
     peer = Peer(Path(sys.argv[1]))
-    while sys.stdin.buffer.peek():
-        name, arguments, keywords = pickle.load(sys.stdin.buffer)
+    while True:
+        try:
+            name, arguments, keywords = pickle.load(sys.stdin.buffer)
+        except EOFError:
+            break
         call = getattr(peer, name, None) or getattr(peer.store, name)
         try:
-            answer = None, call(*arguments, **keywords)
+            answer: tuple[str | None, object] = None, call(*arguments, **keywords)
         except cairnlog.Error as error:
-            answer = f"{error.status.name}: {error}", None
+            answer = f"{cairnlog.Status(error.status).name}: {error}", None
         pickle.dump(answer, sys.stdout.buffer)
         sys.stdout.flush()
     peer.close()
