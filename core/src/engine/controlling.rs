@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use super::Engine;
 use crate::backend::Controlling;
-use crate::delivery::delay::{self, HeldLevels};
+use crate::delivery::delay::{self, HeldLevels, SeriesBy};
 use crate::delivery::group::{Groups, MessageState};
 use crate::files::codec::RecordView;
 use crate::files::state::consumer_offsets::check_group;
@@ -110,7 +110,8 @@ impl Engine {
         let (mut levels, end) = (self.hold_levels()?, self.writer.log.queue().published());
         let mut count = 0;
         self.writer.with_jobs(|table, now_ms| {
-            count += delay::cancel(&self.writer, table, (topic, key), sender)?;
+            count +=
+                delay::cancel(&self.writer, table, (topic, key), SeriesBy::ScheduledRun, sender)?;
             jobs.begin_withdrawal();
             for id in ids.iter().copied().chain(find_id(table, key)?) {
                 jobs.read_new_records(table)?;

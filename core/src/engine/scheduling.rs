@@ -2,7 +2,7 @@
 
 use super::Engine;
 use crate::backend::Scheduling;
-use crate::delivery::delay::{self, DelayQuery, DelayedMessages, Recurrence};
+use crate::delivery::delay::{self, DelayQuery, DelayedMessages, Recurrence, SeriesBy};
 use crate::readable::listed;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Due, Message};
@@ -55,7 +55,9 @@ impl Engine {
         if !jobs.may_have_jobs() {
             return Ok(0);
         }
-        let count = jobs.with(|table| delay::cancel(&self.writer, table, (topic, key), sender))?;
+        let count = jobs.with(|table| {
+            delay::cancel(&self.writer, table, (topic, key), SeriesBy::AnyRun, sender)
+        })?;
         if count > 0 {
             self.flush()?;
         }

@@ -50,7 +50,8 @@ impl Store {
     /// there, but is not retried if it fails. Dead letters stay, and can be retried. Reads that
     /// belong to no group still return the message.
     ///
-    /// With a key, the call reads all messages of the topic that have this key.
+    /// With a key, the call reads all messages of the topic that have this key. The id of a run
+    /// that is no longer scheduled cancels only that run, and its series continues.
     ///
     /// # Errors
     ///

@@ -39,6 +39,8 @@ impl Store {
     /// there were. [`Store::cancel_ready`] also cancels messages that are ready, or that wait for a
     /// retry or a delay level.
     ///
+    /// The id of any run of a series ends the series, until retention deletes that run.
+    ///
     /// # Errors
     ///
     /// - Those of [`Store::append`], because each cancellation is a record in the log.

@@ -6,7 +6,9 @@ use std::time::Duration;
 use super::scene::{Scene, fill, wait_for_queues};
 use crate::files::clock::Clock;
 use crate::types::names::TIMER_TOPIC;
-use crate::{ConsumerOptions, DelayQuery, FlushMode, Message, StartFrom, Store, encode_batch};
+use crate::{
+    ConsumerOptions, DelayQuery, FlushMode, Message, QueueOffset, StartFrom, Store, encode_batch,
+};
 
 const HOUR: Duration = Duration::from_secs(3600);
 const HOUR_MS: i64 = 3_600_000;
@@ -151,6 +153,31 @@ fn a_job_has_one_id_in_all_its_copies_and_attempts() {
         assert!(consumer.retry_later(&delivery).unwrap());
     }
     assert_eq!(store.cancel("%RETRY%workers", &id).unwrap(), 1);
+}
+
+/// Version 0.0.3 and brokers write such retries.
+#[test]
+fn a_retry_that_has_only_its_origin_keeps_the_id_of_its_job() {
+    for is_copied in [false, true] {
+        let scene = Scene::new(FlushMode::Async);
+        let store = scene.open().unwrap();
+        let id = store.append(&Message::new("mails", b"job")).unwrap().offset_message_id();
+        store.commit_offset("workers", "mails", 0, QueueOffset::new(1)).unwrap();
+        let properties = [("RETRY_TOPIC", "mails"), ("ORIGIN_MESSAGE_ID", &*id)];
+        let retry = Message::new("%RETRY%workers", b"job").properties(&properties).delay(HOUR);
+        store.append(&Message { reconsume_times: 1, ..retry }).unwrap();
+        let other = Message::new("mails", b"no retry").properties(&properties).delay(HOUR);
+        let other = store.append(&other).unwrap().offset_message_id();
+        if is_copied {
+            store.keep_delayed_before(store.max_offset().get()).unwrap();
+        }
+        scene.clock.advance_wall_and_steady(HOUR_MS);
+        store.deliver_due();
+        let consumer = store.consumer("workers", ConsumerOptions::of_topic("mails")).unwrap();
+        let mut ids = [(); 2].map(|()| consumer.poll(1, super::PATIENCE).unwrap()[0].id());
+        ids.sort();
+        assert_eq!(ids, [id, other]);
+    }
 }
 
 #[test]

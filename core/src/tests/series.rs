@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::scene::{Scene, wait_for_queues};
+use super::scene::{Scene, fill, wait_for_queues};
 use crate::types::names::TIMER_TOPIC;
 use crate::{DelayQuery, FlushMode, Message, ReadRequest, Store};
 
@@ -83,6 +83,47 @@ fn another_schedule_or_message_replaces_a_series_and_a_cancellation_ends_it() {
     scene.clock.advance_wall_and_steady(24 * 60 * MINUTE_MS);
     let store = scene.open().unwrap();
     assert_eq!(count(&store), 1);
+}
+
+#[test]
+fn the_id_of_each_run_ends_its_series() {
+    for (run, is_file_deleted) in [(0, false), (1, false), (2, false), (1, true)] {
+        let scene = Scene::new(FlushMode::Async);
+        let store = scene.open().unwrap();
+        store.every("1h", "other", &job()).unwrap();
+        let mut placed = Vec::new();
+        for number in 1..=2 {
+            placed.push(store.every("10m", "look", &job()).unwrap());
+            // The run is delivered to another file.
+            fill(&store, 4, 20_000);
+            scene.clock.advance_wall_and_steady(10 * MINUTE_MS);
+            assert_eq!(count(&store), number);
+        }
+        placed.push(store.every("10m", "look", &job()).unwrap());
+        if is_file_deleted {
+            store.remove_before(placed[2].physical_offset).unwrap();
+            assert!(store.min_offset() > placed[run].physical_offset);
+        }
+        store.close().unwrap();
+        let (store, id) = (scene.open().unwrap(), placed[run].offset_message_id());
+        assert_eq!(store.cancel("elsewhere", &id).unwrap(), 0);
+        assert_eq!([(); 2].map(|()| store.cancel("jobs", &id).unwrap()), [1, 0]);
+        assert_eq!(waiting(&store), [("1h".to_owned(), b"look".to_vec())]);
+    }
+}
+
+#[test]
+fn a_run_that_is_ready_can_be_cancelled_alone() {
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    let id = store.every("10m", "look", &job()).unwrap().offset_message_id();
+    scene.clock.advance_wall_and_steady(10 * MINUTE_MS);
+    assert_eq!(count(&store), 1);
+    let delivered =
+        store.read(&ReadRequest::new("jobs", 2, 0)).unwrap().messages()[0].offset_message_id();
+    assert_eq!(store.cancel("jobs", &delivered).unwrap(), 0);
+    assert_eq!(store.cancel_ready("jobs", &id).unwrap(), 1);
+    assert_eq!(waiting(&store).len(), 1);
 }
 
 /// A program makes the call at its start, when a message may be late.

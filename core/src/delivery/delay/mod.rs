@@ -35,7 +35,7 @@ pub use every::{Schedule, check_local_time_zone};
 pub(crate) use live::LiveBytes;
 pub use query::{DelayQuery, DelayedMessage, DelayedMessages};
 pub(crate) use service::ScheduleMessageService;
-pub(crate) use timer::{cancel, every, take_timer_state, timer_state};
+pub(crate) use timer::{SeriesBy, cancel, every, take_timer_state, timer_state};
 pub(crate) use waiting::WaitingRetries;
 pub(crate) use withdrawn::HeldLevels;
 

@@ -12,9 +12,7 @@ use crate::files::codec::properties::{
 use crate::files::codec::{PropertyIter, RecordView};
 use crate::options::delay_levels::TIMER_PRECISION_MS;
 use crate::types::message::{DEBOUNCE, Message, UNTIL_FINISHED};
-use crate::types::names::{
-    DEAD_LETTER_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, group_of_retries,
-};
+use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, group_of_failed};
 use crate::types::offset::decode_offset_message_id;
 
 /// The flag of the second of the two markers that cancel a job.
@@ -96,7 +94,7 @@ pub(crate) struct JobProperties<'a> {
     /// The `UNIQ_KEY` that the job gets back when it is delivered.
     pub(crate) caller_key: Option<&'a [u8]>,
     keys: &'a [u8],
-    pub(crate) id: Option<&'a [u8]>,
+    id: Option<&'a [u8]>,
     pub(crate) every: Option<&'a [u8]>,
     /// When the unique key was first used, and for how long it counts.
     pub(crate) unique: Option<(i64, i64)>,
@@ -156,15 +154,21 @@ impl<'a> JobProperties<'a> {
             TIMER_TOPIC | SCHEDULE_TOPIC => text(self.real_topic.unwrap_or_default()),
             topic => topic,
         };
-        let dead_in = goes_to.strip_prefix(DEAD_LETTER_TOPIC_PREFIX);
-        let group = dead_in.or(group_of_retries(goes_to));
+        let group = group_of_failed(goes_to);
         let own = record.physical_offset();
-        let id = self.id.or(group.and(self.origin_id)).map(text).and_then(decode_offset_message_id);
+        let id = self.noted_id(goes_to).map(text).and_then(decode_offset_message_id);
         // A record from another store can name any offset.
         let id = id.filter(|(_, offset)| *offset < own);
         let (host, id) = id.unwrap_or_else(|| (record.store_host(), own));
         let topic = group.and(self.retry_topic).map_or(goes_to, text);
-        Identity { id: id.get(), host, topic, group, is_dead_letter: dead_in.is_some() }
+        let is_dead_letter = goes_to.starts_with(DEAD_LETTER_TOPIC_PREFIX);
+        Identity { id: id.get(), host, topic, group, is_dead_letter }
+    }
+
+    /// The id of the job, if the record is not its first one and goes to `topic`. The retries of
+    /// brokers and of version 0.0.3 have it only in `ORIGIN_MESSAGE_ID`.
+    pub(super) fn noted_id(&self, topic: &str) -> Option<&'a [u8]> {
+        self.id.or(group_of_failed(topic).and(self.origin_id))
     }
 
     /// The key that the job holds until it is finished. A run of a series holds the key of the
@@ -217,7 +221,7 @@ impl<'a> JobProperties<'a> {
     }
 
     /// The physical offset in the id of the job, if the record is not its first one.
-    pub(super) fn first_offset(&self) -> Option<u64> {
+    pub(crate) fn first_offset(&self) -> Option<u64> {
         decode_offset_message_id(str::from_utf8(self.id?).ok()?).map(|(_, offset)| offset.get())
     }
 

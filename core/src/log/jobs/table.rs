@@ -383,7 +383,7 @@ impl Table {
         record: &RecordView<'_>,
         properties: &JobProperties<'_>,
     ) -> Result<String> {
-        if let Some(id) = properties.id {
+        if let Some(id) = properties.noted_id(&properties.topic()) {
             return Ok(String::from_utf8_lossy(id).into_owned());
         }
         Ok(offset_message_id(record.store_host(), PhysicalOffset::new(self.first_offset(&job)?)))

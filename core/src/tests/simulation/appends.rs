@@ -1,6 +1,5 @@
 //! Appends jobs and series, and checks what the calls return.
 
-use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::failure::{Checked, ensure};
@@ -74,7 +73,7 @@ impl Run {
         }
         self.model.record(records.clone(), Event::Added(waiting));
         if topic != FILLER_TOPIC {
-            self.name(serial, topic, &placed, records);
+            self.model.record(records, Event::Named(Id { serial, topic, placed, series: None }));
         }
         Ok(())
     }
@@ -99,10 +98,6 @@ impl Run {
             expires: job.expires.filter(|_| !matches!(wait, Wait::Level(_))),
             ..new
         }
-    }
-
-    fn name(&mut self, serial: u64, topic: &'static str, placed: &AppendResult, at: Range<u64>) {
-        self.model.record(at, Event::Named(Id { serial, topic, text: placed.offset_message_id() }));
     }
 
     fn check_repeated(&self, topic: &str, key: Option<&str>, placed: &AppendResult) -> Checked {
@@ -165,7 +160,8 @@ impl Run {
         if let [waiting] = &self.runs_of(topic, key)[..]
             && now_ms == before_ms
         {
-            self.name(waiting.serial, topic, &placed, records);
+            let id = Id { serial: waiting.serial, topic, placed, series: Some(key) };
+            self.model.record(records, Event::Named(id));
         }
         self.check_reads(key, reads, every)
     }

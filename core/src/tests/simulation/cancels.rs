@@ -17,15 +17,19 @@ impl Run {
     pub(super) fn cancel_by_id(&mut self, nth: usize, is_own_topic: bool) -> Checked {
         let ids = &self.model.ids;
         let Some(id) = ids.get(nth % ids.len().max(1)).cloned() else { return Ok(()) };
+        let text = id.placed.offset_message_id();
         if !is_own_topic {
             let other = TOPICS[usize::from(id.topic == TOPICS[0])];
-            return self.cancel("id", other, &id.text, Vec::new());
+            return self.cancel("id", other, &text, Vec::new());
         }
-        let jobs = match self.model.job(id.serial) {
-            Some(run) if run.repeat().is_some() => self.runs_of(id.topic, run.keys[0]),
-            job => job.into_iter().cloned().collect(),
+        let is_deleted = id.placed.physical_offset < self.store().min_offset();
+        let jobs = match (id.series, self.model.job(id.serial)) {
+            // The model does not know whether the log has a later record of the run.
+            (Some(_), None) if is_deleted => return Ok(()),
+            (Some(key), _) => self.runs_of(id.topic, key),
+            (None, job) => job.into_iter().cloned().collect(),
         };
-        self.cancel("id", id.topic, &id.text, jobs)
+        self.cancel("id", id.topic, &text, jobs)
     }
 
     pub(super) fn cancel_listed_run(&mut self, nth: usize) -> Checked {

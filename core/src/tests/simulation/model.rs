@@ -170,7 +170,9 @@ pub(super) struct Claim {
 pub(super) struct Id {
     pub(super) serial: u64,
     pub(super) topic: &'static str,
-    pub(super) text: String,
+    pub(super) placed: AppendResult,
+    /// The key of the series, if it is the id of a run.
+    pub(super) series: Option<&'static str>,
 }
 
 #[derive(Debug, Clone)]

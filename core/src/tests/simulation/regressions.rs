@@ -392,7 +392,7 @@ fn cancel_ends_all_jobs_with_one_unique_key() {
 }
 
 #[test]
-fn the_id_of_a_replaced_run_cancels_nothing() {
+fn the_id_of_a_replaced_run_ends_the_series() {
     check(
         SETUP,
         &[

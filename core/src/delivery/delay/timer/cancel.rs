@@ -1,12 +1,20 @@
 //! Cancels jobs that wait for their time.
 
-use std::collections::BTreeMap;
-
-use crate::log::commit_log::find_at;
+use crate::log::commit_log::{MessageView, find_at};
 use crate::log::jobs::{Job, JobProperties, Table};
 use crate::log::writer::Writer;
 use crate::runtime::error::Result;
+use crate::types::names::TIMER_TOPIC;
 use crate::types::offset::decode_offset_message_id;
+
+/// The runs whose ids stand for their series.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum SeriesBy {
+    /// Each run of which the log has a record.
+    AnyRun,
+    /// The id of a run that has been delivered stands for this run alone.
+    ScheduledRun,
+}
 
 /// Cancels the jobs of a topic that have a key or an id, and returns their number. The markers get
 /// the mark of `sender`. Does not wait for their sync.
@@ -14,24 +22,38 @@ pub(crate) fn cancel(
     writer: &Writer,
     table: &Table,
     (topic, key): (&str, &str),
+    series_by: SeriesBy,
     sender: Option<&str>,
 ) -> Result<u64> {
-    let found = table.with_key(Some(topic), key)?.into_iter();
-    let mut found: BTreeMap<_, _> = found.map(|job| (job.offset, job)).collect();
-    found.extend(with_id(writer, table, topic, key)?.into_iter().map(|job| (job.offset, job)));
-    found.values().try_for_each(|job| writer.write_markers(table, *job, sender))?;
+    let mut found = table.with_key(Some(topic), key)?;
+    found.extend(with_id(writer, table, (topic, key), series_by)?);
+    found.sort_unstable_by_key(|job| job.offset);
+    found.dedup();
+    found.iter().try_for_each(|job| writer.write_markers(table, *job, sender))?;
     Ok(found.len() as u64)
 }
 
 /// The job of a topic that has an id. If it is a run of a series, also a later run that waits.
-fn with_id(writer: &Writer, table: &Table, topic: &str, id: &str) -> Result<Vec<Job>> {
+fn with_id(
+    writer: &Writer,
+    table: &Table,
+    (topic, id): (&str, &str),
+    series_by: SeriesBy,
+) -> Result<Vec<Job>> {
     let Some((host, offset)) = decode_offset_message_id(id) else { return Ok(Vec::new()) };
+    let waiting = table.with_id(offset.get())?.into_iter();
+    let mut records: Vec<_> =
+        waiting.filter_map(|job| find_at(writer.log.queue(), job.offset)).collect();
+    if let SeriesBy::AnyRun = series_by {
+        records.extend(table.records_of(offset.get())?);
+    }
     let mut found = Vec::new();
-    for job in table.with_id(offset.get())? {
-        let Some(message) = find_at(writer.log.queue(), job.offset) else { continue };
-        let properties = JobProperties::of(&message.record());
-        if properties.topic() == topic && message.store_host() == host {
-            found.push(job);
+    for record in records.iter().map(MessageView::record) {
+        let properties = JobProperties::of(&record);
+        let is_named =
+            record.topic() == TIMER_TOPIC || properties.first_offset() == Some(offset.get());
+        if is_named && properties.topic() == topic && record.store_host() == host {
+            found.extend(table.at(record.physical_offset().get())?);
             let runs = properties.series().map(|key| table.of_series(topic, key));
             found.extend(runs.transpose()?.into_iter().flatten());
         }

@@ -13,7 +13,7 @@ mod timer_log;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-pub(crate) use cancel::cancel;
+pub(crate) use cancel::{SeriesBy, cancel};
 use export::Export;
 pub(crate) use export::{take_timer_state, timer_state};
 pub(super) use keep::{add_live, keep_before};
