@@ -3,9 +3,7 @@
 use std::collections::VecDeque;
 use std::io::{self, IsTerminal};
 
-use cairnlog::{
-    LogEntry, LogReader, MessageView, PROPERTY_UNIQUE_KEY, RecordView, Store, StoreOptions,
-};
+use cairnlog::{LogEntry, LogReader, MessageView, RecordView, Store, StoreOptions};
 use jiff::Timestamp;
 
 use crate::arguments::Query;
@@ -108,13 +106,9 @@ fn search(command: &Query, log: &LogReader) -> Result<Vec<MessageView>, Failure>
     Ok(found.into())
 }
 
-fn is_unique_key(record: &RecordView<'_>, key: &str) -> bool {
-    record.property(PROPERTY_UNIQUE_KEY).is_some_and(|unique| unique == key)
-}
-
 fn is_wanted_id(command: &Query, record: &RecordView<'_>) -> bool {
     command.id.as_ref().is_some_and(|id| {
-        is_unique_key(record, id) || record.offset_message_id().eq_ignore_ascii_case(id)
+        record.has_unique_key(id) || record.offset_message_id().eq_ignore_ascii_case(id)
     })
 }
 
@@ -122,7 +116,7 @@ fn is_wanted(command: &Query, record: &RecordView<'_>) -> bool {
     let has_it = match (&command.id, &command.key) {
         (Some(_), _) => is_wanted_id(command, record),
         (None, key) => key.as_ref().is_some_and(|key| {
-            is_unique_key(record, key) || record.keys().iter().any(|other| other == key)
+            record.has_unique_key(key) || record.keys().iter().any(|other| other == key)
         }),
     };
     has_it

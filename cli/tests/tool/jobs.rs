@@ -166,3 +166,11 @@ fn consume_leaves_jobs_to_other_workers_while_its_reader_is_busy() {
     assert!(slow.wait().unwrap().success());
     assert_eq!((&*read, &*backlog(&store)), ("1\n", "g mails 0 0 0 0\n"));
 }
+
+#[test]
+fn query_finds_a_scheduled_job_by_its_unique_key() {
+    let (_directory, store) = new_store();
+    append(&store, "pay 20\n", &["--unique-key", "invoice-42", "--keys", "ada", "--delay", "1h"]);
+    assert_eq!(output(&["query", &store, "--id", "invoice-42"]), "pay 20\n");
+    assert_fails(&run(&["query", &store, "--id", "ada"]), 1, &["no message has id ada"]);
+}

@@ -2,12 +2,13 @@
 
 use std::borrow::Cow;
 
-use super::StoreReader;
+use super::{ReadableStore, StoreReader, WrittenBy};
 use crate::delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages};
 use crate::files::codec::properties::{
     PROPERTY_EVERY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
 };
 use crate::log::commit_log::{LogReader, MessageView, read_at};
+use crate::log::jobs::Jobs;
 use crate::opening::schedule_of;
 use crate::runtime::error::Result;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
@@ -43,6 +44,34 @@ impl StoreReader {
     pub fn delays(&self, query: &DelayQuery<'_>) -> Result<DelayedMessages> {
         self.log_now()?;
         LogReader::open_with(self.path(), &self.options)?.delays(query)
+    }
+}
+
+impl ReadableStore {
+    /// The scheduled jobs with a unique key. The key index lacks them, because a job has another
+    /// `UNIQ_KEY` until it is delivered.
+    pub(super) fn scheduled_with(&self, unique_key: &str) -> Result<Vec<MessageView>> {
+        let with_key = |jobs: &Jobs| match jobs.may_have_jobs() {
+            true => jobs.with(|table| table.with_key(None, unique_key)),
+            false => Ok(Vec::new()),
+        };
+        let jobs = match (&self.written_by, &self.reader_options) {
+            (WrittenBy::ThisProcess(writer), _) => with_key(writer.jobs()?)?,
+            (_, Some(options)) if self.min_offset() < self.max_offset() => {
+                let reader = LogReader::open_with(self.path(), options)?;
+                // A store of RocketMQ has no such jobs, and no table. Building one can take long.
+                if reader.parts().2.notes.is_none() {
+                    return Ok(Vec::new());
+                }
+                with_key(&schedule_of(&reader, |topic| topic == TIMER_TOPIC)?.parts.jobs)?
+            }
+            _ => Vec::new(),
+        };
+        let reading = self.reading_now()?;
+        let messages = jobs.iter().filter_map(|job| reading.message_at(job.offset).transpose());
+        let mut found = messages.collect::<Result<Vec<_>>>()?;
+        found.retain(|job| job.record().has_unique_key(unique_key));
+        Ok(found)
     }
 }
 

@@ -30,6 +30,7 @@ use crate::log::commit_log::{
 };
 use crate::log::writer::Writer;
 use crate::opening::Dispatching;
+use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result, unsupported};
 use crate::sys::disk::OsDisk;
 use crate::types::names::TIMER_TOPIC;
@@ -56,6 +57,8 @@ pub struct ReadableStore {
     /// `None` if `consume_queue_enable` is off.
     reading: Option<Reading>,
     written_by: WrittenBy,
+    /// The options of a reader, with which it opens the job table.
+    reader_options: Option<Arc<StoreOptions>>,
 }
 
 /// What writes the store.
@@ -82,21 +85,34 @@ impl ReadableStore {
             crc,
             clock: Arc::clone(&writer.clock),
         });
-        Self { path, log, crc, reading, written_by: WrittenBy::ThisProcess(Arc::clone(writer)) }
+        let written_by = WrittenBy::ThisProcess(Arc::clone(writer));
+        Self { path, log, crc, reading, written_by, reader_options: None }
     }
 
     /// For a store that another process can write.
-    fn of_follower(path: PathBuf, follower: Arc<Follower>, reading: Reading) -> Self {
+    fn of_follower(
+        path: PathBuf,
+        follower: Arc<Follower>,
+        reading: Reading,
+        options: Arc<StoreOptions>,
+    ) -> Self {
         let (log, crc) = (Arc::clone(&reading.log), reading.crc);
         let written_by = WrittenBy::OtherProcess(follower);
-        Self { path, log, crc, reading: Some(reading), written_by }
+        Self { path, log, crc, reading: Some(reading), written_by, reader_options: Some(options) }
     }
 
     /// For a cluster, which has no files here. Its log is always empty.
     pub(crate) fn of_cluster(address: PathBuf, queues: Arc<dyn RemoteQueues>) -> Self {
         let log = Arc::new(MappedFileQueue::new(Arc::new(OsDisk), 0, Vec::new()));
         let written_by = WrittenBy::Cluster(queues);
-        Self { path: address, log, crc: CrcCheck::Verify, reading: None, written_by }
+        Self {
+            path: address,
+            log,
+            crc: CrcCheck::Verify,
+            reading: None,
+            written_by,
+            reader_options: None,
+        }
     }
 
     /// The directory of the store, or the address of its cluster.
@@ -490,28 +506,39 @@ impl ReadableStore {
         let reading = self.reading_now()?;
         reading.clock.check_not_seconds(begin_ms, "the earliest time")?;
         reading.clock.check_not_seconds(end_ms, "the latest time")?;
-        self.search(topic, (key, KeyKind::Any), (begin_ms, end_ms), max_messages)
+        self.search(Some(topic), (key, KeyKind::Any), (begin_ms, end_ms), max_messages)
     }
 
+    /// The newest messages with a key in a topic, in the order of the log. A reader can also search
+    /// all topics.
     fn search(
         &self,
-        topic: &str,
+        topic: Option<&str>,
         (key, kind): (&str, KeyKind),
         times @ (begin_ms, end_ms): (i64, i64),
         max_messages: usize,
     ) -> Result<Vec<MessageView>> {
         let reading = self.reading_now()?;
-        match &self.written_by {
-            WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => {
-                let now_ms = reading.clock.wall_ms();
+        let now_ms = reading.clock.wall_ms();
+        // The table comes first. A job that leaves it meanwhile is then in the index.
+        let mut found = match (topic, kind) {
+            (None | Some(TIMER_TOPIC), KeyKind::Any | KeyKind::OwnId) => {
+                self.scheduled_with(key)?
+            }
+            _ => Vec::new(),
+        };
+        found.retain(|job| job.record().may_be_stored_within(begin_ms, end_ms, now_ms));
+        found.extend(match (&self.written_by, topic) {
+            (WrittenBy::ThisProcess(_), Some(topic)) => {
                 let query = KeyQuery { topic, key, begin_ms, end_ms, now_ms };
-                reading.query_key(&query, kind, max_messages)
+                reading.query_key(&query, kind, max_messages)?
             }
-            WrittenBy::OtherProcess(_) => {
-                let (store_path, topic) = (&*self.path, Some(topic));
-                Search { store_path, topic, key, kind, times, max_messages }.run(reading)
-            }
-        }
+            _ => Search { store_path: &self.path, topic, key, kind, times, max_messages }
+                .run(reading)?,
+        });
+        found.sort_by_key(MessageView::physical_offset);
+        found.dedup_by_key(|message| message.physical_offset());
+        Ok(found.split_off(found.len().saturating_sub(max_messages)))
     }
 
     /// Finds the message with an id: RocketMQ's `offsetMsgId`, or the unique key that a RocketMQ
@@ -528,7 +555,7 @@ impl ReadableStore {
         if let Some(message) = self.reading_now()?.find_by_offset_id(id)? {
             return Ok(Some(message).filter(|message| message.topic() == topic));
         }
-        KeyKind::find_id(|kind| self.search(topic, (id, kind), (0, i64::MAX), 1))
+        KeyKind::find_id(|kind| self.search(Some(topic), (id, kind), (0, i64::MAX), 1))
     }
 
     /// Fails if the store or reader was closed, or belongs to the parent process.

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::ReadableStore;
-use crate::delivery::read::{Follower, KeyKind, Reading, Search, Source};
+use crate::delivery::read::{Follower, KeyKind, Reading, Source};
 use crate::files::clock::SystemClock;
 use crate::files::lock::is_locked;
 use crate::files::mapped::MappedFile;
@@ -58,7 +58,7 @@ use crate::types::status::Status;
 pub struct StoreReader {
     readable: ReadableStore,
     pub(crate) follower: Arc<Follower>,
-    pub(super) options: Box<StoreOptions>,
+    pub(crate) options: Arc<StoreOptions>,
 }
 
 impl fmt::Debug for StoreReader {
@@ -118,27 +118,24 @@ impl StoreReader {
         let source = Source::Follower(Arc::clone(&follower));
         let (crc, clock) = (options.crc_check_on_read(), Arc::new(SystemClock));
         let reading = Reading { log, queues, index, source, crc, clock };
-        let readable = ReadableStore::of_follower(path, Arc::clone(&follower), reading);
-        Ok(Self { readable, follower, options: Box::new(options.clone()) })
+        let options = Arc::new(options.clone());
+        let readable =
+            ReadableStore::of_follower(path, Arc::clone(&follower), reading, Arc::clone(&options));
+        Ok(Self { readable, follower, options })
     }
 
     /// Finds the message with an id in any topic, as [`ReadableStore::find_by_message_id`] does in
-    /// one.
+    /// one. This includes the scheduled job with this unique key.
     ///
     /// # Errors
     ///
     /// Those of [`ReadableStore::query_key`].
     pub fn find_message(&self, id: &str) -> Result<Option<MessageView>> {
-        let reading = self.reading_now()?;
-        if let Some(message) = reading.find_by_offset_id(id)? {
+        if let Some(message) = self.reading_now()?.find_by_offset_id(id)? {
             return Ok(Some(message));
         }
         self.queues_now()?;
-        let (topic, times, max_messages) = (None, (0, i64::MAX), 1);
-        KeyKind::find_id(|kind| {
-            let store_path = self.path();
-            Search { store_path, topic, key: id, kind, times, max_messages }.run(reading)
-        })
+        KeyKind::find_id(|kind| self.search(None, (id, kind), (0, i64::MAX), 1))
     }
 
     /// The metrics of the process that has the store open; see [`Store::metrics`]. `None` if there

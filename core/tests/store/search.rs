@@ -2,8 +2,9 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::time::Duration;
 
-use cairnlog::{Message, Store, StoreOptions, StoreReader};
+use cairnlog::{Message, MessageView, Store, StoreOptions, StoreReader};
 
 use crate::common::patient_options;
 use crate::roles::TestStore;
@@ -11,6 +12,7 @@ use crate::roles::TestStore;
 in_each_role!(
     each_missing_or_damaged_file_is_replaced_by_the_log,
     an_id_finds_its_message_and_not_those_that_refer_to_it,
+    a_scheduled_job_is_found_by_its_unique_key,
 );
 
 const MESSAGES: u8 = 12;
@@ -90,4 +92,26 @@ fn an_id_finds_its_message_and_not_those_that_refer_to_it() {
         assert_eq!(reader.find_message("id-1").unwrap().unwrap().body(), b"request");
         assert!(reader.find_message("id-0").unwrap().is_none());
     }
+}
+
+fn a_scheduled_job_is_found_by_its_unique_key() {
+    const TIMER: &str = "rmq_sys_wheel_timer";
+    let (directory, options, _) = store();
+    let store = TestStore::open(directory.path(), &options).unwrap();
+    let older = Message::new("invoices", b"older").properties(&[("UNIQ_KEY", "invoice-42")]);
+    store.append(&older).unwrap();
+    let job = Message::new("invoices", b"job").unique_key("invoice-42").keys(&["ordinary"]);
+    store.append(&job.delay(Duration::from_secs(3600))).unwrap();
+    store.flush().unwrap();
+    let reader = Store::open_reader(directory.path(), &options).unwrap();
+    let body = |found: Option<MessageView>| found.map(|message| message.body().to_vec());
+    let in_any_topic = |id| body(reader.find_message(id).unwrap());
+    assert_eq!(in_any_topic("invoice-42").unwrap(), b"job");
+    assert_eq!(in_any_topic("ordinary"), None);
+    assert_eq!(body(store.find_by_message_id(TIMER, "invoice-42").unwrap()).unwrap(), b"job");
+    let count = |key, end_ms| store.query_key(TIMER, key, 0, end_ms, 10).unwrap().len();
+    assert_eq!([count("invoice-42", i64::MAX), count("ordinary", i64::MAX)], [1, 1]);
+    assert_eq!(count("invoice-42", 1_700_000_000_000), 0);
+    assert_eq!(store.cancel("invoices", "invoice-42").unwrap(), 1);
+    assert_eq!(in_any_topic("invoice-42").unwrap(), b"older");
 }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use super::content::content;
 use super::properties::{
-    PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_TAGS, PropertyIter, without_record_crc,
+    PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_TAGS,
+    PROPERTY_UNIQUE_KEY, PropertyIter, without_record_crc,
 };
 use super::record::{CrcCheck, Parsed, RecordLayout, at, host_bytes, parse, queue_kind, sys_flag};
 use super::{read_i32, read_i64};
@@ -253,6 +254,17 @@ impl<'a> RecordView<'a> {
             .filter(|key| !key.is_empty())
             .map(String::from_utf8_lossy)
             .collect()
+    }
+
+    /// Whether the message has this unique key. A scheduled job has it in another property, and so
+    /// does the marker that cancels the job.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_unique_key(&self, key: &str) -> bool {
+        let value = |name| self.properties().find(name);
+        value(PROPERTY_UNIQUE_KEY) == Some(key.as_bytes())
+            || value(PROPERTY_CALLER_KEY) == Some(key.as_bytes())
+                && value(PROPERTY_CANCELS).is_none()
     }
 
     /// Whether the record is listed in a queue. The transaction types "prepared" and "rollback" are
