@@ -8,8 +8,8 @@ use cairnlog::{DelayQuery, Message, Status, Store, StoreOptions};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::common::{
-    append_lines, assert_fails, held, interrupt, json_lines, new_store, records, run, spawn_piped,
-    stderr, stdout_of, wait_until,
+    append_lines, assert_fails, conf_with, held, interrupt, json_lines, new_store, records, run,
+    run_with_input, spawn_piped, stderr, stdout_of, wait_until,
 };
 
 const LEVELS: (&str, &str) = ("message_delay_level", "1s 1d");
@@ -102,6 +102,21 @@ fn retain_inherits_its_rules_and_stores_no_flags() {
     assert!(retain(&["--max-bytes", "128K"]) > 0);
     assert!(!records(&store).is_empty());
     assert_eq!(settings(), before);
+}
+
+#[test]
+fn a_file_of_options_counts_only_for_its_command() {
+    let (directory, store) = new_store();
+    let append_with = |lines: &str| {
+        let conf = conf_with(&directory, &format!("segment_size_bytes=64K\n{lines}"));
+        stdout_of(&run_with_input(&["--conf", &conf, "append", &store, "-t", "orders"], b"a\n"));
+    };
+    append_with("consume_queue_enable=false\n");
+    let consumed = run(&["consume", &store, "-g", "billing", "-t", "orders", "--max", "1"]);
+    assert_eq!(stdout_of(&consumed), "a\n");
+    append_with("retention_enable=true\nmax_total_bytes=256K\nclean_resource_interval_ms=50\n");
+    let inherited = Store::options_in_effect(&store, &StoreOptions::default()).unwrap();
+    assert_eq!(inherited, StoreOptions::default());
 }
 
 #[test]

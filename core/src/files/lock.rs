@@ -9,6 +9,7 @@
 //! | 1 | the same one, in the same call, if it is the leader of a shared store |
 //! | 2 | every process that shares the store |
 //! | any later one | a consumer of a shared store |
+//! | the last one | every command whose settings count only while it runs |
 
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -20,8 +21,8 @@ use crate::runtime::service::catch_panic;
 use crate::sys::disk::{Disk, Held, IfExists};
 use crate::sys::is_alive;
 use crate::sys::{
-    FileLock, LockRefused, Own, check_file_limit, has_open, is_other_byte_locked, lock_length,
-    open_directory,
+    FileLock, LAST_BYTE, LockRefused, Own, check_file_limit, has_open, is_other_byte_locked,
+    lock_length, open_directory,
 };
 use crate::types::status::Status;
 
@@ -148,6 +149,17 @@ pub(crate) fn is_locked(store_path: &Path) -> bool {
 pub(crate) fn mark_sharing(store_path: &Path) -> Result<FileLock> {
     let path = store_path.join(LOCK_FILE);
     FileLock::shared_byte(&path, SHARING_BYTE).or_fail("cannot lock", &path)
+}
+
+/// Keeps the temporary settings of a store in force, until dropped.
+pub(crate) fn mark_temporary_settings(store_path: &Path) -> Result<FileLock> {
+    let path = store_path.join(LOCK_FILE);
+    FileLock::shared_byte(&path, LAST_BYTE).or_fail("cannot lock", &path)
+}
+
+/// Whether a process has [marked](mark_temporary_settings) the store.
+pub(crate) fn has_temporary_settings(store_path: &Path) -> bool {
+    lock_length(&store_path.join(LOCK_FILE), LAST_BYTE).is_ok_and(|found| found.is_some())
 }
 
 /// Tells other processes that a consumer lives, until dropped: locks the byte of the `lock` file

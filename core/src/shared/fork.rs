@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::backend::{Shared, Sharing};
-use super::settings::OwnOptions;
+use super::settings::{Opener, OwnOptions, warn_of_inherited_retention};
 use crate::backend::Backend;
 use crate::files::clock::Clock;
 use crate::options::{Settings, StoreOptions};
@@ -23,13 +23,18 @@ impl SharedHandle {
     pub(crate) fn open(
         path: &Path,
         options: &StoreOptions,
+        opener: Opener,
         clock: Arc<dyn Clock>,
     ) -> Result<Sharing<Self>> {
         options.validate()?;
         let directory = HeldDirectory::new(paths::absolute(path)?);
-        let own = OwnOptions::new(options, options.named_settings());
-        Ok(Shared::open(directory, own, clock)?
-            .map(|shared| Self { shared, child: OnceLock::new() }))
+        let own = OwnOptions::of_sharer(directory.name(), options, opener)?;
+        let shared = Shared::open(directory, own, clock)?;
+        if let (Ok(shared), Opener::Program) = (&shared, opener) {
+            let (path, used) = (shared.readable().path(), shared.options_at_opening());
+            warn_of_inherited_retention(path, options, used);
+        }
+        Ok(shared.map(|shared| Self { shared, child: OnceLock::new() }))
     }
 
     /// The store as this process has it open. A child opens it at its first call, unless it was

@@ -32,5 +32,5 @@ mod transport;
 pub(crate) use backend::is_shared;
 pub(crate) use fork::SharedHandle;
 pub(crate) use settings::{
-    open_exclusive, options_in_effect, options_without_sharing, preset_in_effect,
+    Opener, open_exclusive, options_in_effect, options_without_sharing, preset_in_effect,
 };

@@ -3,6 +3,9 @@
 //!
 //! The file has the settings that a process has named. Only the leader writes it. An engine reads
 //! its options once, so after a change the leader resigns, and the next one reads the file.
+//!
+//! Until a program has shared the store, the settings that commands name are *temporary*. Their
+//! names have a prefix in the file, and they count only while such a command has the store open.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,6 +14,7 @@ use parking_lot::Mutex;
 
 use crate::backend::Backend;
 use crate::engine::Engine;
+use crate::files::lock::has_temporary_settings;
 use crate::files::state::CONFIG_DIRECTORY;
 use crate::log::commit_log::absolute_paths;
 use crate::opening::Environment;
@@ -22,6 +26,21 @@ use crate::types::status::Status;
 
 const FILE: &str = "settings.json";
 const PRESET: &str = "preset";
+/// Says that a program has shared the store, also if it has named no setting.
+const SHARED: &str = "shared";
+const TEMPORARY_PREFIX: &str = "temporary.";
+/// The settings that decide which messages retention deletes, without a preset.
+const OF_RETENTION: [&str; 9] = [
+    "retention_enable",
+    "retention_rule",
+    "keep_unconsumed_hours",
+    "keep_dead_letters_hours",
+    "file_reserved_time_hours",
+    "max_total_bytes",
+    "clean_file_forcibly_enable",
+    "disk_max_used_space_ratio",
+    "disk_space_clean_forcibly_ratio",
+];
 const MAX_FILE_BYTES: usize = 1 << 20;
 /// How often the leader notes its position. After a crash, the next leader reads only the log after
 /// it. With a longer interval, leaders that die young would leave more and more to read.
@@ -37,7 +56,39 @@ pub(super) fn read(store: &Path) -> Result<Settings> {
 }
 
 fn read_from(disk: &dyn Disk, store: &Path) -> Result<Settings> {
-    read_text(disk, store)?.map_or(Ok(Settings::new()), |text| parse(&text, store))
+    let stored = read_text(disk, store)?.map(|text| parse(&text, store)).transpose()?;
+    Ok(without_lapsed(store, stored.unwrap_or_default()))
+}
+
+pub(super) fn is_temporary(name: &str) -> bool {
+    name.starts_with(TEMPORARY_PREFIX)
+}
+
+/// Leaves out the temporary settings if their commands have ended.
+pub(super) fn without_lapsed(store: &Path, mut stored: Settings) -> Settings {
+    if stored.keys().any(|name| is_temporary(name)) && !has_temporary_settings(store) {
+        stored.retain(|name, _| !is_temporary(name));
+    }
+    stored
+}
+
+/// The settings by the names of their options. A lasting one hides a temporary one.
+fn in_force(stored: &Settings) -> Settings {
+    let temporary = stored.iter().filter_map(|(name, value)| {
+        Some((name.strip_prefix(TEMPORARY_PREFIX)?.to_owned(), value.clone()))
+    });
+    let mut settings = merged(&temporary.collect(), stored);
+    settings.retain(|name, _| !is_temporary(name) && name != SHARED);
+    settings
+}
+
+/// What opens a shared store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Opener {
+    /// It has asked for a shared store, by the option `shared` or by a preset.
+    Program,
+    /// It shares a store only so that other processes can run beside it.
+    Command,
 }
 
 fn read_text(disk: &dyn Disk, store: &Path) -> Result<Option<String>> {
@@ -167,6 +218,7 @@ pub(super) fn log_changes(store: &Path, stored: &Settings, named: &Settings, pro
 
 /// Logs the settings that a process takes from the store.
 pub(super) fn log_inherited(store: &Path, stored: &Settings, named: &Settings) {
+    let (stored, named) = (in_force(stored), in_force(named));
     let inherited = stored.iter().filter(|(name, _)| !named.contains_key(*name));
     let settings: Vec<_> = inherited.map(|(name, value)| format!("{name}={value}")).collect();
     if !settings.is_empty() {
@@ -175,9 +227,31 @@ pub(super) fn log_inherited(store: &Path, stored: &Settings, named: &Settings) {
     }
 }
 
+/// Warns a program that messages are deleted by rules that its own options do not have. It may
+/// have dropped such an option, or set a field to its default, in order to keep them.
+pub(super) fn warn_of_inherited_retention(store: &Path, given: &StoreOptions, used: &StoreOptions) {
+    if !used.retention_enable || used.preset != Preset::None {
+        return;
+    }
+    let (given, used) = (given.settings(), used.settings());
+    let differing = used.iter().filter(|(name, value)| given.get(*name) != Some(value));
+    let inherited = differing.filter(|(name, _)| OF_RETENTION.contains(&name.as_str()));
+    let settings: Vec<_> = inherited.map(|(name, value)| format!("{name}={value}")).collect();
+    if !settings.is_empty() {
+        let (path, settings) = (store.display(), settings.join(", "));
+        tracing::warn!(
+            %path,
+            settings,
+            "old messages are deleted by settings of the store that this program does not name: \
+             to keep them, name retention_enable=false, in Rust with StoreOptions::set, because \
+             a field with its default value names nothing"
+        );
+    }
+}
+
 /// The options of a process, with the settings that it inherits from a store.
 pub(crate) fn options_in_effect(store: &Path, options: &StoreOptions) -> Result<StoreOptions> {
-    options.with_settings(&merged(&read(store)?, &options.named_settings()))
+    options.with_settings(&merged(&in_force(&read(store)?), &options.named_settings()))
 }
 
 /// The options with which a process opens a store that it would have shared if it could.
@@ -200,6 +274,8 @@ pub(super) struct OwnOptions {
     pub(super) given: StoreOptions,
     /// The settings that it names, until the store has them.
     named: Mutex<Settings>,
+    /// Whether those settings are temporary.
+    pub(super) is_temporary: bool,
     /// Whether a client has asked for delayed messages and retention.
     serves_workers: AtomicBool,
 }
@@ -212,7 +288,27 @@ impl OwnOptions {
             read_only_commit_log_paths: absolute_paths(&options.read_only_commit_log_paths),
             ..options.clone()
         };
-        Self { given, named: Mutex::new(named), serves_workers: AtomicBool::new(false) }
+        let is_temporary = named.keys().any(|name| is_temporary(name));
+        Self {
+            given,
+            named: Mutex::new(named),
+            is_temporary,
+            serves_workers: AtomicBool::new(false),
+        }
+    }
+
+    /// For a process that is about to share a store.
+    pub(super) fn of_sharer(store: &Path, options: &StoreOptions, opener: Opener) -> Result<Self> {
+        let mut named = options.named_settings();
+        if !options.is_maintenance && read(store)?.keys().all(|name| is_temporary(name)) {
+            if opener == Opener::Program {
+                named.insert(SHARED.to_owned(), true.to_string());
+            } else {
+                let temporary = |(name, value)| (format!("{TEMPORARY_PREFIX}{name}"), value);
+                named = named.into_iter().map(temporary).collect();
+            }
+        }
+        Ok(Self::new(options, named))
     }
 
     /// The settings that the store must take over.
@@ -241,7 +337,8 @@ impl OwnOptions {
         let serves_workers = self.serves_workers.load(Ordering::Acquire);
         let is_alone = self.given.is_maintenance && !serves_workers;
         let named = if is_alone { self.named.lock().clone() } else { self.to_store() };
-        let all = StoreOptions::default().with_settings(&merged(stored, &named))?.settings();
+        let all =
+            StoreOptions::default().with_settings(&in_force(&merged(stored, &named)))?.settings();
         let mut options = self.given.with_settings(&all)?;
         options.schedule_enable = self.is_worker() || serves_workers;
         options.retention_enable &= !is_alone;

@@ -37,7 +37,7 @@ use crate::readable::{ReadableStore, StoreReader};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::paths;
-use crate::shared::{self, SharedHandle};
+use crate::shared::{self, Opener, SharedHandle};
 use crate::sys::{forked_while_open, remove_socket};
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
@@ -135,7 +135,7 @@ impl Store {
             return Self::open_shared(path, options, Arc::new(SystemClock));
         }
         if options.preset_may_share() && shared::preset_in_effect(path, options) == Preset::Jobs {
-            match SharedHandle::open(path, options, Arc::new(SystemClock))? {
+            match SharedHandle::open(path, options, Opener::Program, Arc::new(SystemClock))? {
                 Ok(handle) => return Ok(Self { kind: Kind::Shared(Arc::new(handle)) }),
                 Err(error) => tracing::warn!(%error, "only this process can have the store open"),
             }
@@ -143,14 +143,17 @@ impl Store {
         Self::open_in(path, options, &Environment::of_this_machine())
     }
 
-    /// Opens a store with the option `shared` wherever that is possible, and else without it.
+    /// Opens a store with the option `shared` wherever that is possible, and else without it. If no
+    /// program has shared the store, the settings in `options` count only until it is closed.
     #[doc(hidden)]
     pub fn open_shared_if_possible(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Self> {
         let path = path.as_ref();
         if Self::is_cluster(path) {
             return Self::open(path, options);
         }
-        match SharedHandle::open(path, options, Arc::new(SystemClock))? {
+        let asks_to_share = options.shared || options.preset == Preset::Jobs;
+        let opener = if asks_to_share { Opener::Program } else { Opener::Command };
+        match SharedHandle::open(path, options, opener, Arc::new(SystemClock))? {
             Ok(handle) => Ok(Self { kind: Kind::Shared(Arc::new(handle)) }),
             Err(error) if options.shared => Err(error),
             Err(_) => {
@@ -166,7 +169,8 @@ impl Store {
         options: &StoreOptions,
         clock: Arc<dyn Clock>,
     ) -> Result<Self> {
-        Ok(Self { kind: Kind::Shared(Arc::new(SharedHandle::open(path, options, clock)??)) })
+        let handle = SharedHandle::open(path, options, Opener::Program, clock)??;
+        Ok(Self { kind: Kind::Shared(Arc::new(handle)) })
     }
 
     /// Opens an exclusive store.

@@ -45,7 +45,7 @@ impl Maintaining for Shared {
         let election = self.election();
         let stored = election.directory().path().ok().and_then(|path| settings::read(&path).ok());
         let options = stored.and_then(|stored| election.own.in_effect(&stored).ok());
-        options.map_or(self.first_preset, |options| options.preset)
+        options.map_or(self.options_at_opening().preset, |options| options.preset)
     }
 
     fn remove_expired(&self) -> Result<RemovedFiles> {

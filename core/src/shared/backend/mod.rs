@@ -28,10 +28,10 @@ use super::settings::{self, OwnOptions};
 use super::transport::{CHECK_EVERY, Limit};
 use crate::backend::Backend;
 use crate::files::clock::Clock;
-use crate::files::lock::{Holder, holder, mark_sharing};
+use crate::files::lock::{Holder, holder, mark_sharing, mark_temporary_settings};
 use crate::log::commit_log::recover::RecoveryReport;
 use crate::log::flush::store_closed;
-use crate::options::{Preset, Role};
+use crate::options::{Role, StoreOptions};
 use crate::readable::{ReadableStore, StoreReader};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::metrics::{self, Metrics};
@@ -66,8 +66,6 @@ pub(crate) struct Shared {
     keepalive: ServiceThread,
     /// What opening found, if this process has recovered the store.
     report: RecoveryReport,
-    /// The preset when this process opened the store.
-    first_preset: Preset,
     /// Whether the program's calls are refused.
     closed: AtomicBool,
     closed_as_leader: AtomicBool,
@@ -82,8 +80,8 @@ pub(crate) struct Shared {
 }
 
 struct Ending {
-    /// Keeps exclusive openings out.
-    mark: Option<FileLock>,
+    /// They keep exclusive openings out, and temporary settings in force.
+    marks: Vec<FileLock>,
     outcome: Option<Result<()>>,
 }
 
@@ -142,7 +140,10 @@ impl Shared {
         if !directory.is_held() {
             directory.hold().or_fail("cannot open", directory.name())?;
         }
-        let mark = Some(mark_sharing(&path()?)?);
+        let mut marks = vec![mark_sharing(&path()?)?];
+        if election.own.is_temporary {
+            marks.push(mark_temporary_settings(&path()?)?);
+        }
         while !attachment.attach(election, limit)? {
             let patience = election.session.patience(limit);
             while attachment.link().is_some_and(|link| !link.has_ended_after(CHECK_EVERY)) {
@@ -180,18 +181,22 @@ impl Shared {
             view,
             keepalive,
             report,
-            first_preset: options.preset,
             closed: AtomicBool::new(false),
             closed_as_leader: AtomicBool::new(false),
             appending: RecursiveRwLock::default(),
             ended: Mutex::default(),
             stats: Mutex::default(),
-            ending: Mutex::new(Ending { mark, outcome: None }),
+            ending: Mutex::new(Ending { marks, outcome: None }),
         }))
     }
 
     pub(super) fn election(&self) -> &Election {
         &self.view.election
+    }
+
+    /// The options of this process, with the settings that the store had when it joined.
+    pub(super) fn options_at_opening(&self) -> &StoreOptions {
+        &self.view.reader.options
     }
 
     /// Whether this belongs to the parent of a forked child.
@@ -313,7 +318,7 @@ impl Backend for Shared {
         election.session.close();
         self.keepalive.stop();
         self.attachment.end();
-        ending.mark = None;
+        ending.marks.clear();
         self.closed_as_leader.store(election.leader().is_some(), Ordering::Release);
         let outcome = saved.and(election.resign());
         self.keepalive.stop_and_join();

@@ -270,7 +270,7 @@ impl LeaderLog for LogView {
 mod tests {
     use super::*;
     use crate::files::clock::SystemClock;
-    use crate::shared::SharedHandle;
+    use crate::shared::{Opener, SharedHandle};
     use crate::{Message, Store, StoreOptions};
 
     #[test]
@@ -278,7 +278,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let options = StoreOptions { shared: true, ..StoreOptions::default() };
         let leader = Store::open(directory.path(), &options).unwrap();
-        let client = SharedHandle::open(directory.path(), &options, Arc::new(SystemClock));
+        let client =
+            SharedHandle::open(directory.path(), &options, Opener::Program, Arc::new(SystemClock));
         let client = client.unwrap().unwrap();
         let client = client.of_this_process();
         let placed = leader.append(&Message::new("orders", b"20 pears")).unwrap();

@@ -392,14 +392,15 @@ mod tests {
     use super::*;
     use crate::StoreOptions;
     use crate::files::clock::SystemClock;
-    use crate::shared::SharedHandle;
+    use crate::shared::{Opener, SharedHandle};
 
     /// For the leader, this is a client that is killed while it joins.
     #[test]
     fn a_consumer_whose_end_the_leader_would_not_notice_does_not_join() {
         let directory = tempfile::tempdir().unwrap();
         let options = StoreOptions { shared: true, ..StoreOptions::default() };
-        let leader = SharedHandle::open(directory.path(), &options, Arc::new(SystemClock));
+        let leader =
+            SharedHandle::open(directory.path(), &options, Opener::Program, Arc::new(SystemClock));
         let leader = leader.unwrap().unwrap();
         let leader = leader.of_this_process();
         let members = leader.election().service().unwrap().members();

@@ -130,21 +130,37 @@ impl Service {
         is_worker: bool,
     ) -> Result<bool> {
         let (mut stored, path) = (self.stored.lock(), self.engine.readable().path());
+        if !self.own.is_temporary {
+            *stored = settings::without_lapsed(path, std::mem::take(&mut stored));
+        }
         let merged = settings::merged(&stored, named);
         if is_worker {
             self.own.serve_workers();
         }
         let (wanted, used) = (self.own.of_leader(&merged)?, &self.engine.writer.options);
+        let changes_settings = wanted.settings() != used.settings();
         if merged != *stored {
-            settings::write(self.engine.writer.log.queue().disk(), path, &merged)?;
-            settings::log_changes(path, &stored, named, process);
+            match settings::write(self.engine.writer.log.queue().disk(), path, &merged) {
+                Err(error) if changes_settings => return Err(error),
+                // A process must be able to join on a full disk, so that it can free it.
+                Err(error) => tracing::warn!(%error, "the next leader may not have these settings"),
+                Ok(()) => settings::log_changes(path, &stored, named, process),
+            }
             *stored = merged;
         }
-        if wanted.settings() != used.settings() || wanted.schedule_enable != used.schedule_enable {
+        if changes_settings || wanted.schedule_enable != used.schedule_enable {
             self.is_outdated.store(true, Ordering::Release);
             self.keepalive.wakeup();
         }
         Ok(!self.is_outdated.load(Ordering::Acquire))
+    }
+
+    /// Makes the leader resign if it has the temporary settings of commands that have ended.
+    pub(crate) fn drop_lapsed_settings(&self) -> Result<()> {
+        if !self.stored.lock().keys().any(|name| settings::is_temporary(name)) {
+            return Ok(());
+        }
+        self.configure(std::process::id(), &Settings::new(), false).map(drop)
     }
 
     /// Appends for a client, whose options decide how long that takes.

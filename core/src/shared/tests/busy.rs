@@ -8,7 +8,7 @@ use super::open;
 use crate::backend::{Appends, Backend};
 use crate::files::clock::SystemClock;
 use crate::log::writer::Caller;
-use crate::shared::SharedHandle;
+use crate::shared::{Opener, SharedHandle};
 use crate::tests::eventually;
 use crate::{FlushMode, Message, ReadRequest, StoreOptions};
 
@@ -40,7 +40,8 @@ fn the_leader_shares_the_syncs_of_clients_only_while_they_append() {
     let directory = tempfile::tempdir().unwrap();
     let options = StoreOptions { flush_mode: FlushMode::Sync, ..super::options() };
     let clock = Arc::new(SystemClock);
-    let handle = SharedHandle::open(directory.path(), &options, clock).unwrap().unwrap();
+    let handle =
+        SharedHandle::open(directory.path(), &options, Opener::Program, clock).unwrap().unwrap();
     let leader = handle.of_this_process();
     let client = open(directory.path(), &[("flush_mode", "sync")]);
     let service = leader.election().service().unwrap();

@@ -1,8 +1,10 @@
 //! The settings of a shared store belong to the store.
 
+use std::path::Path;
 use std::time::Duration;
 
 use super::{open, options};
+use crate::tests::{eventually, warnings_of};
 use crate::{DelayQuery, Message, Status, Store, StoreOptions};
 
 const LIMIT: &str = "max_message_size_bytes";
@@ -45,7 +47,81 @@ fn maintenance_stores_nothing() {
     let program = open(directory.path(), &[]);
     assert!(takes(&program, 101));
     drop((command, program));
-    assert!(!directory.path().join("config/settings.json").exists());
+    assert!(takes(&open(directory.path(), &[]), 101));
+}
+
+/// Opens a store as a command does.
+fn command(path: &Path, named: &[(&str, &str)]) -> Store {
+    let mut options = StoreOptions { shared: false, ..options() };
+    named.iter().for_each(|(name, value)| options.set(name, value).unwrap());
+    Store::open_shared_if_possible(path, &options).unwrap()
+}
+
+fn stored_limit(path: &Path) -> u64 {
+    Store::options_in_effect(path, &options()).unwrap().max_message_size_bytes as u64
+}
+
+#[test]
+fn the_settings_of_a_command_end_with_it() {
+    for is_first in [true, false] {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path();
+        let before = (!is_first).then(|| command(path, &[]));
+        let limited = command(path, &[(LIMIT, "100")]);
+        let plain = before.unwrap_or_else(|| command(path, &[]));
+        assert!(!takes(&limited, 101) && !takes(&plain, 101));
+        assert_eq!(stored_limit(path), 100);
+        limited.close().unwrap();
+        assert_eq!(stored_limit(path), 4 << 20);
+        let limit_of_leader = || plain.engine().writer.options.max_message_size_bytes;
+        eventually("the leader has the default", || limit_of_leader() == 4 << 20);
+        plain.close().unwrap();
+        let next = command(path, &[("dedup_window_ms", "5")]);
+        assert!(takes(&next, 101), "another command does not revive them");
+        next.close().unwrap();
+        assert!(takes(&open(path, &[]), 101));
+    }
+}
+
+#[test]
+fn the_settings_of_a_command_outlast_a_failover() {
+    let directory = tempfile::tempdir().unwrap();
+    let leader = command(directory.path(), &[]);
+    let limited = command(directory.path(), &[(LIMIT, "8M")]);
+    let plain = command(directory.path(), &[]);
+    leader.close().unwrap();
+    drop(command(directory.path(), &[]));
+    assert_eq!(stored_limit(directory.path()), 8 << 20);
+    plain.close().unwrap();
+    assert_eq!(limited.engine().writer.options.max_message_size_bytes, 8 << 20);
+}
+
+#[test]
+fn the_settings_of_a_command_stay_once_a_program_has_shared_the_store() {
+    for first in [&[][..], &[("shared", "true")], &[("preset", "jobs")]] {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path();
+        drop(if first.is_empty() { open(path, &[]) } else { command(path, first) });
+        command(path, &[(LIMIT, "100")]).close().unwrap();
+        assert!(!takes(&command(path, &[]), 101));
+    }
+}
+
+#[test]
+fn a_program_is_warned_if_it_inherits_retention() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    let warnings = |named| warnings_of(|| open(path, named)).1;
+    assert_eq!(warnings(&[("retention_enable", "true")]), [""; 0]);
+    let by_field = StoreOptions { retention_enable: false, ..options() };
+    let (_, told) = warnings_of(|| Store::open(path, &by_field).unwrap());
+    let [told] = &told[..] else { panic!("{told:?}") };
+    assert!(told.contains("retention_enable=true") && told.contains("StoreOptions::set"), "{told}");
+    assert_eq!(warnings(&[("retention_enable", "true"), ("max_total_bytes", "1G")]), [""; 0]);
+    assert!(warnings(&[("retention_enable", "true")])[0].contains("max_total_bytes="));
+    assert_eq!(warnings_of(|| command(path, &[])).1, [""; 0]);
+    drop(open(path, &[("retention_enable", "false")]));
+    assert_eq!(warnings(&[]), [""; 0]);
 }
 
 #[test]
