@@ -22,6 +22,7 @@ in_each_role!(
     changing_the_overlap_replaces_a_series,
     a_job_has_a_state_in_each_group,
     cancel_ready_takes_jobs_in_each_state,
+    a_poll_that_does_not_wait_finds_the_first_job_of_a_topic,
     a_running_job_finishes_but_is_not_retried,
     a_dead_letter_outlives_a_cancellation,
     a_job_either_runs_or_is_counted,
@@ -378,4 +379,14 @@ fn wrong_arguments_are_refused() {
     let error = store.cancel_ready("jobs", "k").unwrap_err();
     assert!(error.to_string().contains("message_index_enable"), "{error}");
     assert_eq!(store.cancel_ready("jobs", &id).unwrap(), 1);
+}
+
+fn a_poll_that_does_not_wait_finds_the_first_job_of_a_topic() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    for topic in (0..20).map(|number| format!("topic-{number}")) {
+        let consumer = store.consumer("g", ConsumerOptions::of_topic(&topic)).unwrap();
+        store.append(&Message::new(&topic, b"first")).unwrap();
+        assert_eq!(consumer.poll(1, Duration::ZERO).unwrap().len(), 1, "{topic}");
+    }
 }

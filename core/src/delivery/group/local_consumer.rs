@@ -293,13 +293,15 @@ impl LocalConsumer {
         }
     }
 
-    /// Adds queues to the group that it does not know yet.
-    pub(super) fn find_queues(&self) {
+    /// Adds queues to the group that it does not know yet. Returns false if there is no new queue.
+    pub(super) fn find_queues(&self) -> bool {
         let version = self.member.reading.queues.version();
-        if self.known.load(Ordering::Acquire) != version {
+        let has_new = self.known.load(Ordering::Acquire) != version;
+        if has_new {
             self.member.groups.find_queues(&self.member.group);
             self.known.store(version, Ordering::Release);
         }
+        has_new
     }
 
     /// A wait for new messages in the consumer's queues, new queues and changes of the group.
@@ -346,7 +348,7 @@ impl Member for LocalConsumer {
         let deadline = clock.real_time(looked).checked_add(timeout);
         let (group, id) = (&self.member.group, self.member.id);
         let dispatcher = &self.member.dispatcher;
-        let (mut was_blocked, mut polling) = (false, None);
+        let (mut was_blocked, mut has_dispatched, mut polling) = (false, false, None);
         let interrupts = self.interrupts.watch();
         loop {
             self.member.writer.check_readable()?;
@@ -375,6 +377,14 @@ impl Member for LocalConsumer {
                 tracing::warn!(group, max_in_hand, "{what}");
             }
             if was_blocked || deadline.is_some_and(|deadline| deadline <= clock.real_time(now)) {
+                // A read dispatches what its queue lacks. But nothing reads a new queue before its
+                // first message is dispatched.
+                if !std::mem::replace(&mut has_dispatched, true) {
+                    dispatcher.refresh();
+                    if self.find_queues() {
+                        continue;
+                    }
+                }
                 let error = group.state.lock().error(id).or(blocked);
                 return error.map_or(Ok(Vec::new()), Err);
             }
