@@ -111,7 +111,7 @@ impl Series {
         Ok(AppendResult { is_repeated, ..AppendResult::NOWHERE })
     }
 
-    /// The next run of a series from before a handover waits in the timer, and would be a duplicate.
+    /// The next run of a series from before a handover waits in the timer. It would be a duplicate.
     fn end_handed_over(&self, topic: &str, key: &str) {
         let timers = Timers { client: &self.offsets.client, queues: &self.offsets.queues };
         if let Err(error) = timers.cancel(topic, key, |it| it.property(PROPERTY_EVERY).is_some()) {

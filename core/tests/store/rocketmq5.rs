@@ -74,6 +74,7 @@ fn a_group_gets_and_counts_the_retries_that_it_made_on_a_cluster() {
     let store = TestStore::open(directory.path(), &options()).unwrap();
     let (copies, revived) = ("%CAIRN_RETRY%billing", "%RETRY%billing_%CAIRN_RETRY%billing");
     store.create_topic(copies, 1).unwrap();
+    assert!(received(&store, "billing", "orders").is_empty());
     store.commit_offset("billing", revived, 0, QueueOffset::new(0)).unwrap();
     let hour = Duration::from_secs(3600);
     for (topic, delay) in [(copies, Duration::ZERO), (revived, Duration::ZERO), (copies, hour)] {
