@@ -76,7 +76,7 @@ fn who_begins_to_wait_while_a_step_ahead_fails_is_told_why() {
     scene.options.reserve_ahead_bytes = 1 << 20;
     let store = scene.open().unwrap();
     store.append(&Message::new("t", b"first")).unwrap();
-    let gate = scene.disk.hold(Call::Allocate, "commitlog", Hits::Nth(1));
+    let gate = scene.disk.hold(Call::Allocate, "commitlog", Hits::First);
     scene.disk.fail(Call::Allocate, "commitlog", Hits::From(1), libc::ENOSPC);
     let (sender, waits) = std::sync::mpsc::channel();
     std::thread::scope(|scope| {
@@ -105,8 +105,8 @@ fn who_begins_to_wait_while_a_step_ahead_fails_is_told_why() {
 fn who_begins_to_wait_after_space_was_freed_gets_it() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
-    let gate = scene.disk.hold(Call::Create, "commitlog", Hits::Nth(2));
-    scene.disk.fail(Call::Create, "commitlog", Hits::Nth(2), libc::ENOSPC);
+    let gate = scene.disk.hold(Call::Create, &format!("commitlog/{SEGMENT:020}"), Hits::First);
+    scene.disk.fail(Call::Create, &format!("commitlog/{SEGMENT:020}"), Hits::First, libc::ENOSPC);
     fill(&store, 10, 1000);
     gate.wait_for_call();
     std::thread::scope(|scope| {
@@ -134,7 +134,7 @@ fn a_file_that_is_used_to_an_eighth_is_reserved_to_its_half() {
     store.append(&Message::new("t", &body)).unwrap();
     let reserved = || std::fs::metadata(scene.file(0)).unwrap().blocks() * 512;
     assert!(reserved() <= 2 << 20, "a small store is small");
-    let gate = scene.disk.hold(Call::Create, "commitlog", Hits::Nth(1));
+    let gate = scene.disk.hold(Call::Create, "commitlog", Hits::First);
     while store.max_offset().get() < SEGMENT / 8 + 1_000_000 {
         store.append(&Message::new("t", &body)).unwrap();
     }
@@ -158,7 +158,7 @@ fn f14_the_last_space_is_used_record_by_record() {
     store.append(&Message::new("t", &body)).unwrap();
     // The first call reserves space ahead and fails. The second reserves space for the record and
     // succeeds.
-    scene.disk.fail(Call::Allocate, "commitlog", Hits::Nth(1), libc::ENOSPC);
+    scene.disk.fail(Call::Allocate, "commitlog", Hits::First, libc::ENOSPC);
     store.append(&Message::new("t", &body)).unwrap();
     assert_eq!(store.max_offset().get() / 600_000, 2);
     store.close().unwrap();
@@ -172,7 +172,7 @@ fn a_small_disk_takes_messages() {
         let scene = Scene::new(FlushMode::Async);
         if quota {
             // The first attempt in each new file is the one ahead.
-            scene.disk.fail(Call::Allocate, "commitlog", Hits::Nth(1), libc::EDQUOT);
+            scene.disk.fail(Call::Allocate, "commitlog", Hits::First, libc::EDQUOT);
         } else {
             scene.disk.fill_to("commitlog", 99);
         }

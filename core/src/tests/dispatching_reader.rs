@@ -136,7 +136,7 @@ fn the_thread_goes_on_where_a_reader_failed() {
 fn a_panic_closes_the_fence_and_the_thread_goes_on() {
     let scene = Scene::new(FlushMode::Async);
     let (store, arrived) = while_one_waits(&scene, |store, _| {
-        scene.disk.panic_at(Call::WriteAt, "consumequeue", Hits::Nth(1));
+        scene.disk.panic_at(Call::WriteAt, "consumequeue", Hits::First);
         append(store, "t");
     });
     assert!(arrived.unwrap());
@@ -152,7 +152,7 @@ fn closing_waits_for_who_dispatches() {
     let scene = Scene::new(FlushMode::Async);
     // The reader may get its message or learn that the store was closed. The test accepts both.
     let _ = while_one_waits(&scene, |store, _| {
-        let gate = scene.disk.hold(Call::WriteAt, "consumequeue", Hits::Nth(1));
+        let gate = scene.disk.hold(Call::WriteAt, "consumequeue", Hits::First);
         append(store, "t");
         gate.wait_for_call();
         thread::scope(|scope| {

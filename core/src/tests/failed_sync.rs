@@ -16,10 +16,10 @@ fn f1_a_failed_force_fails_every_waiter_and_fences_the_store() {
     for scene in [Scene::new(FlushMode::Sync), Scene::with_pool(FlushMode::Sync, 2)] {
         let store = scene.open().unwrap();
         // While the first sync is held, three more appends form the next group.
-        let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::Nth(1));
-        scene.disk.fail(Call::SyncData, "commitlog", Hits::Nth(2), libc::EIO);
+        let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
         let (safe, safe_pending) = store.begin_append(&Message::new("t", b"safe")).unwrap();
         gate.wait_for_call();
+        scene.disk.fail(Call::SyncData, "commitlog", Hits::First, libc::EIO);
         let group: Vec<_> =
             (0..3).map(|_| store.begin_append(&Message::new("t", b"lost")).unwrap()).collect();
         let future = store.append_async(&Message::new("t", b"future")).unwrap();
@@ -77,12 +77,12 @@ fn f1_a_failed_force_fails_every_waiter_and_fences_the_store() {
 fn f1_who_waits_for_a_slave_gets_the_cause() {
     let mut scene = Scene::new(FlushMode::Sync);
     scene.options.role = Role::SyncMaster;
-    scene.disk.fail(Call::SyncData, "commitlog", Hits::Nth(2), libc::EIO);
     let store = scene.open().unwrap();
     let copies = store.master_parts().copies;
     copies.report(copies.add(Arc::default()), 0);
     let (safe, pending) = store.begin_append(&Message::new("t", b"safe")).unwrap();
     eventually("the first is durable", || store.durable_offset() == safe.end_offset());
+    scene.disk.fail(Call::SyncData, "commitlog", Hits::First, libc::EIO);
     store.append(&Message::new("t", b"lost")).unwrap_err();
     let error = pending.wait().unwrap_err();
     assert_eq!((error.os_code(), error.appended()), (Some(libc::EIO), Some(safe)));

@@ -45,7 +45,13 @@ pub(super) enum Call {
 /// added.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Hits {
-    /// Only the nth call. The first is 1.
+    /// Only the nth call of the thread that adds the fault. The first is 1. Threads of the store
+    /// neither meet the fault nor count.
+    Own(u64),
+    /// Only the first call, whichever thread makes it.
+    First,
+    /// Only the nth call of all threads together. Which call that is can differ between two runs.
+    /// So this is for tests that try each number, and whose checks hold for any call.
     Nth(u64),
     /// The nth call and the next one. The first is 1.
     Twice(u64),
@@ -56,7 +62,8 @@ pub(super) enum Hits {
 impl Hits {
     fn hit(self, number: u64) -> bool {
         match self {
-            Self::Nth(nth) => number == nth,
+            Self::First => number == 1,
+            Self::Own(nth) | Self::Nth(nth) => number == nth,
             Self::Twice(nth) => number == nth || number == nth + 1,
             Self::From(first) => number >= first,
         }
@@ -88,6 +95,7 @@ struct Rule {
     call: Call,
     path_part: String,
     hits: Hits,
+    added_by: ThreadId,
     seen: u64,
     fault: Fault,
 }
@@ -162,9 +170,10 @@ impl Shared {
 
     /// Like [`Shared::meet`], for a call on a range of a file's bytes.
     fn meet_at(&self, call: Call, path: &Path, bytes: Range<u64>) -> io::Result<Met> {
-        let mut faults = Vec::new();
+        let (mut faults, by) = (Vec::new(), thread::current().id());
         for rule in self.rules.lock().iter_mut() {
-            if rule.call == call && path.to_string_lossy().contains(&rule.path_part) {
+            let counts = rule.added_by == by || !matches!(rule.hits, Hits::Own(_));
+            if counts && rule.call == call && path.to_string_lossy().contains(&rule.path_part) {
                 rule.seen += 1;
                 if rule.hits.hit(rule.seen) {
                     faults.push(rule.fault.clone());
@@ -172,8 +181,7 @@ impl Shared {
             }
         }
         let failed = faults.iter().any(|fault| matches!(fault, Fault::Fail(_)));
-        let (path, by) = (path.to_path_buf(), thread::current().id());
-        self.calls.lock().push(Made { call, path, bytes, failed, by });
+        self.calls.lock().push(Made { call, path: path.to_path_buf(), bytes, failed, by });
         let mut met = Met::default();
         for fault in faults {
             match fault {
@@ -198,6 +206,7 @@ impl FaultDisk {
             call,
             path_part: path_part.to_owned(),
             hits,
+            added_by: thread::current().id(),
             seen: 0,
             fault,
         });

@@ -37,7 +37,7 @@ fn a_listing_that_lacks_a_file_makes_no_hole_in_a_queue() {
     store.close().unwrap();
     for lacked in 0..10 {
         let disk = FaultDisk::default();
-        disk.hide("consumequeue/t/0", &format!("{:020}", lacked * 200), Hits::Nth(1));
+        disk.hide("consumequeue/t/0", &format!("{:020}", lacked * 200), Hits::Own(1));
         let queues = ConsumeQueues::new(Arc::new(disk), scene.path(), &scene.options, Access::Read);
         let queue = queues.follow("t", 0, false, &Whole).unwrap().unwrap();
         let there = if lacked == 9 { 90 } else { 95 };

@@ -14,7 +14,7 @@ use crate::{FlushMode, Message, Status};
 fn f8_one_group_over_several_files_costs_one_sync_per_file() {
     for scene in [Scene::new(FlushMode::Sync), Scene::with_pool(FlushMode::Sync, 5)] {
         let store = scene.open().unwrap();
-        let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::Nth(1));
+        let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
         let body = vec![7; 20_000];
         let message = Message::new("t", &body);
         let (_, first) = store.begin_append(&message).unwrap();
@@ -44,7 +44,7 @@ fn f8_a_wait_that_takes_too_long_ends_alone() {
     let mut scene = Scene::new(FlushMode::Sync);
     scene.options.sync_flush_timeout_ms = 50;
     let store = scene.open().unwrap();
-    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::Nth(1));
+    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
     std::thread::scope(|scope| {
         let begun = Instant::now();
         let slow = scope.spawn(|| store.append(&Message::new("t", b"slow")));
@@ -83,7 +83,7 @@ fn f8_a_wait_that_takes_too_long_ends_alone() {
 fn a_message_that_does_not_wait_returns_during_a_sync() {
     let scene = Scene::new(FlushMode::Sync);
     let store = scene.open().unwrap();
-    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::Nth(1));
+    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
     let (_, pending) = store.begin_append(&Message::new("t", b"waits")).unwrap();
     gate.wait_for_call();
     let placed = store.append(&Message::new("t", b"goes").wait_store_ok(false)).unwrap();
@@ -104,7 +104,7 @@ fn a_message_that_does_not_wait_returns_during_a_sync() {
 fn what_waits_for_nothing_is_completed_while_a_sync_hangs() {
     let scene = Scene::new(FlushMode::Sync);
     let store = scene.open().unwrap();
-    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::Nth(1));
+    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
     let waiting = store.append_async(&Message::new("t", b"waits")).unwrap();
     gate.wait_for_call();
     let unwaited = Message::new("t", b"does not").wait_store_ok(false);

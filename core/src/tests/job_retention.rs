@@ -398,7 +398,7 @@ fn a_group_that_begins_during_a_move_gets_each_message_once() {
     for (call, path) in [(Call::Rename, "retention.json"), (Call::Remove, "commitlog")] {
         let scene = scene();
         let (store, ids) = with_old_messages(&scene);
-        let gate = scene.disk.hold(call, path, Hits::Nth(1));
+        let gate = scene.disk.hold(call, path, Hits::First);
         std::thread::scope(|scope| {
             scope.spawn(|| store.remove_expired().unwrap());
             gate.wait_for_call();

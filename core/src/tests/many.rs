@@ -92,7 +92,7 @@ fn what_others_see_already_has_an_older_time() {
     let messages = vec![Message::new("t", &body); 100];
     let mut results = Vec::new();
     // The append waits for the second file in the middle of a turn.
-    let gate = scene.disk.hold(Call::Create, "commitlog", Hits::Nth(2));
+    let gate = scene.disk.hold(Call::Create, &format!("commitlog/{SEGMENT:020}"), Hits::First);
     let seen = std::thread::scope(|scope| {
         let appends = scope.spawn(|| store.append_many(&messages, &mut results));
         gate.wait_for_call();

@@ -378,7 +378,7 @@ fn a_store_may_not_enter_lost_and_found() {
     for torn in [false, true] {
         let scene = crashed.copy();
         std::fs::create_dir(scene.path().join("lost+found")).unwrap();
-        scene.disk.fail(Call::List, "lost+found", Hits::Nth(1), libc::EACCES);
+        scene.disk.fail(Call::List, "lost+found", Hits::Own(1), libc::EACCES);
         scene.disk.fail(Call::Create, "lost+found/", Hits::From(1), libc::EACCES);
         if torn {
             scene.overwrite(starts[2].get() + 500, &[0; 600]);

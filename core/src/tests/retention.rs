@@ -376,7 +376,7 @@ fn r6_a_file_that_cannot_be_removed_stays() {
         let scene = scene();
         let store = scene.open().unwrap();
         fill_files(&store, 4);
-        scene.disk.fail(call, "commitlog", Hits::Nth(2), errno);
+        scene.disk.fail(call, "commitlog", Hits::Own(2), errno);
         let error = store.remove_before(PhysicalOffset::new(3 * SEGMENT)).unwrap_err();
         assert_eq!(error.os_code(), Some(errno), "{call:?}");
         assert!(error.path().unwrap().ends_with(format!("{SEGMENT:020}")), "{error}");

@@ -11,7 +11,7 @@ use crate::{EncodedBatch, FlushMode, Message, Status, Store, encode_batch_item};
 fn a_group_is_one_write() {
     let scene = Scene::new(FlushMode::Sync);
     let store = scene.open().unwrap();
-    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::Nth(1));
+    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
     let (placed, first) = store.begin_append(&Message::new("t", b"first")).unwrap();
     gate.wait_for_call();
     let group: Vec<_> =
@@ -33,7 +33,7 @@ fn a_group_is_one_write() {
 fn a_kill_takes_nothing_that_was_acknowledged() {
     let scene = Scene::new(FlushMode::Sync);
     let store = scene.open().unwrap();
-    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::Nth(1));
+    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
     let first = store.begin_append(&Message::new("t", b"first")).unwrap().1;
     gate.wait_for_call();
     let waits = store.begin_append(&Message::new("t", b"waits")).unwrap().1;
@@ -57,7 +57,7 @@ fn records_of_every_size_keep_their_order() {
     let mut scene = Scene::new(FlushMode::Sync);
     scene.options.segment_size_bytes = 4 << 20;
     let store = scene.open().unwrap();
-    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::Nth(1));
+    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
     let sizes = [100, 700_000, 1_000_000, 1_500_000, 50, 1_047_000, 1_048_576, 3_000_000, 9];
     let (mut expected, mut pending) = (Vec::new(), Vec::new());
     for round in 0..3u8 {
@@ -130,7 +130,7 @@ fn no_zeros_are_written_ahead_of_large_groups() {
     scene.options.segment_size_bytes = 8 << 20;
     let store = scene.open().unwrap();
     append_first(&scene, &store);
-    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::Nth(1));
+    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
     let large = vec![1; 600_000];
     let (_, pending) = store.begin_append(&Message::new("t", &large)).unwrap();
     gate.wait_for_call();
@@ -157,7 +157,7 @@ fn zeros_that_are_late_overwrite_nothing() {
         let mut expected = append_first(&scene, &store);
         expected.extend([vec![2; 300_000], vec![2; 300_000]]);
         store.append(&Message::new("t", &expected[2])).unwrap();
-        let gate = scene.disk.hold(Call::WriteZeros, "commitlog", Hits::Nth(1));
+        let gate = scene.disk.hold(Call::WriteZeros, "commitlog", Hits::First);
         // This append requests the zeros, and its own sync may have to wait for them.
         let (_, pending) = store.begin_append(&Message::new("t", &expected[3])).unwrap();
         gate.wait_for_call();
@@ -187,8 +187,8 @@ fn zeros_that_are_late_overwrite_nothing() {
 fn whoever_waited_behind_a_write_that_fails_writes_nothing() {
     let scene = Scene::new(FlushMode::Sync);
     let store = scene.open().unwrap();
-    let gate = scene.disk.hold(Call::WriteAt, "commitlog", Hits::Nth(1));
-    scene.disk.fail(Call::WriteAt, "commitlog", Hits::Nth(1), libc::EIO);
+    let gate = scene.disk.hold(Call::WriteAt, "commitlog", Hits::First);
+    scene.disk.fail(Call::WriteAt, "commitlog", Hits::First, libc::EIO);
     let message = Message::new("t", b"lost").wait_store_ok(false);
     std::thread::scope(|scope| {
         let first = scope.spawn(|| store.append(&message).unwrap_err());

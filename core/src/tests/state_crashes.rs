@@ -109,7 +109,7 @@ fn r11_a_crash_at_any_call_leaves_the_old_or_the_new_content() {
                 disk.write_short(".tmp", 50);
                 let offsets = load(&disk, store.path()).unwrap();
                 disk.fail(call, "", Hits::From(nth), libc::EIO);
-                disk.fail(Call::Remove, "", Hits::Nth(1), libc::EIO);
+                disk.fail(Call::Remove, "", Hits::Own(1), libc::EIO);
                 offsets.reset("g", "t", 0, QueueOffset::new(8));
                 let error = offsets.persist().unwrap_err();
                 assert_eq!(error.status(), Status::Io);
@@ -133,7 +133,7 @@ fn after_a_failed_write_the_next_one_succeeds() {
                 let disk = FaultDisk::default();
                 disk.write_short(".tmp", 50);
                 let offsets = load(&disk, store.path()).unwrap();
-                disk.fail(call, "", Hits::Nth(nth), libc::ENOSPC);
+                disk.fail(call, "", Hits::Own(nth), libc::ENOSPC);
                 offsets.reset("g", "t", 0, QueueOffset::new(8));
                 let error = offsets.persist().unwrap_err();
                 assert_eq!(error.status(), Status::DiskFull);
@@ -154,7 +154,7 @@ fn nothing_takes_the_place_of_the_file_before_it_is_synced() {
     Before::MainAndBackup.lay(store.path());
     let disk = FaultDisk::default();
     let offsets = load(&disk, store.path()).unwrap();
-    disk.fail(Call::SyncAll, ".tmp", Hits::Nth(1), libc::EIO);
+    disk.fail(Call::SyncAll, ".tmp", Hits::Own(1), libc::EIO);
     offsets.reset("g", "t", 0, QueueOffset::new(8));
     assert_eq!(offsets.persist().unwrap_err().status(), Status::Io);
     assert_eq!(disk.count(Call::Rename, ""), 0);
@@ -173,7 +173,7 @@ fn a_file_that_cannot_be_read_is_an_error_and_not_a_reason_for_the_backup() {
     Before::MainAndBackup.lay(store.path());
     for call in [Call::Open, Call::ReadAt] {
         let disk = FaultDisk::default();
-        disk.fail(call, MAIN, Hits::Nth(1), libc::EIO);
+        disk.fail(call, MAIN, Hits::Own(1), libc::EIO);
         let error = load(&disk, store.path()).unwrap_err();
         assert_eq!((error.status(), error.os_code()), (Status::Io, Some(libc::EIO)));
         assert!(load(&disk, store.path()).is_ok());
@@ -186,7 +186,7 @@ fn offsets_are_committed_while_the_file_is_written() {
     let disk = FaultDisk::default();
     let offsets = load(&disk, store.path()).unwrap();
     offsets.reset("g", "t", 0, QueueOffset::new(1));
-    let gate = disk.hold(Call::SyncAll, ".tmp", Hits::Nth(1));
+    let gate = disk.hold(Call::SyncAll, ".tmp", Hits::First);
     thread::scope(|scope| {
         let first = scope.spawn(|| offsets.persist());
         gate.wait_for_call();

@@ -39,7 +39,7 @@ fn others_are_refused_while_an_append_holds_the_lock_for_long() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     // The first append has the lock and waits for its file.
-    let gate = scene.disk.hold(Call::Create, "commitlog", Hits::Nth(1));
+    let gate = scene.disk.hold(Call::Create, "commitlog", Hits::First);
     std::thread::scope(|scope| {
         let holder = scope.spawn(|| store.append(&Message::new("t", b"slow")));
         gate.wait_for_call();

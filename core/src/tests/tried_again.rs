@@ -87,7 +87,7 @@ fn retention_tells_of_queues_that_cannot_be_synced() {
     fill(&store, 10, 20_000);
     store.flush().unwrap();
     wait_for_queues(&store);
-    scene.disk.fail(Call::SyncAll, "consumequeue", Hits::Nth(1), libc::EIO);
+    scene.disk.fail(Call::SyncAll, "consumequeue", Hits::Own(1), libc::EIO);
     for _ in 0..2 {
         let error = store.remove_before(store.max_offset()).unwrap_err();
         assert_eq!((error.status(), error.os_code()), (Status::Io, Some(libc::EIO)));
@@ -109,7 +109,7 @@ fn a_queue_file_that_is_gone_is_not_looked_for() {
     store.close().unwrap();
     drop(store);
     let store = scene.open().unwrap();
-    scene.disk.fail(Call::SyncDirectory, "consumequeue", Hits::Nth(1), libc::EIO);
+    scene.disk.fail(Call::SyncDirectory, "consumequeue", Hits::Own(1), libc::EIO);
     let error = store.remove_before(store.max_offset()).unwrap_err();
     assert_eq!((error.status(), error.os_code()), (Status::Io, Some(libc::EIO)));
     store.remove_before(store.max_offset()).unwrap();

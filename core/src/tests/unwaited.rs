@@ -50,7 +50,7 @@ fn a_completion_does_not_come_before_the_record_is_committed() {
         let store = scene.open().unwrap();
         let told = Arc::new(Told::default());
         let sink: Arc<dyn CompletionSink> = told.clone();
-        let gate = scene.disk.hold(Call::WriteAt, "commitlog", Hits::Nth(1));
+        let gate = scene.disk.hold(Call::WriteAt, "commitlog", Hits::First);
         std::thread::scope(|scope| {
             let append = scope.spawn(|| store.append_to_sink(&unwaited(), &sink, 7));
             gate.wait_for_call();

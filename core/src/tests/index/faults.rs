@@ -46,7 +46,7 @@ fn a_put_made_again_after_any_failure_is_whole() {
             let before: Vec<_> = (0..40)
                 .map(|key| candidates(&index, "t1", &format!("k{key}"), 0, i64::MAX))
                 .collect();
-            place.disk.fail(call, "", Hits::Nth(nth), libc::ENOSPC);
+            place.disk.fail(call, "", Hits::Own(nth), libc::ENOSPC);
             let Err(error) = put(&index, &rows) else {
                 break;
             };
@@ -215,7 +215,7 @@ fn a_failed_sync_is_not_repeated() {
     put(&index, &rows[..5]).unwrap();
     assert_eq!(index.force().unwrap(), Some(rows[4].time_ms));
     put(&index, &rows[..7]).unwrap();
-    place.disk.fail(Call::SyncData, "index", Hits::Nth(1), libc::EIO);
+    place.disk.fail(Call::SyncData, "index", Hits::Own(1), libc::EIO);
     assert_eq!(index.force().unwrap_err().status(), Status::Io);
     assert_eq!(index.force().unwrap_err().status(), Status::Fenced);
     assert_eq!(index.forced_timestamp_ms(), Some(rows[4].time_ms));
