@@ -159,14 +159,16 @@ macro_rules! options {
             #[must_use]
             pub fn table() -> Vec<OptionInfo> {
                 let defaults = Self::default();
-                vec![$(OptionInfo {
-                    name: stringify!($field),
-                    rocketmq: $rocketmq,
-                    kind: stringify!($type),
-                    text: settings::with_note(stringify!($field), &[$($doc.trim()),+].join(" ")),
-                    default: value::show(stringify!($field), &defaults.$field),
-                    limits: Self::limits(stringify!($field), stringify!($type)),
-                },)+]
+                let values = [$(value::show(stringify!($field), &defaults.$field),)+];
+                let texts: &[(&str, &[&str])] = &[$((stringify!($type), &[$($doc),+]),)+];
+                let rows = Self::NAMES.iter().zip(texts).zip(values);
+                rows.map(|((&(name, rocketmq), &(kind, lines)), default)| {
+                    let lines: Vec<_> = lines.iter().map(|line| line.trim()).collect();
+                    let text = settings::with_note(name, &lines.join(" "));
+                    let limits = Self::limits(name, kind);
+                    OptionInfo { name, rocketmq, kind, text, default, limits }
+                })
+                .collect()
             }
 
             fn assign(&mut self, name: &str, value: &str) -> Option<Parsed<()>> {

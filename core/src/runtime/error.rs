@@ -19,9 +19,10 @@ pub type Result<T> = std::result::Result<T, Error>;
 /// The text is one sentence. It names the file, the offset, and what was expected and found, if
 /// there are such. Cloning is cheap, because one failed sync is reported to every thread that waits
 /// for it.
-#[derive(Clone, thiserror::Error)]
-#[error("{0}")]
+#[derive(Clone)]
 pub struct Error(pub(crate) Arc<Detail>);
+
+impl std::error::Error for Error {}
 
 /// What an [`Error`] knows.
 #[derive(Clone)]
@@ -189,6 +190,12 @@ pub(crate) trait OrFail<T> {
 impl<T> OrFail<T> for io::Result<T> {
     fn or_fail(self, what: &'static str, path: impl AsRef<Path>) -> Result<T> {
         self.map_err(|source| Error::io(what, source).at_path(path))
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.0)
     }
 }
 

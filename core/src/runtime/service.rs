@@ -121,6 +121,11 @@ impl ServiceThread {
                 on_panic(message);
             }
         };
+        Self::spawn(name, signal, Box::new(run))
+    }
+
+    /// This is not generic, so that it is compiled once.
+    fn spawn(name: &str, signal: Arc<Signal>, run: Box<dyn FnOnce() + Send>) -> Result<Self> {
         let thread = Builder::new().name(name.to_owned());
         let thread = without_signals(|| thread.spawn(run)).map_err(|source| {
             Error::io(format!("cannot start the thread {name}"), source)

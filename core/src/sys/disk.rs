@@ -1,7 +1,7 @@
 //! The interface between the engine and the file system. Tests replace it to make any call fail.
 
 use std::ffi::OsString;
-use std::fmt::Debug;
+use std::fmt::{self, Debug};
 use std::io;
 use std::ops::Range;
 use std::path::Path;
@@ -53,11 +53,18 @@ impl DiskUsage {
 
 /// An entry that a store's directory must not have: a symbolic link, which may lead out of the
 /// store, or something that is neither a file nor a directory.
-#[derive(Debug, thiserror::Error)]
-#[error("{name} is {kind}")]
+#[derive(Debug)]
 pub(crate) struct ForeignEntry {
     pub(super) name: String,
     pub(super) kind: &'static str,
+}
+
+impl std::error::Error for ForeignEntry {}
+
+impl fmt::Display for ForeignEntry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} is {}", self.name, self.kind)
+    }
 }
 
 impl From<ForeignEntry> for io::Error {

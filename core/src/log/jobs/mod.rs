@@ -215,11 +215,22 @@ impl Jobs {
         state: &mut State,
         mut work: impl FnMut(&mut OpenTable) -> Result<T>,
     ) -> Result<T> {
+        let mut outcome = None;
+        self.attempt(state, &mut |open| work(open).map(|value| outcome = Some(value)))?;
+        outcome.ok_or_else(|| Error::new(Status::Internal, "work on the job table has no result"))
+    }
+
+    /// This is not generic, so that it is compiled once.
+    fn attempt(
+        &self,
+        state: &mut State,
+        work: &mut dyn FnMut(&mut OpenTable) -> Result<()>,
+    ) -> Result<()> {
         if state.is_closed {
             return Err(Error::new(Status::StoreClosed, "the store was closed"));
         }
         let mut attempt = |state: &mut State| {
-            let outcome = self.opened(state).and_then(&mut work);
+            let outcome = self.opened(state).and_then(&mut *work);
             let is_damaged = outcome.as_ref().is_err_and(|error| self.is_damage(error));
             // After a failure, a record may be applied in part.
             if is_damaged || state.open.as_ref().is_none_or(|open| open.table.is_incomplete) {

@@ -87,32 +87,47 @@ impl Connection {
     pub(super) fn exchange<T: for<'a> Wire<'a>>(
         &mut self,
         request: &mut Frame,
-        goes_on: impl Fn() -> bool,
+        goes_on: &dyn Fn() -> bool,
     ) -> io::Result<Result<T>> {
+        let mut answer = None;
+        self.exchange_bytes(request, goes_on, &mut |bytes| {
+            answer = Some(Fields(bytes).take::<Result<T>>().and_then(|outcome| outcome));
+        })?;
+        answer.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+    }
+
+    /// Calls `read` with the answer, unless the leader has closed the connection. This is not
+    /// generic, so that it is compiled once.
+    fn exchange_bytes(
+        &mut self,
+        request: &mut Frame,
+        goes_on: &dyn Fn() -> bool,
+        read: &mut dyn FnMut(&[u8]),
+    ) -> io::Result<()> {
         self.requests += 1;
         if self.requests == MAILBOX_AFTER && self.line == Line::Calls {
-            let (_, files) = self.ask_for_memory(&mut Frame::of(&MAILBOX), &goes_on)?;
+            let (_, files) = self.ask_for_memory(&mut Frame::of(&MAILBOX), goes_on)?;
             let words = files.first().and_then(|memory| Words::map(memory).ok());
             self.mailbox = words.map(|words| Mailbox::new(words, Side::Client));
         }
         let is_in_memory = self.send_in_memory(request, true)?;
         if !is_in_memory {
-            self.link.send(request.bytes(), &goes_on)?;
+            self.link.send(request.bytes(), goes_on)?;
         }
         let is_answered = match (&mut self.mailbox, &self.seat) {
             (Some(mailbox), _) => {
                 mailbox.receive(&mut self.answer).map_err(|_| io::ErrorKind::InvalidData)?
             }
             (_, Some(seat)) => {
-                is_in_memory && seat.answer(&self.link, &mut self.answer, &goes_on)?
+                is_in_memory && seat.answer(&self.link, &mut self.answer, goes_on)?
             }
             (None, None) => false,
         };
-        let read = |answer: &[u8]| Fields(answer).take::<Result<T>>().and_then(|outcome| outcome);
         if is_answered {
-            return Ok(read(&self.answer));
+            read(&self.answer);
+            return Ok(());
         }
-        let answer = match self.link.receive(&mut self.inbox, goes_on) {
+        match self.link.receive(&mut self.inbox, goes_on) {
             Ok(answer) => answer.map(read),
             Err(_) => {
                 // After this, an answer is either here, or the leader learns that it was not taken.
@@ -121,7 +136,7 @@ impl Connection {
                 self.link.receive(&mut self.inbox, || false)?.map(read)
             }
         };
-        answer.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+        Ok(())
     }
 }
 
@@ -175,7 +190,7 @@ mod tests {
         let text: String = ('a'..='w').cycle().take(bytes).collect();
         let mut request = Frame::new();
         request.put(&(times, &*text));
-        let answer: Appended = connection.exchange(&mut request, || true).unwrap().unwrap();
+        let answer: Appended = connection.exchange(&mut request, &|| true).unwrap().unwrap();
         let sent = Error::new(Status::Io, text.repeat(times as usize));
         assert!(answer.error.unwrap().to_string() == sent.to_string(), "{times} times {bytes}");
     }
@@ -235,7 +250,7 @@ mod tests {
             bad.seat.as_ref().unwrap().scribble(length);
             check_echo(&mut good, 10, 1);
             assert_eq!(bad.link.receive(&mut bad.inbox, || true).unwrap(), None);
-            assert!(bad.exchange::<Appended>(&mut Frame::new(), || true).is_err());
+            assert!(bad.exchange::<Appended>(&mut Frame::new(), &|| true).is_err());
         }
         drop(good);
         gatherer.stop();

@@ -197,7 +197,7 @@ impl Session {
         patience: &Patience<'_>,
     ) -> Asked<Result<T>> {
         patience.wait_for(connection.link.process());
-        let answer = connection.exchange(request, || patience.goes_on());
+        let answer = connection.exchange(request, &|| patience.goes_on());
         answer.inspect(|_| self.stalls.end()).map_err(|_| self.no_answer(patience))
     }
 

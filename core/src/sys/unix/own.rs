@@ -6,7 +6,7 @@
 //! it before each use.
 #![allow(unsafe_code, reason = "a descriptor that belongs to others must not be closed")]
 
-use std::fmt::Debug;
+use std::fmt::{self, Debug};
 use std::mem::ManuallyDrop;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::fs::MetadataExt;
@@ -28,9 +28,17 @@ const FIRST_NUMBER: RawFd = 3;
 static LOST: AtomicBool = AtomicBool::new(false);
 
 /// A descriptor of the store does not lead to its file any more.
-#[derive(Debug, thiserror::Error)]
-#[error("another part of this program has closed descriptor {0}, which belongs to the store")]
+#[derive(Debug)]
 struct LostDescriptor(RawFd);
+
+impl std::error::Error for LostDescriptor {}
+
+impl fmt::Display for LostDescriptor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let what = "another part of this program has closed descriptor";
+        write!(f, "{what} {}, which belongs to the store", self.0)
+    }
+}
 
 /// What a store does when it finds that one of its descriptors was closed.
 #[derive(Default)]
