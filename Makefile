@@ -47,6 +47,14 @@ demo:
 	@tests/needs.sh demo
 	@$(PYTHON) tests/demo/demo.py $(if $(FILE),--file "$(FILE)")
 
+# Runs the engine's tests without roles, many seeds, kills and bindings. NAME=... runs those of the
+# engine whose name contains it, also slow ones. REPEAT=200 runs each so many times.
+rust_tests = $(PYTHON) tests/rust.py --part $@ --report target/$@.json \
+	$(if $(NAME),--only $(NAME)) $(if $(REPEAT),--repeat $(REPEAT))
+quick:
+	@mkdir -p target
+	$(rust_tests)
+
 # --- The tiers. PARTS="..." runs only these parts. Each part is also a target. --------------------
 
 test:
@@ -83,10 +91,10 @@ stock-judge:
 # --- Parts of `make test` -------------------------------------------------------------------------
 
 # Runs the tests in Rust: of the engine, the C ABI, the JNI library and the tool. Each must leave no
-# thread, descriptor, mapping or file. NAME=... runs only those whose name contains it. Writes
+# thread, descriptor, mapping or file. NAME and REPEAT are as for `quick`. Writes
 # target/rust.json.
 rust: programs
-	$(PYTHON) tests/rust.py $(if $(NAME),--only $(NAME))
+	$(rust_tests)
 	$(if $(NAME),,$(CARGO) test $(all) --doc)
 
 # Runs the tests and examples of the C ABI in C and C++.
@@ -105,6 +113,10 @@ project: python-package
 	$(pytest)
 
 # --- Parts of `make check` ------------------------------------------------------------------------
+
+# Like `rust`, with the tests that tests/rust_parts.py lists as slow.
+rust-slow: programs
+	$(rust_tests)
 
 # Checks formatting and lints of all languages except Java. A warning is an error.
 lint:
@@ -160,8 +172,8 @@ go-and-node: programs
 	$(PYTHON) tests/go_and_node.py
 
 # Installs cairnlog below target/ with the README's commands, and tries it. The compiler does not
-# optimize. Each language compiles the engine again, so the default is those with packaging of
-# their own. LANGUAGES="rust shell" chooses others.
+# optimize. The default languages share one build of the engine. LANGUAGES="rust shell" chooses the
+# others, which each compile it again.
 installed:
 	$(PYTHON) tests/installed.py --unoptimized $(or $(LANGUAGES),python c java)
 
@@ -179,6 +191,19 @@ cross:
 installed-long:
 	$(PYTHON) tests/installed.py $(LANGUAGES)
 	$(PYTHON) tests/installed.py --unoptimized docs/packages.md#from-git $(LANGUAGES)
+
+# Builds the libraries and the tool without the feature `cluster`. The tool must then use a
+# directory, and refuse a cluster by name.
+without-cluster: bare = $(CARGO_TARGET_DIR)/without-cluster
+without-cluster:
+	CARGO_TARGET_DIR=$(bare) RUSTFLAGS=-Dwarnings $(CARGO) build --locked --no-default-features \
+		--config profile.dev.package.cairnlog.opt-level=0 \
+		-p cairnlog-cli -p cairnlog-ffi -p cairnlog-jni -p cairnlog-python
+	rm -rf $(bare)/store
+	echo job | $(bare)/debug/cairnlog append $(bare)/store -t jobs --preset jobs
+	test "$$($(bare)/debug/cairnlog cat $(bare)/store)" = job
+	echo job | $(bare)/debug/cairnlog append rocketmq://127.0.0.1:9876 -t jobs 2>&1 \
+		| grep 'build it with the Cargo feature cluster'
 
 # Runs the tests in Rust and Python on the code for macOS, and imitates the rules of its kernel.
 # NAME=... runs only the tests in Rust whose name contains it.
@@ -357,18 +382,18 @@ fmt:
 # come from core/src/options/mod.rs, core/src/delivery/group/options.rs, core/src/types/status.rs
 # and java/native/src/natives.rs.
 generated: header
-	BLESS=1 $(CARGO) test $(all) --test generated --test abi
+	BLESS=1 $(CARGO) test $(all) --test library -- generated:: abi::
 	BLESS=1 $(CARGO) test $(all) --lib natives::generated
 	python/run-tests.sh build debug
 	target/venv/bin/python python/stub.py
 
 # Writes include/cairnlog.h from the sources of the C ABI.
 header:
-	BLESS=1 $(CARGO) test $(all) --test header
+	BLESS=1 $(CARGO) test $(all) --test library header::
 
 # Writes the lists of symbols and struct layouts that later versions must keep.
 abi:
-	BLESS=1 $(CARGO) test $(all) --test abi
+	BLESS=1 $(CARGO) test $(all) --test library abi::
 
 # Writes the present numbers of instructions to bench/counts.json.
 counts-bless: counted

@@ -24,9 +24,6 @@ for library in $shared libcairnlog.a; do
 done
 
 version=$(sed -n 's/^#define CAIRN_VERSION_STRING "\(.*\)"$/\1/p' "$source/include/cairnlog.h")
-major=${version%%.*}
-rest=${version#*.}
-minor=${rest%%.*}
 if [ "$shared" = libcairnlog.so ]; then
     numbered=$shared.$version linked=$shared.0 soname=$shared.0 system=
 else
@@ -37,8 +34,8 @@ prefix=${DESTDIR:-}$1
 
 # Writes a template with its placeholders filled.
 fill() {
-    sed -e "s/@VERSION@/$version/g" -e "s/@MAJOR@/$major/g" -e "s/@MINOR@/$minor/g" \
-        -e "s/@SHARED@/$numbered/g" -e "s|@SONAME@|$soname|g" -e "s/@SYSTEM@/$system/g" "$1" >"$2"
+    sed -e "s/@VERSION@/$version/g" -e "s/@SHARED@/$numbered/g" \
+        -e "s|@SONAME@|$soname|g" -e "s/@SYSTEM@/$system/g" "$1" >"$2"
     chmod 644 "$2"
 }
 

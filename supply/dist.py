@@ -63,7 +63,7 @@ class Platform:
 
     def output(self, static: bool) -> Path:
         """The directory with the libraries and programs that cargo builds."""
-        return WORK / ("static" if static else "shared") / self.target / "dist"
+        return WORK / ("static" if static else "shared") / self.target / "release"
 
 
 DEPLOY = "org.apache.maven.plugins:maven-deploy-plugin:3.1.3:deploy-file"
@@ -95,14 +95,14 @@ def cargo(platform: Platform, *crates: str, static: bool = False) -> Path:
     """Builds crates, and returns the directory with the libraries and programs."""
     packages = [word for crate in crates for word in ("-p", crate)]
     target = platform.target + (".2.17" if platform.target.endswith("-gnu") else "")
-    words = ("cargo", "zigbuild", "--target", target, "--profile", "dist", "--locked")
+    words = ("cargo", "zigbuild", "--target", target, "--release", "--locked")
     run(*words, *packages, environment=platform.environment(static))
     return platform.output(static)
 
 
 def wheel(platform: Platform, texts: dict[str, str]) -> None:
     """Builds the wheel for all versions of Python from 3.11 on, and adds the licences."""
-    words = (VENV / "maturin", "build", "--zig", "--locked", "--profile", "dist")
+    words = (VENV / "maturin", "build", "--zig", "--locked", "--release")
     place = ("--manifest-path", "python/Cargo.toml", "--out", WORK / "wheel" / platform.name)
     options = ("--target", platform.target, "--compatibility", platform.wheel)
     run(*words, *place, *options, environment=platform.environment(static=False))

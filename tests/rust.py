@@ -1,10 +1,11 @@
 """Runs each Rust test in its own process, several at a time. A test also fails if it leaks.
 
-    python3 tests/rust.py [--leak-sanitizer] [--only TEXT] [--report FILE]
+    python3 tests/rust.py [--leak-sanitizer] [--part PART] [--only TEXT] [--repeat N] [--report FILE]
 
 leaks/checker.py says which leaks are found, and leaks/purpose.py which ones are intended. The
 report has the time of each test. The next run reads it, and starts the slowest tests first.
-rust_needs_linux.py names the tests that other systems leave out.
+rust_parts.py says which tests a part has, and rust_needs_linux.py which ones other systems leave
+out.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -19,13 +20,14 @@ import subprocess
 import sys
 import time
 from collections import Counter
-from collections.abc import Container, Iterator
+from collections.abc import Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from leaks.checker import WAIT_MS, LeakChecker, Result, Test
 from leaks.purpose import NOT_SANITIZED, ON_PURPOSE
 from rust_needs_linux import NEEDS_LINUX
+from rust_parts import NOT_QUICK, PARTS, SLOW, matches
 from scratch import scratch
 from systems import USES_LINUX
 
@@ -53,9 +55,9 @@ def tests_of(executable: str, package: Path, target: str, is_bin: bool) -> Itera
         )
 
 
-def built_tests() -> Iterator[Test]:
-    """Builds and lists all tests."""
-    command = [os.environ.get("CARGO", "cargo"), "programs", "--quiet"]
+def built_tests(alias: str = "programs") -> Iterator[Test]:
+    """Builds and lists the tests of an alias in .cargo/config.toml."""
+    command = [os.environ.get("CARGO", "cargo"), alias, "--quiet"]
     command += ["--message-format=json-render-diagnostics"]
     built = subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True)
     for message in map(json.loads, built.stdout.splitlines()):
@@ -95,15 +97,21 @@ def known_seconds(report: Path) -> dict[str, float]:
         return {}
 
 
-def unknown_names(every: Container[str]) -> list[str]:
+def unknown_names(every: Collection[str]) -> list[str]:
     """Describes each entry of the lists that names no test."""
-    lists = {"leaks/purpose.py": [*ON_PURPOSE, *NOT_SANITIZED], "rust_needs_linux.py": NEEDS_LINUX}
+    lists = {
+        "leaks/purpose.py": [*ON_PURPOSE, *NOT_SANITIZED],
+        "rust_needs_linux.py": NEEDS_LINUX,
+        "rust_parts.py": [*SLOW, *NOT_QUICK],
+    }
     return [
         f"{name} is in {file}, but is no test"
         for file, names in lists.items()
         for name in names
         # Other systems need not compile a test that needs Linux.
-        if name not in every and (USES_LINUX or name not in NEEDS_LINUX)
+        if (USES_LINUX or name not in NEEDS_LINUX)
+        and name not in every
+        and not any(matches(test, [name]) for test in every)
     ]
 
 
@@ -111,18 +119,26 @@ def main() -> int:
     parser = argparse.ArgumentParser(description="Runs each Rust test in its own process.")
     parser.add_argument("--leak-sanitizer", action="store_true", help="also finds lost memory")
     parser.add_argument("--only", default="", help="runs the tests whose names contain this text")
+    parser.add_argument("--part", choices=PARTS, help="default: all tests")
+    parser.add_argument("--repeat", type=int, default=1, help="runs each test so many times")
     parser.add_argument("--report", type=Path, default=ROOT / "target" / "rust.json")
     given = parser.parse_args()
     if given.leak_sanitizer:
         os.environ.update(SMALL_AMOUNTS)
-    every = {test.name: test for test in built_tests()}
+    is_quick = given.part == "quick"
+    every = {test.name: test for test in built_tests("engine-tests" if is_quick else "programs")}
     seconds = {name: took for name, took in known_seconds(given.report).items() if name in every}
-    left_out = [] if USES_LINUX else [name for name in NEEDS_LINUX if given.only in name]
-    names = [name for name in every if given.only in name and name not in left_out]
+
+    def is_wanted(name: str) -> bool:
+        """A name finds its tests in every part."""
+        return given.only in name if given.only or not given.part else PARTS[given.part](name)
+
+    left_out = [] if USES_LINUX else list(filter(is_wanted, NEEDS_LINUX))
+    names = [name for name in filter(is_wanted, every) if name not in left_out] * given.repeat
     if not names and not left_out:
         sys.exit(f"no test has {given.only!r} in its name")
     names.sort(key=lambda name: (-seconds.get(name, 0), name))
-    failures = unknown_names(every)
+    failures = [] if is_quick else unknown_names(every)
     began = time.monotonic()
     with scratch(on_disk=given.leak_sanitizer) as work:
         checker = LeakChecker(work, with_sanitizer=given.leak_sanitizer)

@@ -25,10 +25,10 @@ _TESTS_BY_FEATURE = {
         ),
         *_in("sys::unix::os_disk::tests", "a_directory_that_cannot_be_synced_is_accepted"),
         *_in("sys::unix::kernel::procfs::tests", "only_network_file_systems_have_a_name"),
-        "core/fork/a_forked_child_is_refused_and_the_parent_goes_on",
+        "core/store/fork::a_forked_child_is_refused_and_the_parent_goes_on",
         "core/store/descriptors::a_store_that_lost_a_descriptor_writes_nothing_to_others",
-        "core/threads/no_thread_is_left_behind",
-        "core/warm_up/warm_files_are_locked_until_some_seconds_after_their_end",
+        "core/store/threads::no_thread_is_left_behind",
+        "core/store/warm_up::warm_files_are_locked_until_some_seconds_after_their_end",
     ),
     "memory that processes share": (
         "core/cairnlog/shared::offer::tests::only_the_open_offer_can_be_used",
@@ -79,12 +79,12 @@ _TESTS_BY_FEATURE = {
     "/dev/full": ("cli/tool/consume::an_output_that_is_closed_or_full_consumes_nothing",),
     "a mount in a namespace": ("cli/tool/retain::a_full_disk_can_be_freed",),
     "a library in ELF format": (
-        "ffi/abi/the_header_declares_what_the_library_exports",
-        "ffi/abi/the_library_exports_the_listed_symbols_and_no_others",
-        "ffi/abi/the_shared_library_has_its_soname",
-        "ffi/install/the_links_of_the_shared_library_lead_to_it",
+        "ffi/library/abi::the_header_declares_what_the_library_exports",
+        "ffi/library/abi::the_library_exports_the_listed_symbols_and_no_others",
+        "ffi/library/abi::the_shared_library_has_its_soname",
+        "ffi/library/install::the_links_of_the_shared_library_lead_to_it",
     ),
-    "a static C library": ("ffi/install/pkg_config_compiles_links_and_runs",),
+    "a static C library": ("ffi/library/install::pkg_config_compiles_links_and_runs",),
 }
 
 # For each test, the feature of Linux that it needs.

@@ -47,6 +47,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
     ),
     "check": (
         Part("installed"),
+        Part("rust-slow", _PROGRAMS),
         Part("released", _PACKAGE),
         Part("browser", _PACKAGE),
         Part("cross"),
@@ -78,6 +79,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("mixed-versions", _PACKAGE),
         Part("deny"),
         Part("loom"),
+        Part("without-cluster"),
         Part("address"),
         Part("fuzz-short"),
         Part("simulation", _PROGRAMS),
@@ -93,7 +95,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
 
 # The other targets. They make or measure something, and belong to no tier.
 COMMANDS = (
-    *("demo", "build", "install", "dist", "doc", "clean"),
+    *("quick", "demo", "build", "install", "dist", "doc", "clean"),
     *("fmt", "generated", "header", "abi", "counts-bless", "counted", "picture"),
     *("bench", "bench-quick", "bench-build", "peers"),
     *("bench-cluster", "bench-failover", "bench-steady", "bench-workers", "growth"),

@@ -35,9 +35,18 @@
 //! There are two kinds of offset. A [`PhysicalOffset`] is a byte position in the log; a
 //! [`QueueOffset`] is the index of a message in its queue.
 #![deny(unsafe_code)]
+#![cfg_attr(
+    not(feature = "cluster"),
+    allow(
+        dead_code,
+        unused_imports,
+        reason = "the lower layers have parts that only a cluster uses"
+    )
+)]
 
 mod backend;
 mod backup;
+#[cfg_attr(not(feature = "cluster"), path = "cluster/absent.rs")]
 mod cluster;
 mod delivery;
 mod engine;

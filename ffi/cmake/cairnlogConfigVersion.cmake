@@ -1,21 +1,12 @@
-# Which versions a program may ask for: the same major number, or before 1.0 the same minor number,
-# and none newer than the installed one.
+# A program may ask for the installed version or an earlier one, because each version runs the
+# programs of all earlier ones.
 
 set(PACKAGE_VERSION "@VERSION@")
 
 if(PACKAGE_FIND_VERSION VERSION_GREATER PACKAGE_VERSION)
   set(PACKAGE_VERSION_COMPATIBLE FALSE)
-elseif("@VERSION@" MATCHES "^0\\.")
-  if("${PACKAGE_FIND_VERSION_MAJOR}.${PACKAGE_FIND_VERSION_MINOR}" STREQUAL "@MAJOR@.@MINOR@"
-      OR PACKAGE_FIND_VERSION_COUNT LESS 2)
-    set(PACKAGE_VERSION_COMPATIBLE TRUE)
-  else()
-    set(PACKAGE_VERSION_COMPATIBLE FALSE)
-  endif()
-elseif(PACKAGE_FIND_VERSION_MAJOR STREQUAL "@MAJOR@")
-  set(PACKAGE_VERSION_COMPATIBLE TRUE)
 else()
-  set(PACKAGE_VERSION_COMPATIBLE FALSE)
+  set(PACKAGE_VERSION_COMPATIBLE TRUE)
 endif()
 
 if(PACKAGE_FIND_VERSION VERSION_EQUAL PACKAGE_VERSION)

@@ -19,7 +19,7 @@ ON_PURPOSE: dict[str, tuple[str, str]] = {
 # LeakSanitizer cannot run these. Their threads, descriptors and mappings are still checked.
 NOT_SANITIZED = (
     # In the child, LeakSanitizer takes new threads for those of the parent, and waits for ever.
-    "core/fork/a_forked_child_goes_on_with_a_shared_store",
+    "core/store/fork::a_forked_child_goes_on_with_a_shared_store",
     # These start thousands of threads, at which it fails an internal check.
     "core/cairnlog/tests::faults::whatever_call_fails_nothing_acknowledged_is_lost"
     "_and_nothing_hangs",

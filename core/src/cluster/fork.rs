@@ -7,8 +7,10 @@ use std::time::Duration;
 use super::address::Address;
 use super::backend::Cluster;
 use crate::backend::Backend;
+use crate::log::flush::CompletionSink;
 use crate::options::StoreOptions;
 use crate::runtime::error::Result;
+use crate::types::message::Message;
 
 /// A cluster as a process has opened it, and as its child has.
 pub(crate) struct ClusterHandle {
@@ -53,6 +55,16 @@ impl ClusterHandle {
     /// Like [`ClusterHandle::of_this_process`], but does not connect in a child.
     pub(crate) fn last_opened(&self) -> &Cluster {
         self.child.get().map_or(&self.cluster, |child| child.last_opened())
+    }
+
+    /// Begins an append, and does not wait for its position.
+    pub(crate) fn send(
+        &self,
+        message: &Message<'_>,
+        sink: &Arc<dyn CompletionSink>,
+        token: u64,
+    ) -> Result<()> {
+        self.of_this_process().producer.submit(message, sink, token)
     }
 }
 

@@ -92,9 +92,7 @@ impl Kind {
         token: u64,
     ) -> Result<Option<AppendResult>> {
         match self {
-            Self::Cluster(handle) => {
-                handle.of_this_process().send(message, sink, token).map(|()| None)
-            }
+            Self::Cluster(handle) => handle.send(message, sink, token).map(|()| None),
             _ => self.submit(message, sink, token).map(Some),
         }
     }

@@ -8,6 +8,7 @@
 #[macro_use]
 mod roles;
 
+mod alone;
 mod async_tail;
 mod attempts;
 mod backlog;
@@ -18,11 +19,16 @@ mod calls;
 mod common;
 mod delay;
 mod descriptors;
+mod examples;
 mod failed_messages;
+mod file_size_limit;
+mod files_in_use;
 mod filter;
 mod fixtures;
+mod fork;
 mod group_promises;
 mod groups;
+mod hostile;
 mod job_control;
 mod limits_of_consumers;
 mod locking;
@@ -37,7 +43,11 @@ mod replication;
 mod retention;
 mod rocketmq5;
 mod search;
+mod shared;
+mod sigbus;
 mod store_basics;
+mod threads;
 mod topics;
 mod transactions;
 mod waits;
+mod warm_up;

@@ -37,7 +37,7 @@ use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
 
 pub(crate) struct Cluster {
-    producer: Arc<Producer>,
+    pub(super) producer: Arc<Producer>,
     offsets: Offsets,
     flusher: Arc<Flusher>,
     series: Arc<Series>,
@@ -88,16 +88,6 @@ impl Cluster {
 
     fn consumers(&self) -> Vec<Arc<ClusterConsumer>> {
         self.consumers.lock().iter().filter_map(Weak::upgrade).collect()
-    }
-
-    /// Begins an append, and does not wait for its position.
-    pub(crate) fn send(
-        &self,
-        message: &Message<'_>,
-        sink: &Arc<dyn CompletionSink>,
-        token: u64,
-    ) -> Result<()> {
-        self.producer.submit(message, sink, token)
     }
 }
 

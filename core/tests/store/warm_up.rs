@@ -1,14 +1,12 @@
 //! With warm-up, the store touches all pages of a new file and locks them in memory. It unlocks
 //! them some seconds after the log has continued in the next file. Until then the dirty pages were
 //! flushed.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod common;
 
 use std::time::{Duration, Instant};
 
 use cairnlog::{Message, Store};
 
+use crate::alone::ran_in_own_process;
 use crate::common::patient_options;
 
 const SEGMENT: u64 = 64 * 1024;
@@ -31,6 +29,9 @@ fn resident_and_locked_kib(file_name: &str) -> Option<(u64, u64)> {
 
 #[test]
 fn warm_files_are_locked_until_some_seconds_after_their_end() {
+    if ran_in_own_process() {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let mut options = patient_options();
     options.segment_size_bytes = SEGMENT;

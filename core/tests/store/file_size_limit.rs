@@ -1,11 +1,12 @@
-//! Limits of the process. This is a test binary of its own because they apply to the whole process.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+//! The limit of the process on the size of files.
 
 use std::path::PathBuf;
 use std::sync::{Arc, mpsc};
 
 use cairnlog::{Completion, CompletionSink, FlushMode, Message, Status, Store, StoreOptions};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::alone::ran_in_own_process;
 
 fn limit_to(bytes: Option<u64>) {
     let usual = getrlimit(Resource::Fsize);
@@ -28,6 +29,9 @@ impl CompletionSink for Writes {
 /// process that does not handle it, so the store must return the error without the signal.
 #[test]
 fn a_limit_on_file_sizes_is_an_error_and_no_signal() {
+    if ran_in_own_process() {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let options = StoreOptions::from_properties(
         "segment_size_bytes=262144\nmax_hash_slot_num=100\nmax_index_num=100\n\

@@ -3,10 +3,7 @@
 //!
 //! Each case runs in a child process: the same test program, with a small address space and a
 //! watchdog.
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 #![allow(unsafe_code, reason = "limits and the mask of modes are C calls")]
-
-mod common;
 
 use std::collections::BTreeMap;
 use std::ffi::CString;
@@ -22,7 +19,7 @@ use cairnlog::{
     DamagePolicy, LogReader, Message, QueueOffset, ReadRequest, Status, Store, StoreOptions,
 };
 
-use common::copy_directory;
+use crate::common::copy_directory;
 
 const CASE: &str = "CAIRNLOG_HOSTILE_CASE";
 const DIRECTORY: &str = "CAIRNLOG_HOSTILE_DIRECTORY";
@@ -352,7 +349,7 @@ fn hostile_directories_do_no_harm() {
         let started = Instant::now();
         let errors = tempfile::NamedTempFile::new().unwrap();
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "child", "--nocapture"])
+            .args(["--exact", "hostile::child", "--nocapture"])
             .env(CASE, name)
             .env(DIRECTORY, directory.path())
             .stdout(Stdio::null())

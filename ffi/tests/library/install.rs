@@ -1,13 +1,10 @@
 //! After an installation `pkg-config` and `find_package` really compile, link and run a program,
 //! against the shared and against the static library.
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a failure here is a failed test")]
-
-mod common;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use common::{crate_directory, library_directory, run};
+use crate::common::{crate_directory, library_directory, run};
 
 /// A program that needs no store: it shows that the right header met the right library.
 const PROGRAM: &str = r#"
@@ -143,7 +140,7 @@ fn find_package_compiles_links_and_runs() {
 #[test]
 fn find_package_refuses_a_version_that_does_not_fit() {
     let installation = Installation::new();
-    for wanted in ["0.2", "1.0", "0.0"] {
+    for wanted in [concat!(env!("CARGO_PKG_VERSION"), ".1"), "0.99", "1.0", "0.1 EXACT"] {
         std::fs::write(
             installation.file("CMakeLists.txt"),
             format!(
@@ -157,13 +154,13 @@ fn find_package_refuses_a_version_that_does_not_fit() {
             .arg("-S")
             .arg(installation.directory.path())
             .arg("-B")
-            .arg(installation.file(&format!("build-{wanted}")))
+            .arg(installation.file(&format!("build-{}", wanted.replace(' ', "-"))))
             .arg(format!("-DCMAKE_PREFIX_PATH={}", installation.prefix().display()))
             .output()
             .unwrap();
         assert!(!output.status.success(), "version {wanted} was accepted");
         let text = String::from_utf8_lossy(&output.stderr);
-        assert!(text.contains("compatible"), "{text}");
+        assert!(text.contains("requested version"), "{text}");
     }
 }
 

@@ -2,16 +2,13 @@
 //! are those of `abi/layout.txt`. A line may be added; one that changes or goes breaks programs and
 //! needs a new major half of the ABI version and a new soname.
 //!
-//! `BLESS=1 cargo test -p cairnlog-ffi --test abi` writes both anew.
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a failure here is a failed test")]
-
-mod common;
+//! `make abi` writes both anew.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::process::Command;
 
-use common::{
+use crate::common::{
     committed_header, compare_or_bless, crate_directory, library_directory, root_directory, run,
 };
 

@@ -1,7 +1,4 @@
 //! All threads of a store end with it, even if closing it has failed.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod common;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,6 +7,7 @@ use cairnlog::{
     ConsumeStatus, ConsumerOptions, Delivery, FlushMode, Message, PushOptions, QueueOffset, Store,
 };
 
+use crate::alone::ran_in_own_process;
 use crate::common::{LONG, patient_options};
 
 /// Returns the names of cairnlog's threads in this process.
@@ -58,6 +56,9 @@ fn no_lookout_is_left_behind() {
 /// The dispatcher must also end if the store's directory was removed before the close.
 #[test]
 fn no_thread_is_left_behind() {
+    if ran_in_own_process() {
+        return;
+    }
     no_lookout_is_left_behind();
     for mode in [FlushMode::Async, FlushMode::Sync] {
         for gone in [false, true] {

@@ -1,7 +1,4 @@
 //! Several processes that append to one store, and go at any time.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod common;
 
 use std::collections::{HashMap, HashSet};
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
@@ -167,7 +164,7 @@ fn start(path: &Path, acknowledged: &Acknowledged) -> Member {
 
 fn start_in(test: &str, path: &Path, acknowledged: &Acknowledged) -> Member {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", test, "--nocapture"]);
+    command.args(["--exact", &format!("shared::{test}"), "--nocapture"]);
     command.env(STORE, path).stdout(Stdio::piped());
     let mut child = command.spawn().unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines();

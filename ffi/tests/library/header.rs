@@ -1,14 +1,11 @@
 //! The committed header is what the sources give, and keeps its promises.
 //!
-//! `BLESS=1 cargo test -p cairnlog-ffi --test header` (`make header`) writes it anew.
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a failure here is a failed test")]
-
-mod common;
+//! `make header` writes it anew.
 
 use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Once};
 
-use common::{
+use crate::common::{
     Number, blessing, committed_header, compare_or_bless, crate_directory, header_path,
     read_outcomes, statuses, wrap,
 };

@@ -1,17 +1,14 @@
 //! A child made by `fork` must not use its parent's store. It shares the files, but it has neither
 //! the lock nor the threads that flush.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![allow(unsafe_code, reason = "fork, waitpid and _exit are C calls")]
-
-mod common;
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use cairnlog::{FlushMode, Message, PhysicalOffset, Status, Store};
 
+use crate::alone::ran_in_own_process;
 use crate::common::{LONG, patient_options};
 
 /// Runs `body` in a child and returns the index of the first check that failed there.
@@ -54,12 +51,11 @@ fn is<T>(result: cairnlog::Result<T>, status: Status) -> bool {
     result.is_err_and(|error| error.status() == status)
 }
 
-/// One test counts the open descriptors of the process.
-static ALONE: Mutex<()> = Mutex::new(());
-
 #[test]
 fn a_forked_child_is_refused_and_the_parent_goes_on() {
-    let _alone = ALONE.lock();
+    if ran_in_own_process() {
+        return;
+    }
     for mode in [FlushMode::Async, FlushMode::Sync] {
         let directory = tempfile::tempdir().unwrap();
         let elsewhere = tempfile::tempdir().unwrap();
@@ -119,7 +115,9 @@ fn a_forked_child_is_refused_and_the_parent_goes_on() {
 /// A web server opens the store before it forks its workers.
 #[test]
 fn a_forked_child_goes_on_with_a_shared_store() {
-    let _alone = ALONE.lock();
+    if ran_in_own_process() {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let mut options = patient_options();
     options.shared = true;

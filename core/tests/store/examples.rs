@@ -1,5 +1,4 @@
 //! Runs the examples to their end. `cargo test -p cairnlog` builds them.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::path::PathBuf;
 use std::process::Command;

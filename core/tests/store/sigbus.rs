@@ -2,10 +2,7 @@
 //! pages fail. The signal handlers of the host program work as before.
 //!
 //! Each case runs in a child process, which is the same test program.
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 #![allow(unsafe_code, reason = "handlers and mappings of a host are C calls")]
-
-mod common;
 
 use std::fs::File;
 use std::os::unix::process::ExitStatusExt;
@@ -305,7 +302,7 @@ fn child() {
 fn run(name: &str) -> (ExitStatus, String) {
     let directory = tempfile::tempdir().unwrap();
     let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "child", "--nocapture"])
+        .args(["--exact", "sigbus::child", "--nocapture"])
         .env(CASE, name)
         .env(DIRECTORY, directory.path())
         .output()

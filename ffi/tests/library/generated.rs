@@ -1,14 +1,11 @@
 //! The lists of options, statuses and read outcomes in other languages are what the engine's tables
 //! give.
 //!
-//! `BLESS=1 cargo test -p cairnlog-ffi --test generated` (`make generated`) writes them anew.
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a failure here is a failed test")]
-
-mod common;
+//! `make generated` writes them anew.
 
 use std::fs::read_to_string;
 
-use common::{Number, compare_or_bless, read_outcomes, root_directory, statuses, wrap};
+use crate::common::{Number, compare_or_bless, read_outcomes, root_directory, statuses, wrap};
 use engine::{ConsumerOptions, OptionInfo, PushOptions, StoreOptions};
 
 /// Replaces the line of each option. `line` gives its beginning, by which it is found, and the
