@@ -34,7 +34,6 @@ PAGE = next((word for word in sys.argv[1:] if ".md" in word), "README.md")
 UNOPTIMIZED = {
     "CARGO_PROFILE_RELEASE_OPT_LEVEL": "0",
     "CARGO_PROFILE_RELEASE_LTO": "off",
-    "CARGO_PROFILE_RELEASE_DEBUG": "false",
     "CARGO_PROFILE_RELEASE_CODEGEN_UNITS": "16",
 }
 STORED = "20 pears"
@@ -236,6 +235,28 @@ PAGES: dict[str, Iterable[str]] = {
 }
 
 
+# The machine code that the commands install, below the home directory.
+INSTALLED_CODE = {
+    "python": "venv/lib/*/site-packages/cairnlog/_native*.so",
+    "shell": "**/bin/cairnlog",
+    "c": "cairnlog/lib/libcairnlog.so",
+}
+# Unoptimized code is several times as large.
+MAX_OPTIMIZED_BYTES = 16 << 20
+
+
+def check_code(language: str) -> None:
+    """Fails unless the code is optimized, and has function names but no debug information."""
+    if language not in INSTALLED_CODE or sys.platform != "linux":
+        return
+    path = next(HOME.glob(INSTALLED_CODE[language]))
+    sections = run(f"readelf --sections --wide {path}")
+    if ".debug_info" in sections or ".symtab" not in sections:
+        sys.exit(f"installed: {path} has debug information, or no function names:\n{sections}")
+    if "--unoptimized" not in sys.argv and path.stat().st_size > MAX_OPTIMIZED_BYTES:
+        sys.exit(f"installed: {path} has {path.stat().st_size} bytes")
+
+
 def copy_checkout() -> None:
     """Copies the files that git knows. They keep their times, so cargo compiles only changes."""
     CHECKOUT.mkdir(exist_ok=True)
@@ -277,6 +298,7 @@ def main() -> None:
             printed = LANGUAGES[language]()
             if STORED not in printed:
                 sys.exit(f"installed: {language} printed {printed!r} and not {STORED!r}")
+            check_code(language)
             progress.say(f"{language}: installed as {PAGE} says, and a program works")
 
 

@@ -1,6 +1,7 @@
 """Runs each Rust test in its own process, several at a time. A test also fails if it leaks.
 
-    python3 tests/rust.py [--leak-sanitizer] [--part PART] [--only TEXT] [--repeat N] [--report FILE]
+    python3 tests/rust.py [--leak-sanitizer] [--part PART] [--only TEXT] [--repeat N]
+                          [--report FILE]
 
 leaks/checker.py says which leaks are found, and leaks/purpose.py which ones are intended. The
 report has the time of each test. The next run reads it, and starts the slowest tests first.

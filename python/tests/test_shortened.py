@@ -15,6 +15,8 @@ import cairnlog
 path, guard = sys.argv[1], sys.argv[2] == "on"
 store = cairnlog.Store.open(path, segment_size_bytes="64K", sigbus_guard_enable=guard)
 placed = [store.append("orders", b"x" * 1000) for _ in range(30)]
+# Otherwise the periodic flush could be the first to notice the shortened file.
+store.flush()
 last = store.read_at(placed[-1].physical_offset)
 body = last.body
 assert bytes(body[:4]) == b"xxxx"

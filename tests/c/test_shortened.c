@@ -22,6 +22,8 @@ static cairn_store *filled(const char *directory, const char *name, int64_t *off
         CHECK_OK(cairn_store_append(store, &message, &result, &error));
         offsets[at] = result.physical_offset;
     }
+    // Otherwise the periodic flush could be the first to notice a shortened file.
+    CHECK_OK(cairn_store_flush(store, &error));
     snprintf(file, sizeof file, "%s/%s/commitlog/00000000000000000000", directory, name);
     return store;
 }

@@ -24,6 +24,8 @@ const SEGMENT_BYTES: u64 = 64 * 1024;
 fn options() -> StoreOptions {
     let mut options = patient_options();
     options.segment_size_bytes = SEGMENT_BYTES;
+    // Otherwise the periodic flush could be the first to notice a shortened file.
+    options.flush_interval_ms = 3_600_000;
     options
 }
 

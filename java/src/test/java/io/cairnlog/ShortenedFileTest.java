@@ -59,6 +59,8 @@ class ShortenedFileTest extends StoreTestCase {
       for (int i = 0; i < 30; i++) {
         last = store.append(Message.of(TOPIC, body)).physicalOffset();
       }
+      // Otherwise the periodic flush could be the first to notice the shortened file.
+      store.flush();
       MessageBatch batch = store.readAt(last);
       MessageView view = batch.get(0);
       ByteBuffer buffer = view.bodyBuffer();
