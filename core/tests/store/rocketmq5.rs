@@ -87,7 +87,7 @@ fn a_group_gets_and_counts_the_retries_that_it_made_on_a_cluster() {
     store.commit_offset("billing", "orders", 0, QueueOffset::new(3)).unwrap();
     let counts = || store.backlog("billing", "orders").map(|it| (it.ready, it.scheduled)).unwrap();
     let lag = || store.group_progress("billing").unwrap().iter().map(|it| it.lag()).sum::<u64>();
-    assert_eq!(counts(), (2, 1));
+    assert_eq!((counts(), lag()), ((2, 1), 3));
     assert!(received(&store, "billing", "invoices").is_empty());
     let retry = (b"retry".to_vec(), "orders".to_owned());
     assert_eq!(received(&store, "billing", "orders"), [retry.clone(), retry]);

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use super::groups::GroupProgress;
 use crate::files::state::ConsumerOffsets;
-use crate::types::names::RETRY_TOPIC_PREFIX;
+use crate::types::names::{RETRY_TOPIC_PREFIX, retry_topics};
 use crate::types::offset::QueueOffset;
 
 impl ConsumerOffsets {
@@ -31,7 +31,7 @@ impl ConsumerOffsets {
             committed.entry(topic).or_default().insert(queue_id, offset);
         }
         let mut begun: BTreeSet<String> = self.begun(group).into_iter().collect();
-        begun.insert(retry_topic.clone());
+        begun.extend(retry_topics(group));
         let topics: BTreeSet<_> = committed.keys().chain(&begun).cloned().collect();
         let mut progress = Vec::new();
         for topic in topics {
