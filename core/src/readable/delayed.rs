@@ -7,6 +7,7 @@ use crate::delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages};
 use crate::files::codec::properties::{
     PROPERTY_EVERY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
 };
+use crate::log::checkpoint::StoreCheckpoint;
 use crate::log::commit_log::{LogReader, MessageView, read_at};
 use crate::log::jobs::Jobs;
 use crate::opening::schedule_of;
@@ -60,7 +61,8 @@ impl ReadableStore {
             (_, Some(options)) if self.min_offset() < self.max_offset() => {
                 let reader = LogReader::open_with(self.path(), options)?;
                 // A store of RocketMQ has no such jobs, and no table. Building one can take long.
-                if reader.parts().2.notes.is_none() {
+                let checkpoint = reader.parts().2;
+                if checkpoint.notes.is_none() && checkpoint.fields != StoreCheckpoint::default() {
                     return Ok(Vec::new());
                 }
                 with_key(&schedule_of(&reader, |topic| topic == TIMER_TOPIC)?.parts.jobs)?

@@ -98,7 +98,7 @@ fn a_scheduled_job_is_found_by_its_unique_key() {
     const TIMER: &str = "rmq_sys_wheel_timer";
     let (directory, options, _) = store();
     let store = TestStore::open(directory.path(), &options).unwrap();
-    let older = Message::new("invoices", b"older").properties(&[("UNIQ_KEY", "invoice-42")]);
+    let older = Message::new("archive", b"older").properties(&[("UNIQ_KEY", "invoice-42")]);
     store.append(&older).unwrap();
     let job = Message::new("invoices", b"job").unique_key("invoice-42").keys(&["ordinary"]);
     store.append(&job.delay(Duration::from_secs(3600))).unwrap();
@@ -114,4 +114,10 @@ fn a_scheduled_job_is_found_by_its_unique_key() {
     assert_eq!(count("invoice-42", 1_700_000_000_000), 0);
     assert_eq!(store.cancel("invoices", "invoice-42").unwrap(), 1);
     assert_eq!(in_any_topic("invoice-42").unwrap(), b"older");
+
+    store.append(&job.delay(Duration::from_secs(3600))).unwrap();
+    store.close().unwrap();
+    fs::remove_file(directory.path().join("checkpoint")).unwrap();
+    let reader = Store::open_reader(directory.path(), &options).unwrap();
+    assert_eq!(body(reader.find_message("invoice-42").unwrap()).unwrap(), b"job");
 }
