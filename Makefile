@@ -309,7 +309,8 @@ leaks: programs
 # raw pointers. The compiler that builds everything else can do this.
 address:
 	RUSTC_BOOTSTRAP=1 RUSTFLAGS='-Zsanitizer=address --cfg cairnlog_address_sanitizer' \
-		CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/address ASAN_OPTIONS=handle_sigbus=0 \
+		CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/address CARGO_INCREMENTAL=0 \
+		ASAN_OPTIONS=handle_sigbus=0 \
 		$(CARGO) test --locked -p cairnlog-ffi --lib --target $$(rustc --print host-tuple)
 
 # Runs the tests in Rust, C and Python under AddressSanitizer and ThreadSanitizer, with an

@@ -36,6 +36,8 @@ TEST_TIMEOUT_S = 900
 def build() -> list[Test]:
     """Builds the tool and the package for Python. Returns the tests in Rust."""
     os.environ.update(RUSTFLAGS="--cfg cairnlog_portable", CARGO_TARGET_DIR=str(TARGET))
+    # This build is rare, so the data for incremental builds would only cost time.
+    os.environ["CARGO_INCREMENTAL"] = "0"
     tests = list(built_tests())
     package = TARGET / "package" / "cairnlog"
     shutil.rmtree(package, ignore_errors=True)
