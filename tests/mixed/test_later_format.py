@@ -28,7 +28,7 @@ from peers import MAX_SECONDS, QUEUE, CallError, Peers
 
 MARKER = "needs-a-later-cairnlog"
 SHARING_BYTE = 2
-LATER_PROTOCOL = 7
+LATER_PROTOCOL = 8
 OPENINGS: list[dict[str, Any]] = [
     {},
     {"shared": False, "preset": "none"},

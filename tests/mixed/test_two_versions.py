@@ -158,6 +158,20 @@ def test_the_tool_of_the_other_version_joins(peers: Peers, first: str) -> None:
     assert peers.leads(leader)
 
 
+def test_a_leader_of_the_last_release_gets_the_settings_in_its_own_form(
+    peers: Peers, tmp_path: Path
+) -> None:
+    old, new = OTHER
+    leader = peers.open(old, shared=True, segment_size_bytes="1M")
+    peers.open(new, shared=True)
+    assert not (peers.store / "config" / "settings.json").exists(), "that fails on a full disk"
+    (tmp_path / "limit.conf").write_text("max_message_size_bytes=1000\n")
+    words = ("append", "-t", "jobs", "--conf", str(tmp_path / "limit.conf"))
+    assert peers.tool(new, *words, text="small\n").returncode == 0
+    with pytest.raises(CallError, match="TOO_LARGE"):
+        leader.append("jobs", "x" * 10_000)
+
+
 def has_worked(ledger: Ledger, since: int, names: set[str]) -> bool:
     """Whether both processes have appended and finished jobs, and the series has run."""
     lines = ledger.read()[since:]

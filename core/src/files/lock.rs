@@ -8,10 +8,11 @@
 //! | 0 | the process that writes the files, also if it is RocketMQ |
 //! | 1 | the same one, in the same call, if it is the leader of a shared store |
 //! | 2 | every process that shares the store |
-//! | any later one | a consumer of a shared store |
-//! | the last one | every command whose settings count only while it runs |
+//! | one of [`CONSUMERS`] | a consumer of a shared store |
+//! | one of [`COMMANDS`] | a command whose settings count only while it runs |
 
 use std::io::{self, ErrorKind, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,8 +33,10 @@ const LOCK_CONTENT: &[u8] = b"lock";
 /// The length of a leader's lock.
 const LEADER_BYTES: u64 = 2;
 const SHARING_BYTE: u64 = 2;
-/// The lowest number of a consumer.
-pub(crate) const FIRST_CONSUMER: u64 = 3;
+/// The numbers of consumers. Version 0.1.0 takes the numbers of commands for them, too.
+pub(crate) const CONSUMERS: Range<u64> = 3..COMMANDS.start;
+/// The numbers of commands with temporary settings.
+pub(crate) const COMMANDS: Range<u64> = LAST_BYTE - (1 << 40)..LAST_BYTE;
 /// The file that exists while a store is open, and after a crash.
 pub(crate) const ABORT_FILE: &str = "abort";
 const ABORT_TEMPORARY: &str = "abort.tmp";
@@ -151,15 +154,16 @@ pub(crate) fn mark_sharing(store_path: &Path) -> Result<FileLock> {
     FileLock::shared_byte(&path, SHARING_BYTE).or_fail("cannot lock", &path)
 }
 
-/// Keeps the temporary settings of a store in force, until dropped.
-pub(crate) fn mark_temporary_settings(store_path: &Path) -> Result<FileLock> {
+/// Tells other processes that the command with this number runs, until dropped.
+pub(crate) fn mark_command(store_path: &Path, id: u64) -> Result<FileLock> {
     let path = store_path.join(LOCK_FILE);
-    FileLock::shared_byte(&path, LAST_BYTE).or_fail("cannot lock", &path)
+    FileLock::shared_byte(&path, id).or_fail("cannot lock", &path)
 }
 
-/// Whether a process has [marked](mark_temporary_settings) the store.
-pub(crate) fn has_temporary_settings(store_path: &Path) -> bool {
-    lock_length(&store_path.join(LOCK_FILE), LAST_BYTE).is_ok_and(|found| found.is_some())
+/// Whether the command with this number runs.
+pub(crate) fn has_command(store_path: &Path, id: u64) -> bool {
+    COMMANDS.contains(&id)
+        && lock_length(&store_path.join(LOCK_FILE), id).is_ok_and(|found| found.is_some())
 }
 
 /// Tells other processes that a consumer lives, until dropped: locks the byte of the `lock` file
@@ -170,7 +174,7 @@ pub(crate) fn mark_consumer(store_path: &Path, id: u64) -> Option<FileLock> {
 
 /// Whether a consumer lives that is not one of these, whose numbers are in ascending order.
 pub(crate) fn has_other_consumer(store_path: &Path, known: &[u64]) -> bool {
-    is_other_byte_locked(&store_path.join(LOCK_FILE), FIRST_CONSUMER, known)
+    is_other_byte_locked(&store_path.join(LOCK_FILE), CONSUMERS, known)
 }
 
 /// The error that says who has the store open.

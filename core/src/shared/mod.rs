@@ -15,7 +15,7 @@
 //! | `election` | finds the leader, or takes over |
 //! | `leader/` | what the leader answers, and how |
 //! | `offer` | messages that a consumer has prefetched |
-//! | `settings` | the options that belong to the store |
+//! | `settings`, `temporary` | the options that belong to the store; those of commands |
 //! | `transport/` | frames between processes |
 
 mod backend;
@@ -25,6 +25,7 @@ mod fork;
 mod leader;
 mod offer;
 mod settings;
+mod temporary;
 #[cfg(test)]
 mod tests;
 mod transport;

@@ -4,21 +4,20 @@
 //! The file has the settings that a process has named. Only the leader writes it. An engine reads
 //! its options once, so after a change the leader resigns, and the next one reads the file.
 //!
-//! Until a program has shared the store, the settings that commands name are *temporary*. Their
-//! names have a prefix in the file, and they count only while such a command has the store open.
+//! Until a program has shared the store, the settings that commands name are [temporary].
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
+use super::temporary::{self, Command};
 use crate::backend::Backend;
 use crate::engine::Engine;
-use crate::files::lock::has_temporary_settings;
 use crate::files::state::CONFIG_DIRECTORY;
 use crate::log::commit_log::absolute_paths;
 use crate::opening::Environment;
-use crate::options::{Preset, Settings, StoreOptions, decode_text};
+use crate::options::{Preset, RetentionRule, Settings, StoreOptions, decode_text};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Disk, OsDisk};
 use crate::sys::remove_socket;
@@ -28,13 +27,10 @@ const FILE: &str = "settings.json";
 const PRESET: &str = "preset";
 /// Says that a program has shared the store, also if it has named no setting.
 const SHARED: &str = "shared";
-const TEMPORARY_PREFIX: &str = "temporary.";
-/// The settings that decide which messages retention deletes, without a preset.
-const OF_RETENTION: [&str; 9] = [
+/// The settings that decide which messages the retention rule `age` deletes.
+const OF_RETENTION: [&str; 7] = [
     "retention_enable",
     "retention_rule",
-    "keep_unconsumed_hours",
-    "keep_dead_letters_hours",
     "file_reserved_time_hours",
     "max_total_bytes",
     "clean_file_forcibly_enable",
@@ -57,28 +53,18 @@ pub(super) fn read(store: &Path) -> Result<Settings> {
 
 fn read_from(disk: &dyn Disk, store: &Path) -> Result<Settings> {
     let stored = read_text(disk, store)?.map(|text| parse(&text, store)).transpose()?;
-    Ok(without_lapsed(store, stored.unwrap_or_default()))
+    let mut stored = stored.unwrap_or_default();
+    temporary::remove_ended(store, &mut stored);
+    Ok(stored)
 }
 
-pub(super) fn is_temporary(name: &str) -> bool {
-    name.starts_with(TEMPORARY_PREFIX)
-}
-
-/// Leaves out the temporary settings if their commands have ended.
-pub(super) fn without_lapsed(store: &Path, mut stored: Settings) -> Settings {
-    if stored.keys().any(|name| is_temporary(name)) && !has_temporary_settings(store) {
-        stored.retain(|name, _| !is_temporary(name));
+/// The settings by the names of their options. A temporary one hides a lasting one.
+pub(super) fn in_force(stored: &Settings) -> Settings {
+    let mut settings = stored.clone();
+    settings.retain(|name, _| temporary::parse(name).is_none() && name != SHARED);
+    for (name, value) in stored {
+        settings.extend(temporary::parse(name).map(|(_, name)| (name.to_owned(), value.clone())));
     }
-    stored
-}
-
-/// The settings by the names of their options. A lasting one hides a temporary one.
-fn in_force(stored: &Settings) -> Settings {
-    let temporary = stored.iter().filter_map(|(name, value)| {
-        Some((name.strip_prefix(TEMPORARY_PREFIX)?.to_owned(), value.clone()))
-    });
-    let mut settings = merged(&temporary.collect(), stored);
-    settings.retain(|name, _| !is_temporary(name) && name != SHARED);
     settings
 }
 
@@ -230,9 +216,11 @@ pub(super) fn log_inherited(store: &Path, stored: &Settings, named: &Settings) {
 /// Warns a program that messages are deleted by rules that its own options do not have. It may
 /// have dropped such an option, or set a field to its default, in order to keep them.
 pub(super) fn warn_of_inherited_retention(store: &Path, given: &StoreOptions, used: &StoreOptions) {
-    if !used.retention_enable || used.preset != Preset::None {
+    if !used.retention_enable || used.retention_rule == RetentionRule::Jobs {
         return;
     }
+    let mut given = StoreOptions { preset: used.preset, ..given.clone() };
+    given.apply_preset();
     let (given, used) = (given.settings(), used.settings());
     let differing = used.iter().filter(|(name, value)| given.get(*name) != Some(value));
     let inherited = differing.filter(|(name, _)| OF_RETENTION.contains(&name.as_str()));
@@ -274,8 +262,8 @@ pub(super) struct OwnOptions {
     pub(super) given: StoreOptions,
     /// The settings that it names, until the store has them.
     named: Mutex<Settings>,
-    /// Whether those settings are temporary.
-    pub(super) is_temporary: bool,
+    /// `None` unless those settings are temporary.
+    pub(super) command: Option<Command>,
     /// Whether a client has asked for delayed messages and retention.
     serves_workers: AtomicBool,
 }
@@ -288,27 +276,28 @@ impl OwnOptions {
             read_only_commit_log_paths: absolute_paths(&options.read_only_commit_log_paths),
             ..options.clone()
         };
-        let is_temporary = named.keys().any(|name| is_temporary(name));
-        Self {
-            given,
-            named: Mutex::new(named),
-            is_temporary,
-            serves_workers: AtomicBool::new(false),
-        }
+        let (named, serves_workers) = (Mutex::new(named), AtomicBool::new(false));
+        Self { given, named, command: None, serves_workers }
     }
 
     /// For a process that is about to share a store.
     pub(super) fn of_sharer(store: &Path, options: &StoreOptions, opener: Opener) -> Result<Self> {
-        let mut named = options.named_settings();
-        if !options.is_maintenance && read(store)?.keys().all(|name| is_temporary(name)) {
+        let (stored, mut named) = (read(store)?, options.named_settings());
+        let has_preset = stored.get(PRESET).is_some_and(|it| *it == Preset::Jobs.to_string());
+        if !options.is_maintenance && !has_preset && !stored.contains_key(SHARED) {
             if opener == Opener::Program {
                 named.insert(SHARED.to_owned(), true.to_string());
-            } else {
-                let temporary = |(name, value)| (format!("{TEMPORARY_PREFIX}{name}"), value);
-                named = named.into_iter().map(temporary).collect();
+            } else if !named.is_empty() {
+                let (command, named) = Command::new(named);
+                return Ok(Self { command: Some(command), ..Self::new(options, named) });
             }
         }
         Ok(Self::new(options, named))
+    }
+
+    /// Call this before the store takes over the settings. It must have its file `lock`.
+    pub(super) fn begin(&self, store: &Path) -> Result<()> {
+        self.command.as_ref().map_or(Ok(()), |command| command.begin(store))
     }
 
     /// The settings that the store must take over.

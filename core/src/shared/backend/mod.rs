@@ -25,10 +25,11 @@ use super::client::sync_forwarder::SyncForwarder;
 use super::election::{Asking, Election};
 use super::leader::calls::Calls;
 use super::settings::{self, OwnOptions};
+use super::temporary::Command;
 use super::transport::{CHECK_EVERY, Limit};
 use crate::backend::Backend;
 use crate::files::clock::Clock;
-use crate::files::lock::{Holder, holder, mark_sharing, mark_temporary_settings};
+use crate::files::lock::{Holder, holder, mark_sharing};
 use crate::log::commit_log::recover::RecoveryReport;
 use crate::log::flush::store_closed;
 use crate::options::{Role, StoreOptions};
@@ -80,8 +81,8 @@ pub(crate) struct Shared {
 }
 
 struct Ending {
-    /// They keep exclusive openings out, and temporary settings in force.
-    marks: Vec<FileLock>,
+    /// Keeps exclusive openings out.
+    mark: Option<FileLock>,
     outcome: Option<Result<()>>,
 }
 
@@ -140,10 +141,8 @@ impl Shared {
         if !directory.is_held() {
             directory.hold().or_fail("cannot open", directory.name())?;
         }
-        let mut marks = vec![mark_sharing(&path()?)?];
-        if election.own.is_temporary {
-            marks.push(mark_temporary_settings(&path()?)?);
-        }
+        let mark = Some(mark_sharing(&path()?)?);
+        election.own.begin(&path()?)?;
         while !attachment.attach(election, limit)? {
             let patience = election.session.patience(limit);
             while attachment.link().is_some_and(|link| !link.has_ended_after(CHECK_EVERY)) {
@@ -186,7 +185,7 @@ impl Shared {
             appending: RecursiveRwLock::default(),
             ended: Mutex::default(),
             stats: Mutex::default(),
-            ending: Mutex::new(Ending { marks, outcome: None }),
+            ending: Mutex::new(Ending { mark, outcome: None }),
         }))
     }
 
@@ -318,7 +317,8 @@ impl Backend for Shared {
         election.session.close();
         self.keepalive.stop();
         self.attachment.end();
-        ending.marks.clear();
+        ending.mark = None;
+        election.own.command.iter().for_each(Command::end);
         self.closed_as_leader.store(election.leader().is_some(), Ordering::Release);
         let outcome = saved.and(election.resign());
         self.keepalive.stop_and_join();

@@ -10,7 +10,8 @@ use crate::runtime::error::Result;
 use crate::runtime::watermark::Watermark;
 use crate::shared::election::Election;
 use crate::shared::leader::calls::{ATTACH, Call, NOTICE, Outcome};
-use crate::shared::transport::{CHECK_EVERY, Frame, Limit, Link, Wire};
+use crate::shared::settings;
+use crate::shared::transport::{CHECK_EVERY, Frame, Limit, Link, WITH_TEMPORARY_SETTINGS, Wire};
 
 #[derive(Debug, Default)]
 pub(crate) struct Attachment {
@@ -26,12 +27,17 @@ impl Attachment {
     /// this.
     pub(crate) fn attach(&self, election: &Election, limit: Limit) -> Result<bool> {
         let (session, own) = (&election.session, &election.own);
-        let send = || {
+        let request = |protocol| {
+            let mut named = own.to_store();
+            if protocol < WITH_TEMPORARY_SETTINGS {
+                named = settings::in_force(&named);
+            }
             let mut request = Frame::new();
             request.put(&(ATTACH, (session.id(), std::process::id())));
-            request.put(&(own.to_store(), own.is_worker()));
-            session.ask_and_stay::<bool>(&mut request, limit)
+            request.put(&(named, own.is_worker()));
+            request
         };
+        let send = || session.ask_and_stay::<bool>(request, limit);
         let stays = loop {
             match election.send(limit, send)? {
                 Some(Outcome::Lost) => {}

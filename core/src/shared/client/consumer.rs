@@ -15,7 +15,7 @@ use crate::delivery::group::{
     Leaseholder, Member, Polled, Receipt, Receiver, StartFrom, is_retry_of,
 };
 use crate::delivery::read::{LeaderLog, WaitFuture};
-use crate::files::lock::{FIRST_CONSUMER, mark_consumer};
+use crate::files::lock::{CONSUMERS, mark_consumer};
 use crate::log::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
@@ -25,7 +25,7 @@ use crate::shared::leader::calls::{Call, Calls, OFFERS, Outcome};
 use crate::shared::leader::members::{Found, Joining, MemberEpoch, Polling};
 use crate::shared::offer::{OfferWord, Ticket};
 use crate::shared::transport::{CHECK_EVERY, Frame, Limit, milliseconds, new_id};
-use crate::sys::{FileLock, LAST_BYTE};
+use crate::sys::FileLock;
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 
@@ -97,7 +97,7 @@ impl ClientConsumer {
         options: ConsumerOptions,
         is_listener: bool,
     ) -> Arc<Self> {
-        let id = (new_id() % LAST_BYTE).max(FIRST_CONSUMER);
+        let id = (new_id() % CONSUMERS.end).max(CONSUMERS.start);
         let path = around.view.election.directory().path().ok();
         Arc::new_cyclic(|consumer: &Weak<Self>| Self {
             around: Arc::clone(around),

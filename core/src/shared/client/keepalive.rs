@@ -87,7 +87,7 @@ impl Keepalive {
         self.view.reader.follower.look_at_files();
         if let (Some(leader), Ok(path)) = (election.leader(), election.directory().path()) {
             leader.keep_socket(&path)?;
-            leader.service.drop_lapsed_settings()?;
+            leader.service.drop_ended_settings()?;
         }
         joined.map(drop)
     }

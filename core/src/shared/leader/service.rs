@@ -17,6 +17,7 @@ use crate::options::Settings;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
 use crate::shared::settings::{self, OwnOptions};
+use crate::shared::temporary;
 use crate::shared::transport::{AnswerWhen, Appended, GathererWaker, MessageBytes, Sender};
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
@@ -130,9 +131,7 @@ impl Service {
         is_worker: bool,
     ) -> Result<bool> {
         let (mut stored, path) = (self.stored.lock(), self.engine.readable().path());
-        if !self.own.is_temporary {
-            *stored = settings::without_lapsed(path, std::mem::take(&mut stored));
-        }
+        temporary::remove_ended(path, &mut stored);
         let merged = settings::merged(&stored, named);
         if is_worker {
             self.own.serve_workers();
@@ -156,11 +155,11 @@ impl Service {
     }
 
     /// Makes the leader resign if it has the temporary settings of commands that have ended.
-    pub(crate) fn drop_lapsed_settings(&self) -> Result<()> {
-        if !self.stored.lock().keys().any(|name| settings::is_temporary(name)) {
-            return Ok(());
+    pub(crate) fn drop_ended_settings(&self) -> Result<()> {
+        if temporary::remove_ended(self.engine.readable().path(), &mut self.stored.lock()) {
+            self.configure(std::process::id(), &Settings::new(), false)?;
         }
-        self.configure(std::process::id(), &Settings::new(), false).map(drop)
+        Ok(())
     }
 
     /// Appends for a client, whose options decide how long that takes.

@@ -58,6 +58,7 @@ impl Leader {
             if settings::read(path)? != stored || directory.path().ok().as_ref() != Some(path) {
                 return Err(Error::new(Status::StoreLocked, "the store has just changed"));
             }
+            own.begin(path)?;
             let listening = StoreSocket::listen(path).inspect_err(|_| has_no_socket = true);
             socket = Some(listening.or_fail("cannot listen in", path)?);
             Ok(|| remove_socket(path))

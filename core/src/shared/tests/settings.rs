@@ -84,6 +84,38 @@ fn the_settings_of_a_command_end_with_it() {
 }
 
 #[test]
+fn a_command_keeps_only_its_own_settings_in_force() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    let _plain = command(path, &[]);
+    let long = command(path, &[(LIMIT, "200"), ("dedup_window_ms", "5")]);
+    let short = command(path, &[(LIMIT, "100"), ("transaction_check_max", "2")]);
+    assert_eq!(stored_limit(path), 100, "the latest one counts");
+    short.close().unwrap();
+    assert_eq!(stored_limit(path), 200);
+    long.close().unwrap();
+    let next = command(path, &[("file_reserved_time_hours", "7")]);
+    assert!(takes(&next, 201));
+    let in_effect = Store::options_in_effect(path, &options()).unwrap();
+    assert_eq!(in_effect, StoreOptions { file_reserved_time_hours: 7, ..options() });
+}
+
+/// The file does not say whether a program or a command of 0.1.0 has written it.
+#[test]
+fn a_command_adds_nothing_to_the_settings_of_the_last_version() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    command(path, &[]).close().unwrap();
+    std::fs::create_dir_all(path.join("config")).unwrap();
+    std::fs::write(path.join("config/settings.json"), format!("{{\"{LIMIT}\": \"200\"}}")).unwrap();
+    assert!(!takes(&command(path, &[(LIMIT, "100")]), 101));
+    assert_eq!(stored_limit(path), 200);
+    drop(open(path, &[]));
+    drop(command(path, &[(LIMIT, "100")]));
+    assert_eq!(stored_limit(path), 100);
+}
+
+#[test]
 fn the_settings_of_a_command_outlast_a_failover() {
     let directory = tempfile::tempdir().unwrap();
     let leader = command(directory.path(), &[]);
@@ -122,6 +154,16 @@ fn a_program_is_warned_if_it_inherits_retention() {
     assert_eq!(warnings_of(|| command(path, &[])).1, [""; 0]);
     drop(open(path, &[("retention_enable", "false")]));
     assert_eq!(warnings(&[]), [""; 0]);
+}
+
+#[test]
+fn with_the_preset_only_an_inherited_rule_age_causes_a_warning() {
+    let directory = tempfile::tempdir().unwrap();
+    let warnings = |named| warnings_of(|| open(directory.path(), named)).1;
+    assert_eq!(warnings(&[("preset", "jobs")]), [""; 0]);
+    assert_eq!(warnings(&[]), [""; 0]);
+    assert_eq!(warnings(&[("retention_rule", "age")]), [""; 0]);
+    assert!(warnings(&[])[0].contains("retention_rule=age"));
 }
 
 #[test]

@@ -10,6 +10,8 @@ use crate::types::status::Status;
 
 /// The number of the request.
 const HELLO: u8 = 0;
+/// From this protocol on, a leader knows temporary settings. Version 0.1.0 speaks protocol 6.
+pub(crate) const WITH_TEMPORARY_SETTINGS: u32 = 7;
 
 /// What a process says about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,7 +27,7 @@ structs! {
 
 impl Greeting {
     pub(super) fn own() -> Self {
-        Self { oldest: 6, newest: 6, version: env!("CARGO_PKG_VERSION").to_owned() }
+        Self { oldest: 6, newest: 7, version: env!("CARGO_PKG_VERSION").to_owned() }
     }
 
     /// Version 0.0.3 speaks only this protocol. As a client it sends only its number, and as the
@@ -62,10 +64,10 @@ impl Greeting {
         Ok((answer, self.agree(&client).is_some()))
     }
 
-    /// Fails unless the connection can be used after this answer. `leader` names its process.
-    pub(super) fn check(&self, answer: Result<Self>, leader: impl Fn() -> String) -> Result<()> {
+    /// The protocol of the connection after this answer. `leader` names its process.
+    pub(super) fn check(&self, answer: Result<Self>, leader: impl Fn() -> String) -> Result<u32> {
         let other = answer.unwrap_or_else(|_| Self::first());
-        self.agree(&other).map(drop).ok_or_else(|| mismatch(&leader(), &other, self))
+        self.agree(&other).ok_or_else(|| mismatch(&leader(), &other, self))
     }
 }
 
@@ -98,7 +100,7 @@ mod tests {
     fn meet(client: &Greeting, leader: &Greeting) -> (bool, Result<()>) {
         let (answer, goes_on) = leader.answer(Fields(client.request().fields())).unwrap();
         let answer = Fields(answer.fields()).take().unwrap();
-        (goes_on, client.check(answer, || "process 7".to_owned()))
+        (goes_on, client.check(answer, || "process 7".to_owned()).map(drop))
     }
 
     #[test]

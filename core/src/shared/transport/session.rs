@@ -105,10 +105,11 @@ impl Session {
 
     /// Makes sure that a leader answers.
     pub(crate) fn connect(&self, limit: Limit) -> Asked<()> {
-        self.greet(limit).map(|connection| self.keep(connection))
+        self.greet(limit).map(|(connection, _)| self.keep(connection))
     }
 
-    fn greet(&self, limit: Limit) -> Asked<Connection> {
+    /// Opens a connection, and also returns its protocol.
+    fn greet(&self, limit: Limit) -> Asked<(Connection, u32)> {
         let directory = &self.stalls.directory;
         let unreachable = |source| {
             let error = Error::io("cannot connect to the leader of the store", source);
@@ -124,7 +125,7 @@ impl Session {
         };
         let agreed = own.check(answer?, || patience.leader());
         agreed
-            .map(|()| connection)
+            .map(|protocol| (connection, protocol))
             .map_err(|error| NoAnswer::Refused(error.at_path(directory.name())))
     }
 
@@ -143,7 +144,7 @@ impl Session {
             return Ok(idle.swap_remove(at));
         }
         drop(idle);
-        let (mut connection, patience) = (self.greet(limit)?, self.patience(limit));
+        let (mut connection, patience) = (self.greet(limit)?.0, self.patience(limit));
         if line == Line::Appends {
             patience.wait_for(connection.link.process());
             let gathered = connection.turn_to_appends(|| patience.goes_on());
@@ -179,14 +180,16 @@ impl Session {
         files.pop()
     }
 
-    /// Like [`Session::ask`], on a new connection that the caller keeps.
+    /// Like [`Session::ask`], on a new connection that the caller keeps. `request` gets its
+    /// protocol.
     pub(crate) fn ask_and_stay<T: for<'a> Wire<'a>>(
         &self,
-        request: &mut Frame,
+        request: impl FnOnce(u32) -> Frame,
         limit: Limit,
     ) -> Asked<Result<(T, Link)>> {
-        let mut connection = self.greet(limit)?;
-        let answer = self.exchange(&mut connection, request, &self.patience(limit))?;
+        let (mut connection, protocol) = self.greet(limit)?;
+        let answer =
+            self.exchange(&mut connection, &mut request(protocol), &self.patience(limit))?;
         Ok(answer.map(|answer| (answer, connection.link)))
     }
 

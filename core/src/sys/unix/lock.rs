@@ -163,12 +163,13 @@ pub(crate) fn lock_length(path: &Path, byte: u64) -> io::Result<Option<u64>> {
     Ok(found_lock(&file, byte..byte + 1).map(|found| found.l_len.cast_unsigned()))
 }
 
-/// Whether a byte of this file is locked, from the byte `from` on, that is not one of these. They
-/// are in ascending order.
-pub(crate) fn is_other_byte_locked(path: &Path, mut from: u64, known: &[u64]) -> bool {
+/// Whether a byte in a range of this file is locked that is not one of these. They are in ascending
+/// order.
+pub(crate) fn is_other_byte_locked(path: &Path, bytes: Range<u64>, known: &[u64]) -> bool {
     let Ok(file) = At::named(path).open_file(OFlags::RDONLY) else { return false };
-    known.iter().copied().chain([LAST_BYTE]).any(|byte| {
-        let between = from..byte;
+    let mut from = bytes.start;
+    known.iter().copied().chain([bytes.end]).any(|byte| {
+        let between = from..byte.min(bytes.end);
         from = byte + 1;
         !between.is_empty() && found_lock(&file, between).is_some()
     })
