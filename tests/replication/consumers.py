@@ -18,6 +18,8 @@ from stock_broker import BROKER_RELEASES, BrokerRelease, StockBroker
 from stock_judge import java
 
 NAMES = "127.0.0.1:9876"
+# On a busy machine, a broker needs more than a minute to start and to connect.
+BROKER_START_S = 4 * PATIENCE_S
 _QUICK = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 
 
@@ -31,7 +33,7 @@ def stock_slave(store: Path, target: Path, port: int) -> Iterator[StockBroker]:
     # There is no name server here.
     del settings["namesrvAddr"]
     with StockBroker(target / "store", settings) as broker:
-        assert attaching.wait(PATIENCE_S) == 0
+        assert attaching.wait(BROKER_START_S) == 0
         yield broker
 
 
@@ -98,7 +100,7 @@ def a_cluster_serves_two_programs(work: Path) -> None:
         if port == 10921:
             start_names("533", home)
         start_broker("533", home)
-        assert attaching.wait(PATIENCE_S) == 0
+        assert attaching.wait(BROKER_START_S) == 0
     reader = Reader("533", work, "orders")
     wait("not all messages came", lambda: {*reader.got} == {*sent[0], *sent[1]}, 2 * PATIENCE_S)
     reader.close()
@@ -124,7 +126,7 @@ def serve_consumers(release: BrokerRelease, work: Path) -> None:
     attaching = start(*command)
     wait("the command writes nothing", (home / "broker.conf").exists)
     names, broker = start_names(release, home), start_broker(release, home)
-    assert attaching.wait(PATIENCE_S) == 0
+    assert attaching.wait(BROKER_START_S) == 0
     reader = Reader(release, work, "orders,refunds")
     reader.wait_for(sent[-1])
     ours.call("send", "refunds", 0, "new")
@@ -141,7 +143,7 @@ def serve_consumers(release: BrokerRelease, work: Path) -> None:
     ours.close()
     ours, broker = master(root, *options), start_broker(release, home)
     ours.call("send", "orders", 0, "after")
-    wait("the slave does not come back", lambda: bool(ours.call("status")["peers"]))
+    wait("the slave is not back", lambda: bool(ours.call("status")["peers"]), BROKER_START_S)
     assert start(*command).wait(PATIENCE_S) == 0, "the command cannot be repeated"
     reader = Reader(release, work, "orders,refunds")
     reader.wait_for("after", patience_s=2 * PATIENCE_S)

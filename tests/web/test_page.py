@@ -259,6 +259,9 @@ def test_the_keyboard_reaches_each_view_and_keeps_its_place(page, site):
     assert page.get_by_role("button", name=re.compile("Retry|Delete|Set|Cancel")).count() == 0
     press(page, "Messages")
     expect(page.locator("h1")).to_have_text("Messages")
+    # Without the topic, the search can end among the clicks, which get more all the time.
+    tab_to(page, "topic")
+    page.keyboard.type("orders")
     tab_to(page, "tag")
     page.keyboard.type("new\n")
     expect(page.locator("tbody tr")).to_have_count(1)
