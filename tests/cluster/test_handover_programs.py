@@ -104,7 +104,7 @@ def test_each_job_is_finished_once(language, release, tmp_path):
         producer, worker = (
             command(language, name, address, tmp_path / "after") for name in ("producer", "worker")
         )
-        cluster.wait_until_started()
+        cluster.wait_for_masters(1)
         subprocess.run(producer, check=True)
         append(address, mails("late", 20))
         wanted += ["ada@example.com", *mails("left", 20), *mails("delayed", 3), *mails("late", 20)]
@@ -131,7 +131,7 @@ def test_queues_retries_and_series_continue(tmp_path):
         advice = tool("handover", data, "--address", broker, "--namesrv", cluster.name_servers)
         assert "a recurring job runs only" in advice and "priorities count" in advice
         cluster.add_configured_broker(write_settings(data / "broker.conf", FOR_TESTS, "a"))
-        cluster.wait_until_started()
+        cluster.wait_for_masters(1)
         with cluster.open(preset="jobs") as store:
             assert queues(store) == before
             with store.consumer("g", "jobs") as consumer:
