@@ -143,6 +143,7 @@ impl Pair {
     }
 
     fn removed(&mut self, removed: cairnlog::RemovedFiles, may_go: impl Fn(&Self, u64) -> bool) {
+        self.may_have_job_table = true;
         let before = self.model.min;
         let mut min = before;
         while may_go(self, min) {

@@ -28,6 +28,8 @@ pub(crate) struct Pair {
     handles: HashMap<Queue, QueueAppender>,
     /// The number of delayed messages that were delivered since the store was opened.
     pub(crate) deliveries: u64,
+    /// Whether retention has run, which can open the job table.
+    pub(crate) may_have_job_table: bool,
     counter: u32,
 }
 
@@ -45,6 +47,7 @@ impl Pair {
             persisted: Offsets::new(),
             handles: HashMap::new(),
             deliveries: 0,
+            may_have_job_table: false,
             counter: 0,
         }
     }
@@ -330,6 +333,9 @@ impl Pair {
             }
             if self.is_sync() {
                 self.store.wait_durable(self.store.max_offset(), LONG).unwrap();
+            } else if self.is_pool() && self.may_have_job_table {
+                // Threads of the store commit the buffer at any time, to read it for the table.
+                self.flush();
             }
             let limit = self.store.committed_offset();
             assert!(self.store.wait_dispatched(limit, LONG).unwrap(), "{limit} is not dispatched");
