@@ -77,8 +77,9 @@ public final class Clusters {
         }
     }
 
-    private static BrokerController start(Path root, String nameServer, Properties settings)
-            throws Exception {
+    /** One at a time, because a starting broker closes a jar that all brokers here share. */
+    private static synchronized BrokerController start(
+            Path root, String nameServer, Properties settings) throws Exception {
         BrokerConfig config = new BrokerConfig();
         MessageStoreConfig store = new MessageStoreConfig();
         MixAll.properties2Object(settings, config);
