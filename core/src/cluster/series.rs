@@ -131,6 +131,12 @@ impl Series {
         self.offsets.set(&group, SERIES_TOPIC, &stored.fingerprint, CANCELLED).map(|()| true)
     }
 
+    /// Waits for a run that has begun. If it were cut off, other processes would wait a minute for
+    /// its lock, and repeat it.
+    pub(super) fn close(&self) {
+        self.offsets.client.join(&self.signal);
+    }
+
     fn stored<'s>(&'s self, group: &'s str, route: &Route) -> Result<Stored<'s>> {
         let [due, fingerprint, ..] = &route.queues[..] else {
             let what = format!("the topic {SERIES_TOPIC} needs two queues");
@@ -145,7 +151,7 @@ impl Series {
         while signal.wait(Some(pause)) != Wake::Stopped {
             pause = PAUSE;
             let kept = self.kept.lock().clone();
-            for (group, (job, due_ms)) in kept {
+            for (group, (job, due_ms)) in kept.into_iter().take_while(|_| !signal.is_stopped()) {
                 let left_ms = due_ms.saturating_sub(now_ms());
                 if left_ms > 0 && !job.recurrence.is_too_late(due_ms, now_ms()) {
                     pause = pause.min(Duration::from_millis(left_ms.cast_unsigned()));

@@ -130,6 +130,7 @@ impl Backend for Cluster {
         self.finish_listeners(grace);
         let mut closed = self.closed.lock();
         let close = || {
+            self.series.close();
             self.transactions.close();
             let left = self.consumers().iter().map(|it| it.leave(false)).fold(Ok(()), Result::and);
             self.producer.close();

@@ -122,6 +122,15 @@ impl Client {
         Ok(())
     }
 
+    /// Ends the thread that waits for `signal`. Its requests still get their answers.
+    pub(super) fn join(&self, signal: &Arc<Signal>) {
+        let mut threads = self.threads.lock();
+        let place = threads.iter().position(|(other, _)| Arc::ptr_eq(other, signal));
+        let found = place.map(|place| threads.remove(place));
+        drop(threads);
+        found.iter().for_each(|(_, thread)| thread.stop_and_join());
+    }
+
     pub(super) fn refuse_calls(&self) {
         self.settings.is_closed.store(true, Ordering::Release);
     }

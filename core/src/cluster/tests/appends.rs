@@ -175,3 +175,26 @@ fn the_secret_key_signs_and_is_shown_nowhere() {
     assert!(fields["AccessKey"] == "ada" && fields["Signature"].is_string());
     assert!(!format!("{options:?} {store:?} {error:?} {fields}").contains("pears"));
 }
+
+#[test]
+fn closing_waits_until_a_run_of_a_series_has_freed_its_lock() {
+    let broker = Broker::start();
+    let listed = json!([{
+        "brokerName": "a", "brokerAddrs": { "0": broker.address },
+        "readQueueNums": 2, "writeQueueNums": 2, "perm": 6,
+    }]);
+    let route = json!({ "brokerDatas": listed, "queueDatas": listed });
+    broker.on(&[Request::Route], move |_| Reply::body(&route));
+    let is_locked = Arc::<AtomicBool>::default();
+    let locks = Arc::clone(&is_locked);
+    broker.on(&[Request::Lock], move |_| {
+        locks.store(true, Ordering::SeqCst);
+        std::thread::sleep(Duration::from_millis(200));
+        Reply::body(&json!({ "lockOKMQSet": [{}] }))
+    });
+    let store = open(&broker.address, LONG_MS);
+    store.every("1s", "tick", &job("a")).unwrap();
+    wait_until(|| is_locked.load(Ordering::SeqCst));
+    store.close().unwrap();
+    assert_eq!([Request::Lock, Request::Unlock].map(|it| broker.seen(it).len()), [1, 1]);
+}
