@@ -59,17 +59,25 @@ def append(store, jobs, *options):
 
 
 def work(command, workers, store, wanted, output):
-    """Lets workers run until they have sent the wanted mails, and no job is ready or running."""
+    """Lets workers run until they have sent the wanted mails, and no job is ready or running.
+
+    Each prints to a file of its own in `output`, because the parts of their lines could mix.
+    """
 
     def sent():
-        return Counter(re.findall(r"^sent to (.+)$", output.read_text(), re.MULTILINE))
+        text = "".join(file.read_text() + "\n" for file in output.iterdir())
+        return Counter(re.findall(r"^sent to (.+)$", text, re.MULTILINE))
+
+    def start(number):
+        with (output / str(number)).open("a") as file:
+            return subprocess.Popen(command, stdout=file)
 
     def is_idle():
         counts = tool("groups", store, "-g", "senders", "-t", "mails", "--backlog", "--json")
         return (json.loads(counts)["ready"], json.loads(counts)["running"]) == (0, 0)
 
-    with output.open("a") as file:
-        running = [subprocess.Popen(command, stdout=file) for _ in range(workers)]
+    output.mkdir(exist_ok=True)
+    running = [start(number) for number in range(workers)]
     try:
         wait_for(lambda: sent() >= Counter(wanted) or any(it.poll() for it in running))
         wait_for(is_idle)
