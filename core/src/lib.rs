@@ -86,10 +86,10 @@ pub use delivery::transaction::{
 pub use files::codec::CopiedRecord;
 pub use files::codec::batch::{encode_batch, encode_batch_item};
 pub use files::codec::properties::{
-    PROPERTY_CHECK_IMMUNITY_TIME, PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_INNER_BASE,
-    PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
-    PROPERTY_RECORD_CRC, PROPERTY_TAGS, PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_UNIQUE_KEY,
-    PROPERTY_WAIT,
+    PROPERTY_CHECK_IMMUNITY_TIME, PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_FINISHES,
+    PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_REAL_QUEUE_ID,
+    PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_TAGS, PROPERTY_TRANSACTION_CHECK_TIMES,
+    PROPERTY_UNIQUE_KEY, PROPERTY_WAIT,
 };
 pub use files::codec::{PropertyIter, QueueKind, RecordView};
 pub use files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
@@ -115,7 +115,7 @@ pub use runtime::error::{Error, Result};
 pub use runtime::metrics::{Histogram, Metrics};
 pub use runtime::progress::RecoveryProgress;
 #[doc(hidden)]
-pub use store::{Following, StoreHandle, StoreHandle as Opened};
+pub use store::{Following, MessageCheck, StoreHandle, StoreHandle as Opened};
 pub use store::{QueueAppender, Store};
 #[doc(hidden)]
 pub use sys::{Event, Origin, path_from_bytes};

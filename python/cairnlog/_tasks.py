@@ -14,6 +14,8 @@ from ._native import Consumer, Message, MessageView, Store
 from .errors import UnsupportedError
 from .status import Status
 
+# The properties with which a message may use the reserve of a disk that is too full for new jobs.
+FINISHES = {"CAIRN_FINISHES": "true"}
 _VERSION = "VERSION"
 _DELETED = 1
 _MAX_CHANGES = 256
@@ -75,14 +77,19 @@ class Results:
     def __init__(self, store: Store, topic: str) -> None:
         self.store, self.topic = store, topic
 
-    def change(self, key: str, value: bytes | str | None, *more: str, **fields: Any) -> Message:
-        """Returns the message that sets one key or more, or with None deletes them."""
+    def change(
+        self, key: str, value: bytes | str | None, *more: str, is_new: bool = False, **fields: Any
+    ) -> Message:
+        """Returns the message that sets one key or more, or with None deletes them.
+
+        Unless the change is for a job that is new, it is a part of finishing one.
+        """
         return Message(
             self.topic,
             "-" if value is None else value,
             queue_id=0,
             keys=[escape(one) for one in (key, *more)],
-            properties={_VERSION: str(self.store.max_offset)},
+            properties={_VERSION: str(self.store.max_offset), **({} if is_new else FINISHES)},
             flag=_DELETED if value is None else 0,
             **fields,
         )

@@ -50,6 +50,25 @@ with cairnlog.Store.open_reader("store") as reader:
     print(stored, last.queue_offset)
 """
 
+RESULTS_IN_THE_RESERVE = """
+import cairnlog, shutil, time
+from cairnlog._tasks import Results
+options = {"segment_size_bytes": "64K", "max_message_size_bytes": "8K"}
+with cairnlog.Store.open("store", preset="jobs", **options) as store:
+    results = Results(store, "results")
+    results.set("first", "1")
+    with open("other", "wb") as other:
+        other.write(bytes(shutil.disk_usage(".").free - 1_500_000))
+    try:
+        while True:
+            store.append_many([results.change("new", "ready", is_new=True)])
+            time.sleep(0.1)
+    except cairnlog.BusyError as error:
+        print(error.status.name)
+    results.set("old", "done")
+    print(results.get("old").decode(), results.count("chord", "part"))
+"""
+
 
 def on_a_small_disk(directory: Path, program: str) -> list[str]:
     """Runs a program in a file system of 20 MB. Returns the words that it prints."""
@@ -79,6 +98,11 @@ def test_a_small_disk_takes_messages(tmp_path: Path) -> None:
     stored, next_offset = on_a_small_disk(tmp_path, SMALL_FROM_THE_START)
     assert stored == next_offset
     assert int(stored) > 100
+
+
+@pytest.mark.needs_linux("a mount in a namespace")
+def test_a_disk_that_refuses_new_tasks_takes_results(tmp_path: Path) -> None:
+    assert on_a_small_disk(tmp_path, RESULTS_IN_THE_RESERVE) == ["DISK_USAGE_HIGH", "done", "1"]
 
 
 def test_messages_that_a_group_has_missed_are_reported(

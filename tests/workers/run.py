@@ -7,8 +7,8 @@ It tells them each call; see program.py. Some jobs have a delay, fail, or kill e
 them. model.py judges each delivery and several counts a second. During a pause no call runs, and
 the counts must be exact. At the end each job must be finished, or a dead letter for its reason.
 
-A worker is not killed during its own retry, give-up or give-back, because a job could then exist
-twice. `make failover` has those kills.
+A worker is not killed during its own retry, give-up or give-back, because the model must know their
+outcome. `make failover` has those kills.
 
 SPDX-License-Identifier: Apache-2.0
 """

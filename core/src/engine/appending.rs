@@ -34,7 +34,7 @@ impl Engine {
         let writer = &self.writer;
         match appends {
             Appends::Batch(batch) => writer.write_batch(&batch),
-            Appends::InnerBatch(batch) => writer.write_inner_batch(&writer.builder, &batch),
+            Appends::InnerBatch(batch) => writer.write_inner_batch(&batch),
             Appends::Half(message) => {
                 self.dispatching()?;
                 self.transactions.write_half(message, &Arc::default())

@@ -77,7 +77,9 @@ impl Engine {
         if let Some(thread) = &self.checkpoint_thread {
             thread.stop_and_join();
         }
-        if let Err(error) = &outcome {
+        if let Err(error) = &outcome
+            && !self.lacks_only_space(error)
+        {
             self.mark_cache_untrusted(error);
         }
         self.writer.log.queue().committed().close();
@@ -101,6 +103,14 @@ impl Engine {
         let groups = queues.config.groups();
         groups.stop(|| queues.dispatching.dispatcher.interrupt());
         Some(groups)
+    }
+
+    /// Whether closing has failed for a full disk, although no sync has. The files are then as
+    /// after a kill.
+    fn lacks_only_space(&self, error: &Error) -> bool {
+        error.status() == Status::DiskFull
+            && self.writer.fence.cause().is_none()
+            && !self.queues.as_ref().is_some_and(|queues| queues.dispatching.has_failed_sync())
     }
 
     /// Tells the next recovery to treat this shutdown like a power failure. After a failed sync,

@@ -39,7 +39,7 @@ impl Engine {
         self.dead_letters(group)?.passed(self.all_groups()?)
     }
 
-    fn dead_letters<'e>(&'e self, group: &'e str) -> Result<DeadLetters<'e>> {
+    pub(super) fn dead_letters<'e>(&'e self, group: &'e str) -> Result<DeadLetters<'e>> {
         DeadLetters::new(self.job_source()?, group)
     }
 

@@ -84,7 +84,7 @@ impl Engine {
 
     /// Fails if the store cannot append the note that withdraws jobs of a topic.
     pub(super) fn check_withdrawal(&self, topic: &str) -> Result<()> {
-        self.writer.check_appendable(&Message::new(TIMER_TOPIC, b"0"))?;
+        self.writer.check_writable(&Message::new(TIMER_TOPIC, b"0"))?;
         self.writer.log.check_open()?;
         self.check_has_jobs()?;
         check_topic(topic)

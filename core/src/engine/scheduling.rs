@@ -37,7 +37,7 @@ impl Scheduling for Engine {
                         unique_key";
             return Err(Error::new(Status::InvalidArgument, what));
         }
-        self.writer.check_appendable(message)?;
+        self.writer.check_writable(message)?;
         self.check_has_jobs()?;
         self.writer.timed(|| {
             let placed = delay::every(&self.writer, recurrence, key, message)?;
@@ -49,7 +49,7 @@ impl Scheduling for Engine {
 impl Engine {
     /// Like [`Scheduling::cancel`]. The records that it appends get the mark of `sender`.
     pub(crate) fn cancel_for(&self, sender: Option<&str>, topic: &str, key: &str) -> Result<u64> {
-        self.writer.check_appendable(&Message::new(TIMER_TOPIC, b"0"))?;
+        self.writer.check_writable(&Message::new(TIMER_TOPIC, b"0"))?;
         self.check_has_jobs()?;
         let jobs = self.writer.jobs()?;
         if !jobs.may_have_jobs() {

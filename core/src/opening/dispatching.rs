@@ -152,6 +152,11 @@ impl Dispatching {
         self.flusher.queues.sync_failure().map_or(Ok(()), |error| Err(error.clone()))
     }
 
+    /// Whether a sync of queues or index has failed. Call this after [`Self::stop`].
+    pub(crate) fn has_failed_sync(&self) -> bool {
+        self.queues().sync_failure().is_some() || self.index().is_some_and(|it| it.force().is_err())
+    }
+
     pub(crate) fn index(&self) -> Option<&Arc<Index>> {
         self.flusher.index.as_ref()
     }

@@ -1,5 +1,11 @@
 //! What a slave takes over from its master beside the log: topics, groups, and how far groups,
 //! delay levels and timer are.
+//!
+//! A message is done in the master because its retry, its copy or its delivery is in the log. So a
+//! slave takes over these positions only when it has the log as far as the master had it then.
+//! Otherwise such messages would be lost with the master.
+
+use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -12,55 +18,84 @@ use crate::files::state;
 use crate::runtime::error::Result;
 
 const DELAYS_FILE: &str = "delayOffset.json";
-const FILES: [Request; 4] =
-    [Request::Topics, Request::GroupOffsets, Request::DelayOffsets, Request::Groups];
+
+/// Requests, each with the answer of the master.
+type Answers = Vec<(Request, Vec<u8>)>;
 
 /// What the master has said.
 #[derive(Debug, Default)]
 pub(super) struct Following {
-    /// The last answer to each request in [`FILES`].
-    files: Mutex<[Vec<u8>; FILES.len()]>,
-    /// How far the timer of the master was, and the end of the log that shows this.
-    timer: Mutex<Option<(Vec<u8>, u64)>>,
+    /// The last answer that was taken over, by the code of its request.
+    taken: Mutex<BTreeMap<i64, Vec<u8>>>,
+    /// The positions that wait for the log, and the end that it must have.
+    positions: Mutex<Option<(Answers, u64)>>,
 }
 
 impl Following {
     /// Asks the master, and takes over what has changed.
     pub(super) fn take_state(&self, parts: &ReplicationParts, master: &str) -> Result<()> {
-        let (groups, (disk, path)) = (parts.groups()?, parts.place());
-        for (request, known) in FILES.into_iter().zip(&mut *self.files.lock()) {
-            let answer = ask(master, request, &Value::Null)?;
-            if answer == *known || !parts.writer.log.is_copy() {
-                continue;
-            }
-            match request {
-                Request::Topics => groups.topics().replace(&answer)?,
-                Request::GroupOffsets => groups.offsets.replace(&answer)?,
-                Request::DelayOffsets => state::replace_file(disk, path, DELAYS_FILE, &answer)?,
-                _ => state::replace_file(disk, path, GROUPS_FILE, &answer)?,
-            }
-            groups.changed();
-            *known = answer;
+        let ask = |request| ask(master, request, &Value::Null);
+        self.take_answers(parts, ask, || Ok(ask_log(master)?.end))
+    }
+
+    pub(super) fn take_answers(
+        &self,
+        parts: &ReplicationParts,
+        ask: impl Fn(Request) -> Result<Vec<u8>>,
+        ask_log_end: impl FnOnce() -> Result<u64>,
+    ) -> Result<()> {
+        for request in [Request::Topics, Request::Groups] {
+            self.take(parts, request, ask(request)?)?;
         }
-        self.note_timer(parts)?;
-        let mut timer = self.timer.lock();
-        // RocketMQ 4 has no timer.
-        if timer.is_none()
-            && let Ok(state) = ask(master, Request::Timer, &Value::Null)
-            && state.iter().any(|byte| *byte != 0)
-        {
-            *timer = Some((state, ask_log(master)?.end));
+        self.take_positions(parts)?;
+        let (groups, offsets) = (parts.groups()?, ask(Request::GroupOffsets)?);
+        // Newer positions would replace these for ever in a slave that always lags.
+        if self.positions.lock().is_none() {
+            let answers = ask_positions(offsets.clone(), ask)?;
+            let log_end = ask_log_end()?;
+            *self.positions.lock() = Some((answers, log_end));
+            self.take_positions(parts)?;
+        }
+        if self.positions.lock().is_some() && parts.writer.log.is_copy() {
+            // A group without positions would begin at the end of its topics.
+            groups.offsets.begin_like(&offsets);
+            groups.changed();
         }
         Ok(())
     }
 
-    /// Notes how far the timer of the master was, if this log has what it had delivered by then.
-    /// Otherwise these messages would be lost with the master.
-    pub(super) fn note_timer(&self, parts: &ReplicationParts) -> Result<()> {
-        let log = &parts.writer.log;
-        let told = self.timer.lock().take_if(|(_, needed)| *needed <= log.queue().published());
-        let Some((state, _)) = told.filter(|_| log.is_copy()) else { return Ok(()) };
-        let (disk, path) = parts.place();
-        take_timer_state(&**disk, path, &state)
+    /// Takes over the positions that wait, if the log has come far enough.
+    pub(super) fn take_positions(&self, parts: &ReplicationParts) -> Result<()> {
+        let (mut positions, end) = (self.positions.lock(), parts.writer.log.queue().published());
+        let reached = positions.take_if(|(_, needed)| *needed <= end);
+        let mut answers = reached.into_iter().flat_map(|(answers, _)| answers);
+        answers.try_for_each(|(request, answer)| self.take(parts, request, answer))
     }
+
+    fn take(&self, parts: &ReplicationParts, request: Request, answer: Vec<u8>) -> Result<()> {
+        let (groups, (disk, path), mut taken) = (parts.groups()?, parts.place(), self.taken.lock());
+        if taken.get(&(request as i64)) == Some(&answer) || !parts.writer.log.is_copy() {
+            return Ok(());
+        }
+        match request {
+            Request::Topics => groups.topics().replace(&answer)?,
+            Request::GroupOffsets => groups.offsets.replace(&answer)?,
+            Request::DelayOffsets => state::replace_file(disk, path, DELAYS_FILE, &answer)?,
+            Request::Timer => take_timer_state(&**disk, path, &answer)?,
+            _ => state::replace_file(disk, path, GROUPS_FILE, &answer)?,
+        }
+        groups.changed();
+        taken.insert(request as i64, answer);
+        Ok(())
+    }
+}
+
+/// Adds the positions of delay levels and timer to the offsets of groups.
+fn ask_positions(offsets: Vec<u8>, ask: impl Fn(Request) -> Result<Vec<u8>>) -> Result<Answers> {
+    let levels = ask(Request::DelayOffsets)?;
+    let mut answers = vec![(Request::GroupOffsets, offsets), (Request::DelayOffsets, levels)];
+    // RocketMQ 4 has no timer.
+    let timer = ask(Request::Timer).ok().filter(|state| state.iter().any(|byte| *byte != 0));
+    answers.extend(timer.map(|state| (Request::Timer, state)));
+    Ok(answers)
 }

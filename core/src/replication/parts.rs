@@ -90,7 +90,10 @@ impl ReplicationParts {
             Request::Topics => groups.topics().to_json()?,
             Request::GroupOffsets => {
                 groups.collect();
-                groups.offsets.to_json()?
+                let offsets = groups.offsets.to_json()?;
+                // The end of the log that the slave asks for next must cover what these rely on.
+                self.writer.log.commit()?;
+                offsets
             }
             Request::DelayOffsets => DelayOffsets::load(Arc::clone(disk), path)?.to_json()?,
             Request::Timer => timer_state(&**disk, path)?,

@@ -174,7 +174,7 @@ impl Replication {
         if was_slave {
             self.stop_copying();
             writer.pending_flush(Caller::WaitsHere)?.wait()?;
-            self.following.note_timer(&self.parts)?;
+            self.following.take_positions(&self.parts)?;
             load()?;
             if USES_NETWORK {
                 self.serve_slaves()?;

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
+use super::following::Following;
 use super::incoming::Piece;
 use super::link::{Link, MAX_FRAME_BYTES, receive_report, send_frame, send_report};
 use super::master::Senders;
@@ -18,7 +19,10 @@ use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::disk::{Disk, OsDisk};
 use crate::tests::PATIENCE;
 use crate::tests::eventually;
-use crate::{FlushMode, Message, QueueOffset, ReadRequest, Role, Status, Store, StoreOptions};
+use crate::{
+    ConsumerOptions, FlushMode, Message, QueueOffset, ReadRequest, Role, Status, Store,
+    StoreOptions,
+};
 
 const SEGMENT: u64 = 64 * 1024;
 
@@ -302,6 +306,33 @@ fn a_promoted_slave_goes_on_where_the_timer_of_its_master_was() {
     let delivered = slave.store.read(&ReadRequest::new("reminders", 0, 0)).unwrap();
     let bodies: Vec<_> = delivered.messages().iter().map(|message| message.body()).collect();
     assert_eq!(bodies, [b"waits"]);
+}
+
+#[test]
+fn a_slave_takes_no_position_that_its_log_does_not_justify() {
+    // What a group gets from the promoted slave, by its failed attempts.
+    for (catches_up, expected) in [(false, 0), (true, 1)] {
+        let (master, slave) = (Machine::new(Role::None), Machine::new(Role::Slave));
+        let join =
+            |store: &Store| store.consumer("g", ConsumerOptions::of_topic("orders")).unwrap();
+        let consumer = join(&master.store);
+        master.append(1);
+        let copier = Copier::new();
+        connected(&master, (&slave, &copier), || ()).unwrap();
+        assert!(consumer.poll(1, PATIENCE).unwrap()[0].retry_after(Duration::ZERO).unwrap());
+        let (following, parts) = (Following::default(), slave.store.replication_parts());
+        let ask = |request| Ok(master.store.replication_parts().answer(request)?.unwrap());
+        following.take_answers(parts, ask, || Ok(master.store.max_offset().get())).unwrap();
+        if catches_up {
+            connected(&master, (&slave, &copier), || ()).unwrap();
+        }
+        following.take_positions(parts).unwrap();
+        slave.store.promote().unwrap();
+        let consumer = join(&slave.store);
+        let polls = std::iter::repeat_with(|| consumer.poll(9, Duration::ZERO).unwrap());
+        let found = polls.take_while(|found| !found.is_empty()).flatten();
+        assert_eq!(found.map(|it| it.reconsume_times()).collect::<Vec<_>>(), [expected]);
+    }
 }
 
 #[test]

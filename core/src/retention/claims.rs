@@ -48,6 +48,10 @@ pub(super) struct Claim {
 }
 
 impl Claim {
+    pub(super) fn count(&self) -> u64 {
+        self.ranges.iter().map(|range| range.end - range.start).sum()
+    }
+
     /// The units of the messages that begin before a physical offset.
     pub(super) fn units(&self, end: u64) -> impl Iterator<Item = Result<Unit>> {
         let units = self.ranges.iter().flat_map(|range| self.queue.units(range.clone()));
@@ -85,7 +89,8 @@ impl Queued<'_> {
             let range = queue.range();
             if is_store_topic(queue.topic())
                 || range.is_empty()
-                || physical_offset(&queue, range.start)?.is_some_and(|first| first >= end)
+                || end < u64::MAX
+                    && physical_offset(&queue, range.start)?.is_some_and(|first| first >= end)
             {
                 continue;
             }

@@ -327,6 +327,11 @@ impl Cleaner {
         Ok(())
     }
 
+    #[cfg(test)]
+    pub(crate) fn measure_now(&self) {
+        self.measure();
+    }
+
     /// Measures how full the file systems are, and refuses or allows appends accordingly.
     pub(super) fn measure(&self) -> Pressure {
         let parts = &self.parts;

@@ -5,7 +5,9 @@
 //! of them. So a group that works through its backlog finds its jobs where they were.
 //!
 //! Each round looks at the oldest file. A look at the later files costs time for each waiting job,
-//! so the cleaner's thread repeats it less often the more jobs wait.
+//! so the cleaner's thread repeats it only after a change, or after a long time.
+
+use std::ops::Range;
 
 use super::CleanerParts;
 use super::claims::{Claim, Queued, claims, first_pin};
@@ -16,10 +18,10 @@ use crate::files::mapped::MappedFile;
 use crate::log::commit_log::find_at;
 use crate::runtime::error::Result;
 
-/// For each whole file of live bytes, the next look at the later files waits this long.
+/// After a change, the next look at the later files waits this many times as long as the last took.
+const PAUSE_PER_LOOK: u64 = 50;
+/// Without a change, it waits this long for each whole file of live bytes. Messages can expire.
 const PAUSE_PER_LIVE_FILE_MS: u64 = 5000;
-/// It comes earlier when the log has grown by one part in this many of the live bytes.
-const GROWTH_PARTS: u64 = 4;
 
 /// What the cleaner does with the oldest file.
 #[derive(Debug)]
@@ -37,8 +39,10 @@ pub(super) enum Verdict {
 pub(super) struct Outlook {
     /// It is worth moving what is live before this physical offset.
     worth_before: u64,
-    /// The next look is due at this time of the monotonic clock, or at this end of the log.
-    next: (u64, u64),
+    /// The last result of [`state_of`] that a look has seen.
+    seen: (u64, u64),
+    /// The next look is due between these times of the monotonic clock.
+    next_ms: Range<u64>,
 }
 
 impl Outlook {
@@ -64,7 +68,11 @@ impl Outlook {
         // The newest file is never removed.
         let end = dispatched.min(log.published().saturating_sub(1));
         let most = usize::try_from((end - file.start()) / file.size_bytes()).unwrap_or(usize::MAX);
-        if most < 2 || now_ms < self.next.0 && log.published() < self.next.1 {
+        if most < 2 || now_ms < self.next_ms.start {
+            return Ok(Verdict::IsNeeded);
+        }
+        let state = state_of(queued)?;
+        if now_ms < self.next_ms.end && state == self.seen {
             return Ok(Verdict::IsNeeded);
         }
         let mut count = 1;
@@ -84,12 +92,19 @@ impl Outlook {
                 self.worth_before = end;
                 return Ok(Verdict::Goes);
             }
-            let bytes = live.total().bytes();
-            let pause_ms = bytes / file.size_bytes() * PAUSE_PER_LIVE_FILE_MS;
-            self.next = (now_ms + pause_ms, log.published() + bytes / GROWTH_PARTS);
+            let took_ms = parts.writer.clock.monotonic_ms().saturating_sub(now_ms);
+            let longest_ms = live.total().bytes() / file.size_bytes() * PAUSE_PER_LIVE_FILE_MS;
+            self.next_ms = now_ms + longest_ms.min(took_ms * PAUSE_PER_LOOK)..now_ms + longest_ms;
+            self.seen = state;
             return Ok(pin.map_or(Verdict::IsNeeded, Verdict::IsPinned));
         }
     }
+}
+
+/// The end of the log, and the number of unfinished messages in the queues. Reads no unit.
+fn state_of(queued: Queued<'_>) -> Result<(u64, u64)> {
+    let end = queued.writer.log.queue().published();
+    Ok((end, claims(&queued.claims_before(u64::MAX)?).map(Claim::count).sum()))
 }
 
 /// Whether a message before a physical offset is still needed.

@@ -33,6 +33,7 @@ impl Store {
     ///   batches](Store::append_inner_batch).
     /// - [`Status::PageCacheBusy`]: another append holds the append lock for too long. Try again.
     /// - [`Status::DiskUsageHigh`]: `retention_enable` is set and the disk is too full. Free space.
+    ///   A message with [`PROPERTY_FINISHES`](crate::PROPERTY_FINISHES) is not refused.
     /// - [`Status::DiskFull`], [`Status::FileTooLarge`], [`Status::ReadOnlyFileSystem`],
     ///   [`Status::PathNotFound`], [`Status::TooManyOpenFiles`], [`Status::OutOfMemory`],
     ///   [`Status::PoolExhausted`], [`Status::NotWriteable`], [`Status::Io`]: there is no space, or

@@ -62,12 +62,13 @@ impl Store {
     /// one. `id` is the one that the append of the job returned, or
     /// [`Delivery::id`](crate::Delivery::id).
     ///
-    /// If the call fails or the program ends before it returns, the job can be retried and also
-    /// stay a dead letter.
+    /// If the call fails or the power does before it returns, the job can be retried and also stay
+    /// a dead letter.
     ///
     /// # Errors
     ///
-    /// - [`Status::InvalidArgument`]: `id` is no id.
+    /// - [`Status::InvalidArgument`]: `id` is no id, or an unfinished job has the unique key of the
+    ///   dead letter.
     /// - Those of [`Store::retry_dead_letters`].
     pub fn retry_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
         self.backend().retry_dead_letter(group, id)

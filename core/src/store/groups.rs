@@ -134,9 +134,9 @@ impl Store {
     }
 
     /// Redelivers the dead letters of a group, each with all its retries. Other groups do not get
-    /// them. Returns how many there were since the last call.
+    /// them. Returns their number. One whose unique key an unfinished job has stays a dead letter.
     ///
-    /// If the call fails or the program ends before it returns, some of them can be redelivered
+    /// If the call fails or the power does before it returns, some of them can be redelivered
     /// twice.
     ///
     /// # Errors

@@ -8,6 +8,7 @@ mod delayed;
 mod groups;
 mod handle;
 mod kind;
+mod message_check;
 mod own_methods;
 mod queue_appender;
 mod replication;
@@ -23,6 +24,7 @@ use std::time::Duration;
 
 pub use handle::{Following, StoreHandle};
 use kind::Kind;
+pub use message_check::MessageCheck;
 pub use queue_appender::QueueAppender;
 
 use crate::backend::Backend;

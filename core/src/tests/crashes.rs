@@ -327,3 +327,23 @@ fn after_a_failover_jobs_are_counted_when_their_consumers_had_time_to_join() {
         assert_eq!(counting.join().unwrap(), 1);
     });
 }
+
+#[test]
+fn the_log_says_why_a_consumer_waits_beside_a_suspect() {
+    let mut scene = killed_after(scene(), |store| fill(store, "bad", &["killer"]));
+    for _ in 0..2 {
+        scene = killed_after(scene, |store| take(store, "bad", &["killer"]));
+    }
+    let store = scene.open().unwrap();
+    let suspect = join(&store, "bad", &[("consume_timeout_ms", "0")]);
+    assert_eq!(bodies(&ready(&suspect)), ["killer"]);
+    fill(&store, "good", &["waits"]);
+    let other = join(&store, "good", &[]);
+    let counts = [0, 4999, 1, 60_000].map(|time_ms| {
+        pass(&scene, time_ms);
+        let (found, warnings) = super::warnings_of(|| ready(&other));
+        assert!(found.is_empty() && warnings.iter().all(|it| it.contains("suspected of crashes")));
+        warnings.len()
+    });
+    assert_eq!(counts, [0, 0, 1, 0]);
+}

@@ -317,3 +317,48 @@ fn after_a_failover_a_group_waits_five_seconds_for_a_late_consumer() {
     drop(consumer);
     store.close().unwrap();
 }
+
+#[test]
+fn a_late_answer_does_not_end_the_present_attempt() {
+    in_both(|store, time| {
+        fill(store, 1);
+        let options = ConsumerOptions { consume_timeout_ms: HOUR_MS, ..first("t") };
+        let consumer = store.consumer("g", options).unwrap();
+        let late = next(&consumer);
+        let present = time.next_after(HOUR_MS, &consumer);
+        assert!(!late.extend(ms(1)) && !consumer.acknowledge(&late));
+        assert!(!consumer.retry_later(&late).unwrap() && !consumer.give_back(&late));
+        assert!(consumer.acknowledge(&present));
+    });
+}
+
+#[test]
+fn a_failover_keeps_the_pause_of_an_orderly_queue() {
+    let scene = Scene::new(FlushMode::Async);
+    let [leader, client] = [(); 2].map(|()| scene.open_shared());
+    fill(&client, 1);
+    let (order, retry_delays) = (ConsumeOrder::Orderly, vec![ms(HOUR_MS)]);
+    let options = ConsumerOptions { order, retry_delays, ..first("t") };
+    let consumer = client.consumer("g", options).unwrap();
+    assert!(consumer.retry_later(&next(&consumer)).unwrap());
+    Time { scene: &scene, leader: &leader }.pass(1000);
+    leader.close().unwrap();
+    assert_eq!(consumer.assigned().len(), 1);
+    let again = Time { scene: &scene, leader: &client }.next_after(HOUR_MS - 1000, &consumer);
+    assert_eq!(again.reconsume_times(), 1);
+}
+
+#[test]
+fn a_retry_keeps_a_priority_that_a_queue_has_given() {
+    in_both(|store, time| {
+        store.create_priority_topic("t", 3).unwrap();
+        store.append(&Message::new("t", b"urgent").queue_id(2)).unwrap();
+        let consumer = store.consumer("g", first("t")).unwrap();
+        assert!(next(&consumer).retry_after(ms(10)).unwrap());
+        let retry = time.next_after(10, &consumer);
+        assert_eq!(retry.message().queue_id(), 2);
+        assert!(retry.give_up().unwrap());
+        assert_eq!(store.retry_dead_letters("g").unwrap(), 1);
+        assert_eq!(next(&consumer).message().queue_id(), 2);
+    });
+}

@@ -8,7 +8,8 @@ use crate::delivery::delay::ScheduleMessageService;
 use crate::delivery::group::Groups;
 use crate::delivery::transaction::Transactions;
 use crate::files::codec::record::BLANK_BYTES;
-use crate::replication::{MasterParts, OwnLog};
+use crate::log::commit_log::MessageView;
+use crate::replication::{MasterParts, OwnLog, ReplicationParts};
 use crate::retention::Cleaner;
 use crate::runtime::error::Result;
 
@@ -20,6 +21,11 @@ impl Store {
 
     pub(crate) fn group_states(&self) -> &Groups {
         self.engine().all_groups().unwrap()
+    }
+
+    /// The dead letters of a group, each with its job's id and first topic.
+    pub(crate) fn dead_letters(&self, group: &str) -> Result<Vec<(String, String, MessageView)>> {
+        self.engine().dead_letters(group)?.list(&self.group_states())
     }
 
     /// Whether another thread asked for the append lock while it was held.
@@ -85,6 +91,10 @@ impl Store {
     /// What a master sends to its slaves.
     pub(crate) fn master_parts(&self) -> MasterParts {
         self.engine().replication.parts.of_master()
+    }
+
+    pub(crate) fn replication_parts(&self) -> &ReplicationParts {
+        &self.engine().replication.parts
     }
 
     /// The store as a slave copies to it.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::PATIENCE;
 use super::scene::{SEGMENT, Scene, fill, wait_for_queues};
-use crate::delivery::group::Retry;
+use crate::delivery::group::{Deliveries, Retry};
 use crate::log::commit_log::RECORDS_READ;
 use crate::{
     Consumer, ConsumerOptions, DelayQuery, Delivery, FlushMode, JobState, Message, PhysicalOffset,
@@ -117,7 +117,7 @@ fn a_key_lasts_as_long_as_its_job() {
     // Retention moves the job, and deletes its first record.
     let (consumer, end) = (join(&store, "g"), next_file(&store));
     let message = store.read_at(first.physical_offset).unwrap();
-    Retry { group: "g" }.move_forward(&store.engine().writer, &message, false).unwrap();
+    Retry { group: "g" }.move_forward(&store.engine().writer, &message, Deliveries::None).unwrap();
     assert_eq!(store.remove_before(end).unwrap().files, 3);
     for _ in 0..2 {
         next_file(&store);

@@ -430,3 +430,15 @@ fn a_round_does_not_read_the_whole_backlog_again() {
     finish_files(&store, 40);
     assert!(store.cleaner().round(|| false).unwrap().files > 0, "the log has grown");
 }
+
+#[test]
+fn the_files_of_a_backlog_go_when_it_is_finished() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    bury(&store, "g", "t");
+    append(&store, "t", 30, THIRD);
+    settle(&store);
+    assert_eq!(store.cleaner().round(|| false).unwrap().files, 0);
+    work(&store, "g", "t");
+    assert!(store.cleaner().round(|| false).unwrap().files >= 9);
+}

@@ -14,6 +14,7 @@ mod dispatching_reader;
 mod failed_sync;
 mod fault_disk;
 mod faults;
+mod finishing;
 mod following;
 mod foreign_files;
 mod group_attempts;

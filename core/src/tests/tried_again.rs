@@ -157,9 +157,7 @@ fn a_write_that_is_interrupted_for_ever_is_an_error() {
 #[test]
 fn the_error_of_a_message_stays_until_its_copy_is_stored() {
     for order in [ConsumeOrder::Concurrent, ConsumeOrder::Orderly] {
-        let mut scene = Scene::new(FlushMode::Async);
-        scene.options.retention_enable = true;
-        scene.options.clean_resource_interval_ms = 3_600_000;
+        let scene = Scene::new(FlushMode::Async);
         let store = scene.open().unwrap();
         store.append(&Message::new("t", b"body")).unwrap();
         let mut options = ConsumerOptions::of_topic("t");
@@ -168,12 +166,13 @@ fn the_error_of_a_message_stays_until_its_copy_is_stored() {
         let consumer = store.consumer("g", options).unwrap();
         let delivery = consumer.poll(1, PATIENCE).unwrap().remove(0);
         delivery.note_error("no pears");
-        let retry_at = |per_cent| {
-            scene.disk.fill_to("", per_cent);
-            store.cleaner().round(|| true).unwrap();
-            consumer.retry_later(&delivery).map_err(|error| error.status())
-        };
-        assert_eq!([retry_at(95), retry_at(10)], [Err(Status::DiskUsageHigh), Ok(true)]);
+        for call in [Call::Create, Call::Allocate, Call::WriteZeros] {
+            scene.disk.fail(call, "commitlog", Hits::From(1), libc::ENOSPC);
+        }
+        while store.append(&Message::new("filler", b"x")).is_ok() {}
+        assert_eq!(consumer.retry_later(&delivery).unwrap_err().status(), Status::DiskFull);
+        scene.disk.mend();
+        assert!(consumer.retry_later(&delivery).unwrap());
         let letter = store.scan(store.min_offset()).unwrap().last().unwrap().unwrap();
         assert_eq!(letter.topic(), "%DLQ%g");
         assert_eq!(letter.property(PROPERTY_ERROR).as_deref(), Some("no pears"));

@@ -187,6 +187,11 @@ impl Pair {
         }
         drop(free);
         taken.into_iter().for_each(|record| progress.hand_out(record, id));
+        // An earlier delivery of the same message no longer counts.
+        let at = |delivery: &Delivery| delivery.message().physical_offset();
+        let earlier = group.members[which].in_hand.iter_mut();
+        let earlier = earlier.filter(|(_, old)| found.iter().any(|new| at(new) == at(old)));
+        earlier.for_each(|(epoch, _)| *epoch = u32::MAX);
         let found = found.into_iter().map(|delivery| (progress.epoch, delivery));
         group.members[which].in_hand.extend(found);
         group.queues.insert(queue, progress);

@@ -18,7 +18,7 @@ from kombu.transport import virtual
 from kombu.utils.json import dumps, loads
 
 from .._native import VERSION, Consumer, Delivery, Store
-from .._tasks import declare_queue, escape, join_queue
+from .._tasks import FINISHES, declare_queue, escape, join_queue
 from ..errors import BusyError
 from . import _routing
 from ._environment import is_under_gevent, store_of
@@ -149,6 +149,7 @@ class Channel(virtual.Channel):
             keys=[escape(str(headers["id"]))] if headers.get("id") else None,
             priority=self._get_message_priority(message, reverse=self.highest_priority == 0),
             deliver_at=_delivery_time(headers.get("eta")),
+            properties=FINISHES if headers.get("retries") else None,
         )
 
     # Consuming

@@ -97,7 +97,7 @@ class TaskBackend(backends.BaseTaskBackend):
             priority=_priority_of(task),
             deliver_at=task.run_after,
         )
-        self.store.append_many([self._results.change(record.id, body), job])
+        self.store.append_many([self._results.change(record.id, body, is_new=True), job])
         result = record.result(task)
         signals.task_enqueued.send(type(self), task_result=result)
         return result

@@ -90,5 +90,6 @@ fn write_as_batch(
         prepared_transaction_offset: !record.physical_offset().to_i64(),
         ..Message::new(topic, b"")
     };
-    writer.write_inner_batch(&writer.builder.for_taken(), &EncodedBatch { items: &items, shared })
+    let batch = EncodedBatch { items: &items, shared };
+    writer.write_as_inner_batch(&writer.builder.for_taken(), &batch, topic, queue_id)
 }

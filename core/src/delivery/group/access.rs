@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::groups::{Group, Groups};
 use super::history::{Crashes, existed_before};
 use super::position::{MessageState, Position};
-use super::retry::Retry;
+use super::retry::{Deliveries, Retry};
 use super::state::{GroupState, QueueKey};
 use crate::log::commit_log::MessageView;
 use crate::log::writer::Writer;
@@ -77,10 +77,14 @@ impl QueueAccess<'_> {
         message: &MessageView,
     ) -> Result<()> {
         let (group, is_running) = (self.name.0, self.state(offset) == MessageState::Running);
-        let was_delivered = is_running
-            || self.position().history().was_delivered(offset)
-            || existed_before(message, self.groups.offsets.untracked_before(group));
-        let copy = Retry { group }.move_forward(writer, message, was_delivered)?;
+        let deliveries = if is_running || self.position().history().was_delivered(offset) {
+            Deliveries::Some
+        } else if existed_before(message, self.groups.offsets.untracked_before(group)) {
+            Deliveries::Unknown
+        } else {
+            Deliveries::None
+        };
+        let copy = Retry { group }.move_forward(writer, message, deliveries)?;
         let Some(copy) = copy else { return Ok(()) };
         let queue = (format!("{RETRY_TOPIC_PREFIX}{group}"), copy.queue_id);
         if let (Some((state, place)), Some(group), true) =
@@ -99,6 +103,20 @@ impl QueueAccess<'_> {
     /// Marks the ready messages in a range as done. This survives the process at once.
     pub(crate) fn finish(&mut self, offsets: Range<u64>) {
         self.change(|position| position.skip(offsets));
+    }
+
+    /// Appends a copy of a ready message, and marks the message as done. A kill leaves one of them.
+    pub(super) fn replace(
+        &mut self,
+        writer: &Writer,
+        offset: u64,
+        append: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
+        let log_end = writer.log.queue().published();
+        self.change(|position| position.note_return(offset, Some(log_end)));
+        let appended = append().inspect(|()| self.finish(offset..offset + 1));
+        self.change(|position| position.note_return(offset, None));
+        appended
     }
 
     fn change(&mut self, change: impl FnOnce(&mut Position)) {

@@ -39,6 +39,17 @@ pub(crate) struct Backoff {
 
 impl Backoff {
     pub(crate) fn new(options: &ConsumerOptions, store: &StoreOptions) -> Result<Self> {
+        let mut backoff = Self::without_levels(options);
+        if backoff.delays.is_empty() && options.retry_jitter_per_cent > 0 {
+            // A delay level has a fixed length, so these retries wait in the timer.
+            backoff.delays = store.delays()?;
+            let skipped = (FIRST_LEVEL as usize).min(backoff.delays.len()).saturating_sub(1);
+            backoff.delays.drain(..skipped);
+        }
+        Ok(backoff)
+    }
+
+    fn without_levels(options: &ConsumerOptions) -> Self {
         let most = match (options.max_reconsume_times, options.order) {
             (-1, ConsumeOrder::Orderly) => i32::MAX,
             (-1, ConsumeOrder::Concurrent) => DEFAULT_TRIES,
@@ -47,12 +58,21 @@ impl Backoff {
         let mut delays = options.retry_delays.clone();
         if delays.is_empty() && options.order == ConsumeOrder::Orderly {
             delays.push(Duration::from_millis(options.suspend_queue_ms));
-        } else if delays.is_empty() && options.retry_jitter_per_cent > 0 {
-            // A delay level has a fixed length, so these retries wait in the timer.
-            delays = store.delays()?;
-            delays.drain(..(FIRST_LEVEL as usize).min(delays.len()).saturating_sub(1));
         }
-        Ok(Self { most, delays, jitter_per_cent: options.retry_jitter_per_cent as u32 })
+        Self { most, delays, jitter_per_cent: options.retry_jitter_per_cent as u32 }
+    }
+
+    /// For how long an orderly queue pauses at least, for the arguments of [`Self::outcome`].
+    pub(crate) fn least_pause(
+        options: &ConsumerOptions,
+        failure: Failure,
+        before: i32,
+    ) -> Option<Duration> {
+        let backoff = Self { jitter_per_cent: 0, ..Self::without_levels(options) };
+        match backoff.outcome(failure, before) {
+            Outcome::Retry(delay) => delay,
+            Outcome::DeadLetter => None,
+        }
     }
 
     /// The outcome for a message that failed now, and `before` times before.

@@ -128,7 +128,7 @@ impl Consumer {
     /// Acknowledges a message: marks it as done. Returns false if the consumer no longer holds it,
     /// because it timed out or was acknowledged before, or if the store was closed.
     pub fn acknowledge(&self, delivery: &Delivery) -> bool {
-        !delivery.has_ended() && self.member.acknowledge(delivery)
+        self.member.acknowledge(delivery)
     }
 
     /// Schedules a redelivery of a message that could not be processed now.
@@ -148,15 +148,14 @@ impl Consumer {
     /// Those of [`Store::append`](crate::Store::append): the message cannot be appended to the
     /// retry or dead-letter topic. It stays unacknowledged.
     pub fn retry_later(&self, delivery: &Delivery) -> Result<bool> {
-        Ok(!delivery.has_ended() && self.member.retry_later(delivery)?)
+        self.member.retry_later(delivery)
     }
 
     /// Like [`Consumer::retry_later`], for the messages of one call of a listener. If a message
     /// cannot be appended, it is redelivered after a delay.
     #[doc(hidden)]
     pub fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()> {
-        let open: Vec<_> = deliveries.iter().filter(|one| !one.has_ended()).cloned().collect();
-        self.member.retry_all_later(&open)
+        self.member.retry_all_later(deliveries)
     }
 
     /// Releases a message for immediate redelivery, as if this consumer had never had it. Use this
@@ -168,7 +167,7 @@ impl Consumer {
     ///
     /// Returns false if the consumer no longer holds the message.
     pub fn give_back(&self, delivery: &Delivery) -> bool {
-        !delivery.has_ended() && self.member.give_back(delivery)
+        self.member.give_back(delivery)
     }
 }
 

@@ -4,11 +4,14 @@
 //! its topic is purged. Retention can move it to the end of its queue at any time: it appends a
 //! copy, and marks the original as done.
 
+use std::collections::BTreeSet;
+
 use super::backlog::{Contents, JobSource, MAX_COUNTS, Positions, without};
 use super::retry::{Retry, first_id, first_topic};
 use super::{Groups, MessageState};
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{MessageView, read_at};
+use crate::log::jobs::JobProperties;
 use crate::log::writer::Writer;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;
@@ -16,6 +19,15 @@ use crate::types::status::Status;
 
 /// The length of the shortest message id.
 const ID_DIGITS: usize = 32;
+
+/// What has become of a dead letter that a call wanted to retry or delete.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Ended {
+    Now,
+    /// Retention may have moved it.
+    Earlier,
+    Stays,
+}
 
 /// The dead letters of one group.
 pub(crate) struct DeadLetters<'a> {
@@ -87,56 +99,61 @@ impl<'a> DeadLetters<'a> {
         Ok(is_found)
     }
 
-    /// Retries the dead letters with an id, or all. Returns their number.
+    /// Retries the dead letters with an id, or all. Returns their number. One whose unique key an
+    /// unfinished job has stays.
     pub(crate) fn retry(&self, groups: &Groups, writer: &Writer, id: Option<&str>) -> Result<u64> {
-        self.remove(groups, id, |letter| {
-            // This checks the CRC. Otherwise the copy of a damaged body would get a CRC that fits.
-            let letter = read_at(self.source.log, letter.physical_offset())?;
-            Retry { group: self.group }.revive(writer, &letter)
-        })
+        let (jobs, mut staying) = (self.source.jobs, BTreeSet::new());
+        let count = self.remove(groups, id, |letter| {
+            let record = letter.record();
+            if !JobProperties::of(&record).is_exclusive() {
+                return self.end(groups, letter, Some(writer));
+            }
+            // The table stays locked, so that no append takes the key in between.
+            jobs.with(|table| match jobs.has_rival(table, &record)? {
+                true => {
+                    staying.insert(first_id(&self.topic, letter));
+                    Ok(Ended::Stays)
+                }
+                false => self.end(groups, letter, Some(writer)),
+            })
+        })?;
+        if !staying.is_empty() && id.is_some() && count == 0 {
+            let what = "an unfinished job has the unique key of this dead letter";
+            return Err(Error::new(Status::InvalidArgument, what)
+                .advise("retry it when that job is finished, or delete it"));
+        }
+        if let Some(id) = staying.first() {
+            let what = "dead letters stay, because unfinished jobs have their unique keys";
+            tracing::warn!(group = self.group, dead_letters = staying.len(), id, "{what}");
+        }
+        Ok(count)
     }
 
     /// Deletes the dead letters with an id. Returns their number.
     pub(crate) fn delete(&self, groups: &Groups, id: &str) -> Result<u64> {
-        self.remove(groups, Some(id), |_| Ok(()))
+        self.remove(groups, Some(id), |letter| self.end(groups, letter, None))
     }
 
-    /// Calls `before` with each dead letter that has an id, or with all, and marks it as done.
-    /// Returns their number.
+    /// Calls `end` with each dead letter that has an id, or with all. Returns how many it has
+    /// ended.
     fn remove(
         &self,
         groups: &Groups,
         id: Option<&str>,
-        before: impl Fn(&MessageView) -> Result<()>,
+        mut end: impl FnMut(&MessageView) -> Result<Ended>,
     ) -> Result<u64> {
         id.map_or(Ok(()), check_id)?;
         let mut count = 0;
         for _ in 0..MAX_COUNTS {
             let (log_min, mut has_moved) = (self.source.log.min_offset(), false);
             self.for_each(&groups, |letter, is_purged| {
-                if id.is_some_and(|id| !self.has_id(letter, id)) {
-                    return Ok(());
+                if id.is_none_or(|id| self.has_id(letter, id)) {
+                    let ended =
+                        if is_purged { self.end(groups, letter, None) } else { end(letter) }?;
+                    has_moved |= ended == Ended::Earlier;
+                    count += u64::from(ended == Ended::Now && !is_purged);
                 }
-                let (queue_id, offset) = (letter.queue_id(), letter.queue_offset().get());
-                let files = self.source.queues.find(&self.topic, queue_id);
-                let first = files.map_or(0, |files| files.range().start);
-                groups.with_queue(self.group, &self.topic, queue_id, |queue| {
-                    let state = queue.state(offset);
-                    has_moved |= state == MessageState::Done;
-                    if state != MessageState::Ready {
-                        return Ok(());
-                    }
-                    if !is_purged {
-                        before(letter)?;
-                        count += 1;
-                    }
-                    // The group's offset must also pass the letters that retention has deleted.
-                    if queue.next() < first {
-                        queue.finish(0..first);
-                    }
-                    queue.finish(offset..offset + 1);
-                    Ok(())
-                })
+                Ok(())
             })?;
             let is_complete = !has_moved && log_min == self.source.log.min_offset();
             if is_complete || id.is_some() && count > 0 {
@@ -145,6 +162,32 @@ impl<'a> DeadLetters<'a> {
         }
         groups.persist()?;
         Ok(count)
+    }
+
+    /// Marks a dead letter as done. With a writer, appends its retry.
+    fn end(&self, groups: &Groups, letter: &MessageView, writer: Option<&Writer>) -> Result<Ended> {
+        let (queue_id, offset) = (letter.queue_id(), letter.queue_offset().get());
+        let files = self.source.queues.find(&self.topic, queue_id);
+        let first = files.map_or(0, |files| files.range().start);
+        groups.with_queue(self.group, &self.topic, queue_id, |queue| {
+            match (queue.state(offset), writer) {
+                (MessageState::Done, _) => return Ok(Ended::Earlier),
+                (MessageState::Running, _) => return Ok(Ended::Stays),
+                (MessageState::Ready, None) => queue.finish(offset..offset + 1),
+                (MessageState::Ready, Some(writer)) => {
+                    // This checks the CRC. Otherwise the copy of a damaged body would get a CRC
+                    // that fits.
+                    let letter = read_at(self.source.log, letter.physical_offset())?;
+                    let revive = || Retry { group: self.group }.revive(writer, &letter);
+                    queue.replace(writer, offset, revive)?;
+                }
+            }
+            // The group's offset must also pass the letters that retention has deleted.
+            if queue.next() < first {
+                queue.finish(0..first);
+            }
+            Ok(Ended::Now)
+        })
     }
 
     fn has_id(&self, letter: &MessageView, id: &str) -> bool {

@@ -1,7 +1,6 @@
 //! The messages that consumers get.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -43,16 +42,11 @@ pub struct Delivery {
 pub(super) struct Way {
     pub(super) queue: Arc<QueueKey>,
     receiver: Arc<Receiver>,
-    /// The queue offsets of the messages that a method of [`Delivery`] has ended. The consumer may
-    /// have their redeliveries by now, which an acknowledgement of the old ones must not end.
-    ended: Mutex<Vec<u64>>,
-    has_ended: AtomicBool,
 }
 
 impl Way {
     pub(super) fn new(queue: Arc<QueueKey>, receiver: &Arc<Receiver>) -> Arc<Self> {
-        let (ended, has_ended) = Default::default();
-        Arc::new(Self { queue, receiver: Arc::clone(receiver), ended, has_ended })
+        Arc::new(Self { queue, receiver: Arc::clone(receiver) })
     }
 }
 
@@ -133,17 +127,7 @@ impl Delivery {
     }
 
     fn end(&self, call: impl FnOnce(&dyn Leaseholder) -> Result<bool>) -> Result<bool> {
-        let consumer = self.way.receiver.consumer.upgrade().filter(|_| !self.has_ended());
-        let was_held = consumer.map_or(Ok(false), |consumer| call(&*consumer))?;
-        self.way.ended.lock().push(self.offset);
-        self.way.has_ended.store(true, Ordering::Release);
-        Ok(was_held)
-    }
-
-    /// Whether a method of this type has ended the delivery.
-    #[inline]
-    pub(super) fn has_ended(&self) -> bool {
-        self.way.has_ended.load(Ordering::Acquire) && self.way.ended.lock().contains(&self.offset)
+        self.way.receiver.consumer.upgrade().map_or(Ok(false), |consumer| call(&*consumer))
     }
 
     /// Extends the visibility timeout of the message to this time from now. This replaces the time
@@ -153,7 +137,7 @@ impl Delivery {
     /// Returns false if the consumer no longer holds the message, or if the store was closed.
     #[must_use = "the message may no longer be running"]
     pub fn extend(&self, time: Duration) -> bool {
-        let consumer = self.way.receiver.consumer.upgrade().filter(|_| !self.has_ended());
+        let consumer = self.way.receiver.consumer.upgrade();
         consumer.is_some_and(|consumer| consumer.extend(&self.receipt(), time))
     }
 
@@ -245,9 +229,14 @@ impl Delivery {
         (self.queue_index, self.offset, self.epoch)
     }
 
-    /// On a cluster, the `queue_index` of the receipt is the id of a lease.
+    /// On a cluster and in a shared store, the `queue_index` of a delivery is a number by which its
+    /// consumer tells it from all others.
     pub(crate) fn lease(&self) -> u64 {
         self.queue_index as u64
+    }
+
+    pub(crate) fn set_lease(&mut self, lease: u64) {
+        self.queue_index = lease as usize;
     }
 
     /// The queue from which the message was read, and its offset there.

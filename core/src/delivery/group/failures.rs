@@ -14,6 +14,9 @@ use crate::delivery::filter::Filter;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Result;
 
+/// How long a message is postponed if its backoff has no delay of its own.
+const POSTPONEMENT: Duration = Duration::from_secs(10);
+
 impl Membership {
     /// Ends failed attempts of messages of one queue. Returns whether the member had the first.
     pub(super) fn fail_all(&self, deliveries: &[Delivery], failure: Failure) -> Result<bool> {
@@ -73,7 +76,9 @@ impl Membership {
         if began != Some(true) {
             return Ok(false);
         }
-        let sent = self.append_failed(&delivery.message, outcome, delivery.error().as_deref());
+        let error = delivery.error();
+        let sent =
+            self.append_failed((place, offset), &delivery.message, outcome, error.as_deref());
         self.end_return(place, offset, epoch, sent.is_ok());
         sent.inspect(|()| delivery.forget_error()).map(|()| true)
     }
@@ -81,12 +86,15 @@ impl Membership {
     /// Appends nothing for a job that was cancelled or purged while it ran.
     fn append_failed(
         &self,
+        (place, offset): (usize, u64),
         job: &MessageView,
         outcome: Outcome,
         error: Option<&str>,
     ) -> Result<()> {
         let mut wanted = vec![job];
         self.writer.jobs()?.take_withdrawn(&mut wanted, |job| job.record())?;
+        let log_end = Some(self.writer.log.queue().published());
+        self.group.state.lock().change(place, |position| position.note_return(offset, log_end));
         let retry = Retry { group: &self.group.name };
         wanted.into_iter().try_for_each(|job| retry.send_back(&*self.writer, job, outcome, error))
     }
@@ -97,13 +105,22 @@ impl Membership {
         self.unlock(state);
     }
 
-    /// Redelivers messages after a delay, because the store could not end them.
-    pub(super) fn postpone<'d>(&self, deliveries: impl Iterator<Item = &'d Delivery>) {
-        let mut state = self.group.state.lock();
+    /// Redelivers messages after their backoff, because the store could not end them. This is no
+    /// attempt. Other messages pass them, except in an orderly queue.
+    pub(super) fn postpone(&self, deliveries: &[Delivery]) {
+        let (mut state, now) = (self.group.state.lock(), self.now());
         for one in deliveries {
             let (place, offset, epoch) = state.resolve(one.address());
-            state.change(place, |position| position.give_back(self.id, offset, epoch));
-            state.pause(place, self.now() + PAUSE_AFTER_ERROR);
+            if self.options.order == ConsumeOrder::Orderly {
+                state.change(place, |position| position.give_back(self.id, offset, epoch));
+                state.pause(place, now + PAUSE_AFTER_ERROR);
+                continue;
+            }
+            let delay = match self.backoff.outcome(Failure::Retry, one.reconsume_times()) {
+                Outcome::Retry(Some(delay)) => delay.max(PAUSE_AFTER_ERROR),
+                Outcome::Retry(None) | Outcome::DeadLetter => POSTPONEMENT,
+            };
+            state.change(place, |at| at.postpone(self.id, (offset, epoch), now + delay));
         }
         self.unlock(state);
         self.wake_others();
@@ -138,7 +155,12 @@ impl Membership {
             let sent = batch.and_then(|batch| match batch.messages().first() {
                 Some(view) if offset_in(&message.key, view) == message.offset => {
                     let outcome = self.backoff.outcome(Failure::Retry, view.reconsume_times());
-                    self.append_failed(view, outcome, Some(TIMED_OUT))
+                    self.append_failed(
+                        (message.place, message.offset),
+                        view,
+                        outcome,
+                        Some(TIMED_OUT),
+                    )
                 }
                 // Retention removed it.
                 _ => Ok(()),

@@ -17,7 +17,31 @@ const SUSPECT_AFTER: usize = 2;
 const DRAIN: Duration = Duration::from_secs(1);
 /// When a member that was refused asks again. No event wakes it, because the cause can be in
 /// another group.
-pub(super) const ASK_AGAIN: Duration = Duration::from_millis(20);
+const ASK_AGAIN: Duration = Duration::from_millis(20);
+/// A member that is refused for so long logs why.
+const LOG_AFTER: Duration = Duration::from_secs(5);
+
+/// A time in which a member gets no message, because of a suspect.
+#[derive(Debug)]
+pub(super) struct Refusal {
+    since: Instant,
+    pub(super) asks_again: Instant,
+    is_logged: bool,
+}
+
+impl Refusal {
+    /// The refusal of a member that is refused now.
+    pub(super) fn after(earlier: Option<Self>, now: Instant) -> Self {
+        let (since, is_logged) = earlier.map_or((now, false), |it| (it.since, it.is_logged));
+        Self { since, asks_again: now + ASK_AGAIN, is_logged }
+    }
+
+    /// True only once, and only right after the member was refused.
+    pub(super) fn must_be_logged(&mut self, now: Instant) -> bool {
+        (self.since + LOG_AFTER..self.asks_again).contains(&now)
+            && !std::mem::replace(&mut self.is_logged, true)
+    }
+}
 
 /// How a member counts crashes.
 #[derive(Debug, Clone)]

@@ -32,10 +32,12 @@ use crate::types::status::Status;
 
 /// For so long, a poll waits for a thread that reads one of its queues, also after its timeout.
 /// Otherwise it would find nothing in a busy group, although messages are ready.
-const READ_OF_OTHER: Duration = Duration::from_millis(500);
+pub(crate) const READ_OF_OTHER: Duration = Duration::from_millis(500);
 
-/// A queue, and the queue offset of the next message that a consumer gets from it.
-pub(crate) type NextOffset = ((String, i32), QueueOffset);
+/// A queue, and a number that only its consumer knows. With [`ConsumeMode::Broadcasting`], that is
+/// the queue offset of its next message. Otherwise it is for how many more milliseconds the queue
+/// pauses, which version 0.1.0 ignores.
+pub(crate) type OfQueue = ((String, i32), u64);
 
 /// Where the consumer of a member runs.
 #[derive(Debug, Clone, Copy)]
@@ -180,21 +182,22 @@ impl LocalConsumer {
         })
     }
 
-    /// With [`ConsumeMode::Broadcasting`], skips what the consumer got from an earlier writer of
-    /// the store. Call this after [`LocalConsumer::claim`]. Returns where the consumer now is in
-    /// each queue.
-    pub(crate) fn skip_to(&self, offsets: Vec<NextOffset>) -> Vec<NextOffset> {
-        if self.member.options.mode != ConsumeMode::Broadcasting {
-            return Vec::new();
-        }
-        let mut state = self.member.group.state.lock();
-        for (queue, next) in offsets {
-            if let Some(place) = state.place(&queue) {
-                state.change(place, |position| position.store(next.get()));
+    /// Continues as the consumer has left its queues with an earlier writer of the store. Call this
+    /// after [`LocalConsumer::claim`]. With [`ConsumeMode::Broadcasting`], returns where the
+    /// consumer now is in each queue.
+    pub(crate) fn resume(&self, queues: Vec<OfQueue>) -> Vec<OfQueue> {
+        let is_broadcasting = self.member.options.mode == ConsumeMode::Broadcasting;
+        let (mut state, now) = (self.member.group.state.lock(), self.member.now());
+        for (queue, number) in queues {
+            let Some(place) = state.place(&queue) else { continue };
+            if is_broadcasting {
+                state.change(place, |position| position.store(number));
+            } else if let Some(until) = now.checked_add(Duration::from_millis(number)) {
+                state.pause(place, until);
             }
         }
-        let moved = state.take_moved().into_iter();
-        moved.map(|one| ((*one.key).clone(), QueueOffset::new(one.next))).collect()
+        let moved = if is_broadcasting { state.take_moved() } else { Vec::new() };
+        moved.into_iter().map(|one| ((*one.key).clone(), one.next)).collect()
     }
 
     /// Like [`Leaseholder::fail`].
@@ -293,6 +296,24 @@ impl LocalConsumer {
         }
     }
 
+    /// Logs what has kept the consumer from ready messages for long.
+    fn log_why_idle(&self, now: Instant) {
+        let (mut state, id) = (self.member.group.state.lock(), self.member.id);
+        let (is_forgetful, waits) = (state.is_forgetful(id, now), state.waits_for_suspect(id, now));
+        drop(state);
+        let (group, max_in_hand) = (self.group(), self.member.options.max_in_hand);
+        if is_forgetful {
+            let what = "a consumer gets no more messages until it acknowledges some of its \
+                        unacknowledged ones";
+            tracing::warn!(group, max_in_hand, "{what}");
+        }
+        if waits {
+            let what = "a consumer gets no jobs for now: a job that is suspected of crashes runs \
+                        alone in its process, after the running ones have ended";
+            tracing::warn!(group, "{what}");
+        }
+    }
+
     /// Adds queues to the group that it does not know yet. Returns false if there is no new queue.
     pub(super) fn find_queues(&self) -> bool {
         let version = self.member.reading.queues.version();
@@ -370,12 +391,7 @@ impl Member for LocalConsumer {
             }
             let blocked = dispatcher.blocked();
             let now = clock.now();
-            if group.state.lock().is_forgetful(id, now) {
-                let (group, max_in_hand) = (&*group.name, self.member.options.max_in_hand);
-                let what = "a consumer gets no more messages until it acknowledges some of its \
-                            unacknowledged ones";
-                tracing::warn!(group, max_in_hand, "{what}");
-            }
+            self.log_why_idle(now);
             if was_blocked || deadline.is_some_and(|deadline| deadline <= clock.real_time(now)) {
                 // A read dispatches what its queue lacks. But nothing reads a new queue before its
                 // first message is dispatched.
@@ -424,7 +440,7 @@ impl Member for LocalConsumer {
     fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()> {
         // A listener can have no time limit, and would keep the messages for ever after an error.
         let sent = self.member.fail_all(deliveries, Failure::Retry);
-        sent.map(drop).inspect_err(|_| self.member.postpone(deliveries.iter()))
+        sent.map(drop).inspect_err(|_| self.member.postpone(deliveries))
     }
 
     fn interrupt(&self) {

@@ -167,9 +167,8 @@ impl Membership {
                 Some(Next::Turn(next)) => turn = next,
                 Some(_) => return Ok(Vec::new()),
                 None => {
-                    let (mut found, exhausted) = self.deliver(&turn, messages, &read, &taken);
-                    let before = found.len() + exhausted.len();
-                    self.screen(&mut found, &exhausted)?;
+                    let before = taken.iter().flatten().count();
+                    let found = self.deliver(&turn, messages, &read, &taken);
                     if has_rate && before > 0 {
                         let (skipped, time) =
                             (before - found.len(), both_times(&*self.reading.clock));
@@ -211,24 +210,35 @@ impl Membership {
         Ok((messages, end))
     }
 
-    /// Ends the messages that must not run, and removes them from `found`. The `exhausted` ones
-    /// have reached `max_crashes`. After an error, the group gets all messages again.
-    fn screen(&self, found: &mut Vec<Delivery>, exhausted: &[(Delivery, Crashes)]) -> Result<()> {
-        let bury = |(one, crashes): &(Delivery, Crashes)| {
-            let (group, id, reason) = (&*self.group.name, one.id(), crashes.reason());
-            tracing::warn!(group, id, "a job becomes a dead letter: {reason}");
-            one.note_error(&reason);
-            self.send_back(one, Outcome::DeadLetter).map(drop)
-        };
-        let all = exhausted.iter().map(|(one, _)| one).chain(&*found);
-        exhausted.iter().try_for_each(bury).inspect_err(|_| self.postpone(all))?;
-        for one in found.extract_if(.., |one| self.is_expired(one) || self.is_refused(one)) {
+    /// Ends a message that must not run, and returns false then. `crashes` is `None` for its first
+    /// delivery.
+    fn screen(&self, one: &Delivery, crashes: Option<Crashes>) -> bool {
+        let most = self.options.max_crashes;
+        if let Some(crashes) = crashes.filter(|it| most > 0 && usize::from(it.count) >= most) {
+            self.bury(one, crashes);
+        } else if crashes.is_none() && self.is_expired(one) || self.is_refused(one) {
             self.finish(one.address());
+        } else {
+            return true;
         }
-        Ok(())
+        false
     }
 
-    /// Whether the time of a message is over. Counts it then.
+    /// Makes a message that has reached `max_crashes` a dead letter.
+    #[cold]
+    fn bury(&self, one: &Delivery, crashes: Crashes) {
+        let (group, id, reason) = (&*self.group.name, one.id(), crashes.reason());
+        one.note_error(&reason);
+        match self.send_back(one, Outcome::DeadLetter) {
+            Ok(_) => tracing::warn!(group, id, "a job becomes a dead letter: {reason}"),
+            Err(error) => {
+                tracing::error!(%error, group, id, "a job cannot become a dead letter yet");
+                self.postpone(std::slice::from_ref(one));
+            }
+        }
+    }
+
+    /// Whether the time of a message is over that the group has not delivered. Counts it then.
     fn is_expired(&self, one: &Delivery) -> bool {
         let end = expires_ms(&one.message.record());
         // A message that has failed was taken in time.
@@ -288,19 +298,18 @@ impl Membership {
         self.reading.read(&request)
     }
 
-    /// The messages that the member has taken. Those that have reached `max_crashes` are apart.
+    /// The messages that the member has taken, and that may run.
     fn deliver(
         &self,
         turn: &Turn,
         messages: Vec<MessageView>,
         read: &Read,
         taken: &[Option<Taken>],
-    ) -> (Vec<Delivery>, Vec<(Delivery, Crashes)>) {
+    ) -> Vec<Delivery> {
         let way = Way::new(Arc::clone(&turn.key), &self.receiver);
-        let (mut deliveries, mut exhausted) = (Vec::with_capacity(taken.len()), Vec::new());
-        let most = self.options.max_crashes;
+        let mut deliveries = Vec::with_capacity(taken.len());
         for ((message, (offsets, _)), taken) in messages.into_iter().zip(&read.found).zip(taken) {
-            let Some(Taken { tries, crashes }) = *taken else { continue };
+            let Some(Taken { tries, crashes, epoch }) = *taken else { continue };
             let was_delivered =
                 crashes.is_some() || existed_before(&message, self.untracked_before);
             let delivery = Delivery {
@@ -308,13 +317,12 @@ impl Membership {
                 way: Arc::clone(&way),
                 queue_index: turn.place,
                 offset: offsets.start,
-                epoch: turn.epoch,
+                epoch,
                 tries,
                 was_delivered,
             };
-            match crashes.filter(|crashes| most > 0 && usize::from(crashes.count) >= most) {
-                Some(crashes) => exhausted.push((delivery, crashes)),
-                None => deliveries.push(delivery),
+            if self.screen(&delivery, crashes) {
+                deliveries.push(delivery);
             }
         }
         if let Some(first) = deliveries.first() {
@@ -322,7 +330,7 @@ impl Membership {
             let (lag_ns, count) = (lag_ms.saturating_mul(1_000_000), deliveries.len() as u64);
             self.dispatcher.metrics().measured(Measured::ConsumerLag, lag_ns, count);
         }
-        (deliveries, exhausted)
+        deliveries
     }
 
     /// Whether this member may get a message. A message of the retry topic goes to members that

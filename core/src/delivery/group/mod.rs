@@ -37,6 +37,7 @@ mod progress;
 mod push;
 mod rate;
 mod readiness;
+mod recovery;
 mod retry;
 mod state;
 mod wake;
@@ -50,7 +51,9 @@ pub use groups::GroupProgress;
 pub(crate) use groups::{ConfigService, Groups, LogSync};
 pub(crate) use history::TIMED_OUT;
 pub(crate) use interrupts::Interrupts;
-pub(crate) use local_consumer::{LocalConsumer, NextOffset, Origin};
+#[cfg(test)]
+pub(crate) use local_consumer::READ_OF_OTHER;
+pub(crate) use local_consumer::{LocalConsumer, OfQueue, Origin};
 pub(crate) use options::MAX_PREFETCH;
 pub use options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
 pub(crate) use popped::{Popped, PoppedSource};
@@ -59,7 +62,9 @@ pub(crate) use prefetch::Used;
 pub use push::{ConsumeStatus, MessageListener, PushConsumer, PushOptions};
 pub use rate::Rate;
 pub(crate) use rate::Window;
+#[cfg(test)]
+pub(crate) use retry::Deliveries;
 pub(crate) use retry::{
-    CopyLog, Retry, SentBack, first_id, first_topic, has_failed_jobs_of, is_retry_of,
+    CopyLog, Retry, SentBack, first_id, first_topic, has_failed_jobs_of, is_made_of,
 };
 pub use wake::{ConsumerWait, Polled};

@@ -11,7 +11,7 @@ use proptest::prelude::*;
 
 use self::stall::Polls;
 use super::options::ConsumeOrder;
-use super::position::{Holder, MemberId, Position, Read};
+use super::position::{Holder, MemberId, Position, Read, Taken};
 use super::state::{GroupState, Joining, Moved, Next, Purpose, Step, Turn};
 use crate::delivery::filter::Filter;
 use crate::files::state::consumer_offsets::Ahead;
@@ -347,13 +347,8 @@ impl World {
             }
         }
         let taken = self.group.end_turn(id, &turn, &read, self.now);
-        let tries: Vec<_> = taken.iter().map(|taken| taken.map(|taken| taken.tries)).collect();
-        let taken: Vec<_> = read
-            .found
-            .iter()
-            .zip(tries)
-            .filter_map(|((at, _), tries)| Some((at.start, tries?)))
-            .collect();
+        let found = read.found.iter().zip(taken);
+        let taken: Vec<_> = found.filter_map(|((at, _), it)| Some((at.start, it?))).collect();
         if taken.is_empty() {
             return (!read.range.is_empty()).then_some(0);
         }
@@ -364,7 +359,7 @@ impl World {
             let held = messages.iter().filter(|message| message.holder.is_some());
             assert!(held.clone().all(|message| message.holder.unwrap().1 <= self.now), "{held:?}");
         }
-        for (offset, tries) in &taken {
+        for (offset, Taken { tries, epoch, .. }) in &taken {
             let message = &mut messages[*offset as usize];
             assert!(!message.is_done, "message {offset} was done");
             assert!(*offset >= self.committed[queue], "message {offset} is before the offset");
@@ -377,7 +372,7 @@ impl World {
             if member.is_listener && member.order == ConsumeOrder::Orderly {
                 message.holder = Some((id, self.now + TIMEOUT * 1000));
             }
-            let (epoch, restarts) = (turn.epoch, self.restarts[queue]);
+            let (epoch, restarts) = (*epoch, self.restarts[queue]);
             member.in_hand.push(Got { queue, offset: *offset, epoch, restarts });
         }
         let has =

@@ -10,6 +10,7 @@
 //!    the failed attempts of messages in an orderly queue, and the [`History`].
 
 mod prefetched;
+mod returns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -21,7 +22,7 @@ use super::by_offset::ByOffset;
 use super::history::{Cause, Crashes, History};
 use super::isolation::Lease;
 use crate::files::state::consumer_offsets::Ahead;
-use crate::files::state::{Counts, LivePosition};
+use crate::files::state::{Counts, LivePosition, Return};
 
 /// A member of a group, in the order of joining.
 pub(super) type MemberId = u64;
@@ -48,9 +49,15 @@ pub(super) struct Position {
     /// The queue offset at which the group began, or that the program set. All messages before it
     /// count as done.
     stored: u64,
-    /// Counts the calls of [`Position::seek`]. Messages that were read before the last one do not
-    /// count.
+    /// Grows whenever messages are taken from their members. So two deliveries of a message have
+    /// different epochs.
     epoch: u32,
+    /// By how much it has grown since the last [`Position::seek`].
+    epochs_since_seek: u32,
+    /// The messages whose retry or dead letter is being appended.
+    returns: Vec<Return>,
+    /// When each postponed message can be delivered again, and where it begins and ends.
+    postponed: BTreeSet<(Instant, u64, u64)>,
     /// No unacknowledged message is overdue before this time.
     overdue_from: Option<Instant>,
     /// `None` if the store does not keep the offsets of the group.
@@ -61,14 +68,15 @@ pub(super) struct Position {
 struct InHand {
     end: u64,
     holder: Holder,
+    epoch: u32,
     /// Whether the message is being appended to the retry topic. Then it cannot be acknowledged.
     goes_back: bool,
 }
 
 impl InHand {
-    /// Whether a member can acknowledge the message.
-    fn is_of(&self, member: MemberId) -> bool {
-        self.holder.member == member && !self.goes_back
+    /// Whether a member that got the message in an epoch can acknowledge it.
+    fn is_of(&self, member: MemberId, epoch: u32) -> bool {
+        self.holder.member == member && self.epoch == epoch && !self.goes_back
     }
 
     fn is_due(&self, now: Instant) -> bool {
@@ -108,6 +116,7 @@ pub(super) struct Taken {
     pub(super) tries: i32,
     /// `None` for a first delivery.
     pub(super) crashes: Option<Crashes>,
+    pub(super) epoch: u32,
 }
 
 /// The state of a message of a queue in one group.
@@ -125,9 +134,14 @@ struct Waiting {
     passed_by: Vec<InterestId>,
     /// Whether these messages are not skipped, although no present member wants them.
     is_kept: bool,
+    is_postponed: bool,
 }
 
 impl Waiting {
+    fn is_for(&self, interest: InterestId) -> bool {
+        !self.is_postponed && !self.passed_by.contains(&interest)
+    }
+
     fn is_wanted(&self, interests: &[InterestId]) -> bool {
         self.is_kept || interests.iter().any(|interest| !self.passed_by.contains(interest))
     }
@@ -239,12 +253,13 @@ impl Position {
         holder.is_some_and(|holder| !holder.is_prefetched && holder.since <= before)
     }
 
-    /// Marks a running message as done, because its holder gets a copy of it.
-    pub(super) fn hand_over(&mut self, offset: u64) -> Option<(Holder, Crashes)> {
+    /// Marks a running message as done, because its holder gets a copy of it. Also returns the
+    /// epoch of its delivery.
+    pub(super) fn hand_over(&mut self, offset: u64) -> Option<(u32, (Holder, Crashes))> {
         let message = self.in_hand.remove(offset)?;
         let crashes = self.history.claim(offset);
         self.save_done(offset..message.end);
-        Some((message.holder, crashes))
+        Some((message.epoch, (message.holder, crashes)))
     }
 
     /// Gives the copy of a ready message the crashes of its original.
@@ -366,6 +381,11 @@ impl Position {
         self.epoch
     }
 
+    /// Whether there was no seek since an epoch.
+    fn is_after_seek(&self, epoch: u32) -> bool {
+        self.epoch.wrapping_sub(epoch) <= self.epochs_since_seek
+    }
+
     pub(super) fn in_flight(&self) -> usize {
         self.in_hand.len()
     }
@@ -391,7 +411,7 @@ impl Position {
         }
         let looked = self.looked.entry(interest).or_default();
         let mut waiting = self.waiting.range(*looked..);
-        let free = waiting.find(|(_, range)| !range.passed_by.contains(&interest));
+        let free = waiting.find(|(_, range)| range.is_for(interest));
         if let Some((start, range)) = free {
             *looked = *start;
             let end = if range.end == self.next { u64::MAX } else { range.end };
@@ -414,7 +434,7 @@ impl Position {
         interest: InterestId,
         interests: &[InterestId],
     ) -> Vec<Option<Taken>> {
-        if read.epoch != self.epoch {
+        if !self.is_after_seek(read.epoch) {
             return vec![None; read.found.len()];
         }
         let taken = self.hold_found(read, holder, interest, interests);
@@ -450,7 +470,11 @@ impl Position {
             self.next = read.range.end;
             let take = |(offsets, _): &(Range<u64>, bool)| {
                 self.hold(offsets, holder.clone());
-                Some(Taken { tries: 0, crashes: self.history.deliver(offsets.start) })
+                Some(Taken {
+                    tries: 0,
+                    crashes: self.history.deliver(offsets.start),
+                    epoch: self.epoch,
+                })
             };
             return read.found.iter().map(take).collect();
         }
@@ -463,7 +487,11 @@ impl Position {
             if *is_mine {
                 self.hold(offsets, holder.clone());
                 let crashes = self.history.deliver(offsets.start);
-                return Some(Taken { tries: self.attempts_of(offsets), crashes });
+                return Some(Taken {
+                    tries: self.attempts_of(offsets),
+                    crashes,
+                    epoch: self.epoch,
+                });
             }
             waiting.is_kept = true;
             waiting.passed_by.push(interest);
@@ -509,7 +537,7 @@ impl Position {
             self.overdue_from = Some(self.overdue_from.map_or(due, |first| first.min(due)));
         }
         self.history.delivered = self.history.delivered.max(offsets.end);
-        let message = InHand { end: offsets.end, holder, goes_back: false };
+        let message = InHand { end: offsets.end, holder, epoch: self.epoch, goes_back: false };
         self.in_hand.insert(offsets.start, message);
     }
 
@@ -517,7 +545,7 @@ impl Position {
     /// it. `None` if no message waits there for this interest.
     fn take_waiting(&mut self, offsets: &Range<u64>, interest: InterestId) -> Option<Waiting> {
         let (_, found) = self.waiting.range(..=offsets.start).next_back()?;
-        if found.passed_by.contains(&interest) { None } else { self.cut_waiting(offsets) }
+        if found.is_for(interest) { self.cut_waiting(offsets) } else { None }
     }
 
     /// Like [`Position::take_waiting`], for any interest.
@@ -569,7 +597,7 @@ impl Position {
     /// Marks a message as done. Returns false if the member does not hold it.
     pub(super) fn finish(&mut self, member: MemberId, offset: u64, epoch: u32) -> bool {
         let before = if cfg!(debug_assertions) { self.committed() } else { 0 };
-        let is_held = |message: &InHand| epoch == self.epoch && message.is_of(member);
+        let is_held = |message: &InHand| message.is_of(member, epoch);
         let Some(message) = self.in_hand.remove_if(offset, is_held) else { return false };
         debug_assert!(before <= self.committed(), "a group goes back by itself");
         self.save_done(offset..message.end);
@@ -585,8 +613,7 @@ impl Position {
 
     /// Whether a member can acknowledge a message.
     pub(super) fn holds(&self, member: MemberId, offset: u64, epoch: u32) -> bool {
-        let message = self.in_hand.get(offset).filter(|_| epoch == self.epoch);
-        message.is_some_and(|message| message.is_of(member))
+        self.in_hand.get(offset).is_some_and(|message| message.is_of(member, epoch))
     }
 
     /// Extends the visibility timeout of a message until `due`, unless it has none. Returns false
@@ -606,35 +633,6 @@ impl Position {
             self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
         }
         is_held
-    }
-
-    /// Call this before a message is appended to the retry topic. The message stays unacknowledged
-    /// until [`Position::end_return`]. Returns false if the member does not hold it.
-    pub(super) fn begin_return(&mut self, member: MemberId, offset: u64, epoch: u32) -> bool {
-        let is_held = self.holds(member, offset, epoch);
-        if let Some(message) = self.in_hand.get_mut(offset).filter(|_| is_held) {
-            message.goes_back = true;
-        }
-        is_held
-    }
-
-    /// Call this after the append to the retry topic. If it failed, the message is unacknowledged
-    /// as before.
-    pub(super) fn end_return(&mut self, offset: u64, epoch: u32, arrived: bool) {
-        if epoch != self.epoch {
-            return;
-        }
-        if arrived {
-            // The member may have left meanwhile. Then the message waits for another one.
-            let in_hand = self.in_hand.remove(offset).map(|message| message.end);
-            let end = in_hand.or_else(|| Some(self.waiting.remove(&offset)?.end));
-            if let Some(end) = end {
-                self.save_done(offset..end);
-            }
-        } else if let Some(message) = self.in_hand.get_mut(offset) {
-            message.goes_back = false;
-            self.overdue_from = [self.overdue_from, message.holder.due].into_iter().flatten().min();
-        }
     }
 
     /// Releases the member's unacknowledged messages from this offset on, for redelivery in their
@@ -669,6 +667,8 @@ impl Position {
     /// Lets unacknowledged messages wait, so that they are redelivered in the order of the queue.
     fn wait(&mut self, offsets: impl IntoIterator<Item = u64>, cause: Cause) {
         let mut counts_crashes = false;
+        self.epoch = self.epoch.wrapping_add(1);
+        self.epochs_since_seek = self.epochs_since_seek.saturating_add(1);
         for offset in offsets {
             let message = self.in_hand.remove(offset).filter(|message| message.end > self.stored);
             let Some(InHand { end, holder, .. }) = message else { continue };
@@ -684,10 +684,11 @@ impl Position {
     }
 
     /// Releases messages for redelivery whose visibility timeout has ended, except those of
-    /// listeners. Returns whether there may have been any.
+    /// listeners, and those that were postponed until now. Returns whether there may have been any.
     pub(super) fn expire(&mut self, now: Instant) -> bool {
+        let has_resumed = !self.postponed.is_empty() && self.resume_postponed(now);
         if self.overdue_from.is_none_or(|first| first > now) {
-            return false;
+            return has_resumed;
         }
         let is_overdue = |_, message: &InHand| !message.holder.is_listener && message.is_due(now);
         self.wait_where(Cause::Timeout, is_overdue);
@@ -698,20 +699,6 @@ impl Position {
     fn find_next_due(&mut self) {
         let waited_for = self.in_hand.values().filter(|message| !message.goes_back);
         self.overdue_from = waited_for.filter_map(|message| message.holder.due).min();
-    }
-
-    /// Returns the messages that listeners have held for too long. The caller appends them
-    /// to the retry topic, and then calls [`Position::end_return`].
-    pub(super) fn begin_returns(&mut self, now: Instant) -> Vec<u64> {
-        let mut overdue = Vec::new();
-        for (offset, message) in self.in_hand.iter_mut() {
-            if message.holder.is_listener && message.is_due(now) {
-                message.goes_back = true;
-                overdue.push(offset);
-            }
-        }
-        self.find_next_due();
-        overdue
     }
 
     /// When the next unacknowledged message will be overdue. Some may be overdue already, because

@@ -75,14 +75,22 @@ pub(crate) fn first_id(topic: &str, message: &MessageView) -> String {
     noted.map_or_else(|| message.offset_message_id(), Cow::into_owned)
 }
 
-/// Whether a record is the retry or the dead letter that a group made of a message that failed.
-/// `id` is the [`first_id`] of that message, which had `attempts` in its record.
-pub(crate) fn is_retry_of(record: &RecordView<'_>, group: &str, id: &str, attempts: i32) -> bool {
-    let topic = record.property(PROPERTY_REAL_TOPIC).unwrap_or_else(|| record.topic());
-    let first = record.property(PROPERTY_JOB).or(record.property(PROPERTY_ORIGIN_MESSAGE_ID));
-    group_of_failed(&topic) == Some(group)
-        && record.reconsume_times() > attempts
-        && first.is_some_and(|first| first == id)
+/// Whether a record is a retry or a dead letter that a group has made of a message. `topic` is the
+/// topic from which the group read that. An inner batch gets one for each of its messages.
+pub(crate) fn is_made_of(
+    record: &RecordView<'_>,
+    (group, topic): (&str, &str),
+    message: &MessageView,
+) -> bool {
+    let goes_to = record.property(PROPERTY_REAL_TOPIC).unwrap_or_else(|| record.topic());
+    let id = || record.property(PROPERTY_JOB).or(record.property(PROPERTY_ORIGIN_MESSAGE_ID));
+    // The delivery of a retry, and a copy by retention, only continue an earlier record.
+    let is_first =
+        record.prepared_transaction_offset() == 0 && record.property(PROPERTY_MOVED).is_none();
+    group_of_failed(&goes_to) == Some(group)
+        && is_first
+        && record.reconsume_times() != message.reconsume_times()
+        && id().is_some_and(|id| id == first_id(topic, message))
 }
 
 /// Whether a topic has messages that a group could not process.
@@ -117,8 +125,17 @@ struct Destination<'e> {
     attempts: i32,
     /// Why the last attempt failed, if the program has said it.
     error: Option<&'e str>,
-    /// If retention moves the message: whether the group has delivered it.
-    moved: Option<bool>,
+    /// `None` unless retention moves the message.
+    moved: Option<Deliveries>,
+}
+
+/// What a group knows of the earlier deliveries of a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Deliveries {
+    None,
+    /// After a power failure, the group does not know.
+    Unknown,
+    Some,
 }
 
 impl Destination<'_> {
@@ -196,9 +213,13 @@ impl Retry<'_> {
         &self,
         writer: &Writer,
         message: &MessageView,
-        was_delivered: bool,
+        mut deliveries: Deliveries,
     ) -> Result<Option<AppendResult>> {
-        let moved = Some(was_delivered || is_copy_of_delivered(&message.topic(), message));
+        if is_copy_of_delivered(&message.topic(), message) {
+            // If the group had taken the original, this copy has no TTL any more.
+            deliveries = deliveries.max(Deliveries::Unknown);
+        }
+        let moved = Some(deliveries);
         let to = Destination { moved, ..Destination::retry(message.reconsume_times()) };
         self.put_into(&format!("{RETRY_TOPIC_PREFIX}{}", self.group), writer, message, to)
     }
@@ -290,9 +311,6 @@ impl Retry<'_> {
         let own_topic = message.topic();
         let first_topic = first_topic(self.group, &own_topic, message);
         let (own_id, job_id) = (message.offset_message_id(), first_id(&own_topic, message));
-        let priority = message.property(PROPERTY_PRIORITY).and_then(|text| text.parse().ok());
-        let queue_id =
-            priority.and_then(|level| writer.queue_of_priority(&first_topic, level).ok());
         let (level, mut due) = match to.wait {
             None => (None, Due::Now),
             Some(Wait::Level(level)) => (Some(level.to_string()), Due::Now),
@@ -305,10 +323,21 @@ impl Retry<'_> {
             was_forwarded && [PROPERTY_RETRY_TOPIC, PROPERTY_ORIGIN_MESSAGE_ID].contains(&name)
         };
         // The expiry that a broker has left in a retry does not count.
-        let can_expire = to.moved.is_some() && (was_forwarded || is_moved_unfailed(message));
+        let can_expire = to.moved.is_some_and(|deliveries| deliveries != Deliveries::Some)
+            && (was_forwarded || is_moved_unfailed(message));
+        // In its first topic, the queue of a message is its priority, whatever the property says.
+        let queue_of = |priority: Option<u32>| {
+            let priority = priority.filter(|priority| *priority > 0);
+            priority.and_then(|it| writer.queue_of_priority(&first_topic, it).ok()).unwrap_or(0)
+        };
+        let named = queue_of(message.property(PROPERTY_PRIORITY).and_then(|it| it.parse().ok()));
+        let queue_id =
+            if was_forwarded { queue_of(message.queue_id().try_into().ok()) } else { named };
+        let priority = (queue_id != named).then(|| queue_id.to_string());
         let is_left_out = |name: &str| match name {
             PROPERTY_EXPIRES => !can_expire,
             PROPERTY_ERROR => to.moved.is_none(),
+            PROPERTY_PRIORITY => priority.is_some(),
             _ => LEFT_OUT.contains(&name),
         };
         let original = message.physical_offset().to_string();
@@ -323,11 +352,13 @@ impl Retry<'_> {
             kept.iter().map(|(name, value)| (&**name, &**value)).collect();
         let is_note =
             |name: &str| [PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_JOB, PROPERTY_ERROR].contains(&name);
+        properties.extend(priority.as_deref().map(|priority| (PROPERTY_PRIORITY, priority)));
         if !has(PROPERTY_RETRY_TOPIC) {
             properties.push((PROPERTY_RETRY_TOPIC, &first_topic));
         }
         properties.extend(to.moved.map(|_| (PROPERTY_MOVED, &*original)));
-        properties.extend((to.moved == Some(true)).then_some((PROPERTY_DELIVERED, "true")));
+        properties
+            .extend((to.moved > Some(Deliveries::None)).then_some((PROPERTY_DELIVERED, "true")));
         if let Some(level) = &level {
             properties.push((PROPERTY_DELAY, level));
         }
@@ -342,7 +373,7 @@ impl Retry<'_> {
         properties.extend(to.error.map(|error| (PROPERTY_ERROR, error)));
         loop {
             let mut again = Message::new(topic, item.body).properties(&properties);
-            again.queue_id = queue_id.filter(|_| to.prefix == RETRY_TOPIC_PREFIX).unwrap_or(0);
+            again.queue_id = if to.prefix == RETRY_TOPIC_PREFIX { queue_id } else { 0 };
             again.flag = item.flag;
             again.sys_flag = message.sys_flag() & !OF_THE_RECORD;
             again.born_timestamp_ms = Some(message.born_timestamp_ms());

@@ -30,7 +30,7 @@ use self::stall::{Activity, Reviews};
 pub(super) use self::turn::{Next, Purpose, Turn};
 use super::allocate::share;
 use super::history::Cause;
-use super::isolation::{CrashLimit, Lease};
+use super::isolation::{CrashLimit, Lease, Refusal};
 use super::limits::Limits;
 use super::options::ConsumeOrder;
 use super::position::{Holder, InterestId, MemberId, Position};
@@ -87,8 +87,7 @@ struct Member {
     full_since: Option<Instant>,
     /// Whether that was logged.
     is_told: bool,
-    /// When to look again, after its process could not have a message because of a suspect.
-    asks_again: Option<Instant>,
+    refusal: Option<Refusal>,
 }
 
 /// Queues with the same priority, which take turns.
@@ -211,11 +210,11 @@ impl GroupState {
         };
         let interests = wants.topics.iter().map(interest).collect();
         self.former.retain(|former| former.interests != interests);
-        let (levels, full_since, asks_again) = (BTreeMap::new(), None, None);
+        let (levels, full_since, refusal) = (BTreeMap::new(), None, None);
         let limits = Limits::new(wants.max_in_flight, wants.max_per_second);
         let (activity, is_told) = (Activity::new(wants.stall_timeout, now), false);
         let member =
-            Member { wants, interests, levels, limits, activity, full_since, is_told, asks_again };
+            Member { wants, interests, levels, limits, activity, full_since, is_told, refusal };
         self.members.insert(id, member);
         self.reviews.is_due = true;
         self.assign();
@@ -482,14 +481,17 @@ impl GroupState {
 
     /// Like [`GroupState::next_change`], without the times at which members can stall.
     pub(super) fn next_own_change(&self, member: MemberId, now: Instant) -> Option<Instant> {
-        let times = |queue: &Queue| [queue.paused_until, queue.position.next_due(now)];
+        let times = |queue: &Queue| {
+            [queue.paused_until, queue.position.next_due(now), queue.position.postponed_until()]
+        };
         let times = self.queues_of(member).flat_map(times).flatten();
         let former = self.former.iter().map(|former| former.until);
         let member = self.members.get(&member);
         let complaint = member.filter(|member| !member.is_told);
         let complaint = complaint.and_then(|member| Some(member.full_since? + FORGETFUL));
+        let asks_again = member.and_then(|member| Some(member.refusal.as_ref()?.asks_again));
         let allowed = member.and_then(|member| member.limits.as_ref()?.allowed_at());
-        let allowed = [allowed, self.limits.allowed_at(), member.and_then(|it| it.asks_again)];
+        let allowed = [allowed, self.limits.allowed_at(), asks_again];
         let allowed = allowed.into_iter().flatten();
         let is_full = member.is_some_and(Member::is_full) || self.limits.max_in_flight.is_some();
         let queues = self.queues.iter().filter(|_| is_full);
@@ -508,13 +510,18 @@ impl GroupState {
         member.is_told
     }
 
+    /// Whether to log that a member gets no messages because of a suspect. True once each time.
+    pub(super) fn waits_for_suspect(&mut self, member: MemberId, now: Instant) -> bool {
+        let refusal = self.members.get_mut(&member).and_then(|member| member.refusal.as_mut());
+        refusal.is_some_and(|refusal| refusal.must_be_logged(now))
+    }
+
     /// Returns the messages that listeners have held for too long. The caller appends them
     /// to the retry topic.
     pub(super) fn begin_returns(&mut self, now: Instant) -> Vec<Overdue> {
         let mut overdue = Vec::new();
         for (place, queue) in self.queues.iter_mut().enumerate() {
-            let epoch = queue.position.epoch();
-            for offset in queue.position.begin_returns(now) {
+            for (offset, epoch) in queue.position.begin_returns(now) {
                 overdue.push(Overdue { place, key: Arc::clone(&queue.key), offset, epoch });
             }
         }

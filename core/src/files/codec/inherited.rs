@@ -4,9 +4,9 @@
 //! neither the identity nor the expiry of that job.
 
 use super::properties::{
-    PROPERTY_BEGIN, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_EXPIRES, PROPERTY_JOB, PROPERTY_MOVED,
-    PROPERTY_NOTE, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RULE, PROPERTY_UNIQUE,
-    PROPERTY_UNIQUE_KEY, TIMER_PROPERTIES,
+    PROPERTY_BEGIN, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_EXPIRES, PROPERTY_FINISHES, PROPERTY_JOB,
+    PROPERTY_MOVED, PROPERTY_NOTE, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RULE,
+    PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY, TIMER_PROPERTIES,
 };
 use crate::types::message::Message;
 use crate::types::names::{HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC};
@@ -32,6 +32,8 @@ pub(crate) fn own_properties<'m>(message: &Message<'m>) -> Vec<(&'m str, &'m str
         [PROPERTY_DUE, PROPERTY_UNIQUE, PROPERTY_JOB, PROPERTY_RULE].into_iter().any(has);
     let is_own = |name: &str| match name {
         PROPERTY_JOB | PROPERTY_ENDS | PROPERTY_NOTE | PROPERTY_BEGIN | PROPERTY_MOVED => false,
+        // It concerns only the append that has it.
+        PROPERTY_FINISHES => false,
         PROPERTY_UNIQUE | PROPERTY_RULE => message.topic == TIMER_TOPIC,
         _ if is_record => true,
         PROPERTY_EXPIRES => false,

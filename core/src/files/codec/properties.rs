@@ -108,6 +108,10 @@ pub const PROPERTY_RECORD_CRC: &str = "__CRC32#";
 pub(crate) const PROPERTY_LIGHT_QUEUE_OFFSETS: &str = "INNER_MULTI_QUEUE_OFFSET";
 /// The property of a retry or a dead letter that says why the last attempt failed.
 pub const PROPERTY_ERROR: &str = "CAIRN_ERROR";
+/// The property that marks an append as a part of finishing a job, such as its result. Such a
+/// message is not refused with [`Status::DiskUsageHigh`]. The value can be any text, and the store
+/// does not keep the property.
+pub const PROPERTY_FINISHES: &str = "CAIRN_FINISHES";
 /// The property by which a process of a shared store finds the messages that it has sent.
 pub(crate) const PROPERTY_SENDER: &str = "__S";
 /// Properties that are not copied to another message, because they would act on it, too.
@@ -213,7 +217,7 @@ impl<'a> PropertySource<'a> {
                 return Err(illegal("a property name is empty or holds 0x01 or 0x02"));
             }
             if value.is_empty() || has(value, PROPERTY_SEPARATOR) {
-                return Err(illegal("a property value is empty or holds 0x02"));
+                return Err(illegal_value(name));
             }
         }
         Ok(())
@@ -321,6 +325,12 @@ impl<'a> PropertySource<'a> {
             move |(name, _)| *name != PROPERTY_RECORD_CRC && !(replaces && is_replaced(*name)),
         )
     }
+}
+
+#[cold]
+fn illegal_value(name: &str) -> Error {
+    let what = format!("the value of the property {name:?} is empty or holds 0x02");
+    Error::new(Status::PropertiesIllegal, what)
 }
 
 fn illegal(what: &'static str) -> Error {

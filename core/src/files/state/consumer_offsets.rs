@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 pub(crate) use self::ahead::Ahead;
 use self::ahead::AheadTable;
-use super::live::{Left, LivePosition, LivePositions};
+use super::live::{Left, LivePosition, LivePositions, Return};
 use super::{Content, LOG_END, NOTES, State, file_functions, json};
 use crate::files::codec::is_name;
 use crate::runtime::error::{Error, Result};
@@ -79,6 +79,8 @@ pub(super) struct OffsetTable {
     ahead: AheadTable,
     /// The processes that consumed each queue when this was read. They are not saved.
     processes: BTreeMap<(String, i32), Vec<u32>>,
+    /// What a killed process was appending, by key and queue. This is not saved either.
+    returns: Vec<(String, i32, Return)>,
 }
 
 impl OffsetTable {
@@ -143,6 +145,7 @@ impl Content for OffsetTable {
             untracked: serde_json::from_value(note(UNTRACKED)).unwrap_or_default(),
             ahead: AheadTable::decode(&notes),
             processes: BTreeMap::new(),
+            returns: Vec::new(),
         })
     }
 
@@ -197,6 +200,7 @@ impl Content for OffsetTable {
         if !left.processes.is_empty() {
             self.processes.insert((key.clone(), queue_id), left.processes.clone());
         }
+        self.returns.extend(left.returns().map(|one| (key.clone(), queue_id, one)));
         ahead.take_in(left);
         self.set(key, queue_id, offset.to_i64(), ahead);
     }
@@ -250,6 +254,18 @@ impl ConsumerOffsets {
     /// Takes over the content that another store has.
     pub(crate) fn replace(&self, text: &[u8]) -> Result<()> {
         self.0.replace(text)
+    }
+
+    /// Lets each group of such a content begin with those of its topics in which it has no offset
+    /// here. It then gets their messages from the first one on.
+    pub(crate) fn begin_like(&self, text: &[u8]) {
+        let fields = json::parse(text).ok().flatten();
+        let other = fields.and_then(|mut fields| OffsetTable::decode(&mut fields).ok());
+        let OffsetTable { offsets, begun, .. } = other.unwrap_or_default();
+        let committed = offsets.keys().filter_map(|key| split_key(key));
+        let begun = begun.iter().flat_map(|(group, all)| all.iter().map(|it| (&**it, &**group)));
+        let unknown = committed.chain(begun).filter(|(topic, group)| !self.has(group, topic));
+        unknown.for_each(|(topic, group)| self.begin(group, topic));
     }
 
     /// The queue offset at which a group continues. `None` if it has committed none for this queue.
@@ -347,6 +363,14 @@ impl ConsumerOffsets {
     /// Takes in what groups acknowledged after the last write, if the last process was killed.
     pub(crate) fn take_left(&self, boot_id: Option<u64>) -> Result<()> {
         self.0.take_left(boot_id)
+    }
+
+    /// The retries and dead letters that this process was appending: group, topic and queue id.
+    pub(crate) fn left_returns(&self) -> Vec<(String, String, i32, Return)> {
+        let named = |(key, queue_id, one): &(String, i32, Return)| {
+            split_key(key).map(|(topic, group)| (group.into(), topic.into(), *queue_id, *one))
+        };
+        self.0.read(|table| table.returns.iter().filter_map(named).collect())
     }
 
     /// From now on, what groups acknowledge between two writes survives the end of the process.

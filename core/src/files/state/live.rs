@@ -27,8 +27,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-pub(crate) use self::extra::Counts;
 use self::extra::Extras;
+pub(crate) use self::extra::{Counts, Return};
 use super::beside;
 use crate::sys::crc;
 use crate::sys::disk::{Access, Disk, IfExists};
@@ -139,6 +139,14 @@ pub(super) struct Left {
     pub(super) counts: [Option<Vec<(u64, i32)>>; Counts::ALL.len()],
     pub(super) delivered: u64,
     pub(super) processes: Vec<u32>,
+}
+
+impl Left {
+    pub(super) fn returns(&self) -> impl Iterator<Item = Return> {
+        let [.., pairs] = &self.counts;
+        let (returns, _) = pairs.as_deref().unwrap_or_default().as_chunks();
+        returns.iter().map(|&[(offset, _), (log_end, _)]| Return { offset, log_end })
+    }
 }
 
 /// Names the content of a state file.

@@ -37,7 +37,7 @@ pub(crate) use file::MAX_STATE_FILE_BYTES;
 use file::StateFile;
 pub(crate) use json::parse as parse_json;
 use live::Left;
-pub(crate) use live::{Counts, LivePosition};
+pub(crate) use live::{Counts, LivePosition, Return};
 pub(crate) use timer_check::{Delivered, TimerCheck, TimerExport};
 pub use topics::{TopicConfig, Topics};
 

@@ -171,6 +171,11 @@ impl<'a> JobProperties<'a> {
         self.id.or(group_of_failed(topic).and(self.origin_id))
     }
 
+    /// Whether no other job with its key may be unfinished beside this one.
+    pub(crate) fn is_exclusive(&self) -> bool {
+        matches!(self.rule, Some(Rule::UntilFinished | Rule::NoOverlap))
+    }
+
     /// The key that the job holds until it is finished. A run of a series holds the key of the
     /// series from its delivery on.
     pub(super) fn held_key(&self, record: &RecordView<'_>) -> Option<(Rule, &'a [u8])> {

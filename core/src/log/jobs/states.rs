@@ -123,6 +123,19 @@ impl Jobs {
         Ok(None)
     }
 
+    /// Whether another job is unfinished and holds the key of a record.
+    pub(crate) fn has_rival(&self, table: &mut Table, record: &RecordView<'_>) -> Result<bool> {
+        let (own, key) = (Identity::of(record), JobProperties::of(record).held_key(record));
+        let Some((rule, key)) = key else { return Ok(false) };
+        for id in table.holders(own.topic, rule, key)?.into_iter().filter(|id| *id != own.id) {
+            let found = self.states_in_topic(table, id, own.topic, &|_| true)?;
+            if found.iter().any(RecordState::is_unfinished) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// The states of the records of a job in these groups, the oldest record first.
     fn states(
         &self,
@@ -141,6 +154,16 @@ impl Jobs {
             if newest(&seen) == newest(&records) {
                 return Ok(found);
             }
+        }
+    }
+
+    /// A record before the start of its queue is ready for nobody, although its file can be there.
+    fn unless_gone(&self, state: JobState, record: &RecordView<'_>) -> JobState {
+        let queue = || self.parts.queues.find(&record.topic(), record.queue_id());
+        let end = record.queue_offset().get() + u64::from(record.message_count());
+        match state == JobState::Ready && queue().is_some_and(|it| end <= it.range().start) {
+            true => JobState::Unknown,
+            false => state,
         }
     }
 
@@ -165,8 +188,8 @@ impl Jobs {
                     (TIMER_TOPIC, _) => table.state_in_timer(&record)?,
                     (SCHEDULE_TOPIC, _) if is_newest && level_waits(&record) => JobState::Scheduled,
                     (SCHEDULE_TOPIC, _) => JobState::Unknown,
-                    (_, Some(group)) => known.state_of(group, &record),
-                    (_, None) => JobState::Ready,
+                    (_, Some(group)) => self.unless_gone(known.state_of(group, &record), &record),
+                    (_, None) => self.unless_gone(JobState::Ready, &record),
                 };
                 let name = group.as_deref().unwrap_or_default();
                 let state = match (state, table.withdrawal_of(&record, &identity)?) {

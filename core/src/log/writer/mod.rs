@@ -1,8 +1,8 @@
 //! The way into the log, except for what a slave copies from its master. A message takes these
 //! steps, and the functions stand in this order:
 //!
-//! 1. *Refuse* it if the store is closed or fenced, if the disk is full, or if it must wait for
-//!    slaves and there are too few.
+//! 1. *Refuse* it if the store is closed or fenced, if it is a new job and the disk is too full, or
+//!    if it must wait for slaves and there are too few.
 //! 2. *Choose its queue*. A delayed message goes to the queue of its delay level.
 //! 3. *Check it*, and compute its size and its CRC, while other threads can append. For a message
 //!    with only a body, most of this is known already.
@@ -33,17 +33,17 @@ use std::time::{Duration, Instant};
 
 pub(crate) use deduplicator::{Deduplicator, repeated};
 pub use partitioner::ANY_QUEUE;
-pub(crate) use partitioner::Partitioner;
+pub(crate) use partitioner::{Partitioner, priorities_of};
 pub(crate) use pending::Caller;
 pub use pending::{AppendFuture, Pending};
 pub(crate) use quick::has_quick_way;
-pub(crate) use special::Extras;
+pub(crate) use special::{Extras, check_message};
 pub(crate) use unique_key::KeyGenerator;
 
 use crate::files::clock::{Clock, ClockSteps};
 use crate::files::codec::QueueKind;
 use crate::files::codec::inherited::own_properties;
-use crate::files::codec::properties::InnerBatch;
+use crate::files::codec::properties::{InnerBatch, PROPERTY_FINISHES};
 use crate::files::codec::record::NewRecord;
 use crate::files::state::Topics;
 use crate::log::commit_log::{
@@ -90,7 +90,8 @@ pub(crate) struct Writer {
     pub(crate) acknowledged: Acknowledged,
 }
 
-/// Whether the disk has room for appends. Retention measures that.
+/// Whether the disk has room for new jobs. Retention measures that. The rest of the disk is the
+/// reserve for all that finishes jobs.
 #[derive(Debug)]
 pub(crate) struct DiskLimit {
     pub(crate) store_path: PathBuf,
@@ -101,20 +102,24 @@ pub(crate) struct DiskLimit {
 }
 
 impl DiskLimit {
-    /// Fails with [`Status::DiskUsageHigh`] while the file system is too full for appends. Costs
-    /// one relaxed load.
-    fn check(&self) -> Result<()> {
+    /// Fails with [`Status::DiskUsageHigh`] while the file system is too full for a message of the
+    /// program. Costs one relaxed load.
+    #[inline(always)]
+    fn check(&self, message: &Message<'_>) -> Result<()> {
         match self.refusing_per_cent.load(Ordering::Relaxed) {
             0 => Ok(()),
-            per_cent => Err(self.none(per_cent)),
+            per_cent => self.check_in_reserve(message, per_cent),
         }
     }
 
     #[cold]
-    fn none(&self, per_cent: u32) -> Error {
-        Error::new(Status::DiskUsageHigh, "the file system is too full for appends")
+    fn check_in_reserve(&self, message: &Message<'_>, per_cent: u32) -> Result<()> {
+        if message.properties.iter().any(|(name, _)| *name == PROPERTY_FINISHES) {
+            return Ok(());
+        }
+        Err(Error::new(Status::DiskUsageHigh, "the file system is too full for appends")
             .at_path(&self.store_path)
-            .expected(format!("at most {} per cent in use", self.most_per_cent), per_cent)
+            .expected(format!("at most {} per cent in use", self.most_per_cent), per_cent))
     }
 }
 
@@ -150,23 +155,26 @@ impl Writer {
     }
 
     /// Appends a message that was in the store before, for example one that a consumer sends back.
-    /// Unlike [`Writer::append`], it does not apply the limits for new messages.
+    /// Unlike [`Writer::append`], it applies neither the limits for new messages nor that of the
+    /// disk.
     pub(crate) fn append_taken(&self, message: &Message<'_>) -> Result<AppendResult> {
         self.timed(|| {
-            let (topic, queue_id) = self.queue_of(message)?;
-            let placed = self.write_special(&self.builder.for_taken(), message, topic, queue_id)?;
-            self.acknowledge_now(placed, message)
+            self.check_writable(message)?;
+            self.acknowledge_now(self.write_taken(message)?, message)
         })
     }
 
-    /// Writes a copy that retention makes, and does not wait for its sync. A disk that is too full
-    /// for appends takes it, because the copy frees space.
+    /// Like [`Writer::append_taken`], for a copy that retention makes. Does not wait for its sync.
     pub(crate) fn write_moved(&self, message: &Message<'_>) -> Result<AppendResult> {
         self.check()?;
+        let placed = self.write_taken(message)?;
+        self.after_async_append().map(|()| placed)
+    }
+
+    fn write_taken(&self, message: &Message<'_>) -> Result<AppendResult> {
         check_topic(message.topic)?;
         let (builder, queue_id) = (self.builder.for_taken(), self.queue_id_of(message)?);
-        let placed = self.write_special(&builder, message, message.topic, queue_id)?;
-        self.after_async_append().map(|()| placed)
+        self.write_special(&builder, message, message.topic, queue_id)
     }
 
     /// Appends a message, and reports its acknowledgement to a sink.
@@ -232,12 +240,18 @@ impl Writer {
         self.fence.check()
     }
 
-    /// Like [`Writer::check`], but fails also if the disk is too full for appends, or if there are
-    /// not enough slaves for a message that waits for them.
+    /// Like [`Writer::check`], but fails also if there are not enough slaves for a message that
+    /// waits for them.
+    pub(crate) fn check_writable(&self, message: &Message<'_>) -> Result<()> {
+        self.check()?;
+        self.check_copies(message)
+    }
+
+    /// Like [`Writer::check_writable`], but fails also if the disk is too full for a new job.
     #[inline(always)]
     pub(crate) fn check_appendable(&self, message: &Message<'_>) -> Result<()> {
         self.check()?;
-        self.disk_limit.check()?;
+        self.disk_limit.check(message)?;
         self.check_copies(message)
     }
 
@@ -405,14 +419,15 @@ impl Writer {
     }
 
     /// Writes a batch to the log as one record.
-    pub(crate) fn write_inner_batch(
-        &self,
-        builder: &RecordBuilder,
-        batch: &EncodedBatch<'_>,
-    ) -> Result<AppendResult> {
+    pub(crate) fn write_inner_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
         let (topic, queue_id) = self.queue_of(&batch.shared)?;
         let shared = Message { properties: &own_properties(&batch.shared), ..batch.shared };
-        self.write_as_inner_batch(builder, &EncodedBatch { shared, ..*batch }, topic, queue_id)
+        self.write_as_inner_batch(
+            &self.builder,
+            &EncodedBatch { shared, ..*batch },
+            topic,
+            queue_id,
+        )
     }
 
     /// Writes a batch as one record, with all its properties. The caller has checked the queue.

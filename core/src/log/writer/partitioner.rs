@@ -92,12 +92,15 @@ impl Writer {
 
     /// The queue of messages with this priority. Fails if the topic has no priorities.
     pub(crate) fn queue_of_priority(&self, topic: &str, priority: u32) -> Result<i32> {
-        let registry = self.registry.as_ref();
-        let count = registry.and_then(|registry| registry.topics.priorities(topic));
-        let count = count.ok_or_else(|| {
-            let what = format!("topic {topic:?} has no priorities: create it with priorities");
-            Error::new(Status::InvalidArgument, what)
-        })?;
+        let count = priorities_of(self.registry.as_ref().map(|it| &*it.topics), topic)?;
         Ok(priority.min(count - 1).cast_signed())
     }
+}
+
+/// The number of priorities of a topic. Fails if it has none.
+pub(crate) fn priorities_of(topics: Option<&Topics>, topic: &str) -> Result<u32> {
+    topics.and_then(|topics| topics.priorities(topic)).ok_or_else(|| {
+        let what = format!("topic {topic:?} has no priorities: create it with priorities");
+        Error::new(Status::InvalidArgument, what)
+    })
 }

@@ -1,7 +1,7 @@
 //! Messages that need more than a record: with a time, with an end, with a priority, with a key
 //! against duplicates, or with properties from another message.
 
-use super::Writer;
+use super::{ANY_QUEUE, Writer};
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_EVERY,
@@ -9,7 +9,7 @@ use crate::files::codec::properties::{
     PROPERTY_RULE, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY, TIMER_PROPERTIES,
 };
 use crate::files::codec::record::sys_flag;
-use crate::log::commit_log::RecordBuilder;
+use crate::log::commit_log::{RecordBuilder, check_queue_id, check_topic};
 use crate::log::jobs::Rule;
 use crate::options::delay_levels::{encode_own_delay, timer_interval};
 use crate::runtime::error::{Error, Result};
@@ -110,26 +110,7 @@ impl Writer {
         builder: &RecordBuilder,
         message: &Message<'m>,
     ) -> Result<Message<'m>> {
-        let transaction = message.sys_flag & sys_flag::TRANSACTION_TYPE;
-        if ![sys_flag::TRANSACTION_NONE, sys_flag::TRANSACTION_COMMIT].contains(&transaction) {
-            let what = "an open transaction cannot have delay, deliver_at, expires, priority or \
-                        unique_key";
-            return Err(Error::new(Status::InvalidArgument, what));
-        }
-        if message.unique_key.is_some_and(|key| key.is_empty() || key.contains('\u{2}')) {
-            let what = "unique_key is empty or holds 0x02";
-            return Err(Error::new(Status::PropertiesIllegal, what));
-        }
-        let has_level = builder.level(message, message.topic)? > 0;
-        if has_level && (message.due != Due::Now || message.expires.is_some()) {
-            let what = "a message with a delay level cannot have delay, deliver_at or expires";
-            return Err(Error::new(Status::InvalidArgument, what));
-        }
-        if has_level && Rule::of_key(message).is_some() {
-            let what = "a message with a delay level cannot have a debounce key, or a key that is \
-                        unique until it is finished";
-            return Err(Error::new(Status::InvalidArgument, what).advise("give it a delay instead"));
-        }
+        check_special(builder, message)?;
         if let Due::At(_) = message.due {
             self.clock.check_not_seconds(message.due.at_ms(0), "deliver_at")?;
         }
@@ -217,4 +198,46 @@ impl Writer {
         let new_record = builder.timed(&message, (topic, queue_id), &own_delay)?;
         self.for_jobs(|| self.write_waiting(&new_record, (TIMER_TOPIC, 0), topic, queue_id))
     }
+}
+
+/// Checks whether the special settings of a message fit together.
+fn check_special(builder: &RecordBuilder, message: &Message<'_>) -> Result<()> {
+    let transaction = message.sys_flag & sys_flag::TRANSACTION_TYPE;
+    if ![sys_flag::TRANSACTION_NONE, sys_flag::TRANSACTION_COMMIT].contains(&transaction) {
+        let what = "an open transaction cannot have delay, deliver_at, expires, priority or \
+                        unique_key";
+        return Err(Error::new(Status::InvalidArgument, what));
+    }
+    if message.unique_key.is_some_and(|key| key.is_empty() || key.contains('\u{2}')) {
+        let what = "unique_key is empty or holds 0x02";
+        return Err(Error::new(Status::PropertiesIllegal, what));
+    }
+    let has_level = builder.level(message, message.topic)? > 0;
+    if has_level && (message.due != Due::Now || message.expires.is_some()) {
+        let what = "a message with a delay level cannot have delay, deliver_at or expires";
+        return Err(Error::new(Status::InvalidArgument, what));
+    }
+    if has_level && Rule::of_key(message).is_some() {
+        let what = "a message with a delay level cannot have a debounce key, or a key that is \
+                        unique until it is finished";
+        return Err(Error::new(Status::InvalidArgument, what).advise("give it a delay instead"));
+    }
+    Ok(())
+}
+
+/// Checks a new message as far as that needs no store.
+pub(crate) fn check_message(builder: &RecordBuilder, message: &Message<'_>) -> Result<()> {
+    check_topic(message.topic)?;
+    if message.queue_id != ANY_QUEUE {
+        check_queue_id(message.queue_id)?;
+    }
+    let message = Message { properties: &own_properties(message), ..*message };
+    if message.is_special() {
+        check_special(builder, &message)?;
+    }
+    let (plain, topic) = (message.without_special(), message.topic);
+    if message.due != Due::Now || builder.level(&plain, topic)? > 0 {
+        return builder.timed(&plain, (topic, 0), &[]).map(drop);
+    }
+    builder.check(&plain, &mut builder.message(&plain, topic, 0))
 }

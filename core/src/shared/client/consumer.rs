@@ -11,8 +11,8 @@ use super::held::{Held, MessageKey, Messages, key_of};
 use super::log_view::LogView;
 use super::prefetch::Prefetch;
 use crate::delivery::group::{
-    ConsumeMode, ConsumeOrder, ConsumerOptions, ConsumerWait, Delivery, Failure, Interrupts,
-    Leaseholder, Member, Polled, Receipt, Receiver, StartFrom, is_retry_of,
+    Backoff, ConsumeMode, ConsumeOrder, ConsumerOptions, ConsumerWait, Delivery, Failure,
+    Interrupts, Leaseholder, Member, Polled, Receipt, Receiver, StartFrom, is_made_of,
 };
 use crate::delivery::read::{LeaderLog, WaitFuture};
 use crate::files::lock::{CONSUMERS, mark_consumer};
@@ -222,12 +222,26 @@ impl ClientConsumer {
             left < timeout - timeout / BEATS
         };
         let messages = self.messages.lock();
-        let old: Vec<_> =
-            messages.held.values().filter(is_old).map(|it| it.receipt.clone()).collect();
+        let old = messages.held.iter().filter(|(_, held)| is_old(held));
+        let old: Vec<_> = old.map(|(key, held)| (key.clone(), held.number)).collect();
         drop(messages);
-        for receipt in &old {
-            self.extend(receipt, timeout);
+        for (key, number) in &old {
+            self.extend_at(key, *number, timeout);
         }
+    }
+
+    fn extend_at(&self, key: &MessageKey, number: u64, time: Duration) -> bool {
+        let extended = self.call(Limit::NONE, |ask, member| {
+            let Some(receipt) = self.receipt(key, number) else { return Ok(Some(false)) };
+            // The leader begins its timeout no earlier, however late its answer is read.
+            let asked_at = self.election().clock.now();
+            let extended = ask.extend(member, receipt, milliseconds(time))?;
+            if let (Some(true), Some(held)) = (extended, self.messages.lock().find(key, number)) {
+                held.until = asked_at.checked_add(time);
+            }
+            Ok(extended)
+        });
+        extended.unwrap_or(false)
     }
 
     /// Joins the present leader, unless that is done. Returns false if it must be retried.
@@ -296,6 +310,9 @@ impl ClientConsumer {
             // Queues that it does not know are new.
             options.start_from = StartFrom::First;
         }
+        let now = self.election().clock.now();
+        let pauses = messages.pauses.iter().filter(|(_, until)| **until > now);
+        let pauses = pauses.map(|(queue, until)| (queue.clone(), milliseconds(*until - now)));
         Joining {
             session: self.election().session.id(),
             process: std::process::id(),
@@ -303,7 +320,7 @@ impl ClientConsumer {
             options,
             is_listener: self.is_listener,
             claims: held.chain(messages.done.values()).cloned().collect(),
-            next: messages.next.clone().into_iter().flatten().collect(),
+            queues: messages.next.clone().into_iter().flatten().chain(pauses).collect(),
         }
     }
 
@@ -393,19 +410,21 @@ impl ClientConsumer {
             Ok(Delivery::new(view.read_named(receipt.physical_offset)?, &self.receiver, receipt))
         };
         let deliveries: Result<Vec<_>> = found.iter().map(read).collect();
-        let deliveries = deliveries.inspect_err(|_| drop(ask.release(member, found.clone())))?;
+        let mut deliveries =
+            deliveries.inspect_err(|_| drop(ask.release(member, found.clone())))?;
         let (mut messages, thread) = (self.messages.lock(), std::thread::current().id());
-        for (receipt, delivery) in found.into_iter().zip(&deliveries) {
+        for (receipt, delivery) in found.into_iter().zip(&mut deliveries) {
             if let Some(next) = &mut messages.next {
                 let count = delivery.message().record().message_count_in(&receipt.topic);
                 let next = next.entry((receipt.topic.clone(), receipt.queue_id)).or_default();
-                *next = QueueOffset::new(receipt.offset + u64::from(count)).max(*next);
+                *next = (receipt.offset + u64::from(count)).max(*next);
             }
             let key = key_of(&receipt);
             // After a seek, it can be a message that was done before.
             messages.done.remove(&key);
             messages.received += 1;
             let number = messages.received;
+            delivery.set_lease(number);
             let held =
                 Held { receipt, number, thread, since, until: None, is_in_doubt: false, ticket };
             messages.held.insert(key, held);
@@ -415,11 +434,11 @@ impl ClientConsumer {
 
     /// Acknowledges a message without waiting for the leader. Returns false if the leader must
     /// decide, because the message may have timed out, or if it cannot be told at once.
-    fn acknowledge_early(&self, key: &MessageKey) -> bool {
+    fn acknowledge_early(&self, key: &MessageKey, number: u64) -> bool {
         let Some(epoch) = self.epoch.try_read() else { return false };
         let mut messages = self.messages.lock();
         let Some(Held { receipt, since, until: None, is_in_doubt: false, ticket, .. }) =
-            messages.held.get(key)
+            messages.find(key, number)
         else {
             return false;
         };
@@ -440,78 +459,106 @@ impl ClientConsumer {
     /// Ends the work on one message with a call. Returns whether the consumer still had it.
     fn finish(
         &self,
-        key: &MessageKey,
+        (key, number): (&MessageKey, u64),
         call: impl Fn(Asking<'_>, MemberEpoch, Vec<Receipt>) -> Result<Option<bool>>,
         if_unclaimed: bool,
     ) -> bool {
-        let (mut was_held, received) = (false, self.messages.lock().received);
+        let mut was_held = false;
         let finished = self.call(Limit::NONE, |ask, member| {
-            let Some(receipt) = self.receipt(key) else {
+            let Some(receipt) = self.receipt(key, number) else {
                 return Ok(Some(was_held && if_unclaimed));
             };
             was_held = true;
             Ok(call(ask, member, vec![receipt])?
-                .inspect(|_| self.messages.lock().forget(key, received)))
+                .inspect(|_| drop(self.messages.lock().forget(key, number))))
         });
         self.note_finished();
         finished.unwrap_or(false)
     }
 
-    /// The present receipt of an unacknowledged message.
-    fn receipt(&self, key: &MessageKey) -> Option<Receipt> {
-        self.messages.lock().held.get(key).map(|held| held.receipt.clone())
+    /// The present receipt of a delivery that has not ended.
+    fn receipt(&self, key: &MessageKey, number: u64) -> Option<Receipt> {
+        self.messages.lock().find(key, number).map(|held| held.receipt.clone())
     }
 
     /// Sends messages back that failed. Returns whether the consumer still had the first.
     /// `failure` is `None` for the result of a listener.
     fn retry(&self, deliveries: &[Delivery], failure: Option<Failure>) -> Result<bool> {
         let view = &self.around.view;
-        let keys: Vec<_> = deliveries.iter().map(Delivery::queue_and_offset).collect();
-        keys.iter().for_each(|key| self.doubt_later(key));
-        let (mut was_held, mut lost_since, received) = (false, None, self.messages.lock().received);
+        let all: Vec<_> = deliveries.iter().map(|one| (one.queue_and_offset(), one)).collect();
+        all.iter().for_each(|(key, _)| self.doubt_later(key));
+        let pause = self.pause_after(&all, failure.unwrap_or(Failure::Retry));
+        let (mut was_held, mut lost_since) = (false, None);
         let retried = self.call(Limit::NONE, |ask, member| {
             loop {
                 if let Some(since) = lost_since.take() {
-                    self.find_retries(since, deliveries, &keys)?;
+                    self.find_retries(since, &all)?;
                 }
-                let with_error =
-                    |(key, one): (_, &Delivery)| Some((self.receipt(key)?, one.error()));
-                let failed: Vec<_> = keys.iter().zip(deliveries).filter_map(with_error).collect();
+                let with_error = |(key, one): &(MessageKey, &Delivery)| {
+                    Some((self.receipt(key, one.lease())?, one.error()))
+                };
+                let failed: Vec<_> = all.iter().filter_map(with_error).collect();
                 if failed.is_empty() {
                     return Ok(self.confirm(ask, member)?.map(|()| was_held));
                 }
                 was_held = true;
                 let since = view.end_before(Limit::NONE)?;
                 match ask.retry(member, failed, failure)? {
-                    Outcome::Answered(answer) => return Ok(answer),
+                    Outcome::Answered(answer) => {
+                        let pause = pause.clone().filter(|_| answer == Some(true));
+                        self.messages.lock().pauses.extend(pause);
+                        return Ok(answer);
+                    }
                     Outcome::Lost => lost_since = Some(since),
                 }
             }
         });
         // After an error, the group gets the messages of a listener again.
         if retried.is_ok() || failure.is_none() {
-            deliveries.iter().for_each(Delivery::forget_error);
             let mut messages = self.messages.lock();
-            keys.iter().for_each(|key| messages.forget(key, received));
+            for (key, one) in &all {
+                one.forget_error();
+                messages.forget(key, one.lease());
+            }
         }
         self.note_finished();
         retried.and_then(|was_held| view.sync_if_wanted().map(|()| was_held))
     }
 
-    /// Takes those messages for done whose retry the last leader has appended.
-    fn find_retries(&self, since: u64, deliveries: &[Delivery], keys: &[MessageKey]) -> Result<()> {
-        let failed: Vec<_> =
-            deliveries.iter().map(|one| (one.id(), one.message().reconsume_times())).collect();
-        let found = self.around.view.look_up(since, Limit::NONE, |record| {
-            let is_it =
-                |(id, attempts): &(String, i32)| is_retry_of(record, self.group(), id, *attempts);
-            let key = failed.iter().position(is_it).and_then(|at| keys.get(at));
-            let mut messages = self.messages.lock();
-            if let Some((key, held)) = key.and_then(|key| messages.held.remove_entry(key)) {
-                messages.done.insert(key, held.receipt);
+    /// The orderly queue that pauses if these messages fail now, and until when.
+    fn pause_after(
+        &self,
+        failed: &[(MessageKey, &Delivery)],
+        failure: Failure,
+    ) -> Option<((String, i32), Instant)> {
+        let ConsumerOptions { order, mode, .. } = self.options;
+        if (order, mode) != (ConsumeOrder::Orderly, ConsumeMode::Clustering) {
+            return None;
+        }
+        failed.iter().find_map(|(key, one)| {
+            self.receipt(key, one.lease())?;
+            let pause = Backoff::least_pause(&self.options, failure, one.reconsume_times())?;
+            Some(((key.0.clone(), key.1), self.election().clock.now() + pause))
+        })
+    }
+
+    /// Takes those messages for done whose retries the last leader has appended.
+    fn find_retries(&self, since: u64, failed: &[(MessageKey, &Delivery)]) -> Result<()> {
+        let mut counts = vec![0; failed.len()];
+        self.around.view.look_up(since, Limit::NONE, |record| {
+            for ((key, one), count) in failed.iter().zip(&mut counts) {
+                *count += u32::from(is_made_of(record, (self.group(), &key.0), one.message()));
             }
-        });
-        found.map(drop)
+        })?;
+        let mut messages = self.messages.lock();
+        for ((key, one), count) in failed.iter().zip(counts) {
+            if count >= one.message().record().message_count_in(&key.0)
+                && let Some(held) = messages.forget(key, one.lease())
+            {
+                messages.done.insert(key.clone(), held.receipt);
+            }
+        }
+        Ok(())
     }
 
     /// Ends a poll that waits in the leader.
@@ -560,18 +607,7 @@ impl Leaseholder for ClientConsumer {
     }
 
     fn extend(&self, receipt: &Receipt, time: Duration) -> bool {
-        let key = key_of(receipt);
-        let extended = self.call(Limit::NONE, |ask, member| {
-            let Some(receipt) = self.receipt(&key) else { return Ok(Some(false)) };
-            // The leader begins its timeout no earlier, however late its answer is read.
-            let asked_at = self.election().clock.now();
-            let extended = ask.extend(member, receipt, milliseconds(time))?;
-            if let (Some(true), Some(held)) = (extended, self.messages.lock().held.get_mut(&key)) {
-                held.until = asked_at.checked_add(time);
-            }
-            Ok(extended)
-        });
-        extended.unwrap_or(false)
+        self.extend_at(&key_of(receipt), receipt.queue_index, time)
     }
 }
 
@@ -637,12 +673,16 @@ impl Member for ClientConsumer {
         if !self.is_usable() {
             return false;
         }
-        if self.acknowledge_early(&key) {
+        if self.acknowledge_early(&key, delivery.lease()) {
             self.note_finished();
             return true;
         }
         // If the next leader does not grant the claim, the last one has stored the acknowledgement.
-        self.finish(&key, |ask, member, receipts| ask.acknowledge(member, receipts), true)
+        self.finish(
+            (&key, delivery.lease()),
+            |ask, member, receipts| ask.acknowledge(member, receipts),
+            true,
+        )
     }
 
     fn retry_later(&self, delivery: &Delivery) -> Result<bool> {
@@ -657,7 +697,11 @@ impl Member for ClientConsumer {
     fn give_back(&self, delivery: &Delivery) -> bool {
         let key = delivery.queue_and_offset();
         self.doubt_later(&key);
-        let was_held = self.finish(&key, |ask, member, all| ask.release(member, all), false);
+        let was_held = self.finish(
+            (&key, delivery.lease()),
+            |ask, member, all| ask.release(member, all),
+            false,
+        );
         self.around.released.count_up();
         was_held
     }
@@ -687,7 +731,7 @@ impl Member for ClientConsumer {
                 let mut messages = self.messages.lock();
                 messages.held.retain(|key, _| (&*key.0, key.1) != (topic, queue_id));
                 if let Some(next) = &mut messages.next {
-                    next.insert((topic.to_owned(), queue_id), offset);
+                    next.insert((topic.to_owned(), queue_id), offset.get());
                 }
             }
             Ok(moved)

@@ -7,7 +7,6 @@ use std::time::Instant;
 
 use crate::delivery::group::Receipt;
 use crate::shared::offer::Ticket;
-use crate::types::offset::QueueOffset;
 
 /// A queue and an offset in it.
 pub(super) type MessageKey = (String, i32, u64);
@@ -21,7 +20,8 @@ pub(super) fn key_of(receipt: &Receipt) -> MessageKey {
 pub(super) struct Held {
     /// Of the present leader.
     pub(super) receipt: Receipt,
-    /// Tells this delivery from a redelivery of the same message.
+    /// Tells this delivery from a redelivery of the same message. It is the lease of its
+    /// [`Delivery`](crate::Delivery).
     pub(super) number: u64,
     /// The thread that has it.
     pub(super) thread: ThreadId,
@@ -45,16 +45,21 @@ pub(super) struct Messages {
     pub(super) done: BTreeMap<MessageKey, Receipt>,
     /// Where a consumer with `broadcasting` is in each queue. `None` for others, and
     /// before it has joined.
-    pub(super) next: Option<BTreeMap<(String, i32), QueueOffset>>,
+    pub(super) next: Option<BTreeMap<(String, i32), u64>>,
+    /// Until when orderly queues pause, because a message has failed in this consumer.
+    pub(super) pauses: BTreeMap<(String, i32), Instant>,
 }
 
 impl Messages {
-    /// Forgets a message whose attempt has ended, unless its delivery is later than `received`.
-    /// Another thread can get the redelivery before this one has the answer of the leader.
-    pub(super) fn forget(&mut self, key: &MessageKey, received: u64) {
-        if self.held.get(key).is_some_and(|held| held.number <= received) {
-            self.held.remove(key);
-        }
+    /// The delivery with a number, unless it has ended. Its message may have been delivered again.
+    pub(super) fn find(&mut self, key: &MessageKey, number: u64) -> Option<&mut Held> {
+        self.held.get_mut(key).filter(|held| held.number == number)
+    }
+
+    /// Forgets a delivery whose attempt has ended.
+    pub(super) fn forget(&mut self, key: &MessageKey, number: u64) -> Option<Held> {
+        self.find(key, number)?;
+        self.held.remove(key)
     }
 
     /// Call this when the leader knows that these messages are done.

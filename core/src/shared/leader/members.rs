@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use super::offers::{Offers, Prefetcher};
 use crate::backend::Backend;
 use crate::delivery::group::{
-    ConsumerOptions, Delivery, Failure, LocalConsumer, Member, NextOffset, Origin, Receipt,
+    ConsumerOptions, Delivery, Failure, LocalConsumer, Member, OfQueue, Origin, Receipt,
 };
 use crate::engine::Engine;
 use crate::files::lock::has_other_consumer;
@@ -52,8 +52,8 @@ pub(crate) struct Joining {
     pub(crate) is_listener: bool,
     /// The messages that it got from an earlier leader, and may still have.
     pub(crate) claims: Vec<Receipt>,
-    /// With broadcasting, where it is in each queue. The leader does not save that.
-    pub(crate) next: Vec<NextOffset>,
+    /// What no leader saves.
+    pub(crate) queues: Vec<OfQueue>,
 }
 
 /// What a consumer says when it polls.
@@ -78,12 +78,12 @@ pub(crate) struct Found {
 
 structs! {
     Found { receipts, offer }
-    Joining { session, process, group, options, is_listener, claims, next }
+    Joining { session, process, group, options, is_listener, claims, queues }
     Polling { done, appended, max_messages, wait_ms, prefetch }
 }
 
 /// New receipts for the claims that were granted, and the positions of a broadcasting consumer.
-pub(crate) type Joined = (Vec<Receipt>, Vec<NextOffset>);
+pub(crate) type Joined = (Vec<Receipt>, Vec<OfQueue>);
 
 /// The members, by the number of their consumer.
 #[derive(Debug)]
@@ -228,7 +228,7 @@ impl ClientMembers {
     /// Returns `None` if the process is not attached, so that nothing would remove the member when
     /// the process has gone.
     pub(crate) fn join(&self, (id, epoch): MemberEpoch, asked: Joining) -> Result<Option<Joined>> {
-        let Joining { session, process, group, options, is_listener, claims, next } = asked;
+        let Joining { session, process, group, options, is_listener, claims, queues } = asked;
         if !self.attached.lock().contains(&session) {
             return Ok(None);
         }
@@ -238,7 +238,7 @@ impl ClientMembers {
         let _pause = self.offers.pause();
         let origin = Origin { process, session: Some(session), is_listener };
         let member = Arc::new(self.engine.add_member(&group, options, origin)?);
-        let joined = (member.claim(claims), member.skip_to(next));
+        let joined = (member.claim(claims), member.resume(queues));
         let mut members = self.members.lock();
         let is_late = members.get(&id).is_some_and(|known| known.epoch > epoch);
         let is_ending = self.is_ending.load(Ordering::Acquire);
@@ -405,9 +405,9 @@ mod tests {
         let leader = leader.of_this_process();
         let members = leader.election().service().unwrap().members();
         let (group, options) = ("g".to_owned(), ConsumerOptions::of_topic("t"));
-        let (claims, next) = Default::default();
+        let (claims, queues) = Default::default();
         let asked =
-            Joining { session: 7, process: 7, group, options, is_listener: false, claims, next };
+            Joining { session: 7, process: 7, group, options, is_listener: false, claims, queues };
         assert!(members.join((9, 1), asked.clone()).unwrap().is_none());
         members.attach(7);
         assert!(members.join((9, 2), asked).unwrap().is_some());

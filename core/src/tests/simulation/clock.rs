@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use super::disk::CrashDisk;
 use crate::files::clock::Clock;
 
 /// The time that passes when a call stalls.
@@ -24,6 +25,8 @@ struct Times {
     now: Instant,
     /// The thread that stalls, and after how many readings of the wall clock.
     stall: Option<(ThreadId, u32)>,
+    /// The thread that is killed, after how many readings of the steady clock, and its disk.
+    kill: Option<(ThreadId, u32, CrashDisk)>,
 }
 
 impl Times {
@@ -37,7 +40,7 @@ impl Times {
 impl VirtualClock {
     pub(super) fn new() -> Self {
         let (wall_ms, now) = (1_700_000_000_250, Instant::now());
-        Self(Mutex::new(Times { wall_ms, steady_ms: BOOT_MS, now, stall: None }))
+        Self(Mutex::new(Times { wall_ms, steady_ms: BOOT_MS, now, stall: None, kill: None }))
     }
 
     pub(super) fn advance(&self, by_ms: i64) {
@@ -56,6 +59,12 @@ impl VirtualClock {
     /// Lets time pass after this thread has read the wall clock so often. `None` ends that.
     pub(super) fn stall_after(&self, readings: Option<u32>) {
         self.0.lock().stall = readings.map(|readings| (thread::current().id(), readings));
+    }
+
+    /// Lets the crash of a disk happen after this thread has read the steady clock so often. That
+    /// can be between two writes to mappings, which the disk does not see. `None` ends it.
+    pub(super) fn kill_after(&self, readings: Option<u32>, disk: &CrashDisk) {
+        self.0.lock().kill = readings.map(|count| (thread::current().id(), count, disk.clone()));
     }
 }
 
@@ -77,7 +86,13 @@ impl Clock for VirtualClock {
     }
 
     fn steady_ms(&self) -> u64 {
-        self.0.lock().steady_ms
+        let mut times = self.0.lock();
+        match times.kill.take_if(|(id, ..)| *id == thread::current().id()) {
+            Some((_, 0, disk)) => disk.crash_now(),
+            Some((id, left, disk)) => times.kill = Some((id, left - 1, disk)),
+            None => {}
+        }
+        times.steady_ms
     }
 
     fn now(&self) -> Instant {

@@ -44,6 +44,8 @@ struct State {
     /// The thread whose changes count, and how many of them come before the crash.
     countdown: Option<(ThreadId, u32)>,
     crash: Option<Crash>,
+    /// Whether the disk is too full for new jobs.
+    is_full: bool,
 }
 
 impl State {
@@ -58,7 +60,8 @@ pub(super) struct CrashDisk(Arc<Mutex<State>>);
 impl CrashDisk {
     pub(super) fn new(root: &Path, tracks_syncs: bool) -> Self {
         let (root, synced) = (root.to_owned(), Synced::default());
-        let state = State { root, synced, tracks_syncs, countdown: None, crash: None };
+        let state =
+            State { root, synced, tracks_syncs, countdown: None, crash: None, is_full: false };
         Self(Arc::new(Mutex::new(state)))
     }
 
@@ -66,6 +69,16 @@ impl CrashDisk {
     /// work, but [`Self::crash`] returns the files of that moment.
     pub(super) fn crash_after(&self, changes: u32) {
         self.0.lock().countdown = Some((thread::current().id(), changes));
+    }
+
+    /// Like [`Self::crash_after`], for this moment.
+    pub(super) fn crash_now(&self) {
+        let mut state = self.0.lock();
+        state.crash = Some(state.capture());
+    }
+
+    pub(super) fn set_full(&self, is_full: bool) {
+        self.0.lock().is_full = is_full;
     }
 
     /// Returns the crash that has happened, or else one that happens now.
@@ -203,7 +216,8 @@ impl Disk for CrashDisk {
     }
 
     fn usage(&self, _path: &Path) -> io::Result<DiskUsage> {
-        Ok(DiskUsage { total_bytes: 100 << 30, free_bytes: 90 << 30, available_bytes: 90 << 30 })
+        let free_bytes = if self.0.lock().is_full { 1 << 20 } else { 90 << 30 };
+        Ok(DiskUsage { total_bytes: 100 << 30, free_bytes, available_bytes: free_bytes })
     }
 
     fn modified(&self, path: &Path) -> io::Result<SystemTime> {

@@ -66,6 +66,22 @@ impl Machine {
 
     pub(super) fn open(&self) -> Result<Store> {
         Store::open_in(&self.store_path(), &self.options, &self.environment(self.disk.clone()))
+            .inspect(|store| store.cleaner().measure_now())
+    }
+
+    /// Makes the disk too full for new jobs, or gives it space again.
+    pub(super) fn set_full(&self, store: &Store, is_full: bool) {
+        self.disk.set_full(is_full);
+        store.cleaner().measure_now();
+    }
+
+    /// Calls `work`. A kill after it leaves the files as they were when `work` had read the clock
+    /// so often.
+    pub(super) fn kill_during<T>(&self, readings: u32, work: impl FnOnce() -> T) -> T {
+        self.clock.kill_after(Some(readings), &self.disk);
+        let result = work();
+        self.clock.kill_after(None, &self.disk);
+        result
     }
 
     /// Opens the files as `StoreReader::delays` does.

@@ -5,8 +5,8 @@ use std::time::Instant;
 use super::{InHand, MemberId, Position, Waiting};
 
 impl InHand {
-    fn is_prefetched_by(&self, member: MemberId) -> bool {
-        self.holder.is_prefetched && self.holder.member == member
+    fn is_prefetched_by(&self, member: MemberId, epoch: u32) -> bool {
+        self.holder.is_prefetched && self.is_of(member, epoch)
     }
 }
 
@@ -18,8 +18,8 @@ impl Position {
         (offset, epoch): (u64, u32),
         (now, due): (Instant, Option<Instant>),
     ) {
-        let message = self.in_hand.get_mut(offset).filter(|_| epoch == self.epoch);
-        let Some(InHand { holder, .. }) = message.filter(|it| it.is_prefetched_by(member)) else {
+        let message = self.in_hand.get_mut(offset).filter(|it| it.is_prefetched_by(member, epoch));
+        let Some(InHand { holder, .. }) = message else {
             return;
         };
         (holder.is_prefetched, holder.since, holder.due) = (false, now, due);
@@ -40,7 +40,7 @@ impl Position {
         // The queue offset of the last one that was revoked.
         let mut later = None;
         for offset in offsets.rev() {
-            let is_held = |it: &InHand| epoch == self.epoch && it.is_prefetched_by(member);
+            let is_held = |it: &InHand| it.is_prefetched_by(member, epoch);
             let message = self.in_hand.remove_if(offset, is_held);
             let Some(InHand { end, .. }) = message.filter(|it| it.end > self.stored) else {
                 continue;

@@ -9,7 +9,7 @@ use super::{GroupState, QueueKey};
 use crate::delivery::group::position::MessageState;
 use crate::types::offset::{AppendResult, PhysicalOffset};
 
-/// An unacknowledged message: the index of its queue, its queue offset, and the queue's epoch.
+/// An unacknowledged message: the index of its queue, its queue offset, and its delivery's epoch.
 pub(in crate::delivery::group) type Address = (usize, u64, u32);
 
 /// For the address that a consumer knows: the copy that it has now.
@@ -52,7 +52,7 @@ impl GroupState {
         (queue, copy): (&QueueKey, &AppendResult),
     ) {
         let Some(to) = self.place(queue) else { return };
-        let taken = self.change(place, |from| Some((from.epoch(), from.hand_over(offset)?)));
+        let taken = self.change(place, |from| from.hand_over(offset));
         let Some((epoch, held)) = taken.flatten() else { return };
         let copy_offset = copy.queue_offset.get();
         if let Some(copy_epoch) = self.change(to, |to| to.take_over(copy_offset, held)) {

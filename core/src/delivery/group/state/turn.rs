@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use super::{GroupState, Level, Member, QueueKey, Step};
 use crate::delivery::filter::Filter;
-use crate::delivery::group::isolation::{ASK_AGAIN, Lease};
+use crate::delivery::group::isolation::{Lease, Refusal};
 use crate::delivery::group::options::ConsumeOrder;
 use crate::delivery::group::position::{InterestId, MemberId, Position, Read, Taken};
 use crate::runtime::error::Error;
@@ -60,9 +60,8 @@ impl Member {
             None => {}
         }
         turn.lease = limit.process.admit(is_suspect, self.due(now), now);
-        if turn.lease.is_none() {
-            self.asks_again = Some(now + ASK_AGAIN);
-        }
+        let earlier = self.refusal.take();
+        self.refusal = turn.lease.is_none().then(|| Refusal::after(earlier, now));
         turn.lease.is_some()
     }
 }

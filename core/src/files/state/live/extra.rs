@@ -28,15 +28,31 @@ pub(crate) enum Counts {
     Attempts = 2,
     Crashes = 3,
     Recent = 4,
+    /// Two pairs for each [`Return`]: its two numbers, each with the count 1.
+    Returns = 6,
 }
 
 impl Counts {
-    pub(in crate::files::state) const ALL: [Self; 3] =
-        [Self::Attempts, Self::Crashes, Self::Recent];
+    pub(in crate::files::state) const ALL: [Self; 4] =
+        [Self::Attempts, Self::Crashes, Self::Recent, Self::Returns];
 
     fn index(self) -> usize {
-        self as usize - Self::Attempts as usize
+        match self {
+            Self::Attempts => 0,
+            Self::Crashes => 1,
+            Self::Recent => 2,
+            Self::Returns => 3,
+        }
     }
+}
+
+/// A message whose retry or dead letter is being appended, and that is not done yet.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Return {
+    /// Its queue offset.
+    pub(crate) offset: u64,
+    /// The end of the log before that append.
+    pub(crate) log_end: u64,
 }
 
 /// The number of pairs in use, times 2, plus the number of their list.
@@ -115,6 +131,12 @@ impl LivePosition {
         if let Some((block, pairs)) = self.extras.counts[kind.index()].as_ref().zip(room) {
             switch_to(block, pairs, counts);
         }
+    }
+
+    /// Replaces the messages whose retry or dead letter is being appended.
+    pub(crate) fn store_returns(&mut self, returns: &[Return]) {
+        let pairs = returns.iter().flat_map(|it| [(it.offset, 1), (it.log_end, 1)]);
+        self.store_counts(Counts::Returns, &pairs.collect::<Vec<_>>());
     }
 
     /// Stores the queue offset after the last message that the group has delivered.

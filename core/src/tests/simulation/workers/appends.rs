@@ -22,6 +22,14 @@ impl Run {
         Ok(TOPICS[topic])
     }
 
+    /// Checks that a new job is refused exactly while the disk is too full. No other call may fail.
+    fn unless_full(&self, appended: crate::Result<AppendResult>) -> Checked<Option<AppendResult>> {
+        let status = appended.as_ref().err().map(crate::Error::status);
+        let is_refused = status == Some(crate::Status::DiskUsageHigh);
+        ensure!(is_refused == self.is_full, "the limit of the disk is wrong", "{appended:?}");
+        Ok(if is_refused { None } else { Some(appended?) })
+    }
+
     pub(super) fn fill(&self, count: usize) -> Checked {
         let mut options = ConsumerOptions::of_topic(FILLER_TOPIC);
         options.start_from = StartFrom::First;
@@ -29,7 +37,7 @@ impl Run {
         let consumer = self.store().consumer("readers", options)?;
         let body = vec![b' '; SEGMENT as usize / 3 - 1000];
         for _ in 0..count {
-            self.store().append(&Message::new(FILLER_TOPIC, &body))?;
+            self.unless_full(self.store().append(&Message::new(FILLER_TOPIC, &body)))?;
         }
         self.store().dispatch_all()?;
         while let Some(delivery) = consumer.poll(1, Duration::ZERO)?.pop() {
@@ -58,7 +66,7 @@ impl Run {
             When::After(span) | When::At(span) => message.delay(span.duration()),
             When::Level(level) => message.delay_level(level),
         };
-        let placed = self.store().append(&message)?;
+        let Some(placed) = self.unless_full(self.store().append(&message))? else { return Ok(()) };
         self.check_repeated(job, &placed)?;
         if placed.is_repeated {
             return Ok(());
@@ -115,7 +123,8 @@ impl Run {
         let (name, label) = (self.use_topic(topic)?, self.new_label());
         let message = Message::new(name, label.as_bytes());
         let message = if kind == Kind::NotOverlapping { message.no_overlap() } else { message };
-        let placed = self.store().every(&*Repeat::Interval(span).text(), KEYS[key], &message)?;
+        let begun = self.store().every(&*Repeat::Interval(span).text(), KEYS[key], &message);
+        let Some(placed) = self.unless_full(begun)? else { return Ok(()) };
         ensure!(!placed.is_repeated, "a series that was ended is still there", "{placed:?}");
         let run = model::Job {
             label,

@@ -6,7 +6,7 @@ use super::plan::{Answer, GROUPS};
 use super::run::{Held, Run};
 use super::schedule::{id_of, scheduled_in};
 use crate::tests::simulation::failure::{Checked, ensure};
-use crate::tests::simulation::plan::LEVELS;
+use crate::tests::simulation::plan::{How, LEVELS, STOP, Stop};
 use crate::tests::simulation::run::label_of;
 use crate::{PROPERTY_ERROR, PhysicalOffset};
 
@@ -35,8 +35,7 @@ impl Run {
         let (index, elapsed_ms) = (held.attempt, self.model.elapsed_ms);
         let is_taken = self.call(&held, answer)?;
         let attempt = &self.model.attempts[index];
-        let has_job =
-            matches!(attempt.state, State::Running { worker, .. } if worker == held.worker);
+        let has_job = attempt.is_running() && !held.is_late;
         let text = || format!("{answer:?}: {}", self.model.describe(attempt.job));
         ensure!(has_job || !is_taken, "a worker answers for a job that it has lost", "{}", text());
         let is_overdue = attempt.is_overdue(elapsed_ms);
@@ -60,12 +59,31 @@ impl Run {
             _ => self.fail(index, answer)?,
         }
         // The automatic answer at the end of a block must do nothing.
-        if answer != Answer::RetryLater {
-            let is_taken = self.call(&held, Answer::Acknowledge)?;
-            ensure!(!is_taken, "a delivery takes a second answer", "after {answer:?}");
-        }
+        let is_taken = self.call(&held, Answer::Acknowledge)?;
+        ensure!(!is_taken, "a delivery takes a second answer", "after {answer:?}");
         self.end_step();
         Ok(())
+    }
+
+    /// After the kill, the store has the job either as it was or as the answer leaves it.
+    pub(super) fn kill_in_reply(&mut self, nth: usize, answer: Answer, readings: u32) -> Checked {
+        let has_job = |held: &&Held| {
+            let attempt = &self.model.attempts[held.attempt];
+            let is_open = !attempt.is_withdrawn && !attempt.is_overdue(self.model.elapsed_ms);
+            attempt.is_running() && is_open && !held.is_late
+        };
+        let held: Vec<_> = self.held.iter().filter(has_job).collect();
+        let Some(held) = held.get(nth % held.len().max(1)) else { return Ok(()) };
+        let is_taken = self.machine.kill_during(readings, || self.call(held, answer))?;
+        ensure!(is_taken, "a worker loses its job", "{answer:?}");
+        let (index, end) = (held.attempt, self.end());
+        self.end_process(Stop { how: How::Kill, ..STOP })?;
+        self.store = Some(self.machine.open()?);
+        if self.store().recovery_report().end_offset.get() >= end {
+            self.fail(index, answer)?;
+        }
+        self.model.end_process(How::Kill);
+        self.audit_after("a kill in an answer", |_, _| false).map(drop)
     }
 
     /// Returns whether the worker still had the job.

@@ -91,6 +91,11 @@ impl Run {
                     ensure!(consumer.acknowledge(&delivery), "an acknowledgement fails", "");
                 }
             }
+            // Other jobs have the unique keys of these.
+            for (id, _, letter) in copy.dead_letters(name)? {
+                let label = label_of(&letter);
+                all.push(Found { group, label, id, failures: 0, state: State::Dead });
+            }
         }
         Ok(all)
     }

@@ -1,9 +1,9 @@
 //! Cancels jobs, purges topics, and ends dead letters.
 
 use super::model::{Attempt, Between, Job, State};
-use super::plan::{GROUPS, groups_of};
+use super::plan::{GROUPS, Kind, groups_of};
 use super::run::Run;
-
+use crate::Status;
 use crate::tests::simulation::failure::{Checked, ensure};
 use crate::tests::simulation::plan::{KEYS, PRIORITY_TOPIC, TOPICS};
 
@@ -135,18 +135,21 @@ impl Run {
         let Some(&index) = from.get(nth % from.len().max(1)) else { return Ok(()) };
         let Attempt { job, group, .. } = self.model.attempts[index];
         let id = self.model.jobs[job].id.as_deref().unwrap_or_default();
-        let was_there = match retries {
-            true => self.store().retry_dead_letter(GROUPS[group], id)?,
-            false => self.store().delete_dead_letter(GROUPS[group], id)?,
+        let outcome = match retries {
+            true => self.store().retry_dead_letter(GROUPS[group], id),
+            false => self.store().delete_dead_letter(GROUPS[group], id),
         };
-        let text = self.model.describe(job);
+        if retries && outcome.as_ref().is_err_and(|it| it.status() == Status::InvalidArgument) {
+            return self.check_key(job, true);
+        }
+        let (was_there, text) = (outcome?, self.model.describe(job));
         ensure!(was_there != dead.is_empty(), "a dead letter is not found", "{was_there}: {text}");
         // After a power failure, a job can have several dead letters.
         for index in
             self.model.select(|it, _| (it.job, it.group, it.state) == (job, group, State::Dead))
         {
             match retries {
-                true => self.revive(index),
+                true => self.revive(index)?,
                 false => self.model.attempts[index].finish(),
             }
             self.model.attempts[index].unsaved = None;
@@ -158,17 +161,52 @@ impl Run {
         self.store().dispatch_all()?;
         let dead = self.model.select(|it, _| (it.group, it.state) == (group, State::Dead));
         let count = self.store().retry_dead_letters(GROUPS[group])?;
-        let is_right = count == dead.len() as u64;
-        ensure!(is_right, "retry_dead_letters counts wrong", "{count} for {}", dead.len());
-        dead.into_iter().for_each(|index| self.revive(index));
+        let (letters, mut left) = (self.store().dead_letters(GROUPS[group])?, Vec::new());
+        for &index in &dead {
+            let job = self.model.attempts[index].job;
+            match &self.model.jobs[job].id {
+                Some(id) if letters.iter().any(|letter| letter.0 == *id) => left.push(job),
+                _ => self.revive(index)?,
+            }
+        }
+        let expected = (dead.len() - left.len()) as u64;
+        ensure!(count == expected, "retry_dead_letters counts wrong", "{count} for {expected}");
         self.model.save();
+        left.into_iter().try_for_each(|job| self.check_key(job, true))
+    }
+
+    /// Checks that the dead letter of a job `stays` exactly if another job holds its key.
+    fn check_key(&self, job: usize, stays: bool) -> Checked {
+        let (model, own) = (&self.model, &self.model.jobs[job]);
+        let is_rival = |other: &Job| match own.kind {
+            Kind::UntilFinished(_) => other.kind == own.kind,
+            Kind::NotOverlapping => other.kind.is_run() && other.key == own.key,
+            _ => false,
+        };
+        let mut rivals = model.jobs.iter().enumerate().filter(|(index, other)| {
+            let waits = other.kind.is_run() && model.is_scheduled(*index);
+            *index != job && other.topic == own.topic && is_rival(other) && !waits
+        });
+        if stays {
+            let has_reason = rivals.any(|(index, _)| model.is_unfinished(index) != Some(false));
+            ensure!(has_reason, "a dead letter with a free key stays", "{}", model.describe(job));
+        } else {
+            // A run of a later series takes over the key from those of an earlier one.
+            let is_sure = |other: &Job| !own.kind.is_run() || other.label == own.label;
+            let holder = rivals
+                .find(|(index, other)| is_sure(other) && model.is_unfinished(*index) == Some(true));
+            let holder = holder.map(|(index, _)| model.describe(index)).unwrap_or_default();
+            ensure!(holder.is_empty(), "a dead letter is retried beside its twin", "{holder}");
+        }
         Ok(())
     }
 
     /// A dead letter begins again, without failures and crashes.
-    fn revive(&mut self, index: usize) {
+    fn revive(&mut self, index: usize) -> Checked {
+        self.check_key(self.model.attempts[index].job, false)?;
         self.model.attempts[index].crashes = Between::default();
         self.model.follow(index, 0, State::Ready);
         self.promised = self.end();
+        Ok(())
     }
 }

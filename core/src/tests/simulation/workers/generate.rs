@@ -9,13 +9,14 @@ use crate::tests::simulation::seeds::Plan;
 type Make = fn(&mut Generator) -> Op;
 
 /// The operations, each with its weight and with the percentage of seeds that have it.
-const OPS: [(usize, u64, Make); 29] = [
+const OPS: [(usize, u64, Make); 31] = [
     (12, 90, |it| Op::Append(job(it))),
     (1, 15, |it| Op::Burst(it.pick(&[3, 8, 40]), job(it))),
     (4, 55, |it| Op::Fill(it.pick(&[1, 3, 4, 7]))),
     (2, 30, series),
     (8, 80, poll),
     (7, 80, reply),
+    (2, 35, kill_in_reply),
     (5, 60, work),
     (2, 40, |it| Op::Leave(worker(it))),
     (1, 20, |it| Op::Cancel(it.topic(), it.key())),
@@ -30,6 +31,7 @@ const OPS: [(usize, u64, Make); 29] = [
     (3, 60, |_| Op::WaitForNext),
     (2, 30, |it| Op::Freeze(it.span())),
     (2, 25, |it| Op::SetClock(it.clock_change())),
+    (2, 30, |it| Op::SetFull(it.percent(60))),
     (3, 50, |it| Op::Retain(safe(it.rule()))),
     (2, 30, |_| Op::Tidy),
     (1, 40, |_| Op::Flush),
@@ -50,6 +52,7 @@ const THEMES: [&[Make]; 7] = [
         poll,
         poll,
         reply,
+        kill_in_reply,
         |it| Op::Restart(Stop { how: How::Kill, ..it.stop() }),
         |_| Op::Restart(Stop { how: How::Kill, ..STOP }),
     ],
@@ -190,6 +193,11 @@ fn poll(it: &mut Generator) -> Op {
 
 fn reply(it: &mut Generator) -> Op {
     Op::Reply(it.below(4), answer(it))
+}
+
+fn kill_in_reply(it: &mut Generator) -> Op {
+    let answer = it.pick(&[Answer::RetryLater, Answer::RetryAfter(Secs(1)), Answer::GiveUp]);
+    Op::KillInReply(it.below(4), answer, it.below(8) as u32)
 }
 
 fn work(it: &mut Generator) -> Op {

@@ -101,6 +101,8 @@ pub(super) enum Op {
     Poll(usize, usize),
     /// The nth of the jobs that workers keep gets an answer, also after its timeout.
     Reply(usize, Answer),
+    /// Like [`Op::Reply`], but the process is killed when the call has read the clock so often.
+    KillInReply(usize, Answer, u32),
     /// A worker polls and answers, until it gets no job.
     Work(usize, Answer),
     /// A worker closes its consumer.
@@ -123,6 +125,8 @@ pub(super) enum Op {
     /// Time passes, and the store does nothing.
     Freeze(Span),
     SetClock(Span),
+    /// The disk becomes too full for new jobs, or has space again.
+    SetFull(bool),
     Retain(Rule),
     /// Lets retention delete all that it can, and checks the size of the log.
     Tidy,

@@ -192,8 +192,8 @@ impl Run {
         attempt.deliveries.add(true);
         self.model.attempts[index] = attempt;
         self.model.starts.push(Start { group, at_ms: elapsed_ms, is_sure: true });
-        self.held.retain(|held| (held.worker, held.attempt) != (worker, index));
-        self.held.push(Held { worker, attempt: index, delivery });
+        self.held.iter_mut().for_each(|held| held.is_late |= held.attempt == index);
+        self.held.push(Held { worker, attempt: index, delivery, is_late: false });
         Ok(())
     }
 

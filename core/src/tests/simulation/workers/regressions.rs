@@ -118,3 +118,54 @@ fn a_group_resumes_the_newest_window_of_its_rate() {
         ],
     );
 }
+
+#[test]
+fn a_kill_in_an_answer_leaves_one_job() {
+    for answer in [RetryLater, GiveUp] {
+        for readings in 0..8 {
+            check(SETUP, &[Append(JOB), Poll(0, 1), KillInReply(0, answer, readings), Compare]);
+        }
+    }
+}
+
+#[test]
+fn a_late_answer_does_not_end_the_redelivery() {
+    for answer in [Acknowledge, RetryLater, GiveUp, GiveBack, Extend(Secs(1))] {
+        check(SETUP, &[Append(JOB), Poll(0, 1), Wait(Days(1)), Poll(0, 1), Reply(0, answer)]);
+    }
+}
+
+#[test]
+fn a_dead_letter_is_not_retried_beside_a_job_with_its_key() {
+    let job = Append(Job { kind: UntilFinished(0), topic: 1, ..JOB });
+    for retry in [RetryDead(0), RetryAllDead(1)] {
+        check(SETUP, &[job, Work(1, GiveUp), job, retry, Work(1, GiveUp), retry, Compare]);
+    }
+}
+
+#[test]
+fn a_full_disk_refuses_only_new_jobs() {
+    let later = Append(Job { when: After(Days(1)), key: Some(0), ..JOB });
+    let ends = [Work(0, RetryLater), Work(0, GiveUp), Cancel(0, 0), CancelReadyId(1), Purge(0)];
+    for end in ends {
+        check(SETUP, &[Append(JOB), later, SetFull(true), Append(JOB), end, RetryAllDead(0)]);
+    }
+}
+
+#[test]
+fn a_message_that_has_expired_is_not_ready_after_a_kill_in_retention() {
+    for changes in 15..30 {
+        check(
+            SETUP,
+            &[
+                Every(0, 1, Secs(45), NotOverlapping),
+                Append(JOB),
+                Freeze(Days(400)),
+                Wait(Days(25)),
+                Fill(7),
+                Restart(Stop { how: KillInRetention(Round, changes), ..STOP }),
+                Compare,
+            ],
+        );
+    }
+}

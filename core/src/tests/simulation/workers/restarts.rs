@@ -10,7 +10,7 @@ use crate::tests::simulation::plan::{How, Stop};
 
 impl Model {
     /// Takes all jobs from their workers.
-    fn end_process(&mut self, how: How) {
+    pub(super) fn end_process(&mut self, how: How) {
         for attempt in self.attempts.iter_mut().filter(|attempt| attempt.is_running()) {
             match how {
                 How::Close if !attempt.is_overdue(self.elapsed_ms) => attempt.release(),
@@ -22,11 +22,15 @@ impl Model {
 }
 
 impl Run {
+    pub(super) fn end_process(&mut self, stop: Stop) -> Checked {
+        let workers = (std::mem::take(&mut self.held), std::mem::take(&mut self.workers));
+        Ok(self.machine.stop(self.store.take().expect("the store is open"), workers, stop)?)
+    }
+
     pub(super) fn restart(&mut self, stop: Stop) -> Checked {
         let durable = self.promised.max(self.store().durable_offset().get());
         let durable = if stop.cuts_power() { durable } else { self.end() };
-        let workers = (std::mem::take(&mut self.held), std::mem::take(&mut self.workers));
-        self.machine.stop(self.store.take().expect("the store is open"), workers, stop)?;
+        self.end_process(stop)?;
         self.model.end_process(stop.how);
         if stop.is_read && stop.how == How::Close {
             let reader = self.machine.open_store_reader()?;

@@ -16,6 +16,8 @@ pub(super) struct Held {
     /// An index of [`Model::attempts`].
     pub(super) attempt: usize,
     pub(super) delivery: Delivery,
+    /// Whether the attempt was delivered again since.
+    pub(super) is_late: bool,
 }
 
 pub(super) struct Run {
@@ -33,6 +35,8 @@ pub(super) struct Run {
     /// The end of the part of the log that calls have promised to be durable.
     pub(super) promised: u64,
     pub(super) has_priority_topic: bool,
+    /// Whether the disk is too full for new jobs.
+    pub(super) is_full: bool,
     /// Until then a poll may find nothing, so that a suspect can run alone.
     pub(super) drains_until_ms: i64,
     serial: u64,
@@ -92,6 +96,7 @@ impl Run {
             observed: 0,
             promised: 0,
             has_priority_topic: false,
+            is_full: false,
             drains_until_ms: 0,
             serial: 0,
         })
@@ -105,6 +110,7 @@ impl Run {
             Op::Every(topic, key, interval, kind) => self.every(topic, key, interval, kind)?,
             Op::Poll(worker, most) => drop(self.poll(worker, most)?),
             Op::Reply(nth, answer) => self.reply(nth, answer)?,
+            Op::KillInReply(nth, answer, readings) => self.kill_in_reply(nth, answer, readings)?,
             Op::Work(worker, answer) => self.work(worker, answer)?,
             Op::Leave(worker) => self.leave(worker),
             Op::Cancel(topic, key) => self.cancel(topic, key)?,
@@ -121,6 +127,10 @@ impl Run {
             Op::SetClock(by) => {
                 self.machine.clock.set_by(by.ms());
                 self.model.age_ms += by.ms().abs();
+            }
+            Op::SetFull(is_full) => {
+                self.machine.set_full(self.store(), is_full);
+                self.is_full = is_full;
             }
             Op::Retain(rule) => self.retain(rule)?,
             Op::Tidy => self.tidy()?,

@@ -1,0 +1,103 @@
+//! Messages on their way to the retry topic or the dead-letter topic.
+//!
+//! The copy is appended first, and then the message is done. A note that survives the process
+//! covers the time in between. With it, the next opening completes what a kill has interrupted
+//! (`recovery.rs`).
+
+use std::time::Instant;
+
+use super::{Cause, MemberId, Position, Return};
+
+impl Position {
+    /// Call this before a message is appended to the retry topic. The message stays unacknowledged
+    /// until [`Position::end_return`]. Returns false if the member does not hold it.
+    pub(in crate::delivery::group) fn begin_return(
+        &mut self,
+        member: MemberId,
+        offset: u64,
+        epoch: u32,
+    ) -> bool {
+        let message = self.in_hand.get_mut(offset).filter(|it| it.is_of(member, epoch));
+        message.map(|message| message.goes_back = true).is_some()
+    }
+
+    /// Like [`Position::begin_return`], for the messages that listeners have held for too long.
+    /// Returns their queue offsets and epochs.
+    pub(in crate::delivery::group) fn begin_returns(&mut self, now: Instant) -> Vec<(u64, u32)> {
+        let mut overdue = Vec::new();
+        for (offset, message) in self.in_hand.iter_mut() {
+            if message.holder.is_listener && message.is_due(now) {
+                message.goes_back = true;
+                overdue.push((offset, message.epoch));
+            }
+        }
+        self.find_next_due();
+        overdue
+    }
+
+    /// Notes where the copy of a message will be. `None` if there is none, or the message is done.
+    pub(in crate::delivery::group) fn note_return(&mut self, offset: u64, log_end: Option<u64>) {
+        self.returns.retain(|other| other.offset != offset);
+        self.returns.extend(log_end.map(|log_end| Return { offset, log_end }));
+        if let Some(live) = &mut self.live {
+            live.store_returns(&self.returns);
+        }
+    }
+
+    /// Call this after the append to the retry topic. If it failed, the message is unacknowledged
+    /// as before.
+    pub(in crate::delivery::group) fn end_return(
+        &mut self,
+        offset: u64,
+        epoch: u32,
+        arrived: bool,
+    ) {
+        if self.is_after_seek(epoch) && arrived {
+            // The member may have left meanwhile. Then the message waits for another one.
+            let in_hand = self.in_hand.remove(offset).map(|message| message.end);
+            let end = in_hand.or_else(|| Some(self.waiting.remove(&offset)?.end));
+            if let Some(end) = end {
+                self.save_done(offset..end);
+            }
+        } else if let Some(message) = self.in_hand.get_mut(offset).filter(|it| it.epoch == epoch) {
+            message.goes_back = false;
+            self.overdue_from = [self.overdue_from, message.holder.due].into_iter().flatten().min();
+        }
+        self.note_return(offset, None);
+    }
+
+    /// Releases a message whose copy cannot be appended. It is not redelivered before a time, and
+    /// later messages pass it.
+    pub(in crate::delivery::group) fn postpone(
+        &mut self,
+        member: MemberId,
+        (offset, epoch): (u64, u32),
+        until: Instant,
+    ) {
+        if self.holds(member, offset, epoch) {
+            self.wait([offset], Cause::Release);
+            if let Some(waiting) = self.waiting.get_mut(&offset) {
+                waiting.is_postponed = true;
+                self.postponed.insert((until, offset, waiting.end));
+            }
+        }
+    }
+
+    /// When the next postponed message can be delivered again.
+    pub(in crate::delivery::group) fn postponed_until(&self) -> Option<Instant> {
+        self.postponed.first().map(|(until, ..)| *until)
+    }
+
+    /// Returns whether the time of any postponed message has come.
+    #[cold]
+    pub(super) fn resume_postponed(&mut self, now: Instant) -> bool {
+        let before = self.postponed.len();
+        while self.postponed_until().is_some_and(|until| until <= now)
+            && let Some((_, start, end)) = self.postponed.pop_first()
+        {
+            self.waiting.range_mut(start..end).for_each(|(_, range)| range.is_postponed = false);
+            self.looked.values_mut().for_each(|looked| *looked = (*looked).min(start));
+        }
+        self.postponed.len() < before
+    }
+}

@@ -1,0 +1,49 @@
+//! Finds wrong messages before any is appended, so that the tool can store all of a file or none.
+
+use std::path::Path;
+
+use crate::files::state::Topics;
+use crate::log::commit_log::{LogReader, RecordBuilder};
+use crate::log::writer::{check_message, priorities_of};
+use crate::options::StoreOptions;
+use crate::retention::new_file_bytes;
+use crate::runtime::error::Result;
+use crate::runtime::paths;
+use crate::types::message::Message;
+
+/// Checks messages as an append does, without opening or creating their store.
+#[derive(Debug)]
+pub struct MessageCheck {
+    builder: RecordBuilder,
+    /// `None` for a cluster, or if the file cannot be read.
+    topics: Option<Topics>,
+}
+
+impl MessageCheck {
+    /// What cannot be read of the store is left to its opening.
+    ///
+    /// # Errors
+    ///
+    /// [`Status::InvalidArgument`](crate::Status::InvalidArgument): the delay levels are wrong.
+    pub fn new(path: &Path, options: &StoreOptions) -> Result<Self> {
+        let directory = Some(path).filter(|path| !paths::is_cluster(path));
+        let log = directory.and_then(|path| LogReader::open_with(path, options).ok());
+        let log = log.filter(|log| !log.files().is_empty());
+        let file_bytes = log.map_or_else(|| new_file_bytes(options), |it| it.segment_size_bytes());
+        let topics = directory.and_then(|path| Topics::read(path).ok());
+        Ok(Self { builder: RecordBuilder::new(options, file_bytes)?, topics })
+    }
+
+    /// Checks a message.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::append`](crate::Store::append) that concern the message.
+    pub fn check(&self, message: &Message<'_>) -> Result<()> {
+        check_message(&self.builder, message)?;
+        if let Some(topics) = self.topics.as_ref().filter(|_| message.priority > 0) {
+            priorities_of(Some(topics), message.topic)?;
+        }
+        Ok(())
+    }
+}
