@@ -340,7 +340,8 @@ pub(crate) struct Append {
           conflicts_with_all = ["delay", "deliver_at", "delay_level", "unique_key"])]
     pub(crate) every: Option<String>,
     /// With --every: skip a run while the last one is unfinished
-    #[arg(long, requires = "every")]
+    #[arg(long, requires = "every", conflicts_with_all =
+          ["delay", "deliver_at", "delay_level", "unique_key", "unique", "debounce_key"])]
     pub(crate) no_overlap: bool,
     /// Deduplicate: append nothing if the topic got a message with this key in the last hour
     #[arg(long, value_name = "K")]

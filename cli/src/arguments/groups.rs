@@ -61,7 +61,7 @@ pub(crate) struct TopicList {
     #[arg(short, long, requires = "change")]
     pub(crate) yes: bool,
     /// Print one JSON object per line
-    #[arg(long, conflicts_with = "change")]
+    #[arg(long, conflicts_with_all = ["change", "yes"])]
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) lock: LockTimeout,
@@ -73,6 +73,10 @@ impl TopicList {
         self.purge.as_deref().or(self.delete.as_deref())
     }
 }
+
+/// The options that name a part of a group. Clap does not insist on a required option that would
+/// conflict, so both must conflict.
+const PLACE: [&str; 2] = ["topic", "queue"];
 
 #[derive(Debug, Args)]
 pub(crate) struct Groups {
@@ -91,7 +95,8 @@ pub(crate) struct Groups {
     #[arg(short, long, group = "action", conflicts_with = "queue")]
     pub(crate) backlog: bool,
     /// Print the state of the job with this id instead
-    #[arg(long, value_name = "ID", group = "action", requires = "group", conflicts_with = "topic")]
+    #[arg(long, value_name = "ID", group = "action", requires = "group",
+          conflicts_with_all = PLACE)]
     pub(crate) job: Option<String>,
     /// List the group's dead letters instead: id, topic, store time, attempts, last error
     #[arg(long, group = "action", requires = "group", conflicts_with = "queue")]
@@ -101,16 +106,18 @@ pub(crate) struct Groups {
           requires = "topic", value_parser = parse_reset)]
     pub(crate) reset_to: Option<ResetTo>,
     /// Retry the group's dead letters
-    #[arg(long, group = "action", requires = "group")]
+    #[arg(long, group = "action", requires = "group", conflicts_with_all = PLACE)]
     pub(crate) retry_dead_letters: bool,
     /// Retry the dead letter with this id
-    #[arg(long, value_name = "ID", group = "action", requires = "group", conflicts_with = "topic")]
+    #[arg(long, value_name = "ID", group = "action", requires = "group",
+          conflicts_with_all = PLACE)]
     pub(crate) retry_dead_letter: Option<String>,
     /// Delete the dead letter with this id
-    #[arg(long, value_name = "ID", group = "action", requires = "group", conflicts_with = "topic")]
+    #[arg(long, value_name = "ID", group = "action", requires = "group",
+          conflicts_with_all = PLACE)]
     pub(crate) delete_dead_letter: Option<String>,
     /// Forget the group and its positions
-    #[arg(long, group = "action", requires = "group")]
+    #[arg(long, group = "action", requires = "group", conflicts_with_all = PLACE)]
     pub(crate) delete: bool,
     /// Print one JSON object per line
     #[arg(long)]

@@ -9,6 +9,7 @@ use std::path::Path;
 use cairnlog::{
     ConsumerOffsets, LogReader, QueueOffset, ReadableStore, Store, StoreOptions, TimeBoundary,
 };
+use serde_json::json;
 
 use super::group_row::{GroupRow, QUEUE_COLUMNS};
 use super::{cluster_groups, jobs};
@@ -47,15 +48,19 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
     if !command.retry_dead_letters && !command.delete {
         return list(command, options);
     }
-    Output::only_line(jobs::with_store(&command.dir, options, |store| match command.delete {
-        true => store.delete_group(group).map(|was_known| match was_known {
+    let (object, text) = if command.delete {
+        let was_known = jobs::with_store(&command.dir, options, |it| it.delete_group(group))?;
+        let text = match was_known {
             true => format!("group {group} is deleted"),
             false => format!("there is no group {group}"),
-        }),
-        false => store
-            .retry_dead_letters(group)
-            .map(|count| format!("group {group} gets {count} dead letters again")),
-    })?)
+        };
+        (json!({ "group": group, "deleted": u8::from(was_known) }), text)
+    } else {
+        let count = jobs::with_store(&command.dir, options, |it| it.retry_dead_letters(group))?;
+        let text = format!("group {group} gets {count} dead letters again");
+        (json!({ "group": group, "retried": count }), text)
+    };
+    jobs::print_result(command, &object, &text)
 }
 
 /// Sets a group's offsets. If the offset for one queue is invalid, changes none.

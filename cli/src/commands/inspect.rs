@@ -21,6 +21,13 @@ use crate::rocketmq::is_in_queue;
 use crate::sys::interrupt;
 
 pub(crate) fn run(command: &Inspect, options: &StoreOptions) -> Outcome {
+    let usage = |what| Err(Failure::Usage(format!("wrong usage: {what}")));
+    if command.entries && !matches!(command.view, View::Queues | View::Index) {
+        return usage("--entries is only for the views queues and index");
+    }
+    if command.index_sizes.geometry().is_some() && command.view != View::Index {
+        return usage("--index-slots and --index-items are only for the view index");
+    }
     let needs_log = matches!(command.view, View::Records | View::Files | View::Topics);
     let mut damaged = false;
     let reader = match open::reader(&command.dir, options) {

@@ -7,7 +7,7 @@ use cairnlog::{
     Backlog, GroupBacklog, MessageView, PROPERTY_ERROR, Store, StoreOptions, StoreReader,
 };
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::arguments::Groups;
 use crate::failure::{Failure, Outcome, report};
@@ -63,8 +63,13 @@ pub(super) fn print_state(
     id: &str,
 ) -> Outcome {
     let state = with_store(&command.dir, options, |store| store.job_state(group, id))?.name();
+    print_result(command, &json!({ "group": group, "id": id, "state": state }), state)
+}
+
+/// Prints the object with `--json`, and else the text.
+pub(super) fn print_result(command: &Groups, object: &Value, text: &str) -> Outcome {
     let mut output = Output::new();
-    output.summary(command.json, &json!({ "group": group, "id": id, "state": state }), state)?;
+    output.summary(command.json, object, text)?;
     output.flush()
 }
 
@@ -121,10 +126,11 @@ pub(super) fn remove_dead_letter(
     if !with_store(&command.dir, options, |store| remove(store, group, id))? {
         return Err(no_dead_letter(group, id));
     }
-    Output::only_line(match deletes {
-        true => "the dead letter is deleted".to_owned(),
-        false => format!("group {group} gets the job again"),
-    })
+    let (done, text) = match deletes {
+        true => ("deleted", "the dead letter is deleted".to_owned()),
+        false => ("retried", format!("group {group} gets the job again")),
+    };
+    print_result(command, &json!({ "group": group, "id": id, done: 1 }), &text)
 }
 
 pub(crate) fn no_dead_letter(group: &str, id: &str) -> Failure {

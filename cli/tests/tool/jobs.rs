@@ -174,3 +174,49 @@ fn query_finds_a_scheduled_job_by_its_unique_key() {
     assert_eq!(output(&["query", &store, "--id", "invoice-42"]), "pay 20\n");
     assert_fails(&run(&["query", &store, "--id", "ada"]), 1, &["no message has id ada"]);
 }
+
+#[test]
+fn a_flag_that_a_command_would_ignore_is_refused() {
+    let (_directory, path) = new_store();
+    let store = held(&path);
+    let id = dead_letters(&store, 1).remove(0);
+    store.close().unwrap();
+    let actions: [&[&str]; 5] = [
+        &["--delete"],
+        &["--retry-dead-letters"],
+        &["--retry-dead-letter", &id],
+        &["--delete-dead-letter", &id],
+        &["--job", &id],
+    ];
+    let places: [&[&str]; 2] = [&["-t", "other"], &["-q", "1"]];
+    let of_groups = actions.map(|it| places.map(|at| [&["groups", "-g", "g"], it, at].concat()));
+    let others: [&[&str]; 5] = [
+        &["append", "-t", "mails", "--no-overlap", "--unique-key", "k"],
+        &["append", "-t", "mails", "--no-overlap", "--delay", "5"],
+        &["topics", "--yes", "--json"],
+        &["inspect", "records", "--entries"],
+        &["inspect", "queues", "--index-slots", "1", "--index-items", "1"],
+    ];
+    for line in of_groups.iter().flatten().map(Vec::as_slice).chain(others) {
+        let arguments = [&[line[0], &path], &line[1..]].concat();
+        assert_fails(&run_with_input(&arguments, b""), 2, &["wrong usage"]);
+    }
+    assert_eq!(backlog(&path), "g mails 0 0 0 1\n");
+}
+
+#[test]
+fn a_change_of_a_group_is_reported_in_json() {
+    let (_directory, path) = new_store();
+    let store = held(&path);
+    let ids = dead_letters(&store, 3);
+    store.close().unwrap();
+    for (action, field) in [
+        (&["--retry-dead-letter", &ids[0]][..], "retried"),
+        (&["--delete-dead-letter", &ids[1]], "deleted"),
+        (&["--retry-dead-letters"], "retried"),
+        (&["--delete"], "deleted"),
+    ] {
+        let printed = output(&[&["groups", &path, "-g", "g", "--json"], action].concat());
+        assert_eq!(json_lines(printed.as_bytes())[0][field], 1, "{action:?}");
+    }
+}

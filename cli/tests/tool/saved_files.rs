@@ -83,11 +83,31 @@ fn errors_in_json_name_their_cause() {
         (r#"{"body":"#, &["does not end here"]),
         (r#""x""#, &["expected an object"]),
         (r#"{"body":""}"#, &["the message has no body"]),
+        (r#"{"body":"x","topic":"a.b"}"#, &["the topic has an illegal character"]),
+        (r#"{"body":"x","properties":{"note":""}}"#, &["\"note\" is empty"]),
+        (r#"{"body":"x","keys":["a b"]}"#, &["a key is empty or holds a space"]),
+        (r#"{"body":"x","queue_id":-7}"#, &["queue"]),
+        (r#"{"body":"x","priority":1}"#, &["has no priorities"]),
+        (r#"{"body":"x","delay_level":1,"expires":5}"#, &["a delay level"]),
     ] {
         let content = format!("{{\"body\":\"good\"}}\n{line}\n");
         let (output, stored) = append_file(content.as_bytes(), &["--format", "jsonl"]);
         assert_fails(&output, 1, &[&["input: line 2: ", "nothing was appended"], parts].concat());
         assert_eq!(stored, b"", "the corrected file would add the first message again");
+    }
+}
+
+#[test]
+fn a_file_of_plain_lines_is_stored_completely_or_not_at_all() {
+    let too_large = [&b"1\n"[..], &[b'x'; 70_000]].concat();
+    for (content, flags, part) in [
+        (&too_large[..], &[][..], "does not fit"),
+        (b"1\n2\n", &["--every", "1h", "--keys", "k", "--"], "only one message"),
+        (b"a;1\na b;2\n", &["--key-separator", ";"], "holds a space"),
+    ] {
+        let (output, stored) = append_file(content, flags);
+        assert_fails(&output, 1, &["line 2", part, "nothing was appended"]);
+        assert_eq!(stored, b"");
     }
 }
 

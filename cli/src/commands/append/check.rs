@@ -6,9 +6,10 @@ use std::path::Path;
 use std::sync::mpsc::sync_channel;
 use std::thread;
 
-use cairnlog::Message;
+use cairnlog::{Message, MessageCheck, StoreOptions};
 
 use super::CHUNKS_AHEAD;
+use super::copy::Kind;
 use super::input::{self, InputProgress, Reader};
 use super::message::{JsonMessage, Shared};
 use super::text::Ahead;
@@ -16,36 +17,57 @@ use crate::arguments::{Append, Format};
 use crate::failure::{Failure, Outcome};
 use crate::sys::interrupt;
 
-/// Fails if a line cannot become a message. Skips inputs that can be read only once. Without
-/// objects and keys, every line can become a message.
-pub(super) fn run(command: &Append, max_line_bytes: usize) -> Outcome {
-    if command.format == Format::Lines && command.key_separator.is_none() {
-        return Ok(());
-    }
-    let shared = Shared::new(command);
+/// Fails if the store would refuse a line. Skips inputs that can be read only once. `options` are
+/// those in effect.
+pub(super) fn run(command: &Append, options: &StoreOptions, max_line_bytes: usize) -> Outcome {
+    let (shared, store) = (Shared::new(command), MessageCheck::new(&command.dir, options)?);
+    let created = command.topic.as_deref().filter(|_| command.priorities.is_some());
+    let check = |message: &Message<'_>, ordinal| {
+        if message.body.is_empty() {
+            return Err("the message has no body".to_owned());
+        }
+        if command.every.is_some() {
+            shared.series_key(message, command.format, ordinal)?;
+        }
+        // The other kinds are records that a store has written.
+        if Kind::of(message) != Kind::Plain {
+            return Ok(());
+        }
+        let priority = if created == Some(message.topic) { 0 } else { message.priority };
+        store.check(&Message { priority, ..*message }).map_err(|error| error.to_string())
+    };
+    // Such messages differ only in their bodies, so only a longer one can be wrong.
+    let are_alike = !shared.has_own_keys() && command.every.is_none();
+    let mut longest = 0;
     input::all(&command.files).try_for_each(|name| {
+        // The writer of a named pipe would take this opening for that of its reader.
+        if !input::is_stdin(name) && !name.is_file() {
+            return Ok(());
+        }
         let file = input::open(name).map_err(|error| input::cannot_read(name, &error))?;
         if !file.metadata().is_ok_and(|metadata| metadata.is_file()) {
             return Ok(());
         }
         check_lines(name, &file, max_line_bytes, |ordinal, line| match command.format {
-            Format::Lines => shared.with_line(ordinal, line, has_body)?,
+            Format::Lines if are_alike && line.len() <= longest => Ok(()),
+            Format::Lines => {
+                longest = line.len();
+                shared.with_line(ordinal, line, |message| check(message, ordinal))?
+            }
             Format::Jsonl if line.trim_ascii().is_empty() => Ok(()),
-            Format::Jsonl => JsonMessage::parse(line)?.with_message(&shared, ordinal, has_body)?,
+            Format::Jsonl => {
+                JsonMessage::parse(line)?
+                    .with_message(&shared, ordinal, |message| check(message, ordinal))?
+            }
         })
     })
-}
-
-/// The store refuses messages without a body.
-fn has_body(message: &Message<'_>) -> Result<(), String> {
-    if message.body.is_empty() { Err("the message has no body".to_owned()) } else { Ok(()) }
 }
 
 fn check_lines(
     name: &Path,
     file: &File,
     max_line_bytes: usize,
-    check: impl Fn(u64, &[u8]) -> Result<(), String>,
+    mut check: impl FnMut(u64, &[u8]) -> Result<(), String>,
 ) -> Outcome {
     let mut ahead = Ahead::new(file).map_err(|error| input::cannot_read(name, &error))?;
     let progress = InputProgress::default();

@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::error::Category;
 use serde_json::{Value, json};
 
-use crate::arguments::{Append, Unique, parse_delay, parse_deliver_at, parse_expires};
+use crate::arguments::{Append, Format, Unique, parse_delay, parse_deliver_at, parse_expires};
 
 /// The values that all messages of a command share.
 #[derive(Debug, Clone)]
@@ -69,6 +69,20 @@ impl Shared {
     /// Whether each line has a key.
     pub(crate) fn has_own_keys(&self) -> bool {
         self.key_separator.is_some()
+    }
+
+    /// The key that names the series of the message with this index.
+    pub(crate) fn series_key<'m>(
+        &self,
+        message: &Message<'m>,
+        format: Format,
+        ordinal: u64,
+    ) -> Result<&'m str, &'static str> {
+        let key = message.keys.first().ok_or("--every needs a key (--keys KEY)")?;
+        if ordinal > 0 && format == Format::Lines && !self.has_own_keys() {
+            return Err("--every takes only one message for each key");
+        }
+        Ok(key)
     }
 
     /// The queue of the message with this index.

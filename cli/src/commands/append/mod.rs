@@ -55,9 +55,9 @@ pub(crate) fn run(command: &Append, mut options: StoreOptions) -> Outcome {
     if acks_to_stdout(command) {
         closed::check_stdout()?;
     }
-    let max_body_bytes = Store::options_in_effect(&command.dir, &options)?.max_message_size_bytes;
-    let max_line_bytes = max_line_bytes(command.format, max_body_bytes);
-    check::run(command, max_line_bytes)?;
+    let in_effect = Store::options_in_effect(&command.dir, &options)?;
+    let max_line_bytes = max_line_bytes(command.format, in_effect.max_message_size_bytes);
+    check::run(command, &in_effect, max_line_bytes)?;
     let store = Arc::new(open::joined(&command.dir, &options)?);
     let acknowledgements = match command.ids {
         true => Acknowledgements::of_ids(),

@@ -169,12 +169,8 @@ impl Worker {
 
     /// Appends the message of a recurring job.
     fn append_every(&self, schedule: &str, message: &Message<'_>, line: &Line) -> Outcome {
-        let key = message.keys.first().copied();
-        let key = key.ok_or_else(|| wrong(line, "--every needs a key (--keys KEY)".to_owned()))?;
-        if line.ordinal > 0 && self.format == Format::Lines && !self.shared.has_own_keys() {
-            let why = "--every takes only one message for each key";
-            return Err(wrong(line, why.to_owned()));
-        }
+        let key = self.shared.series_key(message, self.format, line.ordinal);
+        let key = key.map_err(|why| wrong(line, why.to_owned()))?;
         self.append_and_wait(message, line, || self.store.every(schedule, key, message))
     }
 
