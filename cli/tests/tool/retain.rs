@@ -244,7 +244,8 @@ fn without_a_rule_a_terminal_is_asked() {
     assert_eq!(log_files(&store).len(), 1);
 }
 
-/// In this test the queues lag behind the log, because the disk is too full to write them.
+/// In this test the queues lag behind the log, because the disk is too full to write them. The next
+/// log file exists, but has no page.
 #[test]
 fn a_full_disk_can_be_freed() {
     let (directory, store) = full();
@@ -253,7 +254,9 @@ fn a_full_disk_can_be_freed() {
     let script = r#"
         mount -t tmpfs -o size=2M none "$1/disk" || exit 99
         cp -r "$2" "$1/disk/store" && cd "$1/disk" || exit 1
+        truncate -s 64K store/commitlog/00000000000000393216
         cat /dev/zero > fill 2>&-
+        "$0" topics store > /dev/null || exit 1
         echo late | "$0" append store -t new > /dev/null
         "$0" retain store --max-bytes 128K && "$0" cat store -t new"#;
     let output = Command::new("unshare")

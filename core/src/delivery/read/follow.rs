@@ -64,9 +64,7 @@ impl Follower {
         index: Option<Arc<Index>>,
         durable: u64,
     ) -> Self {
-        let used = |file: &&Arc<MappedFile>| log.size_stored_at(file.start()) > 0;
-        let newest = log.files().iter().rev().find(used).map(|file| file.start());
-        let newest = newest.unwrap_or_else(|| log.min_offset());
+        let newest = log.last_used().map_or_else(|| log.min_offset(), |file| file.start());
         let near = durable.saturating_sub(SEARCHED_BYTES).max(newest);
         log.set_end(durable);
         let first = find_record(&log, near..durable);

@@ -353,6 +353,19 @@ impl MappedFileQueue {
         bytes.map_or(0, u32::from_be_bytes)
     }
 
+    /// The newest file that begins with a record. It avoids the mappings: on a full tmpfs, they
+    /// cannot even read a page that was never written.
+    pub(crate) fn last_used(&self) -> Option<Arc<MappedFile>> {
+        let is_used = |file: &Arc<MappedFile>| {
+            let (opened, mut size) = (self.disk.open(file.path(), Access::Read), [0; 4]);
+            match opened.and_then(|opened| opened.read_full_at(&mut size, 0)) {
+                Ok(4) => size != [0; 4],
+                _ => self.size_stored_at(file.start()) > 0,
+            }
+        };
+        self.files().into_iter().rfind(is_used)
+    }
+
     /// A record that another process stored after the readable end. `None` if it does not fit into
     /// its file.
     pub(crate) fn pin_stored(&self, position: u64, size: u32) -> Option<Pin> {

@@ -188,9 +188,7 @@ pub(crate) fn plan_with(
 
 /// The number of bytes in the log files from a position on, without the empty files at the end.
 fn bytes_to_walk(queue: &MappedFileQueue, from: u64) -> u64 {
-    let files = queue.files();
-    let used = files.iter().rev().find(|file| queue.size_stored_at(file.start()) > 0);
-    used.map_or(0, |last| last.end().saturating_sub(from))
+    queue.last_used().map_or(0, |last| last.end().saturating_sub(from))
 }
 
 /// Whether the gap between the last record and the next one comes from copying the log file while
