@@ -84,7 +84,7 @@ class Run:
         self.variables = variables
         self.progress = progress
         self.waiting = parts
-        self.running: list[str] = []
+        self.running: list[Part] = []
         self.passed: list[str] = []
         self.failed: list[str] = []
         self.left_out: list[str] = []
@@ -106,11 +106,12 @@ class Run:
     def _next(self) -> Part | None:
         with self._changed:
             while self.waiting:
-                unbuilt = {part.name for part in self.waiting} | set(self.running)
+                unbuilt = {part.name for part in self.waiting + self.running}
                 for part in self.waiting:
-                    if not unbuilt.intersection(part.after):
+                    collides = any(part.is_alone or other.is_alone for other in self.running)
+                    if not collides and not unbuilt.intersection(part.after):
                         self.waiting.remove(part)
-                        self.running.append(part.name)
+                        self.running.append(part)
                         self._show()
                         return part
                 self._changed.wait()
@@ -118,7 +119,7 @@ class Run:
 
     def _end(self, part: Part, result: Result) -> None:
         with self._changed:
-            self.running.remove(part.name)
+            self.running.remove(part)
             self.left_out += LEFT_OUT.findall(result.output)
             took = f"{clock(result.seconds)} (processor time {clock(result.processor_seconds)})"
             if result.status == -signal.SIGINT:
@@ -140,7 +141,7 @@ class Run:
             self._changed.notify_all()
 
     def _show(self) -> None:
-        self.progress.running(" and ".join(self.running))
+        self.progress.running(" and ".join(part.name for part in self.running))
 
 
 def succeeds(command: Sequence[str]) -> bool:

@@ -10,12 +10,16 @@ from __future__ import annotations
 import json
 import re
 import subprocess
+import threading
+import time
 from collections import Counter
 
 import pytest
 
+import run
 from build_outputs import CHECKOUT
-from tiers import BUILDS, COMMANDS, TIERS
+from progress import Progress
+from tiers import BUILDS, COMMANDS, TIERS, Part
 
 MAKEFILE = (CHECKOUT / "Makefile").read_text()
 PREREQUISITES = {
@@ -68,3 +72,26 @@ def test_the_manual_names_the_parts_of_each_tier(tier):
     row = re.search(rf"^\| `make {tier}` \|.*", (CHECKOUT / "CONTRIBUTING.md").read_text(), re.M)
     named = re.findall(r"`([a-z-]+)`", row[0])
     assert sorted(named) == sorted(part.name for part in TIERS[tier])
+
+
+def test_a_part_that_needs_the_machine_runs_alone(monkeypatch, tmp_path):
+    running, together = set(), []
+
+    def make(part, *_):
+        running.add(part.name)
+        time.sleep(0.05)
+        together.append(set(running))
+        running.remove(part.name)
+        return run.Result(0, "", 0, 0)
+
+    monkeypatch.setattr(run, "make", make)
+    parts = [Part(name, is_alone=name.isupper()) for name in "AbcDe"]
+    with Progress() as progress:
+        tier = run.Run(parts, tmp_path, [], progress)
+        lanes = [threading.Thread(target=tier.work) for _ in range(3)]
+        for lane in lanes:
+            lane.start()
+        for lane in lanes:
+            lane.join()
+    assert sorted(tier.passed) == sorted("AbcDe")
+    assert [names for names in together if names & {"A", "D"}] == [{"A"}, {"D"}]

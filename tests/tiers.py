@@ -21,6 +21,8 @@ class Part:
     """If this is missing on the machine, the part is left out. See `missing` in tests/run.py."""
     on_disk: bool = False
     """Keeps temporary files on the disk. Other parts keep them in memory if there is room."""
+    is_alone: bool = False
+    """Runs beside no other part. Its many processes would make tests with time limits fail."""
 
 
 # A tier starts the builds that its parts need, in this order. Those that download come first, so
@@ -68,9 +70,6 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("replication", _STOCK, needs="stock", on_disk=True),
         Part("compat", _STOCK, needs="stock"),
         Part("cluster", _STOCK, needs="stock"),
-        Part("released-all", _PACKAGE),
-        Part("portable", ("venv",)),
-        Part("leaks", _PROGRAMS, on_disk=True),
         Part("fuzz", needs="fuzz"),
         Part("miri", needs="miri"),
         Part("soak"),
@@ -90,6 +89,9 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("differential", ("programs", "stock-judge"), needs="stock"),
         Part("bench-smoke", _PACKAGE, needs="java", on_disk=True),
         Part("sbom", _PACKAGE),
+        Part("released-all", _PACKAGE, is_alone=True),
+        Part("portable", ("venv",), is_alone=True),
+        Part("leaks", _PROGRAMS, on_disk=True, is_alone=True),
     ),
 }
 

@@ -95,6 +95,8 @@ def test_no_acknowledged_job_is_lost(release, tmp_path):
             for event in events:
                 load.proceed()
                 event()
+                # Otherwise the next event can leave a new worker without any master.
+                cluster.wait_for_masters(2)
                 load.proceed()
                 load.replace_worker(draw.randrange(3))
             load.end(load.producers)

@@ -356,8 +356,15 @@ SCENARIOS = (
 
 @contextmanager
 def directory() -> Iterator[Path]:
+    """The directory of a scenario. Its processes end with it. After a failure, the files stay."""
     work = Path(tempfile.mkdtemp(prefix="replication."))
-    yield work
+    try:
+        yield work
+    finally:
+        for process in started:
+            process.kill()
+            process.wait()
+        started.clear()
     shutil.rmtree(work)
 
 
@@ -376,10 +383,6 @@ def main() -> int:
             failed += 1
             traceback.print_exc(file=sys.stdout)
             print(f"FAILED {scenario.__name__}", flush=True)
-        finally:
-            for process in started:
-                process.kill()
-            started.clear()
     return min(failed, 1)
 
 
