@@ -2432,8 +2432,8 @@ cairn_status cairn_store_retry_dead_letters(struct cairn_store *store,
                                             uint64_t *out_count,
                                             struct cairn_error **out_error);
 
-// Forgets a group and its positions. If a group with this name joins later, it is new. An unknown
-// group is no error.
+// Forgets a group with its positions, retries and moved jobs. If a group with this name joins
+// later, it is new. An unknown group is no error.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the group has consumers: close them first.
 CAIRN_MUST_CHECK

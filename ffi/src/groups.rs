@@ -172,8 +172,8 @@ pub unsafe extern "C" fn cairn_store_retry_dead_letters(
     })
 }
 
-/// Forgets a group and its positions. If a group with this name joins later, it is new. An unknown
-/// group is no error.
+/// Forgets a group with its positions, retries and moved jobs. If a group with this name joins
+/// later, it is new. An unknown group is no error.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the group has consumers: close them first.
 #[unsafe(no_mangle)]

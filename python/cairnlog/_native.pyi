@@ -2117,9 +2117,9 @@ class Store(ReadableStore):
         Returns False if there was no such topic.
         """
     def delete_group(self, group: str) -> bool:
-        """Forgets a group and its positions. If a group with this name joins later, it is new.
-        Returns False if there was no such group. Raises InvalidArgumentError if the group has
-        consumers.
+        """Forgets a group with its positions, retries and moved jobs. If a group with this name
+        joins later, it is new. Returns False if there was no such group. Raises
+        InvalidArgumentError if the group has consumers.
         """
     def groups(self) -> list[str]:
         """The groups that have a position in a queue, sorted."""

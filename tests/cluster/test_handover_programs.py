@@ -148,3 +148,28 @@ def test_queues_retries_and_series_continue(tmp_path):
             assert store.delays("ticks", key="hourly").count == 1
             store.every("1h", "ticks", "tick", key="hourly")
             assert store.delays("ticks", key="hourly").count == 0
+
+
+def test_moved_jobs_and_the_retries_of_each_topic_continue(tmp_path):
+    data, topics, ids = tmp_path / "data", ["mails", "imports"], []
+    with cairnlog.Store.open(data, preset="jobs", segment_size_bytes="64K") as store:
+        with store.consumer("g", topics, retry_delays=["1s"]) as consumer:
+            for topic in topics:
+                ids.append(store.append(topic, "failed").offset_message_id)
+                consumer.poll(1, LIMIT_SECONDS)[0].retry_later()
+        ids += [store.append(topic, "waiting").offset_message_id for topic in topics]
+        end = store.append("busy", "x").physical_offset
+        with store.consumer("others", "busy") as consumer:
+            while store.min_offset <= end:
+                store.append("busy", bytes(20_000))
+                consumer.poll(1, LIMIT_SECONDS)[0].acknowledge()
+                store.remove_expired()
+    with Cluster(tmp_path / "cluster", "550") as cluster:
+        broker = f"127.0.0.1:{new_port()}"
+        tool("handover", data, "--address", broker, "--namesrv", cluster.name_servers)
+        cluster.add_configured_broker(write_settings(data / "broker.conf", FOR_TESTS, "a"))
+        cluster.wait_for_masters(1)
+        with cluster.open(preset="jobs") as store, store.consumer("g", topics) as consumer:
+            came = [consumer.poll(1, LIMIT_SECONDS)[0] for _ in ids]
+            assert sorted(job.id for job in came) == sorted(ids)
+            assert sorted(job.topic for job in came) == sorted(topics * 2)

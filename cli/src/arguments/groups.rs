@@ -116,7 +116,7 @@ pub(crate) struct Groups {
     #[arg(long, value_name = "ID", group = "action", requires = "group",
           conflicts_with_all = PLACE)]
     pub(crate) delete_dead_letter: Option<String>,
-    /// Forget the group and its positions
+    /// Forget the group with its positions, retries and moved jobs
     #[arg(long, group = "action", requires = "group", conflicts_with_all = PLACE)]
     pub(crate) delete: bool,
     /// Print one JSON object per line

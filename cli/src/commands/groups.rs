@@ -8,6 +8,7 @@ use std::path::Path;
 
 use cairnlog::{
     ConsumerOffsets, LogReader, QueueOffset, ReadableStore, Store, StoreOptions, TimeBoundary,
+    Topics,
 };
 use serde_json::json;
 
@@ -67,11 +68,29 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
 fn reset(store: &Store, command: &Groups, owner: (&str, &str), to: ResetTo) -> Outcome {
     let (group, topic) = owner;
     open::wait_dispatched(store)?;
-    for (queue_id, target) in targets(store, &command.dir, topic, command.queue, to)? {
-        store.commit_offset(group, topic, queue_id, target)?;
+    let targets = targets(store, &command.dir, topic, command.queue, to)?;
+    for (queue_id, target) in &targets {
+        store.commit_offset(group, topic, *queue_id, *target)?;
     }
     // A broker decides when it saves offsets.
-    if Store::is_cluster(&command.dir) { Ok(()) } else { Ok(store.persist_offsets()?) }
+    if Store::is_cluster(&command.dir) {
+        return Ok(());
+    }
+    if matches!(to, ResetTo::Last) {
+        let (settings, retry_topic) =
+            (Topics::read(&command.dir)?, format!("{RETRY_TOPIC_PREFIX}{group}"));
+        for moved in
+            targets.iter().filter_map(|(id, _)| settings.moved_queue(&retry_topic, topic, *id))
+        {
+            store.commit_offset(
+                group,
+                &retry_topic,
+                moved,
+                store.next_queue_offset(&retry_topic, moved),
+            )?;
+        }
+    }
+    Ok(store.persist_offsets()?)
 }
 
 /// The queue offsets that a position stands for, in one queue of a topic or in all.

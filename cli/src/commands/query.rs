@@ -79,7 +79,11 @@ fn find(command: &Query, options: &StoreOptions) -> cairnlog::Result<Vec<Message
         }
     };
     // The library also takes a key in place of an id.
-    Ok(found.into_iter().filter(|message| is_wanted_id(command, &message.record())).collect())
+    let is_by_key = |message: &MessageView| {
+        message.keys().iter().any(|key| command.id.as_deref() == Some(key))
+            && !is_wanted_id(command, &message.record())
+    };
+    Ok(found.into_iter().filter(|message| !is_by_key(message)).collect())
 }
 
 /// One more than the user wants, to find out whether there are more.

@@ -220,3 +220,27 @@ fn a_change_of_a_group_is_reported_in_json() {
         assert_eq!(json_lines(printed.as_bytes())[0][field], 1, "{action:?}");
     }
 }
+
+#[test]
+fn a_moved_job_is_found_and_a_reset_to_the_end_skips_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("store");
+    let store = path.to_str().unwrap();
+    let id = append(store, "invoice\n", &["--segment-size", "64K", "--keys", "order-7"]).remove(0);
+    let opened = Store::open(store, &cairnlog::StoreOptions::default()).unwrap();
+    drop(opened.consumer("g", ConsumerOptions::of_topic("mails")).unwrap());
+    let busy = opened.consumer("busy", ConsumerOptions::of_topic("busy")).unwrap();
+    for _ in 0..20 {
+        opened.append(&Message::new("busy", &[0; 20_000])).unwrap();
+        assert!(busy.acknowledge(&busy.poll(1, PATIENCE).unwrap()[0]));
+    }
+    opened.remove_expired().unwrap();
+    assert!(opened.min_offset().get() > 0);
+    opened.close().unwrap();
+    assert!(output(&["query", store, "--id", &id]).contains("invoice"));
+    assert!(output(&["query", store, "-t", "mails", "--key", "order-7"]).contains("invoice"));
+    for (to, row) in [("first", "g mails 1 0 0 0"), ("last", "g mails 0 0 0 0")] {
+        output(&["groups", store, "-g", "g", "-t", "mails", "--reset-to", to]);
+        assert!(backlog(store).contains(row), "{to}: {}", backlog(store));
+    }
+}

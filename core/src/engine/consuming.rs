@@ -59,7 +59,7 @@ impl Engine {
     }
 
     /// The number of messages that a group sent back and that wait for a retry.
-    fn waiting_retries(&self, group: &str) -> Result<u64> {
+    pub(super) fn waiting_retries(&self, group: &str) -> Result<u64> {
         self.commit_log();
         let dispatched = self.dispatching()?.dispatcher.dispatched().get();
         self.delays.as_ref().map_or(Ok(0), |delays| delays.count_retries(group, dispatched))
@@ -148,7 +148,7 @@ impl Consuming for Engine {
 
     fn delete_group(&self, group: &str) -> Result<bool> {
         self.writer.log.check_open()?;
-        self.all_groups()?.delete(group)
+        self.forget_group(group)
     }
 
     fn persist_offsets(&self) -> Result<()> {

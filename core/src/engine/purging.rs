@@ -1,7 +1,8 @@
-//! Purges and deletes topics.
+//! Purges and deletes topics, and deletes groups.
 //!
 //! One note withdraws all jobs of a topic. They are then marked as done, so that offsets, brokers
-//! and retention know it. If a crash comes in between, consumers still skip them.
+//! and retention know it. If a crash comes in between, consumers still skip them. The same note for
+//! a retry topic withdraws the retries and the moved jobs of its group.
 
 use std::collections::BTreeMap;
 use std::iter::once;
@@ -14,7 +15,7 @@ use crate::runtime::error::{Error, Result};
 use crate::types::names::{
     CHECK_MAX_TIME_TOPIC, CLUSTER_RETRY_PREFIX, DEAD_LETTER_TOPIC_PREFIX, HALF_TOPIC,
     LIGHT_QUEUE_PREFIX, OP_TOPIC, RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, SYSTEM_TOPIC_PREFIX,
-    topics_of_failed,
+    retry_topics, topics_of_failed,
 };
 use crate::types::status::Status;
 
@@ -55,8 +56,8 @@ impl Engine {
         Ok(ends)
     }
 
-    /// Writes the note of a purge. The caller has the job table.
-    fn write_purge(&self, groups: &Groups, topic: &str, now_ms: i64) -> Result<BTreeMap<i32, u64>> {
+    /// The note that withdraws what a topic has now. The caller has the job table.
+    fn begin_purge(&self, topic: &str) -> Result<Withdrawal> {
         let (writer, mut withdrawal) = (&self.writer, Withdrawal::new(topic));
         writer.jobs()?.begin_withdrawal();
         // Under the append lock, the ends of the queues fit the end of the log.
@@ -66,6 +67,12 @@ impl Engine {
         drop(locked);
         ends.retain(|_, end| *end > 0);
         withdrawal.queued = ends.iter().map(|(queue_id, end)| (*queue_id, 0, *end)).collect();
+        Ok(withdrawal)
+    }
+
+    /// Writes the note of a purge. The caller has the job table.
+    fn write_purge(&self, groups: &Groups, topic: &str, now_ms: i64) -> Result<BTreeMap<i32, u64>> {
+        let (writer, mut withdrawal) = (&self.writer, self.begin_purge(topic)?);
         for group in groups.consumers_of(topic) {
             for place in once(topic.to_owned()).chain(topics_of_failed(&group)) {
                 for (queue_id, _) in groups.ranges_of(writer, &place) {
@@ -77,7 +84,8 @@ impl Engine {
                 }
             }
         }
-        self.write_withdrawal(None, &withdrawal, now_ms).map(|()| ends)
+        self.write_withdrawal(None, &withdrawal, now_ms)?;
+        Ok(withdrawal.queued.iter().map(|(queue_id, _, end)| (*queue_id, *end)).collect())
     }
 
     /// Marks the withdrawn retries and dead letters of a group as done.
@@ -117,5 +125,41 @@ impl Engine {
         groups.topics().delete(topic, ends);
         self.writer.partitioner.end(topic);
         groups.persist().map(|()| was_there)
+    }
+
+    /// Forgets a group, and withdraws its retries and moved jobs. Returns whether there was one.
+    pub(super) fn forget_group(&self, group: &str) -> Result<bool> {
+        let groups = self.all_groups()?;
+        if !self.has_own_retries(groups, group)? {
+            let was_known = groups.forget(group, || Ok(()))?;
+            return groups.persist().map(|()| was_known);
+        }
+        let [usual, of_cluster] = retry_topics(group);
+        self.check_withdrawal(&usual)?;
+        let mut levels = self.hold_levels()?;
+        let was_known = self.writer.with_jobs(|_, now_ms| {
+            let purge = |topic| self.write_withdrawal(None, &self.begin_purge(topic)?, now_ms);
+            let was_on_cluster = !self.writer.topics.next_offsets(&of_cluster).is_empty();
+            let mut topics = once(&*usual).chain(was_on_cluster.then_some(&*of_cluster));
+            groups.forget(group, || topics.try_for_each(purge))
+        })?;
+        self.flush()?;
+        self.dispatch_appended()?;
+        levels.remove_withdrawn()?;
+        drop(levels);
+        groups.persist().map(|()| was_known)
+    }
+
+    /// Whether a group has retries or moved jobs that no other group consumes, and that this store
+    /// can withdraw.
+    fn has_own_retries(&self, groups: &Groups, group: &str) -> Result<bool> {
+        let topics = retry_topics(group);
+        let mut readers = topics.iter().flat_map(|topic| groups.consumers_of(topic));
+        if self.writer.log.is_copy() || readers.any(|reader| reader != group) {
+            return Ok(false);
+        }
+        let waiting = self.waiting_retries(group)?;
+        let mut queues = topics.iter().flat_map(|topic| groups.ranges_of(&self.writer, topic));
+        Ok(waiting > 0 || queues.any(|(_, range)| !range.is_empty()))
     }
 }

@@ -80,6 +80,7 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
             jumps: Arc::clone(jumps),
             window_ms: Some(window_ms),
             keeps_jobs: options.retention_rule == RetentionRule::Jobs,
+            tracks_retries: true,
             access: Access::Write,
         };
         let end = if options.role == Role::Slave { u64::MAX } else { log.published() };

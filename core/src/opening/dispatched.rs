@@ -135,6 +135,7 @@ pub(crate) fn schedule_of(
         jumps: Arc::clone(&jumps),
         window_ms: None,
         keeps_jobs: false,
+        tracks_retries: false,
         access: Access::Read,
     };
     let schedule = ScheduleMessageService::new(ScheduleParts {

@@ -100,7 +100,8 @@ impl StoreReader {
             let dispatched = reader.dispatched_offset()?.get();
             let schedule = schedule_of(&reader, |_| true)?;
             let (parts, schedule) = (&schedule.parts, Some(&schedule));
-            let (log, queues, jobs) = (&*parts.log, &*parts.queues, &jobs_of(parts, dispatched));
+            let (log, queues, jobs) =
+                (&*parts.log, &*parts.queues, &jobs_of(parts, dispatched, false));
             found = work(JobSource { log, queues, jobs, schedule, dispatched })?;
             if self.min_offset() == log_min && self.max_offset().get() <= log.committed().get() {
                 break;
@@ -112,7 +113,7 @@ impl StoreReader {
 
 /// The job table. That of `parts` trusts the checkpoint, so it cannot be rebuilt without the files
 /// of the queues.
-fn jobs_of(parts: &ScheduleParts, dispatched: u64) -> Jobs {
+pub(super) fn jobs_of(parts: &ScheduleParts, dispatched: u64, tracks_retries: bool) -> Jobs {
     let jobs = JobsParts {
         log: Arc::clone(&parts.log),
         queues: Arc::clone(&parts.queues),
@@ -120,6 +121,7 @@ fn jobs_of(parts: &ScheduleParts, dispatched: u64) -> Jobs {
         jumps: Arc::clone(&parts.jumps),
         window_ms: None,
         keeps_jobs: false,
+        tracks_retries,
         access: Access::Read,
     };
     jobs.dispatched.reset(dispatched);

@@ -4,6 +4,7 @@
 mod backlog;
 mod delayed;
 mod finished;
+mod later_records;
 mod reader;
 
 use std::ops::Range;
@@ -28,6 +29,7 @@ use crate::indexes::index::KeyQuery;
 use crate::log::commit_log::{
     self, Batch, FollowLog, MessageView, Scan, check_queue_id, check_topic,
 };
+use crate::log::jobs::Identity;
 use crate::log::writer::Writer;
 use crate::opening::Dispatching;
 use crate::options::StoreOptions;
@@ -481,6 +483,9 @@ impl ReadableStore {
     /// messages were stored from `begin_ms` to `end_ms`, both included, in milliseconds since the
     /// Unix epoch.
     ///
+    /// If retention has deleted the message of a job, its newest copy, retry or dead letter stands
+    /// for it.
+    ///
     /// If the key index lacks a part of the log, because it is missing, damaged or behind, a
     /// [`StoreReader`] searches that part. This takes longer.
     ///
@@ -506,7 +511,7 @@ impl ReadableStore {
         let reading = self.reading_now()?;
         reading.clock.check_not_seconds(begin_ms, "the earliest time")?;
         reading.clock.check_not_seconds(end_ms, "the latest time")?;
-        self.search(Some(topic), (key, KeyKind::Any), (begin_ms, end_ms), max_messages)
+        self.search_jobs(topic, (key, KeyKind::Any), (begin_ms, end_ms), max_messages)
     }
 
     /// The newest messages with a key in a topic, in the order of the log. A reader can also search
@@ -545,6 +550,8 @@ impl ReadableStore {
     /// client gave it. A message without a unique key is also found by its other keys. `None` if
     /// there is no such message in this topic.
     ///
+    /// If retention has deleted the message of a job, its newest record stands for it.
+    ///
     /// # Errors
     ///
     /// Those of [`ReadableStore::query_key`].
@@ -555,7 +562,10 @@ impl ReadableStore {
         if let Some(message) = self.reading_now()?.find_by_offset_id(id)? {
             return Ok(Some(message).filter(|message| message.topic() == topic));
         }
-        KeyKind::find_id(|kind| self.search(Some(topic), (id, kind), (0, i64::MAX), 1))
+        if let Some(later) = self.later_record(id)? {
+            return Ok(Some(later).filter(|later| Identity::of(&later.record()).topic == topic));
+        }
+        KeyKind::find_id(|kind| self.search_jobs(topic, (id, kind), (0, i64::MAX), 1))
     }
 
     /// Fails if the store or reader was closed, or belongs to the parent process.

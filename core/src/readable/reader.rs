@@ -134,6 +134,9 @@ impl StoreReader {
         if let Some(message) = self.reading_now()?.find_by_offset_id(id)? {
             return Ok(Some(message));
         }
+        if let Some(later) = self.later_record(id)? {
+            return Ok(Some(later));
+        }
         self.queues_now()?;
         KeyKind::find_id(|kind| self.search(None, (id, kind), (0, i64::MAX), 1))
     }

@@ -149,7 +149,7 @@ impl Queued<'_> {
         };
         let offsets = &self.groups.offsets;
         let is_own = group_of_retries(topic) == Some(group);
-        let kind = if offsets.is_orderly(group) {
+        let kind = if offsets.is_orderly(group, topic) {
             "is orderly"
         } else if !is_own && !offsets.has_begun(group, topic) {
             // Such a program commits offsets, and does not read a retry topic.

@@ -185,6 +185,8 @@ impl Cleaner {
         if parts.writer.acknowledged.copies.is_wanted(&(file.start()..file.end())) {
             return Ok(state.keep(file, "a slave has not copied it yet"));
         }
+        // The copies of the last move keep their order only if this one finds them.
+        parts.queues.iter().for_each(|queues| _ = queues.dispatcher.refresh());
         let mut moving = Move::new(queued, file);
         let mut stays = self.prepare(file)?;
         if stays.is_none() {

@@ -6,11 +6,14 @@
 //! | a dead letter | the end of its queue | is done for its group |
 //! | one of a topic without a group | the end of its queue | is before the start of the queue |
 //!
+//! A queue of a retry topic keeps its order: its old jobs move first, and the rest of it with them.
+//!
 //! Copy and original change under the locks of the groups, so no consumer gets both. If the process
 //! dies in between, the next opening finds the copies, and ends their originals. For that,
 //! `config/retention.json` says where the copies of a file begin.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 use serde_json::{Value, json};
 
@@ -26,7 +29,7 @@ use crate::indexes::consume_queue::Unit;
 use crate::log::commit_log::{LogItem, MessageView, Walk, find_at, read_at};
 use crate::log::writer::Caller;
 use crate::runtime::error::Result;
-use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX};
+use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, is_retry_topic};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
@@ -39,6 +42,8 @@ const COPIES_FROM: &str = "copiesFrom";
 const MESSAGES_PER_TURN: usize = if cfg!(test) { 3 } else { 128 };
 /// A turn also ends after this many bytes.
 const BYTES_PER_TURN: u64 = 1 << 20;
+/// The most bytes in later files that move only to keep the order of a queue.
+const REST_BYTES: u64 = 16 << 20;
 
 /// Whether a message of a claim was kept for long enough.
 pub(super) fn has_expired(jumps: &ClockSteps, claim: &Claim, message: &MessageView) -> bool {
@@ -70,7 +75,8 @@ impl<'a> Move<'a> {
     /// Moves all that is needed, and makes that durable. Otherwise returns why the file must stay.
     pub(super) fn copy(&mut self) -> Result<Option<String>> {
         let Queued { writer, groups, .. } = self.queued;
-        let queues = self.queued.claims_before(self.end)?;
+        let mut queues = self.queued.claims_before(self.end)?;
+        queues.sort_by_key(|queue| !is_retry_topic(queue.queue.topic()));
         if let Some(reason) = first_pin(self.queued, &queues, self.end)? {
             return Ok(Some(reason));
         }
@@ -113,8 +119,30 @@ impl<'a> Move<'a> {
         groups.with_queue("", topic, 0, |_| is_unchanged().then(work))
     }
 
+    /// The physical offset before which the messages of a claim move.
+    fn end_for(&self, claim: &Claim) -> Result<u64> {
+        if !is_retry_topic(claim.queue.topic())
+            || !matches!(claim.holder, Holder::Group(_))
+            || self.queued.writer.disk_limit.refusing_per_cent.load(Ordering::Relaxed) > 0
+            || claim.units(self.end).next().is_none()
+        {
+            return Ok(self.end);
+        }
+        let mut rest_bytes = 0;
+        for unit in claim.units(u64::MAX) {
+            let unit = unit?;
+            if unit.physical_offset >= self.end {
+                rest_bytes += u64::from(unit.size_bytes);
+            }
+            if rest_bytes > REST_BYTES {
+                return Ok(self.end);
+            }
+        }
+        Ok(u64::MAX)
+    }
+
     fn copy_claim(&mut self, queue: &ClaimedQueue, claim: &Claim) -> Result<Option<String>> {
-        let mut units = claim.units(self.end).peekable();
+        let mut units = claim.units(self.end_for(claim)?).peekable();
         while units.peek().is_some() {
             let (mut items, mut bytes, mut expired) = (Vec::new(), 0, 0);
             while items.len() < MESSAGES_PER_TURN
@@ -213,6 +241,9 @@ impl<'a> Move<'a> {
             for (unit, message) in items {
                 let indexes = unit.index..unit.index_end();
                 let has = |state| indexes.clone().any(|index| position.state(index) == state);
+                if unit.physical_offset >= self.end && has(MessageState::Running) {
+                    continue;
+                }
                 let is_job = message.is_some() && matches!(claim.holder, Holder::Group(_));
                 let is_running_job = is_job && position.state(unit.index) == MessageState::Running;
                 if has(MessageState::Running)
@@ -284,14 +315,14 @@ fn noted(queued: Queued<'_>) -> Option<(u64, u64)> {
 /// Call this at opening, before a group can begin.
 pub(super) fn complete_last_move(queued: Queued<'_>) {
     let log = queued.writer.log.queue();
-    let Some((end, from)) = noted(queued).filter(|(end, _)| *end > log.min_offset()) else {
+    let Some((_, from)) = noted(queued).filter(|(end, _)| *end > log.min_offset()) else {
         return;
     };
     for file in log.files().iter().filter(|file| file.start() >= from) {
         let mut walk = Walk::new(log, file.start(), CrcCheck::Skip);
         while let LogItem::Record(copy) = walk.step() {
             let named = copy.property(PROPERTY_MOVED).and_then(|offset| offset.parse().ok());
-            let named = named.filter(|offset| (log.min_offset()..end).contains(offset));
+            let named = named.filter(|offset| *offset < copy.physical_offset().get());
             if let Some(original) = named.and_then(|offset| find_at(log, offset)) {
                 end_original(queued, &copy, &original);
             }

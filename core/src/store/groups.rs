@@ -147,8 +147,9 @@ impl Store {
         self.backend().retry_dead_letters(group)
     }
 
-    /// Forgets a group and its positions. If a group with this name joins later, it is new. Returns
-    /// whether there was such a group.
+    /// Forgets a group with its positions, its retries, and the jobs that retention has moved for
+    /// it. Its dead letters stay. If a group with this name joins later, it is new. Returns whether
+    /// there was such a group.
     ///
     /// # Errors
     ///

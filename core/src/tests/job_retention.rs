@@ -13,7 +13,7 @@ use crate::{
     encode_batch_item,
 };
 
-fn scene() -> Scene {
+pub(super) fn scene() -> Scene {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.retention_rule = RetentionRule::Jobs;
     scene.options.keep_unconsumed_hours = 10;
@@ -23,21 +23,21 @@ fn scene() -> Scene {
     scene
 }
 
-fn join(store: &Store, group: &str, topic: &str) -> Consumer {
+pub(super) fn join(store: &Store, group: &str, topic: &str) -> Consumer {
     let mut options = ConsumerOptions::of_topic(topic);
     options.start_from = StartFrom::First;
     store.consumer(group, options).unwrap()
 }
 
 /// Takes all messages that are ready, and does not acknowledge them.
-fn take(store: &Store, consumer: &Consumer) -> Vec<Delivery> {
+pub(super) fn take(store: &Store, consumer: &Consumer) -> Vec<Delivery> {
     settle(store);
     let poll = || Some(consumer.poll(32, Duration::ZERO).unwrap()).filter(|it| !it.is_empty());
     std::iter::from_fn(poll).flatten().collect()
 }
 
 /// Finishes the jobs of a group, and returns their ids, sorted.
-fn work(store: &Store, group: &str, topic: &str) -> Vec<String> {
+pub(super) fn work(store: &Store, group: &str, topic: &str) -> Vec<String> {
     let (consumer, mut ids) = (join(store, group, topic), Vec::new());
     while let taken = take(store, &consumer)
         && !taken.is_empty()
@@ -53,14 +53,14 @@ fn work(store: &Store, group: &str, topic: &str) -> Vec<String> {
 }
 
 /// Appends and finishes jobs that fill this many log files.
-fn finish_files(store: &Store, files: usize) {
+pub(super) fn finish_files(store: &Store, files: usize) {
     for _ in 0..3 * files + 1 {
         store.append(&Message::new("busy", &[0; THIRD])).unwrap();
     }
     work(store, "busy", "busy");
 }
 
-fn append(store: &Store, topic: &str, count: usize, bytes: usize) -> Vec<String> {
+pub(super) fn append(store: &Store, topic: &str, count: usize, bytes: usize) -> Vec<String> {
     let append = |_| store.append(&Message::new(topic, &vec![1; bytes])).unwrap();
     (0..count).map(append).map(|placed| placed.offset_message_id()).collect()
 }
@@ -73,7 +73,7 @@ fn bury(store: &Store, group: &str, topic: &str) -> String {
     id
 }
 
-fn files(store: &Store) -> u64 {
+pub(super) fn files(store: &Store) -> u64 {
     (store.max_offset().get() - min(store)).div_ceil(SEGMENT)
 }
 

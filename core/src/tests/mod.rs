@@ -26,6 +26,8 @@ mod impossible;
 mod index;
 mod job_backlog;
 mod job_control;
+mod job_filters;
+mod job_moves;
 mod job_retention;
 mod job_table;
 mod lag;

@@ -130,7 +130,7 @@ fn old_messages_move_while_a_worker_finishes_jobs() {
     }
     wait_until(|| store.max_offset().get() - store.min_offset().get() <= 2 * SEGMENT);
     assert!(store.retry_dead_letter("slow", &dead).unwrap());
-    for (topic, ids) in [("slow", vec![ready, dead]), ("results", vec![result])] {
+    for (topic, ids) in [("slow", vec![dead, ready]), ("results", vec![result])] {
         let consumer = join(topic, topic);
         for id in ids {
             let job = consumer.poll(1, LONG).unwrap().remove(0);

@@ -406,8 +406,9 @@ impl Store {
         push.call1((consumer, listener, threads, max_batch))
     }
 
-    /// Forgets a group and its positions. If a group with this name joins later, it is new. Returns
-    /// False if there was no such group. Raises InvalidArgumentError if the group has consumers.
+    /// Forgets a group with its positions, retries and moved jobs. If a group with this name joins
+    /// later, it is new. Returns False if there was no such group. Raises InvalidArgumentError if
+    /// the group has consumers.
     fn delete_group(&self, py: Python<'_>, group: &str) -> PyResult<bool> {
         blocking::run(py, || self.engine.delete_group(group)).or_raise(py)
     }

@@ -8,6 +8,7 @@ use super::leases::{Handle, Job, State};
 use crate::cluster::client::Peer;
 use crate::cluster::producer::{PROPERTY_ATTEMPTS, Producer, Target};
 use crate::delivery::group::{CopyLog, Failure, Outcome, Retry};
+use crate::files::state::RetryQueue;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
@@ -58,6 +59,10 @@ impl CopyLog for OnBroker<'_> {
         let route = self.producer.client.route(topic)?.filter(|route| route.has_priorities);
         let highest = route.iter().flat_map(|route| &route.queues).map(|queue| queue.id).max();
         Ok(i32::try_from(priority).unwrap_or(i32::MAX).min(highest.unwrap_or(0)))
+    }
+
+    fn retry_queue_id(&self, _: &str, (_, priority): (RetryQueue, i32)) -> Result<i32> {
+        Ok(priority)
     }
 
     fn append_copy(&self, copy: &Message<'_>, _: bool) -> Result<AppendResult> {

@@ -87,14 +87,16 @@ impl QueueAccess<'_> {
         let copy = Retry { group }.move_forward(writer, message, deliveries)?;
         let Some(copy) = copy else { return Ok(()) };
         let queue = (format!("{RETRY_TOPIC_PREFIX}{group}"), copy.queue_id);
-        if let (Some((state, place)), Some(group), true) =
-            (&mut self.active, self.group, is_running)
-        {
+        if let (Some((state, place)), Some(group)) = (&mut self.active, self.group) {
             if self.groups.add_queue(group, state, queue.clone()) {
                 state.assign();
             }
-            state.move_running((*place, offset), (&queue, &copy));
-        } else if let Some(crashes) = self.position().history().crashes_of(offset) {
+            if is_running {
+                state.move_running((*place, offset), (&queue, &copy));
+                return Ok(());
+            }
+        }
+        if let Some(crashes) = self.position().history().crashes_of(offset) {
             self.crashed.push((queue, copy.queue_offset.get(), crashes));
         }
         Ok(())

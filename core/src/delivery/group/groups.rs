@@ -14,6 +14,7 @@ use super::options::{ConsumeMode, ConsumerOptions, StartFrom};
 use super::position::{MemberId, Position};
 use super::rate::both_times;
 use super::state::{GroupState, Joining, Moved, QueueKey};
+use crate::delivery::filter::Filter;
 use crate::delivery::read::{Reading, TimeBoundary};
 use crate::files::codec::pop::pop_retry_topics;
 use crate::files::mapped::MappedFileQueue;
@@ -22,11 +23,12 @@ use crate::files::state::{ConsumerOffsets, Topics};
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues};
 use crate::log::flush::FlushService;
 use crate::log::writer::{Registry, Writer};
+use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::runtime::watermark::Watermark;
 use crate::sys::sync::Condvar;
-use crate::types::names::{LIGHT_QUEUE_PREFIX, is_retry_topic, retry_topics};
+use crate::types::names::{LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX, is_retry_topic, retry_topics};
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 
@@ -153,15 +155,18 @@ impl Groups {
         }
     }
 
-    /// The position of a group in a queue, if it resumes at `next`.
-    fn position(&self, group: &Group, topic: &str, queue_id: i32, next: u64) -> Position {
+    /// Adds a queue to the state of a group that resumes at `next` in it.
+    fn resume(&self, group: &Group, state: &mut GroupState, queue: QueueKey, next: u64) {
         if !group.keeps_offsets {
-            return Position::new(next);
+            return state.add_queue(queue, Position::new(next), None);
         }
+        let (topic, queue_id) = (&*queue.0, queue.1);
         let ahead = self.offsets.ahead(&group.name, topic, queue_id);
         let live = self.live.as_ref();
         let live = live.and_then(|live| live.position(&group.name, topic, queue_id));
-        Position::resume(next, &ahead, live)
+        let is_own = topic.strip_prefix(RETRY_TOPIC_PREFIX) == Some(&group.name);
+        let content = is_own.then(|| self.topics.retry_queue(topic, queue_id)).flatten();
+        state.add_queue(queue, Position::resume(next, &ahead, live), content);
     }
 
     /// The process with a session of a shared store. `None` is that of an exclusive store.
@@ -266,16 +271,14 @@ impl Groups {
             state.resume_window(both_times(&*reading.clock));
         }
         let member = state.join(wants, reading.clock.now());
-        let is_order_new = keeps_offsets && self.offsets.is_orderly(name) != state.is_orderly();
-        if is_order_new {
-            self.offsets.set_orderly(name, state.is_orderly());
-        }
+        let has_changed =
+            keeps_offsets && self.note_subscriptions(name, &mut state, options, writer);
         let without_queue = state.topics_without_queue(member);
         drop(state);
         active.insert(group.key(), Arc::clone(&group));
-        if !begun.is_empty() || is_order_new {
+        if !begun.is_empty() || has_changed {
             // Keep the lock, so that no other member gets messages before this is saved.
-            self.save_begun(name, &begun, &active);
+            self.save_begun(name, options.subscriptions.keys(), &active);
         }
         drop(active);
         if let [topic, ..] = &without_queue[..] {
@@ -293,12 +296,39 @@ impl Groups {
         Ok((group, member))
     }
 
+    /// Notes what retention and later members must know of a member that has joined: whether its
+    /// topics are consumed in order, and in a job queue its filters. Returns whether that is new.
+    fn note_subscriptions(
+        &self,
+        group: &str,
+        state: &mut GroupState,
+        options: &ConsumerOptions,
+        writer: &Writer,
+    ) -> bool {
+        let mut has_changed = false;
+        for (topic, filter) in &options.subscriptions {
+            has_changed |= self.offsets.set_orderly(group, topic, state.is_orderly(topic));
+            if writer.options.retention_rule == RetentionRule::Jobs && !is_retry_topic(topic) {
+                has_changed |= self.offsets.add_filter(group, topic, filter.identity());
+                let known = self.offsets.filters(group, topic).into_iter();
+                let others = known.filter(|text| *text != filter.identity());
+                let others = others.filter_map(|text| Filter::with_identity(&text).ok());
+                state.keep_for(topic, others.chain([filter.clone()]).collect());
+            }
+        }
+        has_changed
+    }
+
     /// Saves where a group begins. Syncs the log up to there first. Otherwise a power failure could
     /// remove its end, and the group would skip the messages that are appended there later.
-    fn save_begun(&self, group: &str, begun: &[(String, u64)], active: &Active) {
+    fn save_begun<'t>(
+        &self,
+        group: &str,
+        topics: impl Iterator<Item = &'t String>,
+        active: &Active,
+    ) {
         let saved = if self.offsets.is_large() {
             // Writing all offsets would take longer with each new group.
-            let topics = begun.iter().map(|(topic, _)| topic);
             self.log.sync().and_then(|()| self.offsets.save_begun(group, topics))
         } else {
             self.collect_from(active);
@@ -326,8 +356,7 @@ impl Groups {
             }
             let (starts, skipped) = self.starts(group, topic, options.start_from, source)?;
             for (queue_id, next) in starts {
-                let position = self.position(group, topic, queue_id, next);
-                state.add_queue((topic.clone(), queue_id), position);
+                self.resume(group, state, (topic.clone(), queue_id), next);
             }
             state.begin(topic);
             if self.has_priorities(topic) {
@@ -417,8 +446,7 @@ impl Groups {
         if is_new {
             let kept = self.offsets.get(&group.name, &queue.0, queue.1);
             let kept = kept.filter(|_| group.keeps_offsets).map_or(0, QueueOffset::get);
-            let position = self.position(group, &queue.0, queue.1, kept);
-            state.add_queue(queue, position);
+            self.resume(group, state, queue, kept);
         }
         is_new
     }
@@ -482,19 +510,19 @@ impl Groups {
         self.offsets.groups()
     }
 
-    /// Forgets a group without members. Returns whether it was known.
-    pub(crate) fn delete(&self, group: &str) -> Result<bool> {
+    /// Forgets a group without members, if `first` succeeds. That runs while no member can join.
+    /// Returns whether the group was known. Call [`Groups::persist`] after it.
+    pub(crate) fn forget(&self, group: &str, first: impl FnOnce() -> Result<()>) -> Result<bool> {
         let active = self.active.lock();
         if active.contains_key(group) {
             return Err(Error::new(Status::InvalidArgument, "the group has consumers")
                 .advise("close them first"));
         }
+        first()?;
         let was_known = self.offsets.remove_group(group);
         if let Some(live) = &self.live {
             live.forget(group);
         }
-        drop(active);
-        self.persist()?;
         Ok(was_known)
     }
 

@@ -270,16 +270,21 @@ impl LocalConsumer {
         loop {
             let mut is_busy = false;
             for step in self.member.round(now) {
-                let next = group.state.lock().next_turn(id, step, purpose, self.member.now());
-                match next {
-                    Next::Turn(turn) => match self.member.read(turn, max_messages) {
-                        Ok(found) if found.is_empty() => {}
-                        Ok(found) => return Ok(found),
-                        Err(error) => failure = Some(error),
-                    },
-                    Next::Busy => is_busy = true,
-                    Next::Nothing => {}
+                let mut next = group.state.lock().next_turn(id, step, purpose, self.member.now());
+                while let Next::Turn(turn) = next {
+                    let source = turn.source;
+                    next = match (self.member.read(turn, max_messages), source) {
+                        (Ok(found), _) if !found.is_empty() => return Ok(found),
+                        (Ok(_), Some(source)) => {
+                            group.state.lock().turn_at(id, source, purpose, self.member.now())
+                        }
+                        (read, _) => {
+                            failure = read.err().or(failure);
+                            Next::Nothing
+                        }
+                    };
                 }
+                is_busy |= matches!(next, Next::Busy);
             }
             let mut state = group.state.lock();
             let is_over = |deadline: Instant| {

@@ -126,7 +126,9 @@ impl Membership {
     pub(super) fn read(&self, mut turn: Turn, max_messages: usize) -> Result<Vec<Delivery>> {
         loop {
             let wanted = max_messages.min(turn.room);
-            let batch = self.read_batch(&turn.key, turn.free.start, wanted, &turn.filter);
+            let all = (!turn.kept_for.is_empty()).then(Filter::all);
+            let filter = all.as_ref().unwrap_or(&turn.filter);
+            let batch = self.read_batch(&turn.key, turn.free.start, wanted, filter);
             let found = batch.and_then(|batch| self.candidates(&turn, batch));
             let now = self.now();
             let (messages, end) = match found {
@@ -143,7 +145,7 @@ impl Membership {
             let found = messages.iter().map(|message| {
                 let offset = offset_in(&turn.key, message);
                 let count = message.record().message_count_in(&turn.key.0);
-                (offset..offset + u64::from(count), self.is_for_me(&state, &turn.key.0, message))
+                (offset..offset + u64::from(count), self.is_for_me(&state, &turn, message))
             });
             let found = found.collect();
             let read = Read { epoch: turn.epoch, range: start..end, found };
@@ -205,6 +207,9 @@ impl Membership {
         let mut messages = batch.into_messages();
         if turn.lease.is_some() {
             messages.retain(|message| offset_in(&turn.key, message) < turn.free.end);
+        }
+        if !turn.kept_for.is_empty() {
+            messages.retain(|message| turn.kept_for.iter().any(|filter| filter.matches(message)));
         }
         self.writer.jobs()?.take_withdrawn(&mut messages, MessageView::record)?;
         Ok((messages, end))
@@ -336,9 +341,10 @@ impl Membership {
     /// Whether this member may get a message. A message of the retry topic goes to members that
     /// subscribe to the topic from which it came. If the group never consumed that topic, any
     /// member may get the message. It can be a dead letter of another group, for example.
-    fn is_for_me(&self, state: &GroupState, topic: &str, message: &MessageView) -> bool {
+    fn is_for_me(&self, state: &GroupState, turn: &Turn, message: &MessageView) -> bool {
+        let topic = &*turn.key.0;
         if !is_retry_topic(topic) {
-            return true;
+            return turn.kept_for.is_empty() || turn.filter.matches(message);
         }
         let first = first_topic(&self.group.name, topic, message);
         first == topic

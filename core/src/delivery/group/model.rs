@@ -137,7 +137,7 @@ impl World {
         }
         for (queue, (committed, ahead)) in self.committed.iter().zip(&self.ahead).enumerate() {
             let position = Position::resume(*committed, ahead, None);
-            self.group.add_queue((TOPIC.to_owned(), queue as i32), position);
+            self.group.add_queue((TOPIC.to_owned(), queue as i32), position, None);
         }
         self.members.clear();
         self.former.clear();

@@ -377,6 +377,10 @@ impl Position {
         [in_hand, waiting].into_iter().flatten().fold(self.next, u64::min).max(self.stored)
     }
 
+    pub(super) fn first_unread(&self) -> u64 {
+        self.next
+    }
+
     pub(super) fn epoch(&self) -> u32 {
         self.epoch
     }
@@ -495,7 +499,7 @@ impl Position {
             }
             waiting.is_kept = true;
             waiting.passed_by.push(interest);
-            self.waiting.insert(start, waiting);
+            self.keep(start, waiting);
             None
         };
         let taken = read.found.iter().map(take).collect();
@@ -508,6 +512,15 @@ impl Position {
             self.history.forget(0..self.committed());
         }
         taken
+    }
+
+    /// Lets messages wait for another member, in one range with those before them if possible.
+    fn keep(&mut self, start: u64, kept: Waiting) {
+        let before = self.waiting.range_mut(..start).next_back().map(|(_, range)| range);
+        match before.filter(|it| it.end == start && it.is_kept && it.passed_by == kept.passed_by) {
+            Some(before) => before.end = kept.end,
+            None => drop(self.waiting.insert(start, kept)),
+        }
     }
 
     /// Gives a message to a member that got it from an earlier writer of the store. Returns how

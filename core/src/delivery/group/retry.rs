@@ -1,7 +1,7 @@
 //! Appends failed messages to the retry topic of their group, and after the last attempt to its
-//! dead-letter topic. In the retry topic, each priority has its queue. The records are those of a
-//! RocketMQ broker. With retry delays of its own, a group has them as RocketMQ 5 delays messages:
-//! they wait in its timer.
+//! dead-letter topic. In the retry topic, each priority has its queue, and in a job queue also each
+//! topic. The records are those of a RocketMQ broker. With retry delays of its own, a group has
+//! them as RocketMQ 5 delays messages: they wait in its timer.
 //!
 //! Two messages cannot be appended again: one of a group with a name of more than 248 bytes,
 //! because the topic would be too long, and one that fills a log file up to a few hundred bytes.
@@ -21,6 +21,7 @@ use crate::files::codec::properties::{
 };
 use crate::files::codec::record::sys_flag;
 use crate::files::codec::{QueueKind, RecordView};
+use crate::files::state::RetryQueue;
 use crate::log::commit_log::MessageView;
 use crate::log::writer::Writer;
 use crate::runtime::error::{Error, Result};
@@ -169,6 +170,8 @@ pub(crate) struct SentBack<'m> {
 pub(crate) trait CopyLog {
     /// Fails if the topic has no priorities.
     fn queue_of_priority(&self, topic: &str, priority: u32) -> Result<i32>;
+    /// The queue of a retry topic for some content with a priority.
+    fn retry_queue_id(&self, topic: &str, wanted: (RetryQueue, i32)) -> Result<i32>;
     /// A copy that retention has `moved` does not wait for a sync.
     fn append_copy(&self, copy: &Message<'_>, moved: bool) -> Result<AppendResult>;
 }
@@ -176,6 +179,10 @@ pub(crate) trait CopyLog {
 impl CopyLog for Writer {
     fn queue_of_priority(&self, topic: &str, priority: u32) -> Result<i32> {
         self.queue_of_priority(topic, priority)
+    }
+
+    fn retry_queue_id(&self, topic: &str, wanted: (RetryQueue, i32)) -> Result<i32> {
+        self.retry_queue_id(topic, wanted)
     }
 
     fn append_copy(&self, copy: &Message<'_>, moved: bool) -> Result<AppendResult> {
@@ -297,6 +304,28 @@ impl Retry<'_> {
             .try_fold(None, |_, item| self.put_one(writer, topic, message, item, to).map(Some))
     }
 
+    /// The queue of a topic that gets the copy of a message with a priority.
+    fn queue_id(
+        &self,
+        writer: &dyn CopyLog,
+        topic: &str,
+        message: &MessageView,
+        (to, priority): (Destination<'_>, i32),
+    ) -> Result<i32> {
+        let (from, queue_id) = (message.topic(), message.queue_id());
+        let content = match topic.strip_prefix(RETRY_TOPIC_PREFIX) {
+            None => return Ok(0),
+            // A retry topic of POP is for one topic.
+            Some(name) if name != self.group => return Ok(priority),
+            _ if to.moved.is_some() && from == topic => return Ok(queue_id),
+            _ if to.moved.is_some() && !is_of_failed_messages(&from) => {
+                RetryQueue::Moved { topic: from.into_owned(), queue_id }
+            }
+            _ => RetryQueue::Retries { topic: first_topic(self.group, &from, message), priority },
+        };
+        writer.retry_queue_id(topic, (content, priority))
+    }
+
     /// Appends a copy of one message. If its own properties leave no room for the others, the copy
     /// goes without its error and its first id, then also without a delay, and then without its
     /// first topic. Only if it still does not fit, it loses properties of its own.
@@ -331,9 +360,10 @@ impl Retry<'_> {
             priority.and_then(|it| writer.queue_of_priority(&first_topic, it).ok()).unwrap_or(0)
         };
         let named = queue_of(message.property(PROPERTY_PRIORITY).and_then(|it| it.parse().ok()));
-        let queue_id =
+        let priority =
             if was_forwarded { queue_of(message.queue_id().try_into().ok()) } else { named };
-        let priority = (queue_id != named).then(|| queue_id.to_string());
+        let queue_id = self.queue_id(writer, topic, message, (to, priority))?;
+        let priority = (priority != named).then(|| priority.to_string());
         let is_left_out = |name: &str| match name {
             PROPERTY_EXPIRES => !can_expire,
             PROPERTY_ERROR => to.moved.is_none(),
@@ -373,7 +403,7 @@ impl Retry<'_> {
         properties.extend(to.error.map(|error| (PROPERTY_ERROR, error)));
         loop {
             let mut again = Message::new(topic, item.body).properties(&properties);
-            again.queue_id = if to.prefix == RETRY_TOPIC_PREFIX { queue_id } else { 0 };
+            again.queue_id = queue_id;
             again.flag = item.flag;
             again.sys_flag = message.sys_flag() & !OF_THE_RECORD;
             again.born_timestamp_ms = Some(message.born_timestamp_ms());

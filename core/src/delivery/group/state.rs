@@ -9,6 +9,7 @@
 //! 3. If a member consumes in order, only one member at a time has unacknowledged messages of a
 //!    queue.
 //! 4. A member that has stalled leaves its queues to the members with an equal filter.
+//! 5. The jobs that retention has moved out of a queue count as its beginning.
 
 mod group_limits;
 mod moves;
@@ -36,6 +37,7 @@ use super::options::ConsumeOrder;
 use super::position::{Holder, InterestId, MemberId, Position};
 use super::rate::Rate;
 use crate::delivery::filter::Filter;
+use crate::files::state::RetryQueue;
 use crate::files::state::consumer_offsets::Ahead;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Error;
@@ -132,6 +134,10 @@ impl Member {
 struct Queue {
     key: Arc<QueueKey>,
     position: Position,
+    /// What it is for, if it belongs to the retry topic of the group.
+    content: Option<RetryQueue>,
+    /// The index of the queue with the jobs that retention has moved out of this one.
+    moved: Option<usize>,
     /// The interests of all members that read this queue, and of those that left a moment ago.
     interests: Vec<InterestId>,
     is_being_read: bool,
@@ -140,6 +146,26 @@ struct Queue {
     error: Option<Error>,
     /// Whether its offset has changed since [`GroupState::take_moved`].
     has_moved: bool,
+}
+
+impl Queue {
+    /// The queue out of which retention has moved the jobs in this one.
+    fn source(&self) -> Option<(&str, i32)> {
+        match &self.content {
+            Some(RetryQueue::Moved { topic, queue_id }) => Some((topic, *queue_id)),
+            _ => None,
+        }
+    }
+
+    /// The priority of its messages, if there are priorities. `ranked` are the topics with them.
+    fn priority(&self, ranked: &HashSet<String>) -> i32 {
+        match &self.content {
+            None => self.key.1,
+            Some(RetryQueue::Retries { priority, .. }) => *priority,
+            Some(RetryQueue::Moved { topic, queue_id }) if ranked.contains(topic) => *queue_id,
+            Some(RetryQueue::Moved { .. }) => 0,
+        }
+    }
 }
 
 /// A member that left, for which messages still wait.
@@ -155,6 +181,8 @@ struct Former {
 pub(super) struct GroupState {
     members: BTreeMap<MemberId, Member>,
     former: Vec<Former>,
+    /// For each topic, the filters whose messages wait, however long no member has them.
+    filters: BTreeMap<String, Vec<Filter>>,
     next_member: MemberId,
     /// The filters of all members so far, as text. The index of a text is its [`InterestId`].
     interests: Vec<String>,
@@ -259,8 +287,17 @@ impl GroupState {
         self.generation += 1;
     }
 
-    pub(super) fn is_orderly(&self) -> bool {
-        self.is_orderly
+    /// Whether a member consumes a topic in order.
+    pub(super) fn is_orderly(&self, topic: &str) -> bool {
+        let mut wants = self.members.values().map(|member| &member.wants);
+        wants.any(|it| it.order == ConsumeOrder::Orderly && it.topics.contains_key(topic))
+    }
+
+    /// Keeps the messages of a topic that one of these filters wants, until a member takes them.
+    pub(super) fn keep_for(&mut self, topic: &str, filters: Vec<Filter>) {
+        if filters.len() > 1 {
+            self.filters.insert(topic.to_owned(), filters);
+        }
     }
 
     pub(super) fn position(&self, place: usize) -> Option<&Position> {
@@ -318,7 +355,12 @@ impl GroupState {
     }
 
     /// Adds a queue with the position of the group in it. Call [`GroupState::assign`] after it.
-    pub(super) fn add_queue(&mut self, key: QueueKey, position: Position) {
+    pub(super) fn add_queue(
+        &mut self,
+        key: QueueKey,
+        position: Position,
+        content: Option<RetryQueue>,
+    ) {
         if self.knows(&key) {
             return;
         }
@@ -326,6 +368,8 @@ impl GroupState {
         self.queues.push(Queue {
             key: Arc::new(key),
             position,
+            content,
+            moved: None,
             interests: Vec::new(),
             is_being_read: false,
             paused_until: None,
@@ -337,6 +381,7 @@ impl GroupState {
 
     /// Divides the queues among the members.
     pub(super) fn assign(&mut self) {
+        let linked = self.link_moved();
         let mut by_topic: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (key, place) in &self.places {
             by_topic.entry(&key.0).or_default().push(*place);
@@ -369,16 +414,21 @@ impl GroupState {
                         false => share(&queues, position, readers.len()),
                     };
                     for place in own {
-                        let number = self.queues.get(*place).map_or(0, |queue| queue.key.1);
-                        let level = Reverse(if is_ranked { number } else { 0 });
-                        member.levels.entry(level).or_default().places.push(*place);
                         processes.entry(*place).or_default().insert(member.wants.process);
+                        let Some(queue) = self.queues.get(*place) else { continue };
+                        let source = queue.source().filter(|_| linked.contains(place));
+                        if !source.is_some_and(|(topic, _)| member.interests.contains_key(topic)) {
+                            let priority = if is_ranked { queue.priority(&self.ranked) } else { 0 };
+                            member.levels.entry(Reverse(priority)).or_default().places.push(*place);
+                        }
                     }
                 }
             }
             for place in queues {
                 if let Some(queue) = self.queues.get_mut(place) {
-                    queue.position.skip_unwanted(&interests);
+                    if queue.interests != interests {
+                        queue.position.skip_unwanted(&interests);
+                    }
                     queue.position.save();
                     queue.position.save_processes(&processes.remove(&place).unwrap_or_default());
                     queue.interests.clone_from(&interests);
@@ -421,7 +471,10 @@ impl GroupState {
         let levels =
             self.members.get(&member).into_iter().flat_map(|member| member.levels.values());
         let places = levels.flat_map(|level| &level.places);
-        places.filter_map(|place| self.queues.get(*place))
+        let queues = places.filter_map(|place| self.queues.get(*place));
+        queues.flat_map(|queue| {
+            queue.moved.and_then(|at| self.queues.get(at)).into_iter().chain([queue])
+        })
     }
 
     /// Gives a message to a member that got it from an earlier writer of the store. Returns the
@@ -530,7 +583,7 @@ impl GroupState {
 
     /// Whether a member may get a message of the retry topic that was first in `topic`. It must
     /// subscribe to that topic. Its filter must want the message, unless no other member's filter
-    /// does. Members that left a moment ago count, too.
+    /// does. Members that left a moment ago count, too, and the filters of [`Self::keep_for`].
     pub(super) fn is_for(&self, member: MemberId, topic: &str, message: &MessageView) -> bool {
         let wants = |topics: &BTreeMap<String, Filter>| {
             topics.get(topic).is_some_and(|filter| filter.matches(message))
@@ -539,7 +592,8 @@ impl GroupState {
         own.filter(|topics| topics.contains_key(topic)).is_some_and(|own| {
             let others = self.members.values().map(|other| &other.wants.topics);
             let mut others = others.chain(self.former.iter().map(|former| &former.topics));
-            wants(own) || !others.any(wants)
+            let mut kept_for = self.filters.get(topic).into_iter().flatten();
+            wants(own) || !others.any(wants) && !kept_for.any(|filter| filter.matches(message))
         })
     }
 

@@ -1,6 +1,7 @@
 //! `config/consumerOffset.json`: how far each group has consumed each queue.
 
 mod ahead;
+mod subscriptions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -10,6 +11,7 @@ use serde_json::{Map, Value};
 
 pub(crate) use self::ahead::Ahead;
 use self::ahead::AheadTable;
+use self::subscriptions::Subscriptions;
 use super::live::{Left, LivePosition, LivePositions, Return};
 use super::{Content, LOG_END, NOTES, State, file_functions, json};
 use crate::files::codec::is_name;
@@ -23,8 +25,6 @@ const OFFSET_TABLE: &str = "offsetTable";
 const GROUP_TOPIC_MAP: &str = "groupTopicMap";
 /// In cairnlog's own field: the topics that each group has begun to consume.
 const BEGUN: &str = "begun";
-/// In cairnlog's own field: the groups whose last consumers were orderly.
-const ORDERLY: &str = "orderly";
 /// In cairnlog's own field: see [`ConsumerOffsets::untracked_before`].
 const UNTRACKED: &str = "untrackedBefore";
 /// In cairnlog's own field: the groups whose consumers had different filters for a topic.
@@ -72,8 +72,7 @@ pub(super) struct OffsetTable {
     begun: BTreeMap<String, BTreeSet<String>>,
     /// The groups whose consumers had different filters for a topic.
     mixed: BTreeSet<String>,
-    /// The groups whose last consumers were orderly.
-    orderly: BTreeSet<String>,
+    subscriptions: Subscriptions,
     /// See [`ConsumerOffsets::untracked_before`].
     untracked: BTreeMap<String, u64>,
     ahead: AheadTable,
@@ -98,6 +97,7 @@ impl OffsetTable {
         let before = self.offsets.len();
         self.offsets.retain(|key, _| is_kept(key));
         self.ahead.retain(is_kept);
+        self.subscriptions.retain(is_kept);
         self.offsets.len() < before
     }
 }
@@ -135,13 +135,14 @@ impl Content for OffsetTable {
         let notes = fields.remove(NOTES).unwrap_or_default();
         let log_end = notes.get(LOG_END).and_then(Value::as_u64);
         let note = |name| notes.get(name).cloned().unwrap_or_default();
+        let begun = serde_json::from_value(note(BEGUN)).unwrap_or_default();
         Ok(Self {
             offsets,
             has_light_table,
             log_end,
-            begun: serde_json::from_value(note(BEGUN)).unwrap_or_default(),
+            subscriptions: Subscriptions::decode(&notes, &begun),
+            begun,
             mixed: serde_json::from_value(note(MIXED)).unwrap_or_default(),
-            orderly: serde_json::from_value(note(ORDERLY)).unwrap_or_default(),
             untracked: serde_json::from_value(note(UNTRACKED)).unwrap_or_default(),
             ahead: AheadTable::decode(&notes),
             processes: BTreeMap::new(),
@@ -180,9 +181,7 @@ impl Content for OffsetTable {
         if !self.mixed.is_empty() {
             notes.insert(MIXED.to_owned(), serde_json::json!(self.mixed));
         }
-        if !self.orderly.is_empty() {
-            notes.insert(ORDERLY.to_owned(), serde_json::json!(self.orderly));
-        }
+        self.subscriptions.encode(&mut notes);
         if !self.untracked.is_empty() {
             notes.insert(UNTRACKED.to_owned(), serde_json::json!(self.untracked));
         }
@@ -207,7 +206,7 @@ impl Content for OffsetTable {
 
     /// Takes in where groups began.
     fn add(&mut self, mut addition: Self) {
-        self.orderly.append(&mut addition.orderly);
+        self.subscriptions.add(addition.subscriptions);
         for (group, topics) in addition.begun {
             let begun = self.begun.entry(group.clone()).or_default();
             for topic in topics {
@@ -401,18 +400,6 @@ impl ConsumerOffsets {
         }
     }
 
-    /// Whether the last consumers of a group were orderly.
-    pub(crate) fn is_orderly(&self, group: &str) -> bool {
-        self.0.read(|table| table.orderly.contains(group))
-    }
-
-    pub(crate) fn set_orderly(&self, group: &str, is_orderly: bool) {
-        self.0.change(|table| match is_orderly {
-            true => table.orderly.insert(group.to_owned()),
-            false => table.orderly.remove(group),
-        });
-    }
-
     /// A group may have delivered each message before this physical offset, although
     /// [`Ahead::delivered`] does not say so.
     pub(crate) fn untracked_before(&self, group: &str) -> u64 {
@@ -449,12 +436,13 @@ impl ConsumerOffsets {
         self.0.save_addition(|table| {
             let begun: BTreeSet<String> = topics.cloned().collect();
             let keys = begun.iter().map(|topic| key_of(group, topic));
-            let offsets =
-                keys.filter_map(|key| Some((key.clone(), table.offsets.get(&key)?.clone())));
+            let offsets = keys
+                .clone()
+                .filter_map(|key| Some((key.clone(), table.offsets.get(&key)?.clone())));
             OffsetTable {
                 offsets: offsets.collect(),
+                subscriptions: table.subscriptions.part(keys),
                 begun: BTreeMap::from([(group.to_owned(), begun)]),
-                orderly: table.orderly.get(group).cloned().into_iter().collect(),
                 ..OffsetTable::default()
             }
         })
@@ -509,7 +497,6 @@ impl ConsumerOffsets {
     pub(crate) fn remove_group(&self, group: &str) -> bool {
         self.0.change(|table| {
             table.mixed.remove(group);
-            table.orderly.remove(group);
             table.untracked.remove(group);
             table.begun.remove(group).is_some() | table.remove(|_, owner| owner == group)
         })

@@ -39,6 +39,7 @@ pub(crate) use json::parse as parse_json;
 use live::Left;
 pub(crate) use live::{Counts, LivePosition, Return};
 pub(crate) use timer_check::{Delivered, TimerCheck, TimerExport};
+pub(crate) use topics::RetryQueue;
 pub use topics::{TopicConfig, Topics};
 
 /// The directory of the state files in the store.

@@ -1,9 +1,13 @@
 //! `config/topics.json`: the topics that a broker serves from the store.
 
+mod retry_queues;
+
 use std::collections::{BTreeMap, HashMap};
 
 use serde_json::{Map, Value};
 
+use self::retry_queues::RETRY_QUEUE;
+pub(crate) use self::retry_queues::RetryQueue;
 use super::{Content, NOTES, State, file_functions, json};
 use crate::files::codec::QueueKind;
 use crate::runtime::error::{Error, Result};
@@ -138,6 +142,12 @@ impl TopicConfig {
     fn has_queue(&self, queue_id: i32) -> bool {
         self.read_queue_nums > queue_id && self.write_queue_nums > queue_id
     }
+
+    /// Lets a broker serve a queue.
+    fn serve(&mut self, queue_id: i32) {
+        self.read_queue_nums = self.read_queue_nums.max(queue_id.saturating_add(1));
+        self.write_queue_nums = self.write_queue_nums.max(queue_id.saturating_add(1));
+    }
 }
 
 /// The number of queues of a new topic. RocketMQ's own topics get as many as in RocketMQ, because a
@@ -205,6 +215,7 @@ impl Content for TopicConfigTable {
             known.write_queue_nums = known.write_queue_nums.max(created.write_queue_nums);
             let chosen = |(name, _): &(String, String)| {
                 [FIXED_QUEUE_COUNT, MESSAGE_TYPE].contains(&name.as_str())
+                    || name.starts_with(RETRY_QUEUE)
             };
             known.attributes.extend(created.attributes.into_iter().filter(chosen));
         }
@@ -336,10 +347,10 @@ impl Topics {
     /// - [`Status::QueueIdIllegal`]: the queue id is negative, or 2^31 - 1.
     /// - [`Status::BatchIllegal`]: the topic's queues are of the other kind. Nothing was changed.
     pub(crate) fn ensure(&self, topic: &str, queue_id: i32, kind: QueueKind) -> Result<bool> {
-        let needed = queue_id.checked_add(1).filter(|needed| *needed > 0).ok_or_else(|| {
-            Error::new(Status::QueueIdIllegal, "the queue id cannot be served")
-                .expected("0 to 2147483646", queue_id)
-        })?;
+        if !(0..i32::MAX).contains(&queue_id) {
+            return Err(Error::new(Status::QueueIdIllegal, "the queue id cannot be served")
+                .expected("0 to 2147483646", queue_id));
+        }
         let known = self.0.read(|table| {
             table.configs.get(topic).map(|config| (config.queue_kind(), config.has_queue(queue_id)))
         });
@@ -357,8 +368,7 @@ impl Topics {
             if found != kind || (!made && config.has_queue(queue_id)) {
                 return false;
             }
-            config.read_queue_nums = config.read_queue_nums.max(needed);
-            config.write_queue_nums = config.write_queue_nums.max(needed);
+            config.serve(queue_id);
             true
         });
         if found != kind {

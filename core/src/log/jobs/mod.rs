@@ -70,6 +70,8 @@ pub(crate) struct JobsParts {
     pub(crate) window_ms: Option<i64>,
     /// Whether retention keeps little but unfinished jobs, so that a rebuild can read all.
     pub(crate) keeps_jobs: bool,
+    /// Whether a rebuild must lead from each job to all its retries and dead letters.
+    pub(crate) tracks_retries: bool,
     pub(crate) access: Access,
 }
 

@@ -89,9 +89,9 @@ impl JobsParts {
     }
 
     /// Tracks the retries and dead letters before a physical offset, from which the table then
-    /// reads the log. A reader needs none.
+    /// reads the log.
     fn track_retries(&self, table: &mut Table, end: u64) -> Result<()> {
-        if self.access == Access::Read {
+        if !self.tracks_retries {
             return Ok(());
         }
         table.summary.position = table.summary.position.max(end);

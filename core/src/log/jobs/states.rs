@@ -63,7 +63,7 @@ impl Jobs {
         self.groups.get_or_init(|| Arc::downgrade(groups) as _);
     }
 
-    fn groups(&self) -> Result<Arc<dyn GroupStates>> {
+    pub(crate) fn groups(&self) -> Result<Arc<dyn GroupStates>> {
         let groups = self.groups.get().and_then(Weak::upgrade);
         groups.ok_or_else(|| Error::new(Status::StoreClosed, "the store was closed"))
     }

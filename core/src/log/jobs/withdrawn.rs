@@ -3,6 +3,9 @@
 //! A note withdraws a job by its id, or all jobs of a topic whose ids are before a physical offset.
 //! It is newer than their records, so it outlasts them. If a consumer appends a retry at the same
 //! moment, that record is newer. The withdrawal then lasts as long as this record.
+//!
+//! The purge of a retry topic withdraws records, not jobs. A later group with the same name can get
+//! these jobs from their topic, and retry them.
 
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -17,7 +20,7 @@ use crate::indexes::consume_queue::MAX_BATCH_MESSAGES;
 use crate::indexes::sorted_set::Entry;
 use crate::log::commit_log::find_at;
 use crate::runtime::error::Result;
-use crate::types::names::{group_of_retries, is_retry_topic};
+use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_retries, is_retry_topic};
 
 /// What one item of [`Withdrawal::spared`] takes in a note, at most.
 const SPARED_BYTES: u64 = 64;
@@ -174,8 +177,19 @@ impl Table {
                 }
             }
         }
-        let (hash, log_min) = (fnv_1a(&[identity.topic.as_bytes()]), self.log.min_offset());
-        let later = Entry(kind::PURGED, [hash, identity.id + 1, 0]);
+        match (self.purge_after(identity.topic, identity.id)?, identity.group) {
+            (None, Some(group)) if !identity.is_dead_letter => {
+                let retry_topic = format!("{RETRY_TOPIC_PREFIX}{group}");
+                self.purge_after(&retry_topic, record.physical_offset().get())
+            }
+            (purge, _) => Ok(purge),
+        }
+    }
+
+    /// The entry of the first purge of a topic that covers a physical offset.
+    fn purge_after(&self, topic: &str, offset: u64) -> Result<Option<Entry>> {
+        let (hash, log_min) = (fnv_1a(&[topic.as_bytes()]), self.log.min_offset());
+        let later = Entry(kind::PURGED, [hash, offset + 1, 0]);
         let mut purges = self.set.content().range(later..=Entry(kind::PURGED, [hash, !0, !0]));
         purges.find(|purge| !purge.as_ref().is_ok_and(|purge| purge.1[2] < log_min)).transpose()
     }

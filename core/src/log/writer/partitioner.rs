@@ -1,15 +1,16 @@
 //! Topics with a fixed number of queues. The store chooses the queue of a message that names none,
-//! or that has a priority.
+//! that has a priority, or that a group gets again.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use parking_lot::RwLock;
 
-use super::Writer;
+use super::{Registry, Writer};
 use crate::files::codec::java_hash;
-use crate::files::state::Topics;
-use crate::log::commit_log::check_queue_id;
+use crate::files::state::{RetryQueue, Topics};
+use crate::log::commit_log::{check_queue_id, check_topic};
+use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
 use crate::types::status::Status;
@@ -94,6 +95,32 @@ impl Writer {
     pub(crate) fn queue_of_priority(&self, topic: &str, priority: u32) -> Result<i32> {
         let count = priorities_of(self.registry.as_ref().map(|it| &*it.topics), topic)?;
         Ok(priority.min(count - 1).cast_signed())
+    }
+
+    /// The queue of a retry topic for some content with a priority. Only a job queue keeps topics
+    /// apart. Other stores have the queues that a broker would have.
+    pub(crate) fn retry_queue_id(&self, topic: &str, wanted: (RetryQueue, i32)) -> Result<i32> {
+        let keeps_jobs = self.options.retention_rule == RetentionRule::Jobs;
+        let Some(Registry { topics, changed }) = self.registry.as_ref().filter(|_| keeps_jobs)
+        else {
+            return Ok(wanted.1);
+        };
+        self.check().and(check_topic(topic))?;
+        let used = || {
+            let queues = self.topics.next_offsets(topic).into_iter();
+            queues.map(|(queue_id, _)| queue_id.saturating_add(1)).fold(1, i32::max)
+        };
+        let (queue_id, is_new) = topics.retry_queue_id(topic, wanted, used);
+        if is_new {
+            changed.wakeup();
+            // Without its attribute, a queue has the priority of its id.
+            if queue_id > 0
+                && let Err(error) = topics.save(topic)
+            {
+                tracing::debug!(%error, topic, "a new queue of retries is not saved yet");
+            }
+        }
+        Ok(queue_id)
     }
 }
 

@@ -1,9 +1,10 @@
-//! Lets a member keep a running message that retention moves to the retry topic.
+//! The messages that retention moves to the retry topic.
 //!
-//! The member then has the copy, and the original is done. Its consumer still names the original,
-//! so the group forwards each of its calls.
+//! Ready ones are read before the queue from which they came. Of a running one, its member gets the
+//! copy, and the original is done. Its consumer still names the original, so the group forwards
+//! each of its calls.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use super::{GroupState, QueueKey};
 use crate::delivery::group::position::MessageState;
@@ -16,6 +17,21 @@ pub(in crate::delivery::group) type Address = (usize, u64, u32);
 pub(super) type Forwards = HashMap<Address, (Address, PhysicalOffset)>;
 
 impl GroupState {
+    /// Links each queue to the one with its moved jobs. Returns the indexes of the latter.
+    pub(super) fn link_moved(&mut self) -> BTreeSet<usize> {
+        let links = self.queues.iter().enumerate().filter_map(|(moved, queue)| {
+            let (topic, queue_id) = queue.source()?;
+            Some((self.place(&(topic.to_owned(), queue_id))?, moved))
+        });
+        let links: Vec<_> = links.collect();
+        for (source, moved) in &links {
+            if let Some(source) = self.queues.get_mut(*source) {
+                source.moved = Some(*moved);
+            }
+        }
+        links.into_iter().map(|(_, moved)| moved).collect()
+    }
+
     /// The address at which a message is now.
     #[inline]
     pub(in crate::delivery::group) fn resolve(&self, known: Address) -> Address {

@@ -27,6 +27,10 @@ pub(in crate::delivery::group) struct Turn {
     pub(in crate::delivery::group) place: usize,
     pub(in crate::delivery::group) key: Arc<QueueKey>,
     pub(in crate::delivery::group) filter: Filter,
+    /// The filters of [`GroupState::keep_for`], unless `filter` wants all. It is one of them.
+    pub(in crate::delivery::group) kept_for: Vec<Filter>,
+    /// The index of the queue to read next, if this one has nothing for the member.
+    pub(in crate::delivery::group) source: Option<usize>,
     pub(in crate::delivery::group) purpose: Purpose,
     interest: InterestId,
     pub(in crate::delivery::group) epoch: u32,
@@ -106,7 +110,14 @@ impl GroupState {
         let number = step.1 % level.places.len().max(1);
         let Some(place) = level.places.get(number).copied() else { return Next::Nothing };
         level.turn = number + 1;
-        self.turn_at(member, place, purpose, now)
+        let Some(moved) = self.queues.get(place).and_then(|queue| queue.moved) else {
+            return self.turn_at(member, place, purpose, now);
+        };
+        match self.turn_at(member, moved, purpose, now) {
+            Next::Turn(turn) => Next::Turn(Turn { source: Some(place), ..turn }),
+            Next::Nothing if self.is_full(moved) => self.turn_at(member, place, purpose, now),
+            waits => waits,
+        }
     }
 
     /// Limits and orders count what has started, which the group does not know of prefetched
@@ -158,14 +169,24 @@ impl GroupState {
         if room == 0 || waits || queue.paused_until.is_some_and(|until| until > now) {
             return Next::Nothing;
         }
-        let Some(free) = queue.position.free(*interest) else { return Next::Nothing };
-        if purpose == Purpose::Prefetch && !queue.position.history().is_new_from(free.start) {
+        let Some(mut free) = queue.position.free(*interest) else { return Next::Nothing };
+        if queue.source().is_some_and(|(topic, _)| !state.interests.contains_key(topic)) {
+            // Among the moved jobs of another topic, only what their consumers have left can be for
+            // this member.
+            free.end = free.end.min(queue.position.first_unread());
+        }
+        if free.is_empty()
+            || purpose == Purpose::Prefetch && !queue.position.history().is_new_from(free.start)
+        {
             return Next::Nothing;
         }
+        let kept_for = self.filters.get(&queue.key.0).filter(|_| !filter.is_all());
         let mut turn = Turn {
             place,
             key: Arc::clone(&queue.key),
             filter: filter.clone(),
+            kept_for: kept_for.cloned().unwrap_or_default(),
+            source: None,
             purpose,
             interest: *interest,
             epoch: queue.position.epoch(),

@@ -1,10 +1,12 @@
-//! Compares `backlog` and `job_state` with the model.
+//! Compares `backlog`, `job_state` and look-ups with the model.
 
 use super::model::{Attempt, Between, State};
 use super::plan::{GROUPS, SUBSCRIPTIONS, groups_of};
 use super::run::Run;
 use crate::tests::simulation::failure::{Checked, ensure};
-use crate::tests::simulation::plan::TOPICS;
+use crate::tests::simulation::plan::{KEYS, TOPICS};
+use crate::tests::simulation::run::label_of;
+use crate::types::names::TIMER_TOPIC;
 use crate::{Backlog, JobState, decode_offset_message_id};
 
 /// The states that `backlog` counts.
@@ -17,6 +19,28 @@ impl Run {
         for (index, job) in self.model.jobs.iter().enumerate() {
             let Some(id) = &job.id else { continue };
             groups_of(job.topic).try_for_each(|group| self.check_state(group, index, id))?;
+            self.check_found(index, id)?;
+        }
+        Ok(())
+    }
+
+    /// Checks that a job is found by its id and its key, as long as the store must keep it.
+    fn check_found(&self, index: usize, id: &str) -> Checked {
+        let (model, store) = (&self.model, self.store());
+        let (job, text) = (&model.jobs[index], || model.describe(index));
+        if !model.attempts_of(index).any(|it| it.is_live() && !it.is_withdrawn && model.counts(it))
+        {
+            return Ok(());
+        }
+        let found = store.find_by_message_id(TOPICS[job.topic], id)?;
+        // The id of a job that was scheduled names its record in the timer.
+        let found = found.or(store.find_by_message_id(TIMER_TOPIC, id)?);
+        let is_found = found.is_some_and(|message| label_of(&message) == job.label);
+        ensure!(is_found, "a job is not found by its id", "{}", text());
+        if let Some(key) = job.key.filter(|_| !model.is_scheduled(index)) {
+            let found = store.query_key(TOPICS[job.topic], KEYS[key], 0, i64::MAX, usize::MAX)?;
+            let is_found = found.iter().any(|message| label_of(message) == job.label);
+            ensure!(is_found, "a job is not found by its key", "{}", text());
         }
         Ok(())
     }

@@ -185,7 +185,8 @@ public final class ConsumerGroups {
   }
 
   /**
-   * Forgets a group and its positions. If a group with this name joins later, it is new.
+   * Forgets a group with its positions, retries and moved jobs. If a group with this name joins
+   * later, it is new.
    *
    * @return false if there was no such group
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if the group has consumers; otherwise as

@@ -1,0 +1,96 @@
+//! How each group has consumed its topics: in order or not, and with which filters.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Map, Value, json};
+
+use super::{ConsumerOffsets, key_of, split_key};
+
+const ORDERLY: &str = "orderly";
+const FILTERS: &str = "filters";
+
+/// All keys are `topic@group`.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Subscriptions {
+    /// Where the last consumers were orderly.
+    orderly: BTreeSet<String>,
+    /// The filters that consumers have had, as text.
+    filters: BTreeMap<String, BTreeSet<String>>,
+}
+
+fn groups_in(keys: &BTreeSet<String>) -> BTreeSet<String> {
+    keys.iter().filter_map(|key| split_key(key)).map(|(_, group)| group.to_owned()).collect()
+}
+
+impl Subscriptions {
+    /// `begun` has the topics of each group. Version 0.1.0 names only groups as orderly.
+    pub(super) fn decode(notes: &Value, begun: &BTreeMap<String, BTreeSet<String>>) -> Self {
+        let note = |name| notes.get(name).cloned().unwrap_or_default();
+        let names: BTreeSet<String> = serde_json::from_value(note(ORDERLY)).unwrap_or_default();
+        let (mut orderly, groups): (BTreeSet<_>, BTreeSet<_>) =
+            names.into_iter().partition(|name| split_key(name).is_some());
+        for group in groups.difference(&groups_in(&orderly)) {
+            orderly.extend(begun.get(group).into_iter().flatten().map(|it| key_of(group, it)));
+        }
+        Self { orderly, filters: serde_json::from_value(note(FILTERS)).unwrap_or_default() }
+    }
+
+    pub(super) fn encode(&self, notes: &mut Map<String, Value>) {
+        if !self.orderly.is_empty() {
+            notes.insert(ORDERLY.to_owned(), json!(&groups_in(&self.orderly) | &self.orderly));
+        }
+        if !self.filters.is_empty() {
+            notes.insert(FILTERS.to_owned(), json!(self.filters));
+        }
+    }
+
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
+        self.orderly.retain(|key| is_kept(key));
+        self.filters.retain(|key, _| is_kept(key));
+    }
+
+    /// What is known about some keys.
+    pub(super) fn part(&self, keys: impl Iterator<Item = String>) -> Self {
+        let mut part = Self::default();
+        for key in keys {
+            part.orderly.extend(self.orderly.get(&key).cloned());
+            part.filters.extend(self.filters.get(&key).map(|filters| (key, filters.clone())));
+        }
+        part
+    }
+
+    pub(super) fn add(&mut self, mut addition: Self) {
+        self.orderly.append(&mut addition.orderly);
+        for (key, filters) in addition.filters {
+            self.filters.entry(key).or_default().extend(filters);
+        }
+    }
+}
+
+impl ConsumerOffsets {
+    /// Whether the last consumers that a group had for a topic were orderly.
+    pub(crate) fn is_orderly(&self, group: &str, topic: &str) -> bool {
+        self.0.read(|table| table.subscriptions.orderly.contains(&key_of(group, topic)))
+    }
+
+    /// Returns whether this is a change.
+    pub(crate) fn set_orderly(&self, group: &str, topic: &str, is_orderly: bool) -> bool {
+        let key = key_of(group, topic);
+        self.0.change(|table| match is_orderly {
+            true => table.subscriptions.orderly.insert(key),
+            false => table.subscriptions.orderly.remove(&key),
+        })
+    }
+
+    /// The filters that a group has had for a topic.
+    pub(crate) fn filters(&self, group: &str, topic: &str) -> BTreeSet<String> {
+        let key = key_of(group, topic);
+        self.0.read(|table| table.subscriptions.filters.get(&key).cloned().unwrap_or_default())
+    }
+
+    /// Returns whether the filter is new.
+    pub(crate) fn add_filter(&self, group: &str, topic: &str, filter: String) -> bool {
+        let key = key_of(group, topic);
+        self.0.change(|table| table.subscriptions.filters.entry(key).or_default().insert(filter))
+    }
+}

@@ -1,0 +1,85 @@
+//! Finds a job whose first record retention has deleted, by a later one: a copy, a delivery, a
+//! retry or a dead letter.
+
+use std::collections::BTreeMap;
+
+use super::backlog::jobs_of;
+use super::{ReadableStore, WrittenBy};
+use crate::delivery::read::KeyKind;
+use crate::files::state::ConsumerOffsets;
+use crate::log::commit_log::{LogReader, MessageView};
+use crate::log::jobs::{Identity, Jobs};
+use crate::opening::schedule_of;
+use crate::runtime::error::Result;
+use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, group_of_failed, topics_of_failed};
+use crate::types::offset::decode_offset_message_id;
+
+impl ReadableStore {
+    /// The newest record of the job with an id, if the first one is deleted.
+    pub(super) fn later_record(&self, id: &str) -> Result<Option<MessageView>> {
+        let first = decode_offset_message_id(id).filter(|(_, at)| *at < self.min_offset());
+        let Some((host, first)) = first else { return Ok(None) };
+        let newest = |jobs: &Jobs| jobs.with(|table| Ok(table.records_of(first.get())?.pop()));
+        let found = match (&self.written_by, &self.reader_options) {
+            (WrittenBy::ThisProcess(writer), _) => newest(writer.jobs()?)?,
+            (_, Some(options)) => {
+                let reader = LogReader::open_with(self.path(), options)?;
+                // A store of RocketMQ has no table. Building one can take long.
+                let Some(notes) = reader.parts().2.notes else { return Ok(None) };
+                let has_later_records = |topic: &str| {
+                    [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic)
+                        || group_of_failed(topic).is_some()
+                };
+                let schedule = schedule_of(&reader, has_later_records)?;
+                newest(&jobs_of(&schedule.parts, notes.dispatched_offset, true))?
+            }
+            _ => None,
+        };
+        let found = found.filter(|later| Identity::of(&later.record()).host == host);
+        // This checks the CRC.
+        found.map_or(Ok(None), |it| self.reading_now()?.message_at(it.physical_offset().get()))
+    }
+
+    /// Like `search` in a topic, but also finds the jobs that are left only in its groups. Of each
+    /// one, it returns the newest record. The time at which it was born counts as its store time.
+    pub(super) fn search_jobs(
+        &self,
+        topic: &str,
+        key: (&str, KeyKind),
+        times: (i64, i64),
+        max_messages: usize,
+    ) -> Result<Vec<MessageView>> {
+        let found = self.search(Some(topic), key, times, max_messages)?;
+        let (missing, log_min) = (max_messages - found.len(), self.min_offset().get());
+        let groups = if missing > 0 && log_min > 0 { self.groups_of(topic)? } else { Vec::new() };
+        if groups.is_empty() {
+            return Ok(found);
+        }
+        let mut later = Vec::new();
+        let places = groups.iter().flat_map(|group| topics_of_failed(group));
+        for place in places.chain([SCHEDULE_TOPIC, TIMER_TOPIC].map(String::from)) {
+            later.extend(self.search(Some(&place), key, (0, i64::MAX), usize::MAX)?);
+        }
+        later.sort_by_key(MessageView::physical_offset);
+        later.retain(|message| {
+            let job = Identity::of(&message.record());
+            (job.topic == topic && job.group.is_some() && job.id < log_min)
+                && (times.0..=times.1).contains(&message.born_timestamp_ms())
+        });
+        let id_of = |message: &MessageView| Identity::of(&message.record()).id;
+        let mut jobs: BTreeMap<_, _> = later.into_iter().map(|it| (id_of(&it), it)).collect();
+        for message in &found {
+            jobs.remove(&id_of(message));
+        }
+        let surplus = jobs.len().saturating_sub(missing);
+        Ok(jobs.into_values().skip(surplus).chain(found).collect())
+    }
+
+    /// The groups that consume a topic. Damaged offsets hide no message of the topic itself.
+    fn groups_of(&self, topic: &str) -> Result<Vec<String>> {
+        Ok(match &self.written_by {
+            WrittenBy::ThisProcess(writer) => writer.jobs()?.groups()?.groups_of(topic),
+            _ => ConsumerOffsets::read(self.path()).map_or(Vec::new(), |it| it.consumers_of(topic)),
+        })
+    }
+}

@@ -1,0 +1,266 @@
+//! A job that retention has moved keeps its place, is found, and ends with its group.
+
+use std::time::Duration;
+
+use super::job_retention::{append, files, finish_files, join, scene, take, work};
+use super::retention::{HOUR_MS, settle};
+use crate::{
+    ConsumeOrder, Consumer, ConsumerOptions, Filter, JobState, Message, MessageView, ReadableStore,
+    StartFrom, Store,
+};
+
+/// Lets retention move all unfinished jobs.
+pub(super) fn move_all(store: &Store) {
+    let end = store.max_offset();
+    finish_files(store, 8);
+    store.remove_expired().unwrap();
+    assert!(store.min_offset() >= end);
+}
+
+fn options(topics: &[&str]) -> ConsumerOptions {
+    let all = ConsumerOptions { start_from: StartFrom::First, ..ConsumerOptions::default() };
+    topics.iter().fold(all, |options, topic| options.subscribe(topic, Filter::all()))
+}
+
+/// Finishes jobs one by one, and returns their ids in the order of their deliveries.
+pub(super) fn finish(store: &Store, consumer: &Consumer) -> Vec<String> {
+    settle(store);
+    let next = || consumer.poll(1, Duration::ZERO).unwrap().pop();
+    let jobs = std::iter::from_fn(next).inspect(|job| assert!(consumer.acknowledge(job)));
+    jobs.map(|job| job.id()).collect()
+}
+
+/// Lets a new job fail once. Its retry is due at once.
+fn fail_once(store: &Store, consumer: &Consumer, topic: &str) -> String {
+    let id = append(store, topic, 1, 10).remove(0);
+    assert!(take(store, consumer)[0].retry_after(Duration::ZERO).unwrap());
+    id
+}
+
+#[test]
+fn moved_jobs_come_first_and_in_their_order() {
+    for reopens in [false, true] {
+        let scene = scene();
+        let mut store = scene.open().unwrap();
+        let (mut consumer, mut ids) = (join(&store, "g", "t"), Vec::new());
+        for _ in 0..4 {
+            // Each queue then has jobs in several files, and each file jobs of both queues.
+            for _ in 0..3 {
+                ids.extend(append(&store, "t", 3, 10));
+                finish_files(&store, 1);
+            }
+            store.remove_expired().unwrap();
+        }
+        assert!(files(&store) < 3);
+        ids.extend(append(&store, "t", 3, 10));
+        if reopens {
+            store.close().unwrap();
+            store = scene.open().unwrap();
+            consumer = join(&store, "g", "t");
+        }
+        assert_eq!(finish(&store, &consumer), ids);
+    }
+}
+
+#[test]
+fn jobs_that_move_again_stay_before_those_that_moved_later() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let (consumer, mut ids) = (join(&store, "g", "t"), Vec::new());
+    for _ in 0..12 {
+        ids.extend(append(&store, "t", 2, 10));
+        finish_files(&store, 2);
+        store.cleaner().round(|| true).unwrap();
+    }
+    store.remove_expired().unwrap();
+    assert_eq!(finish(&store, &consumer), ids);
+}
+
+#[test]
+fn moved_jobs_and_retries_of_several_topics_keep_their_priorities() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    store.create_priority_topic("t", 3).unwrap();
+    let consumer = store.consumer("g", options(&["t", "plain", "other"])).unwrap();
+    let urgent = |queue_id| {
+        let job = Message { queue_id, ..Message::new("t", b"job") };
+        store.append(&job).unwrap().offset_message_id()
+    };
+    let retries = [append(&store, "plain", 1, 10), append(&store, "other", 1, 10), vec![urgent(1)]];
+    for job in take(&store, &consumer).iter().rev() {
+        assert!(job.retry_after(Duration::ZERO).unwrap());
+    }
+    let (low, high) = (urgent(0), urgent(2));
+    move_all(&store);
+    let newer = urgent(2);
+    let killed = scene.copy();
+    let copy = killed.open().unwrap();
+    let after_kill = copy.consumer("g", options(&["t", "plain", "other"])).unwrap();
+    for came in [finish(&store, &consumer), finish(&copy, &after_kill)] {
+        assert_eq!(came[..3], [&*high, &newer, &retries[2][0]]);
+        assert!(came.len() == 6 && came.contains(&low), "{came:?}");
+    }
+}
+
+#[test]
+fn a_retry_waits_neither_for_the_backlog_nor_for_the_retries_of_another_topic() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let (mailer, importer) = (join(&store, "g", "mails"), join(&store, "g", "imports"));
+    append(&store, "imports", 150, 10);
+    for job in take(&store, &importer) {
+        assert!(job.retry_after(Duration::ZERO).unwrap());
+    }
+    append(&store, "imports", 150, 10);
+    move_all(&store);
+    let mail = fail_once(&store, &mailer, "mails");
+    assert_eq!(finish(&store, &mailer), [mail]);
+    let mail = fail_once(&store, &mailer, "mails");
+    drop((mailer, importer));
+    let came = finish(&store, &store.consumer("g", options(&["mails", "imports"])).unwrap());
+    assert!(came.len() == 301 && came[..5].contains(&mail));
+}
+
+#[test]
+fn a_retry_in_the_queue_of_another_topic_finds_its_worker() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let (mailer, importer) = (join(&store, "g", "mails"), join(&store, "g", "imports"));
+    let imports = append(&store, "imports", 2, 10);
+    move_all(&store);
+    settle(&store);
+    let [queue_id] = store.queues_of("%RETRY%g").unwrap()[..] else { panic!("not one queue") };
+    let retry = Message { queue_id, ..Message::new("%RETRY%g", b"of a broker") };
+    let retry = store.append(&retry.properties(&[("RETRY_TOPIC", "mails")])).unwrap();
+    assert_eq!(finish(&store, &importer), imports);
+    assert_eq!(finish(&store, &mailer), [retry.offset_message_id()]);
+}
+
+#[test]
+fn a_group_with_many_topics_has_a_limited_number_of_retry_queues() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let topics: Vec<_> = (0..20).map(|number| format!("t{number}")).collect();
+    let workers: Vec<_> = topics.iter().map(|topic| join(&store, "g", topic)).collect();
+    let with_workers = topics.iter().zip(&workers);
+    let retries: Vec<_> = with_workers.map(|(topic, it)| fail_once(&store, it, topic)).collect();
+    let moved: Vec<_> = topics.iter().flat_map(|topic| append(&store, topic, 1, 10)).collect();
+    move_all(&store);
+    assert_eq!(store.queues_of("%RETRY%g").unwrap().len(), 16);
+    for ((worker, retry), moved) in workers.iter().zip(retries).zip(moved) {
+        let mut came = finish(&store, worker);
+        came.sort();
+        assert_eq!(came, [retry, moved]);
+    }
+}
+
+#[test]
+fn a_worker_of_another_topic_does_not_end_the_order_of_a_group() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let orderly = ConsumerOptions { order: ConsumeOrder::Orderly, ..options(&["bookings"]) };
+    drop(store.consumer("g", orderly).unwrap());
+    store.close().unwrap();
+    let store = scene.open().unwrap();
+    let _mailer = join(&store, "g", "mails");
+    let ids = append(&store, "bookings", 3, 10);
+    finish_files(&store, 3);
+    assert_eq!(store.remove_expired().unwrap().files, 0);
+    // The group stops being orderly, and later begins again.
+    drop(join(&store, "g", "bookings"));
+    move_all(&store);
+    let newer = append(&store, "bookings", 1, 10);
+    let orderly = ConsumerOptions { order: ConsumeOrder::Orderly, ..options(&["bookings"]) };
+    let consumer = store.consumer("g", orderly).unwrap();
+    settle(&store);
+    let first = consumer.poll(1, Duration::ZERO).unwrap().remove(0);
+    assert!(consumer.poll(1, Duration::ZERO).unwrap().is_empty());
+    assert!(first.id() == ids[0] && consumer.acknowledge(&first));
+    assert_eq!(finish(&store, &consumer), [&ids[1..], &newer].concat());
+}
+
+#[test]
+fn moved_jobs_and_retries_end_with_their_group() {
+    for is_killed in [false, true] {
+        let scene = scene();
+        let store = scene.open().unwrap();
+        work(&store, "other", "t");
+        let consumer = join(&store, "g", "t");
+        let mut ids = append(&store, "t", 3, 10);
+        let failed = take(&store, &consumer);
+        assert!(failed[0].retry_after(Duration::ZERO).unwrap());
+        assert!(failed[1].retry_after(Duration::from_mins(30)).unwrap());
+        assert!(consumer.retry_later(&failed[2]).unwrap());
+        ids.extend(append(&store, "t", 2, 10));
+        move_all(&store);
+        assert!(store.delete_group("g").is_err());
+        assert_eq!(store.backlog("g", "t").unwrap().unfinished(), 5);
+        drop(consumer);
+        let in_topic = append(&store, "t", 1, 10);
+        assert!(store.delete_group("g").unwrap());
+        let copy = is_killed.then(|| scene.copy());
+        let (scene, store) = copy.as_ref().map_or((&scene, store), |it| (it, it.open().unwrap()));
+
+        assert_eq!(store.backlog("g", "t").unwrap().unfinished(), 1);
+        assert_eq!(work(&store, "other", "t"), [&ids[..], &in_topic].concat());
+        scene.clock.advance_wall_and_steady(HOUR_MS);
+        let consumer = join(&store, "g", "t");
+        let [job] = &take(&store, &consumer)[..] else { panic!("not one job") };
+        // The new group can retry a job that is older than the deletion.
+        assert!(job.retry_after(Duration::ZERO).unwrap());
+        assert_eq!(finish(&store, &consumer), in_topic);
+        move_all(&store);
+        assert_eq!(store.job_state("g", &ids[1]).unwrap(), JobState::Unknown);
+        for queue_id in store.queues_of("%RETRY%g").unwrap() {
+            assert!(store.queue_range("%RETRY%g", queue_id).unwrap().unwrap().is_empty());
+        }
+    }
+}
+
+#[track_caller]
+fn assert_found(store: &ReadableStore, jobs: &[(&str, &str, String)], are_there: bool) {
+    let body = |message: &MessageView| message.text().unwrap().into_owned();
+    for (topic, name, id) in jobs {
+        let expected = Vec::from_iter(are_there.then_some(*name));
+        let by_id = store.find_by_message_id(topic, id).unwrap();
+        assert_eq!(Vec::from_iter(by_id.iter().map(body)), expected);
+        let by_key = store.query_key(topic, name, 0, i64::MAX, 10).unwrap();
+        assert_eq!(Vec::from_iter(by_key.iter().map(body)), expected);
+        assert!(store.find_by_message_id("elsewhere", id).unwrap().is_none());
+    }
+}
+
+#[test]
+fn an_unfinished_job_is_found_by_its_id_and_its_key() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let consumer = join(&store, "g", "t");
+    let put = |topic, name: &'static str| {
+        let keys = [name, "all"];
+        let placed = store.append(&Message::new(topic, name.as_bytes()).keys(&keys)).unwrap();
+        (topic, name, placed.offset_message_id())
+    };
+    let mut jobs = Vec::from(["timer", "level", "dead"].map(|name| put("t", name)));
+    let finished = [put("t", "finished")];
+    let taken = take(&store, &consumer);
+    assert!(taken[0].retry_after(Duration::from_mins(30)).unwrap());
+    assert!(consumer.retry_later(&taken[1]).unwrap() && taken[2].give_up().unwrap());
+    assert!(consumer.acknowledge(&taken[3]));
+    jobs.extend([put("t", "ready"), put("results", "unconsumed")]);
+    for _ in 0..2 {
+        move_all(&store);
+        settle(&store);
+        let reader = Store::open_reader(scene.path(), &scene.options).unwrap();
+        for readable in [&*store, &*reader] {
+            assert_found(readable, &jobs, true);
+            assert_found(readable, &finished, false);
+        }
+        assert!(reader.find_message(&jobs[3].2).unwrap().is_some());
+    }
+    put("t", "new");
+    let newest = store.query_key("t", "all", 0, i64::MAX, 3).unwrap();
+    assert_eq!(
+        Vec::from_iter(newest.iter().map(|it| it.text().unwrap())),
+        ["dead", "ready", "new"]
+    );
+}
