@@ -213,6 +213,8 @@ def java(release: Release, work: Path, main: str, *options: str) -> list[str]:
         f"-Xmx{_MAX_HEAP}",
         f"-XX:MaxDirectMemorySize={_MAX_HEAP}",
         "-Dfile.encoding=UTF-8",
+        # Otherwise a server first searches for the primes of a key, which can take minutes.
+        "-Dtls.server.mode=disabled",
         f"-Duser.home={work}",
         f"-Drocketmq.home.dir={work}",
         f"-Djava.io.tmpdir={work}",
