@@ -95,7 +95,8 @@ def test_a_group_wakes_the_loop_once(directory: Path, monkeypatch: pytest.Monkey
         monkeypatch.undo()
         assert [p.queue_offset for p in placed] == list(range(2000))
         assert sum(wake_ups) == 2000
-        assert len(wake_ups) <= store.stats().syncs + 1
+        # Each sync can also overtake one append that has not begun to wait.
+        assert len(wake_ups) <= 2 * store.stats().syncs + 1
 
     run(directory, work)
 

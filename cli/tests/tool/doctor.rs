@@ -111,6 +111,8 @@ mod faults {
             let library = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
             let source = fixtures().join("../preload/calls.c");
             let mut compiler = Command::new(std::env::var_os("CC").unwrap_or("cc".into()));
+            // The assembler crashes under LeakSanitizer.
+            compiler.env_remove("LD_PRELOAD");
             compiler.args(["-shared", "-fPIC", "-o"]).arg(library.path().join("calls.so"));
             assert!(compiler.arg(source).status().unwrap().success());
             Self { directory: tempfile::tempdir().unwrap(), library }
