@@ -158,7 +158,7 @@ template <typename Struct> inline Struct cairn_init() {
 
 // The version of the ABI in this header. The upper 16 bits change only together with the soname.
 // The lower 16 bits change with every added function, number or field.
-#define CAIRN_ABI_VERSION 5
+#define CAIRN_ABI_VERSION 6
 
 // A timeout in milliseconds that never ends.
 #define CAIRN_WAIT_FOREVER 18446744073709551615ull
@@ -2281,6 +2281,17 @@ cairn_status cairn_delivery_extend(const struct cairn_batch *batch,
                                    uint64_t time_ms,
                                    bool *out_done,
                                    struct cairn_error **out_error);
+
+// Tells the group whether work on a message has started. A message that has not started is not
+// blamed (`max_crashes`) if its process dies or its visibility timeout ends. A delivery counts as
+// started. If you poll messages ahead of their work, pass false after the poll, and true before
+// the work. The other arguments are those of `cairn_delivery_extend`.
+CAIRN_MUST_CHECK
+cairn_status cairn_delivery_set_started(const struct cairn_batch *batch,
+                                        size_t index,
+                                        bool is_started,
+                                        bool *out_done,
+                                        struct cairn_error **out_error);
 
 // Notes why this attempt of a message fails. Call it before you ask for a retry. The retry or the
 // dead letter then has the first 1024 bytes of `text`, as the property `CAIRN_ERROR`. `batch` and

@@ -256,6 +256,12 @@ public:
                                  detail::milliseconds(time));
     }
 
+    // If you poll ahead of the work, pass false after the poll and true before the work. A message
+    // that has not started is not blamed for a crash.
+    bool set_started(bool is_started) const {
+        return detail::ask<bool>(cairn_delivery_set_started, batch_.get(), index_, is_started);
+    }
+
     // Notes why this attempt fails. The retry or dead letter has it as the property CAIRN_ERROR.
     void note_error(std::string_view text) const {
         detail::run(cairn_delivery_note_error, batch_.get(), index_, detail::text(text));

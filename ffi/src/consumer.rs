@@ -302,6 +302,30 @@ pub unsafe extern "C" fn cairn_delivery_extend(
     })
 }
 
+/// Tells the group whether work on a message has started. A message that has not started is not
+/// blamed (`max_crashes`) if its process dies or its visibility timeout ends. A delivery counts as
+/// started. If you poll messages ahead of their work, pass false after the poll, and true before
+/// the work. The other arguments are those of `cairn_delivery_extend`.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_delivery_set_started(
+    batch: *const cairn_batch,
+    index: usize,
+    is_started: bool,
+    out_done: *mut bool,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_done = optional!(out out_done);
+        let batch = require!(batch);
+        let (delivery, fence) = delivery_of(batch, index)?;
+        let _inside = fence.enter();
+        let done = delivery.set_started(is_started);
+        out_done.inspect(|out_done| out_done.set(done));
+        Ok(())
+    })
+}
+
 /// Notes why this attempt of a message fails. Call it before you ask for a retry. The retry or the
 /// dead letter then has the first 1024 bytes of `text`, as the property `CAIRN_ERROR`. `batch` and
 /// `index` are those of `cairn_delivery_extend`.

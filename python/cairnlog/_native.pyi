@@ -473,6 +473,16 @@ class Delivery:
         still has none.
         """
 
+    def set_started(self, started: bool) -> bool:
+        """Tells the group whether work on the message has started. A message that has not
+        started is not blamed (`max_crashes`) if its process dies or its visibility timeout
+        ends.
+
+          started: a delivery counts as started. If you poll messages ahead of their work,
+              pass False after the poll, and True before the work
+
+        Returns False if the attempt has already ended.
+        """
     def note_error(self, text: str) -> None:
         """Records why this attempt failed. Call it before you ask for a retry. An exception in a
         `with` statement or in a listener is recorded without this call.

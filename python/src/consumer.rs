@@ -490,6 +490,18 @@ impl Delivery {
         blocking::run(py, || self.delivery.extend(time))
     }
 
+    /// Tells the group whether work on the message has started. A message that has not started is
+    /// not blamed (`max_crashes`) if its process dies or its visibility timeout ends.
+    ///
+    ///   started: a delivery counts as started. If you poll messages ahead of their work, pass
+    ///     False after the poll, and True before the work
+    ///
+    /// Returns False if the attempt has already ended.
+    fn set_started(&self, py: Python<'_>, started: bool) -> PyResult<bool> {
+        self.consumer.get().check_member(py)?;
+        blocking::run(py, || self.delivery.set_started(started))
+    }
+
     /// Records why this attempt failed. Call it before you ask for a retry. An exception in a
     /// `with` statement or in a listener is recorded without this call.
     ///

@@ -279,6 +279,13 @@ def test_a_job_that_kills_its_workers_is_a_dead_letter(store: Store, end: str, s
     assert all(reasons(store))
 
 
+def test_a_job_that_has_not_started_is_not_blamed(store: Store) -> None:
+    store.append("mails", {"order": 42})
+    worker = WORKER.format(end="assert job.set_started(False); signal.raise_signal(signal.SIGKILL)")
+    for _ in range(3):
+        assert run_program(worker, store.path).returncode == -signal.SIGKILL
+
+
 def test_a_child_can_use_a_store_that_remembers_the_preset(store: Store, start: Start) -> None:
     process = start()
     process.run("store = cairnlog.Store.open(path)")

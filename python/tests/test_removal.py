@@ -70,6 +70,34 @@ with cairnlog.Store.open("store", preset="jobs", **options) as store:
 """
 
 
+COMPLETELY_FULL = """
+import contextlib, os, shutil, time
+import cairnlog
+
+options = {"preset": "jobs", "segment_size_bytes": "256K", "max_message_size_bytes": "32K"}
+with cairnlog.Store.open("store", **options) as store, store.consumer("g", "mails") as worker:
+    for _ in range(4):
+        store.append("mails", bytes(20_000), delay=3600)
+    for _ in range(400):
+        store.append("mails", bytes(20_000))
+    while not os.path.exists("store/retention.ballast"):
+        time.sleep(0.1)
+    with open("other", "wb", buffering=0) as other:
+        with contextlib.suppress(OSError):
+            while True:
+                other.write(bytes(4096))
+    with contextlib.suppress(cairnlog.Error):
+        while True:
+            store.append("mails", bytes(100), properties={"CAIRN_FINISHES": "true"})
+    while jobs := worker.poll(1, 1):
+        jobs[0].acknowledge()
+    end = time.monotonic() + 30
+    while shutil.disk_usage(".").free < 5_000_000 and time.monotonic() < end:
+        time.sleep(0.1)
+    print(shutil.disk_usage(".").free >= 5_000_000, store.backlog("g", "mails").scheduled)
+"""
+
+
 def on_a_small_disk(directory: Path, program: str) -> list[str]:
     """Runs a program in a file system of 20 MB. Returns the words that it prints."""
     # The mount is in its own namespace and disappears when the process ends.
@@ -103,6 +131,11 @@ def test_a_small_disk_takes_messages(tmp_path: Path) -> None:
 @pytest.mark.needs_linux("a mount in a namespace")
 def test_a_disk_that_refuses_new_tasks_takes_results(tmp_path: Path) -> None:
     assert on_a_small_disk(tmp_path, RESULTS_IN_THE_RESERVE) == ["DISK_USAGE_HIGH", "done", "1"]
+
+
+@pytest.mark.needs_linux("a mount in a namespace")
+def test_finished_jobs_free_a_disk_that_is_completely_full(tmp_path: Path) -> None:
+    assert on_a_small_disk(tmp_path, COMPLETELY_FULL) == ["True", "4"]
 
 
 def test_messages_that_a_group_has_missed_are_reported(

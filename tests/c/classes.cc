@@ -92,6 +92,7 @@ int main(int argc, char **argv) {
     deliveries[1].retry_later();
     const auto stopped = worker.poll(1, LONG);
     CHECK(stopped[0].extend(1h) && !deliveries[0].extend(1h));
+    CHECK(stopped[0].set_started(false) && !deliveries[0].set_started(false));
     CHECK(stopped.size() == 1 && stopped[0].give_back() && !stopped[0].give_back());
     const auto again = worker.poll(1, LONG);
     CHECK(again.size() == 1 && !again[0].id().empty() && again[0].id() == stopped[0].id());

@@ -7,7 +7,9 @@ use crate::backend::Consuming;
 use crate::delivery::delay::DelayQuery;
 use crate::delivery::group::backlog::{JobSource, MAX_COUNTS};
 use crate::delivery::group::dead_letters::DeadLetters;
-use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress, LocalConsumer, Origin};
+use crate::delivery::group::{
+    Consumer, ConsumerOptions, GroupProgress, LocalConsumer, Origin, StartFrom,
+};
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{check_queue_id, check_topic};
 use crate::runtime::error::{Error, Result};
@@ -27,6 +29,12 @@ impl Engine {
         let reading = self.readable.reading_now()?.clone();
         let dispatcher = Arc::clone(&self.dispatching()?.dispatcher);
         let (writer, groups) = (Arc::clone(&self.writer), self.all_groups()?);
+        check_group(group)?;
+        options.check()?;
+        if let StartFrom::Timestamp(time_ms) = options.start_from {
+            reading.clock.check_not_seconds(time_ms, "the time from which a group starts")?;
+        }
+        let _paused = self.adopt_moved(group, &options)?;
         LocalConsumer::join(writer, reading, dispatcher, groups, group, options, origin)
     }
 
@@ -43,7 +51,7 @@ impl Engine {
         DeadLetters::new(self.job_source()?, group)
     }
 
-    fn job_source(&self) -> Result<JobSource<'_>> {
+    pub(super) fn job_source(&self) -> Result<JobSource<'_>> {
         let reading = self.readable.reading_now()?;
         let dispatched = self.dispatching()?.dispatcher.dispatched().get();
         let schedule = match &self.delays {
@@ -113,8 +121,10 @@ impl Consuming for Engine {
             let what = format!("the queue ends at {end}: there is nothing");
             return Err(Error::new(Status::OffsetOutOfRange, what).at_offset(offset.get()));
         }
+        let dispatcher = &self.dispatching()?.dispatcher;
+        groups.skip_moved(dispatcher, group, (topic, queue_id), offset)?;
         groups.set_offset(group, topic, queue_id, offset);
-        self.dispatching()?.dispatcher.interrupt();
+        dispatcher.interrupt();
         Ok(())
     }
 

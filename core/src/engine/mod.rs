@@ -10,6 +10,7 @@ mod controlling;
 #[path = "../tests/hooks.rs"]
 mod hooks;
 mod maintaining;
+mod moved_jobs;
 mod purging;
 mod scheduling;
 mod start;

@@ -129,7 +129,10 @@ impl Engine {
 
     /// Forgets a group, and withdraws its retries and moved jobs. Returns whether there was one.
     pub(super) fn forget_group(&self, group: &str) -> Result<bool> {
-        let groups = self.all_groups()?;
+        let (groups, paused) = (self.all_groups()?, self.cleaner.pause_moves());
+        if paused.is_some() && !groups.has_members(group) && !self.writer.log.is_copy() {
+            self.return_moved(group)?;
+        }
         if !self.has_own_retries(groups, group)? {
             let was_known = groups.forget(group, || Ok(()))?;
             return groups.persist().map(|()| was_known);

@@ -47,6 +47,14 @@ impl Environment {
             is_manual: false,
         }
     }
+
+    /// For one more opening. The real disk belongs to one.
+    pub(crate) fn renewed(&self) -> Self {
+        match self.is_manual {
+            true => self.clone(),
+            false => Self { clock: Arc::clone(&self.clock), ..Self::of_this_machine() },
+        }
+    }
 }
 
 /// A store whose log is recovered, before its services start.

@@ -44,4 +44,4 @@ pub use remoting::{attach_slave, broker_settings};
 pub(crate) use role::Replication;
 pub use status::{ReplicationPeer, ReplicationStatus};
 #[cfg(test)]
-pub(crate) use {master::MasterParts, own_log::OwnLog};
+pub(crate) use {master::MasterParts, own_log::OwnLog, tests::ManualSlave};

@@ -39,11 +39,16 @@ impl OwnLog {
             },
             |log| log.start,
         );
+        self.begin_at(first).map(|()| first)
+    }
+
+    /// Lets an empty log begin at a physical offset.
+    pub(super) fn begin_at(&self, first: u64) -> Result<()> {
         if first > self.writer.log.queue().published() {
             self.dispatcher.begin_at(first);
             self.writer.log.lock_for_copy()?.begin_at(first);
         }
-        Ok(first)
+        Ok(())
     }
 
     /// Appends a piece of the master's log at its physical offsets.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use super::following::Following;
-use super::incoming::Piece;
+use super::incoming::{Incoming, Piece};
 use super::link::{Link, MAX_FRAME_BYTES, receive_report, send_frame, send_report};
 use super::master::Senders;
 use super::slave::{Copied, Copier, Ended};
@@ -59,6 +59,40 @@ fn options(role: Role) -> StoreOptions {
     options.ha_master_address = "test:none".to_owned();
     options.master_address = "test:none".to_owned();
     options
+}
+
+/// A slave that a test brings forward step by step, without a connection.
+pub(crate) struct ManualSlave {
+    pub(crate) store: Store,
+    following: Following,
+}
+
+impl ManualSlave {
+    pub(crate) fn new(store: Store, master: &Store) -> crate::Result<Self> {
+        store.own_log().begin_at(master.master_parts().log.min_offset())?;
+        Ok(Self { store, following: Following::default() })
+    }
+
+    /// Copies the whole records before a physical offset.
+    pub(crate) fn copy(&self, master: &Store, end: u64) -> crate::Result<()> {
+        let (log, own) = (master.master_parts().log, self.store.own_log());
+        let mut incoming = Incoming::new(own.files().published(), log.file_size_bytes(), None);
+        while let Some(pin) = log.pin(incoming.end()).filter(|_| incoming.end() < end) {
+            let length = pin.bytes().len().min((end - incoming.end()) as usize);
+            incoming.buffer().extend_from_slice(&pin.bytes()[..length]);
+        }
+        while let Some((range, piece)) = incoming.take(u64::MAX)? {
+            own.append_copy(range, &piece)?;
+        }
+        self.following.take_positions(self.store.replication_parts())
+    }
+
+    /// Asks the master for its topics, groups and positions.
+    pub(crate) fn follow(&self, master: &Store) -> crate::Result<()> {
+        let ask = |request| Ok(master.replication_parts().answer(request)?.unwrap());
+        let ask_end = || Ok(master.master_parts().log.committed().get());
+        self.following.take_answers(self.store.replication_parts(), ask, ask_end)
+    }
 }
 
 struct Machine {

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 
 use super::age::NewestTime;
+use super::ballast::Ballast;
 use super::claims::Queued;
 use super::copy_forward::{copy_forward, copy_waiting};
 use super::finished::{Outlook, Verdict};
@@ -56,6 +57,8 @@ impl CleanerState {
 pub(crate) struct Cleaner {
     parts: CleanerParts,
     state: Mutex<CleanerState>,
+    /// Only the rule `jobs` has one.
+    ballast: Mutex<Ballast>,
     closed: AtomicBool,
 }
 
@@ -69,7 +72,8 @@ impl Cleaner {
         if let Some(queued) = parts.queued().filter(|_| moves) {
             complete_last_move(queued);
         }
-        Self { parts, state: Mutex::default(), closed: AtomicBool::new(false) }
+        let ballast = Mutex::new(Ballast::new(&parts.writer));
+        Self { parts, state: Mutex::default(), ballast, closed: AtomicBool::new(false) }
     }
 
     /// Stops the cleaner. When this returns, no file is removed any more.
@@ -223,6 +227,9 @@ impl Cleaner {
                         break Ok(());
                     }
                 }
+                Err(error)
+                    if error.status() == Status::DiskFull
+                        && self.ballast.lock().release(self.parts.writer.log.queue().disk()) => {}
                 Err(error) => break Err(error),
             }
         };
@@ -238,7 +245,11 @@ impl Cleaner {
             removed.files >= self.parts.rules.batch_max || pause()
         };
         if self.parts.rules.keeps_jobs {
-            return self.remove_finished(is_enough);
+            let removed = self.remove_finished(is_enough);
+            if removed.is_ok() {
+                self.ballast.lock().adjust(self.parts.writer.log.queue());
+            }
+            return removed;
         }
         self.remove_while(|state, oldest| self.is_due_now(pressure.get(), state, oldest), is_enough)
     }

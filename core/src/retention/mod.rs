@@ -16,6 +16,7 @@
 //! the next one does this.
 
 mod age;
+mod ballast;
 mod claims;
 mod clean_commit_log;
 mod cleaner;
@@ -29,6 +30,8 @@ mod room;
 
 pub(crate) use clean_commit_log::start_clean_commit_log;
 pub(crate) use cleaner::Cleaner;
+pub(crate) use moving::read_to_move;
+pub(crate) use own_queue::return_to_topic;
 pub(crate) use plan::removable_files;
 
 use std::path::PathBuf;

@@ -23,13 +23,15 @@ use crate::delivery::group::{MessageState, first_id};
 use crate::files::clock::{ClockSteps, HeldClock};
 use crate::files::codec::properties::PROPERTY_MOVED;
 use crate::files::codec::record::CrcCheck;
-use crate::files::mapped::MappedFile;
+use crate::files::mapped::{MappedFile, MappedFileQueue};
 use crate::files::state;
 use crate::indexes::consume_queue::Unit;
 use crate::log::commit_log::{LogItem, MessageView, Walk, find_at, read_at};
 use crate::log::writer::Caller;
 use crate::runtime::error::Result;
-use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, is_retry_topic};
+use crate::types::names::{
+    DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, group_of_failed, is_retry_topic,
+};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
@@ -49,6 +51,21 @@ const REST_BYTES: u64 = 16 << 20;
 pub(super) fn has_expired(jumps: &ClockSteps, claim: &Claim, message: &MessageView) -> bool {
     let age_ms = || jumps.age_ms(message.physical_offset().get(), first_stored_ms(message));
     claim.keep_ms.is_some_and(|keep_ms| age_ms() >= keep_ms)
+}
+
+/// Reads a message, and checks its CRC. `None` if it is damaged.
+pub(crate) fn read_to_move(
+    log: &MappedFileQueue,
+    offset: PhysicalOffset,
+) -> Result<Option<MessageView>> {
+    match read_at(log, offset) {
+        Err(error) if [Status::Corruption, Status::NotARecord].contains(&error.status()) => {
+            // No consumer could get it either.
+            tracing::error!(%error, "a damaged message is removed with its file");
+            Ok(None)
+        }
+        read => read.map(Some),
+    }
 }
 
 /// A message of a claim. The record is absent if it needs no copy.
@@ -149,8 +166,8 @@ impl<'a> Move<'a> {
                 && bytes < BYTES_PER_TURN
                 && let Some(unit) = units.next().transpose()?
             {
-                let mut message = self.read(unit)?;
-                let jumps = &self.queued.writer.jumps;
+                let (log, jumps) = (self.queued.writer.log.queue(), &self.queued.writer.jumps);
+                let mut message = read_to_move(log, PhysicalOffset::new(unit.physical_offset))?;
                 if message.take_if(|message| has_expired(jumps, claim, message)).is_some() {
                     expired += u64::from(unit.messages);
                 }
@@ -173,18 +190,6 @@ impl<'a> Move<'a> {
             }
         }
         Ok(None)
-    }
-
-    /// The message of a unit. `None` if it is damaged.
-    fn read(&self, unit: Unit) -> Result<Option<MessageView>> {
-        match read_at(self.queued.writer.log.queue(), PhysicalOffset::new(unit.physical_offset)) {
-            Err(error) if [Status::Corruption, Status::NotARecord].contains(&error.status()) => {
-                // No consumer could get it either.
-                tracing::error!(%error, "a damaged message is removed with its file");
-                Ok(None)
-            }
-            read => read.map(Some),
-        }
     }
 
     /// Copies some messages and ends their originals. Otherwise returns why the file must stay.
@@ -337,7 +342,7 @@ fn end_original(Queued { queues, groups, .. }: Queued<'_>, copy: &MessageView, o
     let Some(Ok(unit)) = queue.units(index..index + 1).next() else { return };
     let indexes = index..unit.index_end();
     let group = if is_copy_in_own_queue(copy) {
-        let owner = topic.strip_prefix(DEAD_LETTER_TOPIC_PREFIX);
+        let owner = group_of_failed(&topic);
         let Some(owner) = owner.filter(|owner| groups.names().iter().any(|it| it == owner)) else {
             return queue.begin_at(indexes.end);
         };

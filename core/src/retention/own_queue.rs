@@ -3,8 +3,9 @@
 use crate::delivery::group::first_id;
 use crate::files::clock::HeldClock;
 use crate::files::codec::properties::{
-    PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_JOB, PROPERTY_LIGHT_QUEUE_OFFSETS,
-    PROPERTY_MOVED, PROPERTY_SENDER, PROPERTY_STORED, TIMER_PROPERTIES, with_values,
+    PROPERTY_DELIVERED, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_JOB,
+    PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_MOVED, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_RETRY_TOPIC,
+    PROPERTY_SENDER, PROPERTY_STORED, TIMER_PROPERTIES, with_values,
 };
 use crate::files::codec::record::{NewRecord, RecordFields, sys_flag};
 use crate::files::codec::{PropertyIter, QueueKind};
@@ -31,34 +32,58 @@ pub(super) fn first_stored_ms(message: &MessageView) -> i64 {
     noted.and_then(|time| time.parse().ok()).unwrap_or_else(|| message.store_timestamp_ms())
 }
 
+/// Properties that a job gets when it moves to a retry topic.
+const OF_A_RETRY_TOPIC: [&str; 3] =
+    [PROPERTY_RETRY_TOPIC, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_DELIVERED];
+
 /// Appends a copy of a message to the end of its queue. Does not wait for its sync.
 pub(super) fn append_to_own_queue(
     writer: &Writer,
     clock: &HeldClock<'_>,
     message: &MessageView,
 ) -> Result<AppendResult> {
+    append_copy(writer, clock, message, (&message.topic(), message.queue_id()), &[])
+}
+
+/// Like [`append_to_own_queue`], for a job that has moved out of this queue to a retry topic.
+pub(crate) fn return_to_topic(
+    writer: &Writer,
+    clock: &HeldClock<'_>,
+    job: &MessageView,
+    queue: (&str, i32),
+) -> Result<AppendResult> {
+    append_copy(writer, clock, job, queue, &OF_A_RETRY_TOPIC)
+}
+
+fn append_copy(
+    writer: &Writer,
+    clock: &HeldClock<'_>,
+    message: &MessageView,
+    (topic, queue_id): (&str, i32),
+    left_out: &[&'static str],
+) -> Result<AppendResult> {
     writer.check()?;
     let (record, offset) = (message.record(), message.physical_offset());
-    let (topic, queue_id) = (record.topic(), record.queue_id());
     // The copy is younger than these changes of the clock, so its time must include them.
     let jumps = clock.jumps().iter().filter(|jump| jump.records.contains(&offset.get()));
     let set_by_ms = jumps.map(|jump| jump.by_ms).fold(0, i64::saturating_add);
     let added = [
-        (PROPERTY_JOB, first_id(&topic, message)),
+        (PROPERTY_JOB, first_id(&record.topic(), message)),
         (PROPERTY_MOVED, offset.get().to_string()),
         (PROPERTY_STORED, first_stored_ms(message).saturating_add(set_by_ms.max(0)).to_string()),
     ];
-    let removed = TIMER_PROPERTIES.iter().chain(&OF_THE_RECORD).map(|name| (*name, None));
+    let removed =
+        TIMER_PROPERTIES.iter().chain(&OF_THE_RECORD).chain(left_out).map(|name| (*name, None));
     let added = added.iter().map(|(name, value)| (*name, Some(value.as_bytes())));
     let changes: Vec<_> = removed.chain(added).collect();
     let properties = with_values(record.own_properties_raw(), &changes);
     let sys_flag = record.sys_flag() & !sys_flag::TRANSACTION_TYPE;
     let prepared_transaction_offset = !offset.to_i64();
     let placed = if record.queue_kind() == QueueKind::Simple {
-        let copy = writer.builder.copy(&record, &properties, &topic, queue_id)?;
+        let copy = writer.builder.copy(&record, &properties, topic, queue_id)?;
         let fields = RecordFields { sys_flag, prepared_transaction_offset, ..*copy.fields() };
         let copy = [NewRecord::new(fields)?];
-        writer.for_later_record(|| writer.write_records(&copy, &topic, queue_id, 1))?
+        writer.for_later_record(|| writer.write_records(&copy, topic, queue_id, 1))?
     } else {
         let text = |bytes| str::from_utf8(bytes).ok();
         let pairs = PropertyIter::new(&properties);
@@ -70,12 +95,12 @@ pub(super) fn append_to_own_queue(
             born_timestamp_ms: Some(record.born_timestamp_ms()),
             born_host: Some(record.born_host()),
             prepared_transaction_offset,
-            ..Message::new(&topic, b"").properties(&pairs)
+            ..Message::new(topic, b"").properties(&pairs)
         };
         let batch = EncodedBatch { items: record.body(), shared };
         let builder = writer.builder.for_taken();
         writer
-            .for_later_record(|| writer.write_as_inner_batch(&builder, &batch, &topic, queue_id))?
+            .for_later_record(|| writer.write_as_inner_batch(&builder, &batch, topic, queue_id))?
     };
     writer.after_async_append().map(|()| placed)
 }

@@ -11,7 +11,6 @@ use super::leader::service::Service;
 use super::leader::{Leader, NotLeading};
 use super::settings::OwnOptions;
 use super::transport::{CHECK_EVERY, Frame, Limit, Line, NoAnswer, Session, Wire};
-use crate::files::clock::Clock;
 use crate::files::lock::{Holder, holder, in_use};
 use crate::opening::Environment;
 use crate::options::StoreOptions;
@@ -40,7 +39,7 @@ struct Term {
 pub(super) struct Election {
     pub(super) session: Session,
     pub(super) own: Arc<OwnOptions>,
-    pub(super) clock: Arc<dyn Clock>,
+    pub(super) environment: Environment,
     /// Wakes the keepalive thread.
     pub(super) keepalive: Arc<Signal>,
     /// Empty if this process has never led.
@@ -61,11 +60,15 @@ impl std::fmt::Debug for Election {
 }
 
 impl Election {
-    pub(super) fn new(directory: HeldDirectory, own: OwnOptions, clock: Arc<dyn Clock>) -> Self {
+    pub(super) fn new(directory: HeldDirectory, own: OwnOptions, environment: Environment) -> Self {
         let session = Session::new(directory, own.given.leader_wait.clone());
         let (keepalive, terms, changing, elections, lacks_socket) = Default::default();
         let own = Arc::new(own);
-        Self { session, own, clock, keepalive, terms, changing, elections, lacks_socket }
+        Self { session, own, environment, keepalive, terms, changing, elections, lacks_socket }
+    }
+
+    pub(super) fn now(&self) -> Instant {
+        self.environment.clock.now()
     }
 
     pub(super) fn directory(&self) -> &HeldDirectory {
@@ -221,8 +224,7 @@ impl Election {
     /// Begins a term. The caller holds `changing`.
     fn lead(&self) -> Result<()> {
         self.session.check_open()?;
-        let clock = Arc::clone(&self.clock);
-        let environment = Environment { clock, ..Environment::of_this_machine() };
+        let environment = self.environment.renewed();
         let process = (self.session.id(), Arc::clone(&self.keepalive));
         let (leader, socket) =
             match Leader::open(self.directory(), &self.own, &environment, process) {

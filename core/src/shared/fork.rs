@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::backend::{Shared, Sharing};
 use super::settings::{Opener, OwnOptions, warn_of_inherited_retention};
 use crate::backend::Backend;
-use crate::files::clock::Clock;
+use crate::opening::Environment;
 use crate::options::{Settings, StoreOptions};
 use crate::runtime::error::{OrFail, Result};
 use crate::runtime::paths;
@@ -24,12 +24,12 @@ impl SharedHandle {
         path: &Path,
         options: &StoreOptions,
         opener: Opener,
-        clock: Arc<dyn Clock>,
+        environment: Environment,
     ) -> Result<Sharing<Self>> {
         options.validate()?;
         let directory = HeldDirectory::new(paths::absolute(path)?);
         let own = OwnOptions::of_sharer(directory.name(), options, opener)?;
-        let shared = Shared::open(directory, own, clock)?;
+        let shared = Shared::open(directory, own, environment)?;
         if let (Ok(shared), Opener::Program) = (&shared, opener) {
             let (path, used) = (shared.readable().path(), shared.options_at_opening());
             warn_of_inherited_retention(path, options, used);
@@ -63,7 +63,7 @@ impl SharedHandle {
         let directory = directory.for_child().or_fail("cannot open", directory.name())?;
         // The settings may have changed since the parent named them.
         let own = OwnOptions::new(election.options(), Settings::new());
-        let shared = Shared::open(directory, own, Arc::clone(&election.clock))??;
+        let shared = Shared::open(directory, own, election.environment.renewed())??;
         Ok(Self { shared, child: OnceLock::new() })
     }
 

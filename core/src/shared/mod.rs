@@ -35,3 +35,8 @@ pub(crate) use fork::SharedHandle;
 pub(crate) use settings::{
     Opener, open_exclusive, options_in_effect, options_without_sharing, preset_in_effect,
 };
+#[cfg(test)]
+pub(crate) use {
+    leader::calls::{APPEND, Call},
+    transport::losses::NEXT_LOSS,
+};

@@ -30,7 +30,6 @@ pub use queue_appender::QueueAppender;
 use crate::backend::Backend;
 use crate::cluster::ClusterHandle;
 use crate::engine::Engine;
-use crate::files::clock::{Clock, SystemClock};
 use crate::log::commit_log::recover::RecoveryReport;
 use crate::log::writer::{Caller, Pending};
 use crate::opening::{self, Environment};
@@ -134,10 +133,15 @@ impl Store {
             return Ok(Self { kind: Kind::Cluster(Arc::new(ClusterHandle::open(path, options)?)) });
         }
         if options.shared {
-            return Self::open_shared(path, options, Arc::new(SystemClock));
+            return Self::open_shared(path, options, Environment::of_this_machine());
         }
         if options.preset_may_share() && shared::preset_in_effect(path, options) == Preset::Jobs {
-            match SharedHandle::open(path, options, Opener::Program, Arc::new(SystemClock))? {
+            match SharedHandle::open(
+                path,
+                options,
+                Opener::Program,
+                Environment::of_this_machine(),
+            )? {
                 Ok(handle) => return Ok(Self { kind: Kind::Shared(Arc::new(handle)) }),
                 Err(error) => tracing::warn!(%error, "only this process can have the store open"),
             }
@@ -155,7 +159,7 @@ impl Store {
         }
         let asks_to_share = options.shared || options.preset == Preset::Jobs;
         let opener = if asks_to_share { Opener::Program } else { Opener::Command };
-        match SharedHandle::open(path, options, opener, Arc::new(SystemClock))? {
+        match SharedHandle::open(path, options, opener, Environment::of_this_machine())? {
             Ok(handle) => Ok(Self { kind: Kind::Shared(Arc::new(handle)) }),
             Err(error) if options.shared => Err(error),
             Err(_) => {
@@ -169,9 +173,9 @@ impl Store {
     pub(crate) fn open_shared(
         path: &Path,
         options: &StoreOptions,
-        clock: Arc<dyn Clock>,
+        environment: Environment,
     ) -> Result<Self> {
-        let handle = SharedHandle::open(path, options, Opener::Program, clock)??;
+        let handle = SharedHandle::open(path, options, Opener::Program, environment)??;
         Ok(Self { kind: Kind::Shared(Arc::new(handle)) })
     }
 

@@ -128,6 +128,40 @@ fn a_normal_stop_is_no_crash_and_forgets_none() {
 }
 
 #[test]
+fn a_job_that_has_not_started_is_not_blamed() {
+    let mut scene = killed_after(scene(), |store| fill(store, "t", &["waits", "starts"]));
+    for _ in 0..2 {
+        scene = killed_after(scene, |store| {
+            let (consumer, jobs) = take(store, "t", &["waits", "starts"]);
+            assert!(jobs.iter().all(|job| job.set_started(false)) && jobs[1].set_started(true));
+            consumer
+        });
+    }
+    let store = scene.open().unwrap();
+    let consumer = join(&store, "t", &[("max_crashes", "2")]);
+    assert_eq!(bodies(&ready(&consumer)), ["waits"]);
+    assert_eq!(reasons(&store, "t").len(), 1);
+}
+
+#[test]
+fn a_job_that_has_not_started_is_not_blamed_after_a_failover() {
+    let scene = scene();
+    let [leader, worker] = [(); 2].map(|()| scene.open_shared());
+    fill(&leader, "t", &["waits"]);
+    let (consumer, mut jobs) = take(&worker, "t", &["waits"]);
+    assert!(jobs[0].set_started(false));
+    leader.close().unwrap();
+    assert!(jobs[0].extend(Duration::from_secs(1)));
+    for _ in 0..2 {
+        pass(&scene, 1000);
+        jobs = ready(&consumer);
+    }
+    pass(&scene, 1000);
+    assert_eq!(bodies(&ready(&consumer)), ["waits"]);
+    assert!(!jobs[0].set_started(true), "this attempt is over");
+}
+
+#[test]
 fn without_a_limit_no_crash_counts() {
     let mut scene = killed_after(scene(), |store| fill(store, "t", &["a", "b"]));
     for round in 0..6 {

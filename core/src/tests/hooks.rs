@@ -50,7 +50,7 @@ impl Store {
 
     /// Dispatches the rest of the log, as the dispatcher thread does.
     pub(crate) fn dispatch_all(&self) -> Result<()> {
-        self.engine().dispatching()?.dispatcher.dispatch_to(self.committed_offset().get())
+        self.engine().dispatch_appended()
     }
 
     /// Whether the thread that delivers delayed messages was started.

@@ -1,12 +1,13 @@
-//! A job that retention has moved keeps its place, is found, and ends with its group.
+//! A job that retention has moved keeps its place, is found, and still belongs to its topic.
 
 use std::time::Duration;
 
+use super::fault_disk::{Call, Hits};
 use super::job_retention::{append, files, finish_files, join, scene, take, work};
 use super::retention::{HOUR_MS, settle};
 use crate::{
-    ConsumeOrder, Consumer, ConsumerOptions, Filter, JobState, Message, MessageView, ReadableStore,
-    StartFrom, Store,
+    ConsumeOrder, Consumer, ConsumerOptions, Filter, JobState, Message, MessageView, QueueOffset,
+    ReadableStore, StartFrom, Store,
 };
 
 /// Lets retention move all unfinished jobs.
@@ -192,6 +193,7 @@ fn moved_jobs_and_retries_end_with_their_group() {
         assert!(failed[1].retry_after(Duration::from_mins(30)).unwrap());
         assert!(consumer.retry_later(&failed[2]).unwrap());
         ids.extend(append(&store, "t", 2, 10));
+        assert_eq!(work(&store, "other", "t"), ids);
         move_all(&store);
         assert!(store.delete_group("g").is_err());
         assert_eq!(store.backlog("g", "t").unwrap().unfinished(), 5);
@@ -202,7 +204,7 @@ fn moved_jobs_and_retries_end_with_their_group() {
         let (scene, store) = copy.as_ref().map_or((&scene, store), |it| (it, it.open().unwrap()));
 
         assert_eq!(store.backlog("g", "t").unwrap().unfinished(), 1);
-        assert_eq!(work(&store, "other", "t"), [&ids[..], &in_topic].concat());
+        assert_eq!(work(&store, "other", "t"), in_topic);
         scene.clock.advance_wall_and_steady(HOUR_MS);
         let consumer = join(&store, "g", "t");
         let [job] = &take(&store, &consumer)[..] else { panic!("not one job") };
@@ -214,6 +216,119 @@ fn moved_jobs_and_retries_end_with_their_group() {
         for queue_id in store.queues_of("%RETRY%g").unwrap() {
             assert!(store.queue_range("%RETRY%g", queue_id).unwrap().unwrap().is_empty());
         }
+    }
+}
+
+#[test]
+fn a_new_group_gets_the_jobs_that_have_moved_for_others() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let (fast, _slow) = (join(&store, "fast", "t"), join(&store, "slow", "t"));
+    let mut ids = append(&store, "t", 4, 10);
+    let running = take(&store, &fast);
+    assert!(fast.acknowledge(&running[3]));
+    scene.clock.advance_monotonic(5000);
+    move_all(&store);
+    move_all(&store);
+    ids.extend(append(&store, "t", 2, 10));
+    settle(&store);
+    let reader = Store::open_reader(scene.path(), &scene.options).unwrap();
+    assert_eq!(reader.backlog("new", "t").unwrap().ready, 6);
+    assert_eq!(store.backlog("new", "t").unwrap().ready, 6);
+    assert_eq!(store.job_state("new", &ids[0]).unwrap(), JobState::Ready);
+    assert_eq!(store.cancel_ready("t", &ids.remove(3)).unwrap(), 1);
+    let consumer = join(&store, "new", "t");
+    let jobs = take(&store, &consumer);
+    assert!(jobs.iter().all(|job| !job.is_redelivery() && job.topic() == "t"));
+    assert_eq!(Vec::from_iter(jobs.iter().map(crate::Delivery::id)), ids);
+    let late = store.consumer("late", ConsumerOptions::of_topic("t")).unwrap();
+    assert!(take(&store, &late).is_empty());
+}
+
+#[test]
+fn a_group_that_fails_to_begin_gets_each_moved_job_once() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    drop(join(&store, "old", "t"));
+    let ids = append(&store, "t", 30, 5000);
+    move_all(&store);
+    scene.disk.fail(Call::Create, "commitlog", Hits::From(1), libc::ENOSPC);
+    let end = store.max_offset();
+    assert!(store.consumer("new", options(&["t"])).is_err() && store.max_offset() > end);
+    scene.disk.mend();
+    let killed = scene.copy();
+    for store in [&store, &killed.open().unwrap()] {
+        assert_eq!(finish(store, &join(store, "new", "t")), ids);
+    }
+}
+
+#[test]
+fn a_group_that_has_adopted_jobs_does_not_consume_the_retries_of_the_other() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    drop(join(&store, "old", "t"));
+    append(&store, "t", 1, 10);
+    move_all(&store);
+    // The next move leaves its file, so that an opening looks at the copies.
+    let _running = join(&store, "other", "u");
+    append(&store, "u", 1, 10);
+    finish_files(&store, 8);
+    scene.disk.fail(Call::Remove, "commitlog", Hits::From(2), libc::EIO);
+    assert!(store.remove_expired().is_err());
+    drop(join(&store, "new", "t"));
+    let killed = scene.copy();
+    let progress = killed.open().unwrap().group_progress("new").unwrap();
+    assert!(progress.iter().all(|queue| queue.topic != "%RETRY%old"), "{progress:?}");
+    scene.disk.mend();
+}
+
+#[test]
+fn moved_jobs_return_to_their_topic_when_its_last_group_is_deleted() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    store.create_priority_topic("t", 3).unwrap();
+    let consumer = join(&store, "old", "t");
+    let put = |priority| {
+        let job = Message { priority, ..Message::new("t", b"job") };
+        store.append(&job).unwrap().offset_message_id()
+    };
+    let ids = [0, 2, 2, 1].map(put);
+    move_all(&store);
+    settle(&store);
+    assert!(consumer.acknowledge(&consumer.poll(1, Duration::ZERO).unwrap()[0]));
+    assert!(store.delete_group("old").is_err());
+    assert_eq!(store.backlog("old", "t").unwrap().ready, 3);
+    drop(consumer);
+    assert!(store.delete_group("old").unwrap());
+    let killed = scene.copy();
+    for store in [&store, &killed.open().unwrap()] {
+        let consumer = join(store, "old", "t");
+        let jobs = take(store, &consumer);
+        assert!(jobs.iter().all(|job| job.message().property("RETRY_TOPIC").is_none()));
+        assert_eq!(
+            Vec::from_iter(jobs.iter().map(crate::Delivery::id)),
+            [&*ids[2], &ids[3], &ids[0]]
+        );
+    }
+}
+
+#[test]
+fn a_seek_skips_moved_jobs_only_if_it_goes_forward() {
+    for (steps, uses_consumer) in [(0, false), (0, true), (1, false), (1, true)] {
+        let scene = scene();
+        let store = scene.open().unwrap();
+        let mut ids = append(&store, "t", 2, 10);
+        let consumer = join(&store, "g", "t");
+        move_all(&store);
+        ids.extend(append(&store, "t", 2, 10));
+        settle(&store);
+        let first = store.queue_range("t", 0).unwrap().unwrap().start;
+        let to = QueueOffset::new(first.get() + steps);
+        match uses_consumer {
+            true => assert!(consumer.seek("t", 0, to)),
+            false => store.commit_offset("g", "t", 0, to).unwrap(),
+        }
+        assert_eq!(finish(&store, &consumer), ids[3 * steps as usize..]);
     }
 }
 

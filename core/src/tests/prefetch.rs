@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::PATIENCE;
 use super::fault_disk::TestClock;
+use super::scene::with_clock;
 use super::scene::{Random, eventually, seed};
 use crate::delivery::group::{MessageState, READ_OF_OTHER};
 use crate::{
@@ -30,7 +31,7 @@ impl Workers {
         let (directory, clock) = (tempfile::tempdir().unwrap(), Arc::new(TestClock::new()));
         let options = StoreOptions { preset: Preset::Jobs, ..StoreOptions::default() };
         let [leader, client] = [(); 2]
-            .map(|()| Store::open_shared(directory.path(), &options, clock.clone()).unwrap());
+            .map(|()| Store::open_shared(directory.path(), &options, with_clock(&clock)).unwrap());
         let workers = Self { client, leader, clock, directory };
         (0..count).for_each(|number| drop(workers.append(number)));
         workers
@@ -251,7 +252,7 @@ fn after_a_failover_a_worker_keeps_its_job_and_repeats_none() {
     let (busy, job) = workers.busy_consumer(&[]);
     workers.leader.close().unwrap();
     let options = StoreOptions { shared: true, ..StoreOptions::default() };
-    let late = Store::open_shared(workers.directory.path(), &options, workers.clock.clone());
+    let late = Store::open_shared(workers.directory.path(), &options, with_clock(&workers.clock));
     let counts = late.as_ref().unwrap().backlog("g", "jobs").unwrap();
     assert_eq!((counts.ready, counts.running), (199 - number(&job), 1));
     assert_eq!(drain(&busy), ((number(&job) + 1..200).collect(), vec![]));

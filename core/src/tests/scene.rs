@@ -83,7 +83,7 @@ impl Scene {
     /// Opens the store with the option `shared`, on the clock of the scene and on the real disk.
     pub(super) fn open_shared(&self) -> Store {
         let options = StoreOptions { shared: true, ..self.options.clone() };
-        Store::open_shared(self.path(), &options, self.clock.clone()).unwrap()
+        Store::open_shared(self.path(), &options, with_clock(&self.clock)).unwrap()
     }
 
     /// Returns a scene with a copy of the directory as it is now. This is the state after a kill of
@@ -223,4 +223,9 @@ pub(super) fn seed() -> u64 {
     let seed = given.map_or(1, |seed| seed.parse().expect("CAIRNLOG_SEED is a whole number"));
     println!("CAIRNLOG_SEED={seed}");
     seed
+}
+
+/// The real disk with a clock of a test.
+pub(super) fn with_clock(clock: &Arc<TestClock>) -> Environment {
+    Environment { clock: clock.clone(), ..Environment::of_this_machine() }
 }

@@ -329,6 +329,12 @@ const NATIVES: &[Entry] = &[
         }
     },
     native! {
+        batch_set_started(batch: BatchHandle, index: jint, is_started: jboolean) -> jboolean {
+            let delivery = batch.get()?.delivery(index)?;
+            answered(|| delivery.set_started(is_started))?
+        }
+    },
+    native! {
         consumer_extend(
             consumer: ConsumerHandle, batch: BatchHandle, index: jint, time_ms: jlong) -> jboolean {
             consumer.get()?.check_store()?;

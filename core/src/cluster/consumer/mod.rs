@@ -337,6 +337,10 @@ impl Leaseholder for Session {
         is_held
     }
 
+    fn set_started(&self, message: &Receipt, _: bool) -> bool {
+        self.is_usable() && self.leases.lock().get_held(message.queue_index).is_some()
+    }
+
     fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
         self.client.check()?;
         let failed = self.fail_lease(delivery.lease(), failure, delivery.error().as_deref());

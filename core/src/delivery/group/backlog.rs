@@ -8,6 +8,7 @@
 //! a delay level are read, because only their records tell their topic.
 
 mod contents;
+mod moved;
 mod positions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,13 +81,21 @@ impl JobSource<'_> {
         let topics = group.zip(topic).map(|(group, topic)| topics_with_jobs(group, topic));
         let mut contents = Contents::read(*self, topics)?;
         self.timed(topic, &BTreeMap::new())?;
-        let groups = positions::read(&positions()?, &contents, group, topic);
+        let positions = positions()?;
+        let groups = positions::read(&positions, &contents, group, topic);
         let timed = self.timed(topic, &groups)?;
         contents.catch_up()?;
 
         let mut counts = BTreeMap::new();
         for (group, positions) in &groups {
             counts.insert(&**group, self.count_queues(&contents, group, positions)?);
+        }
+        if let Some((group, topic)) = group.zip(topic)
+            && let others = positions.offsets().consumers_of(topic)
+            && !others.iter().any(|other| other == group)
+        {
+            let moved = self.moved_for_others(group, topic, &others)?.len() as u64;
+            counts.entry(group).or_default().entry(topic.to_owned()).or_default().ready += moved;
         }
         let scheduled = self.count_scheduled(&contents, timed, &mut counts)?;
         let row = |group: Option<&str>, topic: String, counts: Backlog| {

@@ -141,6 +141,20 @@ impl Delivery {
         consumer.is_some_and(|consumer| consumer.extend(&self.receipt(), time))
     }
 
+    /// Tells the group whether work on the message has started. A message that has not started is
+    /// not [blamed](crate::ConsumerOptions::max_crashes) if its process dies or its visibility
+    /// timeout ends. It still counts as running.
+    ///
+    /// A delivery counts as started. If you poll messages ahead of their work, pass false after the
+    /// poll, and true before the work. On a cluster this changes nothing.
+    ///
+    /// Returns false if the consumer no longer holds the message, or if the store was closed.
+    #[must_use = "the message may no longer be running"]
+    pub fn set_started(&self, is_started: bool) -> bool {
+        let consumer = self.way.receiver.consumer.upgrade();
+        consumer.is_some_and(|consumer| consumer.set_started(&self.receipt(), is_started))
+    }
+
     /// Records why this attempt fails. Call it before you ask for a retry. The retry or the dead
     /// letter then has the first 1024 bytes of the text, as
     /// [`PROPERTY_ERROR`](crate::PROPERTY_ERROR). The panic of a listener is recorded without this
@@ -196,6 +210,8 @@ impl Receiver {
 pub(crate) trait Leaseholder: std::fmt::Debug + Send + Sync {
     /// Like [`Delivery::extend`].
     fn extend(&self, message: &Receipt, time: Duration) -> bool;
+    /// Like [`Delivery::set_started`].
+    fn set_started(&self, message: &Receipt, is_started: bool) -> bool;
     /// Ends a failed attempt.
     fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool>;
     /// Like [`Delivery::give_back`].

@@ -191,6 +191,18 @@ impl Leaseholder for Membership {
         was_held == Some(true)
     }
 
+    fn set_started(&self, message: &Receipt, is_started: bool) -> bool {
+        if self.writer.check_readable().is_err() {
+            return false;
+        }
+        let mut state = self.lock_as_active();
+        let (place, offset, epoch) = state.resolve(message.address());
+        let was_held =
+            state.change(place, |it| it.set_started(self.id, (offset, epoch), is_started));
+        self.unlock(state);
+        was_held == Some(true)
+    }
+
     fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
         self.writer.check_readable()?;
         self.fail_all(std::slice::from_ref(delivery), failure)

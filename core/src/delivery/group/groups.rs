@@ -96,9 +96,9 @@ pub(crate) struct Groups {
     pub(crate) offsets: ConsumerOffsets,
     /// What survives the end of the process. `None` if only what is in the file survives.
     pub(super) live: Option<LiveOffsets>,
-    topics: Arc<Topics>,
+    pub(super) topics: Arc<Topics>,
     pub(super) queues: Arc<ConsumeQueues>,
-    log: LogSync,
+    pub(super) log: LogSync,
     /// The groups that have members. Lock this before the state of a group.
     pub(super) active: Mutex<Active>,
     /// The processes whose consumers count crashes, by their session.
@@ -508,6 +508,10 @@ impl Groups {
     pub(crate) fn names(&self) -> Vec<String> {
         self.collect();
         self.offsets.groups()
+    }
+
+    pub(crate) fn has_members(&self, group: &str) -> bool {
+        self.active.lock().contains_key(group)
     }
 
     /// Forgets a group without members, if `first` succeeds. That runs while no member can join.

@@ -12,14 +12,13 @@ use super::history::Cause;
 use super::interrupts::Interrupts;
 use super::isolation::CrashLimit;
 use super::membership::{Membership, PAUSE_AFTER_ERROR};
-use super::options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
+use super::options::{ConsumeMode, ConsumeOrder, ConsumerOptions};
 use super::state::{Awaited, Joining, Next, Purpose};
 use super::wake::{ConsumerWait, Polled};
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::filter::Filter;
 use crate::delivery::read::{Reading, WaitFuture};
 use crate::files::codec::properties::PROPERTY_MOVED;
-use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{MessageView, read_at};
 use crate::log::writer::Writer;
 use crate::options::RetentionRule;
@@ -63,7 +62,7 @@ pub(crate) struct LocalConsumer {
 }
 
 impl LocalConsumer {
-    /// Joins a group.
+    /// Joins a group. The caller has checked its name and the options.
     pub(crate) fn join(
         writer: Arc<Writer>,
         reading: Reading,
@@ -73,11 +72,6 @@ impl LocalConsumer {
         mut options: ConsumerOptions,
         Origin { process, session, is_listener }: Origin,
     ) -> Result<Self> {
-        check_group(group)?;
-        options.check()?;
-        if let StartFrom::Timestamp(time_ms) = options.start_from {
-            reading.clock.check_not_seconds(time_ms, "the time from which a group starts")?;
-        }
         let is_clustering = options.mode == ConsumeMode::Clustering;
         if is_clustering {
             let retries = groups.retry_topics(group, options.subscriptions.keys());
@@ -213,6 +207,11 @@ impl LocalConsumer {
     /// Like [`Delivery::extend`], without the message.
     pub(crate) fn extend_at(&self, message: &Receipt, time: Duration) -> bool {
         self.member.extend(message, time)
+    }
+
+    /// Like [`Delivery::set_started`], without the message.
+    pub(crate) fn set_started_at(&self, message: &Receipt, is_started: bool) -> bool {
+        self.member.set_started(message, is_started)
     }
 
     /// Like [`Member::acknowledge`], without the messages. Returns its result for the first.
@@ -468,9 +467,15 @@ impl Member for LocalConsumer {
             return false;
         }
         let _polling = self.member.begin_poll();
+        let Membership { groups, dispatcher, options, .. } = &*self.member;
+        if !self.assigned().contains(&queue)
+            || options.mode == ConsumeMode::Clustering
+                && groups.skip_moved(dispatcher, self.group(), (topic, queue_id), offset).is_err()
+        {
+            return false;
+        }
         let mut state = self.member.group.state.lock();
-        let mine = state.assigned(self.member.id).contains(&queue);
-        let place = state.place(&queue).filter(|_| mine);
+        let place = state.place(&queue);
         let moved = place.and_then(|at| state.change(at, |position| position.seek(offset.get())));
         self.member.unlock(state);
         self.member.wake_others();

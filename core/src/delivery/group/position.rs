@@ -99,13 +99,15 @@ pub(super) struct Holder {
     pub(super) in_flight: Option<Arc<()>>,
     /// `None` if the member does not count crashes.
     pub(super) lease: Option<Arc<Lease>>,
-    /// Whether the consumer may not have started the message.
+    /// Whether the consumer may not have returned the message from a poll.
     pub(super) is_prefetched: bool,
+    /// False while the program says that work on the message has not started.
+    pub(super) is_started: bool,
 }
 
 impl Holder {
     fn counts_crashes(&self) -> bool {
-        self.lease.is_some() && !self.is_prefetched
+        self.lease.is_some() && !self.is_prefetched && self.is_started
     }
 }
 

@@ -13,16 +13,17 @@ use super::backoff::{DEFAULT_TRIES, FIRST_LEVEL, Outcome};
 use crate::files::codec::batch::{BatchItem, BatchItems};
 use crate::files::codec::pop::pop_origin;
 use crate::files::codec::properties::{
-    PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_EXPIRES, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM,
-    PROPERTY_JOB, PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_MOVED, PROPERTY_ORIGIN_MESSAGE_ID,
-    PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC,
-    PROPERTY_RETRY_TOPIC, PROPERTY_SENDER, PROPERTY_TRANSACTION_PREPARED, PROPERTY_UNIQUE,
-    PROPERTY_WAIT, PropertyIter, TIMER_PROPERTIES,
+    PROPERTY_DELAY, PROPERTY_DELIVERED, PROPERTY_ERROR, PROPERTY_EXPIRES, PROPERTY_INNER_BASE,
+    PROPERTY_INNER_NUM, PROPERTY_JOB, PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_MOVED,
+    PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
+    PROPERTY_RECORD_CRC, PROPERTY_RETRY_TOPIC, PROPERTY_SENDER, PROPERTY_TRANSACTION_PREPARED,
+    PROPERTY_UNIQUE, PROPERTY_WAIT, PropertyIter, TIMER_PROPERTIES,
 };
 use crate::files::codec::record::sys_flag;
 use crate::files::codec::{QueueKind, RecordView};
 use crate::files::state::RetryQueue;
 use crate::log::commit_log::MessageView;
+use crate::log::jobs::Identity;
 use crate::log::writer::Writer;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Due, Message};
@@ -32,8 +33,6 @@ use crate::types::names::{
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
-/// Says of a moved message that the group had delivered it.
-const PROPERTY_DELIVERED: &str = "CAIRN_DELIVERED";
 /// The bits of the system flag that do not describe the message, but how this record of it was
 /// stored. A copy has its own.
 const OF_THE_RECORD: i32 =
@@ -128,6 +127,8 @@ struct Destination<'e> {
     error: Option<&'e str>,
     /// `None` unless retention moves the message.
     moved: Option<Deliveries>,
+    /// The queue of its first topic, if the message comes from the retry topic of another group.
+    source: Option<i32>,
 }
 
 /// What a group knows of the earlier deliveries of a message.
@@ -142,7 +143,8 @@ pub(crate) enum Deliveries {
 impl Destination<'_> {
     /// The retry topic, without a delay.
     fn retry(attempts: i32) -> Self {
-        Self { prefix: RETRY_TOPIC_PREFIX, wait: None, attempts, error: None, moved: None }
+        let (wait, error, moved, source) = Default::default();
+        Self { prefix: RETRY_TOPIC_PREFIX, wait, attempts, error, moved, source }
     }
 }
 
@@ -231,6 +233,13 @@ impl Retry<'_> {
         self.put_into(&format!("{RETRY_TOPIC_PREFIX}{}", self.group), writer, message, to)
     }
 
+    /// Appends a job that has moved for another group, as if it had moved for this one, too.
+    /// `queue_id` is its queue in its topic. Does not wait for a sync.
+    pub(crate) fn adopt(&self, writer: &Writer, job: &MessageView, queue_id: i32) -> Result<()> {
+        let (moved, source) = (Some(Deliveries::None), Some(queue_id));
+        self.put(writer, job, Destination { moved, source, ..Destination::retry(0) })
+    }
+
     /// Appends a message to a retry topic, because the consumer that had it is gone.
     pub(super) fn take_back(
         &self,
@@ -313,15 +322,15 @@ impl Retry<'_> {
         (to, priority): (Destination<'_>, i32),
     ) -> Result<i32> {
         let (from, queue_id) = (message.topic(), message.queue_id());
-        let content = match topic.strip_prefix(RETRY_TOPIC_PREFIX) {
-            None => return Ok(0),
+        let first = first_topic(self.group, &from, message);
+        let source = to.source.or((!is_of_failed_messages(&from)).then_some(queue_id));
+        let content = match (topic.strip_prefix(RETRY_TOPIC_PREFIX), to.moved.and(source)) {
+            (None, _) => return Ok(0),
             // A retry topic of POP is for one topic.
-            Some(name) if name != self.group => return Ok(priority),
+            (Some(name), _) if name != self.group => return Ok(priority),
             _ if to.moved.is_some() && from == topic => return Ok(queue_id),
-            _ if to.moved.is_some() && !is_of_failed_messages(&from) => {
-                RetryQueue::Moved { topic: from.into_owned(), queue_id }
-            }
-            _ => RetryQueue::Retries { topic: first_topic(self.group, &from, message), priority },
+            (_, Some(queue_id)) => RetryQueue::Moved { topic: first, queue_id },
+            (_, None) => RetryQueue::Retries { topic: first, priority },
         };
         writer.retry_queue_id(topic, (content, priority))
     }
@@ -370,7 +379,11 @@ impl Retry<'_> {
             PROPERTY_PRIORITY => priority.is_some(),
             _ => LEFT_OUT.contains(&name),
         };
-        let original = message.physical_offset().to_string();
+        // After a crash, this record counts as done. That of another group must not be named.
+        let original = match to.source {
+            Some(_) => Identity::of(&message.record()).id.to_string(),
+            None => message.physical_offset().to_string(),
+        };
         let kept: Vec<_> = PropertyIter::new(item.properties)
             .chain(message.properties())
             .map(|(name, value)| (String::from_utf8_lossy(name), String::from_utf8_lossy(value)))

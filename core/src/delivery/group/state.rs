@@ -116,6 +116,7 @@ impl Member {
             in_flight: self.limits.as_ref().map(|limits| Arc::clone(&limits.in_flight)),
             lease,
             is_prefetched: false,
+            is_started: true,
         }
     }
 

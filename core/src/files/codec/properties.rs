@@ -75,6 +75,8 @@ pub(crate) const PROPERTY_UNIQUE: &str = "CAIRN_UNIQUE";
 pub(crate) const PROPERTY_ENDS: &str = "CAIRN_ENDS";
 /// The property of a copy that retention has appended, with the physical offset of the original.
 pub(crate) const PROPERTY_MOVED: &str = "CAIRN_MOVED";
+/// Says of a moved message that its group had delivered it.
+pub(crate) const PROPERTY_DELIVERED: &str = "CAIRN_DELIVERED";
 /// The property that says how a job treats earlier ones with its key. Its retries have it, too.
 pub(crate) const PROPERTY_RULE: &str = "CAIRN_RULE";
 /// The property of a retry or a dead letter with the topic to which it was first appended.

@@ -470,6 +470,15 @@ impl ConsumerOffsets {
         })
     }
 
+    /// Whether any group has an offset for a topic.
+    pub(crate) fn has_consumers(&self, topic: &str) -> bool {
+        let first = key_of("", topic);
+        let is_of_topic = |key: &String| key.starts_with(&first);
+        self.0.read(|table| {
+            table.offsets.range(first.clone()..).take(1).any(|(key, _)| is_of_topic(key))
+        })
+    }
+
     /// Whether a group has committed an offset for a topic.
     pub(crate) fn has(&self, group: &str, topic: &str) -> bool {
         self.0.read(|table| table.offsets.contains_key(&key_of(group, topic)))

@@ -180,8 +180,16 @@ impl Jobs {
             let (record, identity) = (message.record(), Identity::of(&message.record()));
             let is_newest = !seen_for.contains(&identity.group);
             seen_for.extend(is_newest.then_some(identity.group));
+            let is_moved = !identity.is_dead_letter
+                && record.reconsume_times() == 0
+                && JobProperties::of(&record).is_moved;
+            // A group that begins with the topic gets the jobs that have moved for others.
+            let adopts =
+                |group: &String| is_moved && !known.groups_of(identity.topic).contains(group);
             let is_for = |group: &&Option<String>| {
-                identity.group.is_none() || identity.group == group.as_deref()
+                identity.group.is_none()
+                    || identity.group == group.as_deref()
+                    || group.as_ref().is_some_and(adopts)
             };
             for group in groups.iter().filter(is_for) {
                 let state = match (&*record.topic(), group) {

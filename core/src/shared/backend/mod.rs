@@ -28,10 +28,10 @@ use super::settings::{self, OwnOptions};
 use super::temporary::Command;
 use super::transport::{CHECK_EVERY, Limit};
 use crate::backend::Backend;
-use crate::files::clock::Clock;
 use crate::files::lock::{Holder, holder, mark_sharing};
 use crate::log::commit_log::recover::RecoveryReport;
 use crate::log::flush::store_closed;
+use crate::opening::Environment;
 use crate::options::{Role, StoreOptions};
 use crate::readable::{ReadableStore, StoreReader};
 use crate::runtime::error::{Error, OrFail, Result};
@@ -96,7 +96,7 @@ impl Shared {
     pub(super) fn open(
         directory: HeldDirectory,
         own: OwnOptions,
-        clock: Arc<dyn Clock>,
+        environment: Environment,
     ) -> Result<Sharing<Arc<Self>>> {
         if own.given.role != Role::None {
             let what = "a store that processes share has no role in replication";
@@ -110,7 +110,7 @@ impl Shared {
                 .advise("use a local disk, or open it without the option shared")));
         }
         let (election, attachment) =
-            (Arc::new(Election::new(directory, own, clock)), Arc::default());
+            (Arc::new(Election::new(directory, own, environment)), Arc::default());
         match Self::enter(&election, &attachment) {
             Ok(shared) => Ok(Ok(shared)),
             Err(error) => {

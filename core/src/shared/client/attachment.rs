@@ -2,6 +2,7 @@
 //! leader knows that the client has gone, and the client that the leader has.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -17,17 +18,24 @@ use crate::shared::transport::{CHECK_EVERY, Frame, Limit, Link, WITH_TEMPORARY_S
 pub(crate) struct Attachment {
     /// `None` while this process leads, and during a failover.
     link: Mutex<Option<Arc<Link>>>,
+    /// The protocol of the last leader to which this process has attached.
+    protocol: AtomicU32,
     /// Counts the leaders that have come to know this process.
     count: Watermark,
 }
 
 impl Attachment {
+    pub(crate) fn protocol(&self) -> u32 {
+        self.protocol.load(Ordering::SeqCst)
+    }
+
     /// Makes the leader know this process and its settings, or makes this process the leader.
     /// Returns false if the leader resigns because of the settings. One thread at a time calls
     /// this.
     pub(crate) fn attach(&self, election: &Election, limit: Limit) -> Result<bool> {
         let (session, own) = (&election.session, &election.own);
         let request = |protocol| {
+            self.protocol.store(protocol, Ordering::SeqCst);
             let mut named = own.to_store();
             if protocol < WITH_TEMPORARY_SETTINGS {
                 named = settings::in_force(&named);

@@ -1,5 +1,7 @@
 //! A consumer of a shared store. Its group is in the [leader](crate::shared::leader::members).
 
+mod running;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
@@ -18,7 +20,7 @@ use crate::delivery::read::{LeaderLog, WaitFuture};
 use crate::files::lock::{CONSUMERS, mark_consumer};
 use crate::log::flush::store_closed;
 use crate::runtime::error::{Error, Result};
-use crate::runtime::service::{ServiceThread, Signal};
+use crate::runtime::service::ServiceThread;
 use crate::runtime::watermark::Watermark;
 use crate::shared::election::{Asking, Election};
 use crate::shared::leader::calls::{Call, Calls, OFFERS, Outcome};
@@ -34,10 +36,6 @@ const LONGEST_WAIT: Duration = Duration::from_secs(1);
 /// When a task that waits for messages asks again, because the members of the group may have
 /// changed.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
-
-/// How often in a visibility timeout `auto_extend` looks at the messages.
-const BEATS: u32 = 5;
-const LONGEST_BEAT: Duration = Duration::from_secs(10);
 
 /// What all consumers of a process share.
 #[derive(Debug)]
@@ -202,48 +200,6 @@ impl ClientConsumer {
         Ok(())
     }
 
-    fn start_heartbeat(self: &Arc<Self>) -> Result<ServiceThread> {
-        let timeout = Duration::from_millis(self.options.consume_timeout_ms);
-        let consumer = Arc::downgrade(self);
-        let body = move |signal: &Signal| {
-            while !signal.rest((timeout / BEATS).min(LONGEST_BEAT)) {
-                consumer.upgrade().inspect(|consumer| consumer.extend_old(timeout));
-            }
-        };
-        let on_panic = |message: String| tracing::error!(message, "a consumer's thread panicked");
-        ServiceThread::start("cairn-extend", Arc::default(), body, on_panic)
-    }
-
-    /// Gives a new timeout to the messages that have used up more than one beat of theirs.
-    fn extend_old(&self, timeout: Duration) {
-        let now = self.election().clock.now();
-        let is_old = |held: &&Held| {
-            let left = held.until.map_or(timeout.saturating_sub(now - held.since), |end| end - now);
-            left < timeout - timeout / BEATS
-        };
-        let messages = self.messages.lock();
-        let old = messages.held.iter().filter(|(_, held)| is_old(held));
-        let old: Vec<_> = old.map(|(key, held)| (key.clone(), held.number)).collect();
-        drop(messages);
-        for (key, number) in &old {
-            self.extend_at(key, *number, timeout);
-        }
-    }
-
-    fn extend_at(&self, key: &MessageKey, number: u64, time: Duration) -> bool {
-        let extended = self.call(Limit::NONE, |ask, member| {
-            let Some(receipt) = self.receipt(key, number) else { return Ok(Some(false)) };
-            // The leader begins its timeout no earlier, however late its answer is read.
-            let asked_at = self.election().clock.now();
-            let extended = ask.extend(member, receipt, milliseconds(time))?;
-            if let (Some(true), Some(held)) = (extended, self.messages.lock().find(key, number)) {
-                held.until = asked_at.checked_add(time);
-            }
-            Ok(extended)
-        });
-        extended.unwrap_or(false)
-    }
-
     /// Joins the present leader, unless that is done. Returns false if it must be retried.
     pub(super) fn try_to_join_again(&self) -> Result<bool> {
         match self.try_call(Limit::NONE, |ask, member| ask.assigned(member))? {
@@ -272,18 +228,19 @@ impl ClientConsumer {
         *self.prefetch.lock() = Prefetch::default();
         let (ask, member) = (self.election().ask_within(limit), (self.id, *epoch));
         let Some((claimed, next)) = ask.join(member, self.joining())? else { return Ok(false) };
-        let mut messages = self.messages.lock();
+        let (mut messages, received) = (self.messages.lock(), self.election().now());
         if self.options.mode == ConsumeMode::Broadcasting {
             messages.next = Some(next.into_iter().collect());
         }
         let (mut held, done) =
             (std::mem::take(&mut messages.held), std::mem::take(&mut messages.done));
-        let mut extended = Vec::new();
+        let (mut extended, mut unstarted) = (Vec::new(), Vec::new());
         for receipt in claimed {
             let key = key_of(&receipt);
             if let Some(known) = held.remove(&key) {
                 extended.extend(known.until.map(|until| (receipt.clone(), until)));
-                messages.held.insert(key, Held { receipt, ticket: None, ..known });
+                unstarted.extend((!known.is_started).then(|| receipt.clone()));
+                messages.held.insert(key, Held { receipt, received, ticket: None, ..known });
             } else if done.contains_key(&key) {
                 // The last leader has gone before it knew that.
                 messages.done.insert(key, receipt);
@@ -293,7 +250,10 @@ impl ClientConsumer {
         self.note_finished();
         self.confirm(ask, member)?;
         for (receipt, until) in extended {
-            ask.extend(member, receipt, milliseconds(until - self.election().clock.now()))?;
+            ask.extend(member, receipt, milliseconds(until - self.election().now()))?;
+        }
+        for receipt in unstarted {
+            self.tell_started((ask, member), receipt, false)?;
         }
         if self.has_left() {
             ask.leave(member)?;
@@ -305,12 +265,14 @@ impl ClientConsumer {
 
     fn joining(&self) -> Joining {
         let (messages, mut options) = (self.messages.lock(), self.options.clone());
-        let held = messages.held.values().map(|held| &held.receipt);
+        let now = self.election().now();
+        // Another consumer can have such a message by now, and must win the claim.
+        let held = messages.held.values().filter(|held| !self.has_timed_out(held, now));
+        let held = held.map(|held| &held.receipt);
         if messages.next.is_some() {
             // Queues that it does not know are new.
             options.start_from = StartFrom::First;
         }
-        let now = self.election().clock.now();
         let pauses = messages.pauses.iter().filter(|(_, until)| **until > now);
         let pauses = pauses.map(|(queue, until)| (queue.clone(), milliseconds(*until - now)));
         Joining {
@@ -356,7 +318,7 @@ impl ClientConsumer {
         if self.is_at_end() {
             return Ok(Some(Vec::new()));
         }
-        let (since, mut prefetch) = (self.election().clock.now(), None);
+        let (since, mut prefetch) = (self.election().now(), None);
         if self.options.prefetch > 0 && self.election().service().is_none() {
             let started = (max_messages > 0).then(|| self.prefetch.lock().start(since));
             if let Some((receipt, ticket)) = started.flatten() {
@@ -375,7 +337,7 @@ impl ClientConsumer {
         let mut found = ask.poll(member, polling);
         if prefetch.is_some() {
             let found = found.iter_mut().flatten().find(|found| !found.receipts.is_empty());
-            let received_at = found.is_some().then(|| self.election().clock.now());
+            let received_at = found.is_some().then(|| self.election().now());
             self.prefetch.lock().end_asking(found.and_then(|it| it.offer.take()), received_at);
         }
         let Some(Found { receipts, .. }) = found? else { return Ok(None) };
@@ -412,6 +374,7 @@ impl ClientConsumer {
         let deliveries: Result<Vec<_>> = found.iter().map(read).collect();
         let mut deliveries =
             deliveries.inspect_err(|_| drop(ask.release(member, found.clone())))?;
+        let received = if ticket.is_some() { since } else { self.election().now() };
         let (mut messages, thread) = (self.messages.lock(), std::thread::current().id());
         for (receipt, delivery) in found.into_iter().zip(&mut deliveries) {
             if let Some(next) = &mut messages.next {
@@ -425,8 +388,18 @@ impl ClientConsumer {
             messages.received += 1;
             let number = messages.received;
             delivery.set_lease(number);
-            let held =
-                Held { receipt, number, thread, since, until: None, is_in_doubt: false, ticket };
+            let (until, is_started, is_in_doubt) = (None, true, false);
+            let held = Held {
+                receipt,
+                number,
+                thread,
+                since,
+                received,
+                until,
+                is_started,
+                is_in_doubt,
+                ticket,
+            };
             messages.held.insert(key, held);
         }
         Ok(deliveries)
@@ -445,7 +418,7 @@ impl ClientConsumer {
         let limit = Duration::from_millis(self.options.consume_timeout_ms);
         // A prefetched message cannot time out while its offer is open.
         let is_told = ticket.is_some_and(|ticket| self.prefetch.lock().acknowledge(ticket))
-            || (limit.is_zero() || self.election().clock.now() - *since <= limit / 2)
+            || (limit.is_zero() || self.election().now() - *since <= limit / 2)
                 && self
                     .around
                     .attachment
@@ -538,7 +511,7 @@ impl ClientConsumer {
         failed.iter().find_map(|(key, one)| {
             self.receipt(key, one.lease())?;
             let pause = Backoff::least_pause(&self.options, failure, one.reconsume_times())?;
-            Some(((key.0.clone(), key.1), self.election().clock.now() + pause))
+            Some(((key.0.clone(), key.1), self.election().now() + pause))
         })
     }
 
@@ -608,6 +581,10 @@ impl Leaseholder for ClientConsumer {
 
     fn extend(&self, receipt: &Receipt, time: Duration) -> bool {
         self.extend_at(&key_of(receipt), receipt.queue_index, time)
+    }
+
+    fn set_started(&self, receipt: &Receipt, is_started: bool) -> bool {
+        self.set_started_at(&key_of(receipt), receipt.queue_index, is_started)
     }
 }
 

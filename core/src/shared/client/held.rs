@@ -27,8 +27,12 @@ pub(super) struct Held {
     pub(super) thread: ThreadId,
     /// When the poll began that returned it.
     pub(super) since: Instant,
+    /// The leader has begun its visibility timeout before this time.
+    pub(super) received: Instant,
     /// When it times out, if the program has extended its time.
     pub(super) until: Option<Instant>,
+    /// False while the program says that work on it has not started.
+    pub(super) is_started: bool,
     /// Whether its orderly queue may have gone back to an earlier message.
     pub(super) is_in_doubt: bool,
     /// `None` unless it was prefetched from the present leader.

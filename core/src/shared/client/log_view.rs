@@ -269,7 +269,7 @@ impl LeaderLog for LogView {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::files::clock::SystemClock;
+    use crate::opening::Environment;
     use crate::shared::{Opener, SharedHandle};
     use crate::{Message, Store, StoreOptions};
 
@@ -278,8 +278,12 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let options = StoreOptions { shared: true, ..StoreOptions::default() };
         let leader = Store::open(directory.path(), &options).unwrap();
-        let client =
-            SharedHandle::open(directory.path(), &options, Opener::Program, Arc::new(SystemClock));
+        let client = SharedHandle::open(
+            directory.path(),
+            &options,
+            Opener::Program,
+            Environment::of_this_machine(),
+        );
         let client = client.unwrap().unwrap();
         let client = client.of_this_process();
         let placed = leader.append(&Message::new("orders", b"20 pears")).unwrap();

@@ -134,6 +134,8 @@ calls! {
     repeated 38 members.stop_polls(member: MemberEpoch) -> ();
     repeated 39 members.leave(member: MemberEpoch) -> ();
     repeated 74 members.abandon(member: MemberEpoch) -> Option<()>;
+    looked_up 75 members.set_started(member: MemberEpoch, receipt: Receipt, is_started: bool)
+        -> Option<bool>;
 
     repeated 40 service.delays(topic: Option<&str>, key: Option<&str>, limit: u64)
         -> DelayedOffsets;

@@ -340,6 +340,15 @@ impl ClientMembers {
         Ok(self.find_settled(member).map(|member| member.extend_at(&receipt, time)))
     }
 
+    pub(crate) fn set_started(
+        &self,
+        member: MemberEpoch,
+        receipt: Receipt,
+        is_started: bool,
+    ) -> Result<Option<bool>> {
+        Ok(self.find_settled(member).map(|member| member.set_started_at(&receipt, is_started)))
+    }
+
     pub(crate) fn assigned(&self, member: MemberEpoch) -> Result<Option<Vec<(String, i32)>>> {
         Ok(self.find(member).map(|known| known.member.assigned()))
     }
@@ -391,7 +400,7 @@ impl ClientMembers {
 mod tests {
     use super::*;
     use crate::StoreOptions;
-    use crate::files::clock::SystemClock;
+    use crate::opening::Environment;
     use crate::shared::{Opener, SharedHandle};
 
     /// For the leader, this is a client that is killed while it joins.
@@ -399,8 +408,12 @@ mod tests {
     fn a_consumer_whose_end_the_leader_would_not_notice_does_not_join() {
         let directory = tempfile::tempdir().unwrap();
         let options = StoreOptions { shared: true, ..StoreOptions::default() };
-        let leader =
-            SharedHandle::open(directory.path(), &options, Opener::Program, Arc::new(SystemClock));
+        let leader = SharedHandle::open(
+            directory.path(),
+            &options,
+            Opener::Program,
+            Environment::of_this_machine(),
+        );
         let leader = leader.unwrap().unwrap();
         let leader = leader.of_this_process();
         let members = leader.election().service().unwrap().members();

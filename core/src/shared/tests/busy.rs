@@ -1,13 +1,12 @@
 //! Processes that make one call after the other.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::open;
 use crate::backend::{Appends, Backend};
-use crate::files::clock::SystemClock;
 use crate::log::writer::Caller;
+use crate::opening::Environment;
 use crate::shared::{Opener, SharedHandle};
 use crate::tests::eventually;
 use crate::{FlushMode, Message, ReadRequest, StoreOptions};
@@ -39,9 +38,10 @@ fn each_append_of_a_busy_client_is_stored_once_also_if_the_leader_closes() {
 fn the_leader_shares_the_syncs_of_clients_only_while_they_append() {
     let directory = tempfile::tempdir().unwrap();
     let options = StoreOptions { flush_mode: FlushMode::Sync, ..super::options() };
-    let clock = Arc::new(SystemClock);
-    let handle =
-        SharedHandle::open(directory.path(), &options, Opener::Program, clock).unwrap().unwrap();
+    let environment = Environment::of_this_machine();
+    let handle = SharedHandle::open(directory.path(), &options, Opener::Program, environment)
+        .unwrap()
+        .unwrap();
     let leader = handle.of_this_process();
     let client = open(directory.path(), &[("flush_mode", "sync")]);
     let service = leader.election().service().unwrap();

@@ -12,6 +12,8 @@ use crate::types::status::Status;
 const HELLO: u8 = 0;
 /// From this protocol on, a leader knows temporary settings. Version 0.1.0 speaks protocol 6.
 pub(crate) const WITH_TEMPORARY_SETTINGS: u32 = 7;
+/// From this protocol on, a leader knows the call `set_started`.
+pub(crate) const WITH_STARTS: u32 = 7;
 
 /// What a process says about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]

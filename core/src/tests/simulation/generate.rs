@@ -138,6 +138,7 @@ pub(super) enum Variant {
     GiveUp,
     GiveBack,
     Extend,
+    NotStarted,
 }
 
 pub(super) struct Generator {

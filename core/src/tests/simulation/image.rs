@@ -101,9 +101,10 @@ impl Image {
         let mut unread = vec![root.to_owned()];
         while let Some(directory) = unread.pop() {
             for entry in fs::read_dir(&directory).unwrap().map(Result::unwrap) {
-                if entry.file_type().unwrap().is_dir() {
+                let kind = entry.file_type().unwrap();
+                if kind.is_dir() {
                     unread.push(entry.path());
-                } else {
+                } else if kind.is_file() {
                     let content = Content::of(&File::open(entry.path()).unwrap());
                     image.files.insert(entry.path(), content);
                 }

@@ -11,7 +11,7 @@ use super::retention::remove;
 use crate::backup::copy_store;
 use crate::opening::Environment;
 use crate::tests::scene::SEGMENT;
-use crate::{LogReader, Result, Store, StoreOptions, StoreReader};
+use crate::{LogReader, Result, Role, Store, StoreOptions, StoreReader};
 
 /// An interval that never passes, because these threads wait in real time.
 const NEVER_MS: u64 = 36_000_000;
@@ -65,8 +65,36 @@ impl Machine {
     }
 
     pub(super) fn open(&self) -> Result<Store> {
-        Store::open_in(&self.store_path(), &self.options, &self.environment(self.disk.clone()))
-            .inspect(|store| store.cleaner().measure_now())
+        let store = match self.options.shared {
+            true => self.open_client(),
+            false => Store::open_in(
+                &self.store_path(),
+                &self.options,
+                &self.environment(self.disk.clone()),
+            ),
+        };
+        store.inspect(|store| store.cleaner().measure_now())
+    }
+
+    /// Opens a shared store as one more process does.
+    pub(super) fn open_client(&self) -> Result<Store> {
+        Store::open_shared(&self.store_path(), &self.options, self.environment(self.disk.clone()))
+    }
+
+    /// Opens an empty slave. Its own threads connect to nothing, because no host has this port.
+    pub(super) fn open_slave(&self) -> Result<Store> {
+        let (path, mut options) = (self.directory.path().join("slave"), self.unshared_options()?);
+        self.disk.delete(&path);
+        options.role = Role::Slave;
+        options.set("segment_size_bytes", &SEGMENT.to_string())?;
+        options.ha_master_address = "test:none".to_owned();
+        options.master_address = "test:none".to_owned();
+        Store::open_in(&path, &options, &self.environment(CrashDisk::new(&path, false)))
+    }
+
+    fn unshared_options(&self) -> Result<StoreOptions> {
+        let mut options = self.options.clone();
+        options.set("shared", "false").map(|()| options)
     }
 
     /// Makes the disk too full for new jobs, or gives it space again.
@@ -101,7 +129,8 @@ impl Machine {
         let copy = self.directory.path().join("copy");
         std::fs::create_dir_all(&copy).unwrap();
         Image::read(&self.store_path()).moved(&self.store_path(), &copy).write(&copy);
-        Store::open_in(&copy, &self.options, &self.environment(CrashDisk::new(&copy, false)))
+        let environment = self.environment(CrashDisk::new(&copy, false));
+        Store::open_in(&copy, &self.unshared_options()?, &environment)
     }
 
     pub(super) fn back_up(&self) -> Result<()> {

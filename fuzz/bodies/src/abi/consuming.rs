@@ -90,6 +90,9 @@ pub(super) fn delivery(world: &mut World, input: &mut Input<'_>) {
         let (time, error) = (input.number(), world.out_error(input));
         let status = call!(cairn_delivery_extend, batch, index, time, out_done, error);
         world.settle(status);
+        let (is_started, error) = (time % 2 == 0, null_mut());
+        let status = call!(cairn_delivery_set_started, batch, index, is_started, out_done, error);
+        world.settle(status);
     }
     if index % 2 == 1 {
         let (text, error) = (call!(cairn_delivery_topic, batch, index), world.out_error(input));

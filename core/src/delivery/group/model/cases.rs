@@ -13,6 +13,7 @@ fn holder() -> Holder {
         in_flight: None,
         lease: None,
         is_prefetched: false,
+        is_started: true,
     }
 }
 

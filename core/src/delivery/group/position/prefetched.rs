@@ -30,6 +30,22 @@ impl Position {
         }
     }
 
+    /// Notes whether a crash counts for a message. Returns false if the member does not hold it.
+    pub(in crate::delivery::group) fn set_started(
+        &mut self,
+        member: MemberId,
+        (offset, epoch): (u64, u32),
+        is_started: bool,
+    ) -> bool {
+        let message = self.in_hand.get_mut(offset).filter(|it| it.is_of(member, epoch));
+        let Some(InHand { holder, .. }) = message else { return false };
+        holder.is_started = is_started;
+        if holder.lease.is_some() {
+            self.save_crashes();
+        }
+        true
+    }
+
     /// Makes prefetched messages ready, as if no member had had them. `offsets` are sorted.
     pub(in crate::delivery::group) fn revoke(
         &mut self,

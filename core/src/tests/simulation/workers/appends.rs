@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::model::{self, State};
-use super::plan::{Job, Kind};
+use super::plan::{Job, Kind, TAGS};
 use super::run::Run;
 use crate::tests::scene::SEGMENT;
 use crate::tests::simulation::failure::{Checked, ensure};
@@ -16,7 +16,7 @@ impl Run {
     /// The name of a topic. Gives the topic its priorities before it is first used.
     fn use_topic(&mut self, topic: usize) -> Checked<&'static str> {
         if TOPICS[topic] == PRIORITY_TOPIC && !self.has_priority_topic {
-            self.store().create_priority_topic(PRIORITY_TOPIC, 3)?;
+            self.caller().create_priority_topic(PRIORITY_TOPIC, 3)?;
             self.has_priority_topic = true;
         }
         Ok(TOPICS[topic])
@@ -50,7 +50,7 @@ impl Run {
         let (topic, label) = (self.use_topic(job.topic)?, self.new_label());
         let body = format!("{label} {}", "x".repeat(job.padding_bytes));
         let keys: Vec<_> = job.key.iter().map(|key| KEYS[*key]).collect();
-        let mut message = Message::new(topic, body.as_bytes()).keys(&keys);
+        let mut message = Message::new(topic, body.as_bytes()).keys(&keys).tag(TAGS[job.tag]);
         match topic {
             PRIORITY_TOPIC => message.priority = job.priority,
             _ => message.queue_id = job.queue,
@@ -66,7 +66,7 @@ impl Run {
             When::After(span) | When::At(span) => message.delay(span.duration()),
             When::Level(level) => message.delay_level(level),
         };
-        let Some(placed) = self.unless_full(self.store().append(&message))? else { return Ok(()) };
+        let Some(placed) = self.unless_full(self.caller().append(&message))? else { return Ok(()) };
         self.check_repeated(job, &placed)?;
         if placed.is_repeated {
             return Ok(());
@@ -81,6 +81,7 @@ impl Run {
             key: job.key,
             kind: job.kind,
             priority: message.priority,
+            tag: job.tag,
             size_bytes: body.len() as u64,
             was_finished: false,
         };
@@ -121,9 +122,9 @@ impl Run {
             return Ok(());
         }
         let (name, label) = (self.use_topic(topic)?, self.new_label());
-        let message = Message::new(name, label.as_bytes());
+        let message = Message::new(name, label.as_bytes()).tag(TAGS[0]);
         let message = if kind == Kind::NotOverlapping { message.no_overlap() } else { message };
-        let begun = self.store().every(&*Repeat::Interval(span).text(), KEYS[key], &message);
+        let begun = self.caller().every(&*Repeat::Interval(span).text(), KEYS[key], &message);
         let Some(placed) = self.unless_full(begun)? else { return Ok(()) };
         ensure!(!placed.is_repeated, "a series that was ended is still there", "{placed:?}");
         let run = model::Job {
@@ -133,6 +134,7 @@ impl Run {
             key: Some(key),
             kind,
             priority: 0,
+            tag: 0,
             size_bytes: 0,
             was_finished: false,
         };

@@ -34,6 +34,7 @@ impl Run {
         let held = self.held.remove(nth % self.held.len());
         let (index, elapsed_ms) = (held.attempt, self.model.elapsed_ms);
         let is_taken = self.call(&held, answer)?;
+        self.confirm()?;
         let attempt = &self.model.attempts[index];
         let has_job = attempt.is_running() && !held.is_late;
         let text = || format!("{answer:?}: {}", self.model.describe(attempt.job));
@@ -53,6 +54,11 @@ impl Run {
             Answer::Extend(time) => {
                 let until_ms = self.setup.deadline_ms(held.worker, elapsed_ms, time);
                 attempt.state = State::Running { worker: held.worker, until_ms };
+                self.held.push(Held { is_extended: true, ..held });
+                return Ok(());
+            }
+            Answer::SetStarted(is_started) => {
+                attempt.is_started = is_started;
                 self.held.push(held);
                 return Ok(());
             }
@@ -78,7 +84,7 @@ impl Run {
         ensure!(is_taken, "a worker loses its job", "{answer:?}");
         let (index, end) = (held.attempt, self.end());
         self.end_process(Stop { how: How::Kill, ..STOP })?;
-        self.store = Some(self.machine.open()?);
+        self.open()?;
         if self.store().recovery_report().end_offset.get() >= end {
             self.fail(index, answer)?;
         }
@@ -99,6 +105,7 @@ impl Run {
             Answer::GiveUp => delivery.give_up()?,
             Answer::GiveBack => delivery.give_back(),
             Answer::Extend(time) => delivery.extend(time.duration()),
+            Answer::SetStarted(is_started) => delivery.set_started(is_started),
         })
     }
 
@@ -140,7 +147,7 @@ impl Run {
 
     /// The dead letters in the new part of the log, with their errors.
     fn new_dead_letters(&mut self) -> Checked<Vec<(Found, Option<String>)>> {
-        let (start, end) = (self.observed.max(self.store().min_offset().get()), self.end());
+        let (start, end) = (self.observed.max(self.start()), self.end());
         self.observed = end;
         let mut letters = Vec::new();
         if start >= end {

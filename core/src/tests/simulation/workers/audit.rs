@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::model::{Attempt, Model, State};
-use super::plan::GROUPS;
+use super::plan::{GROUPS, groups_of};
 use super::polls::subscribed;
 use super::run::Run;
 use super::schedule::scheduled_in;
 use crate::tests::simulation::failure::{Checked, Failure, ensure};
 use crate::tests::simulation::run::label_of;
-use crate::{Delivery, StartFrom};
+use crate::{Consumer, Delivery, Filter, StartFrom, Store};
 
 /// An attempt that the store has.
 #[derive(Debug, Clone)]
@@ -44,6 +44,18 @@ impl Found {
             })
     }
 
+    /// The attempt of a group that has not begun, if the job had left its topic. It is back there
+    /// when a dead letter of it was retried and has moved.
+    fn is_adopted(&self, model: &Model) -> Option<usize> {
+        let was_retried = |job: usize| {
+            let groups = groups_of(model.jobs[job].topic).count();
+            model.attempts_of(job).skip(groups).any(|it| it.failures == 0)
+        };
+        let gone = model.select(|it, _| it.state == State::Gone && !model.counts(it));
+        let gone = gone.into_iter().find(|index| self.is(model, *index));
+        gone.filter(|index| self.state == State::Ready && was_retried(model.attempts[*index].job))
+    }
+
     /// The failure if `source` has this attempt, and the model has not.
     pub(super) fn unexpected(&self, model: &Model, source: &str) -> Failure {
         let job = model.find_job(&self.label, &self.id);
@@ -70,34 +82,43 @@ impl Attempt {
     }
 }
 
+/// A consumer that gets all jobs of a group.
+pub(super) fn auditor(store: &Store, group: usize) -> Checked<Consumer> {
+    let mut options = subscribed(group, &Filter::all());
+    options.start_from = StartFrom::First;
+    options.set("max_crashes", "0")?;
+    Ok(store.consumer(GROUPS[group], options)?)
+}
+
+/// Finishes all attempts of a store, and returns them.
+pub(super) fn find_in(store: &Store) -> Checked<Vec<Found>> {
+    let mut all: Vec<_> = scheduled_in(store)?.into_iter().map(|(found, _)| found).collect();
+    for (group, name) in GROUPS.into_iter().enumerate() {
+        let consumer = auditor(store, group)?;
+        for state in [State::Ready, State::Dead] {
+            store.dispatch_all()?;
+            if state == State::Dead {
+                store.retry_dead_letters(name)?;
+                store.dispatch_all()?;
+            }
+            while let Some(delivery) = consumer.poll(1, Duration::ZERO)?.pop() {
+                all.push(Found::of(group, &delivery, state));
+                ensure!(consumer.acknowledge(&delivery), "an acknowledgement fails", "");
+            }
+        }
+        // Other jobs have the unique keys of these.
+        for (id, _, letter) in store.dead_letters(name)? {
+            let label = label_of(&letter);
+            all.push(Found { group, label, id, failures: 0, state: State::Dead });
+        }
+    }
+    Ok(all)
+}
+
 impl Run {
     /// All attempts that the store would have after a kill.
     pub(super) fn find_all(&self) -> Checked<Vec<Found>> {
-        let copy = self.machine.open_copy()?;
-        let mut all: Vec<_> = scheduled_in(&copy)?.into_iter().map(|(found, _)| found).collect();
-        for (group, name) in GROUPS.into_iter().enumerate() {
-            let mut options = subscribed(group);
-            options.start_from = StartFrom::First;
-            options.set("max_crashes", "0")?;
-            let consumer = copy.consumer(name, options)?;
-            for state in [State::Ready, State::Dead] {
-                copy.dispatch_all()?;
-                if state == State::Dead {
-                    copy.retry_dead_letters(name)?;
-                    copy.dispatch_all()?;
-                }
-                while let Some(delivery) = consumer.poll(1, Duration::ZERO)?.pop() {
-                    all.push(Found::of(group, &delivery, state));
-                    ensure!(consumer.acknowledge(&delivery), "an acknowledgement fails", "");
-                }
-            }
-            // Other jobs have the unique keys of these.
-            for (id, _, letter) in copy.dead_letters(name)? {
-                let label = label_of(&letter);
-                all.push(Found { group, label, id, failures: 0, state: State::Dead });
-            }
-        }
-        Ok(all)
+        find_in(&self.machine.open_copy()?)
     }
 
     pub(super) fn audit(&mut self) -> Checked {
@@ -114,6 +135,7 @@ impl Run {
         let model = &self.model;
         let mut missing = model.select(|attempt, _| attempt.audited().is_some());
         missing.sort_by_key(|index| may_go(self, &model.attempts[*index]));
+        let mut again = Vec::new();
         for found in self.find_all()? {
             let is_it = |index: &usize| {
                 model.attempts[*index].audited() == Some(found.state) && found.is(model, *index)
@@ -121,6 +143,11 @@ impl Run {
             match missing.iter().position(is_it) {
                 Some(at) => drop(missing.remove(at)),
                 None if found.is_cancelled(model) => {}
+                None if let Some(index) = found.is_adopted(model)
+                    && !again.contains(&index) =>
+                {
+                    again.push(index)
+                }
                 None => return Err(found.unexpected(model, &format!("after {event}, the store"))),
             }
         }
@@ -128,6 +155,7 @@ impl Run {
             let kind = format!("{event} loses a job that is {:?}", attempt.audited().unwrap());
             ensure!(may_go(self, attempt), kind, "{}", model.describe(attempt.job));
         }
+        again.into_iter().for_each(|index| self.model.attempts[index].state = State::Ready);
         let gone =
             |index: usize| std::mem::replace(&mut self.model.attempts[index].state, State::Gone);
         Ok(missing.into_iter().map(gone).collect())

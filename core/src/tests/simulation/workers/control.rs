@@ -29,7 +29,7 @@ impl Run {
     }
 
     pub(super) fn cancel(&mut self, topic: usize, key: usize) -> Checked {
-        let count = self.store().cancel(TOPICS[topic], KEYS[key])?;
+        let count = self.caller().cancel(TOPICS[topic], KEYS[key])?;
         // A job with a delay level has no id, and stays.
         let is_meant = |job: &Job| (job.topic, job.key) == (topic, Some(key)) && job.id.is_some();
         let expected = self.cancel_scheduled(is_meant) as u64;
@@ -61,7 +61,7 @@ impl Run {
 
     /// Cancels with a key or an id, which names these jobs.
     fn cancel_ready(&mut self, topic: usize, name: &str, jobs: &[usize]) -> Checked {
-        let count = self.store().cancel_ready(TOPICS[topic], name)?;
+        let count = self.caller().cancel_ready(TOPICS[topic], name)?;
         let texts: Vec<_> = jobs.iter().map(|job| self.model.describe(*job)).collect();
         let mut expected = Between::default();
         for &job in jobs {
@@ -92,7 +92,7 @@ impl Run {
     }
 
     pub(super) fn purge(&mut self, topic: usize) -> Checked {
-        self.store().purge_topic(TOPICS[topic])?;
+        self.caller().purge_topic(TOPICS[topic])?;
         self.withdraw_topic(topic);
         Ok(())
     }
@@ -106,7 +106,7 @@ impl Run {
     pub(super) fn delete_topic(&mut self, topic: usize) -> Checked {
         let name = TOPICS[topic];
         let jobs = self.model.select(|it, job| job.topic == topic && it.state == State::Ready);
-        let was_there = self.store().delete_topic(name)?;
+        let was_there = self.caller().delete_topic(name)?;
         ensure!(was_there || jobs.is_empty(), "delete_topic does not find a topic", "{name}");
         self.withdraw_topic(topic);
         self.has_priority_topic &= name != PRIORITY_TOPIC;
@@ -136,8 +136,8 @@ impl Run {
         let Attempt { job, group, .. } = self.model.attempts[index];
         let id = self.model.jobs[job].id.as_deref().unwrap_or_default();
         let outcome = match retries {
-            true => self.store().retry_dead_letter(GROUPS[group], id),
-            false => self.store().delete_dead_letter(GROUPS[group], id),
+            true => self.caller().retry_dead_letter(GROUPS[group], id),
+            false => self.caller().delete_dead_letter(GROUPS[group], id),
         };
         if retries && outcome.as_ref().is_err_and(|it| it.status() == Status::InvalidArgument) {
             return self.check_key(job, true);
@@ -160,7 +160,7 @@ impl Run {
     pub(super) fn retry_dead_letters(&mut self, group: usize) -> Checked {
         self.store().dispatch_all()?;
         let dead = self.model.select(|it, _| (it.group, it.state) == (group, State::Dead));
-        let count = self.store().retry_dead_letters(GROUPS[group])?;
+        let count = self.caller().retry_dead_letters(GROUPS[group])?;
         let (letters, mut left) = (self.store().dead_letters(GROUPS[group])?, Vec::new());
         for &index in &dead {
             let job = self.model.attempts[index].job;

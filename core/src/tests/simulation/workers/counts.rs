@@ -15,7 +15,7 @@ const COUNTED: [JobState; 4] =
 
 impl Run {
     pub(super) fn compare(&self) -> Checked {
-        self.check_backlogs(|group, topic| self.store().backlog(group, topic))?;
+        self.check_backlogs(|group, topic| self.caller().backlog(group, topic))?;
         for (index, job) in self.model.jobs.iter().enumerate() {
             let Some(id) = &job.id else { continue };
             groups_of(job.topic).try_for_each(|group| self.check_state(group, index, id))?;
@@ -107,7 +107,7 @@ impl Run {
     }
 
     fn check_state(&self, group: usize, job: usize, id: &str) -> Checked {
-        let state = self.store().job_state(GROUPS[group], id)?;
+        let state = self.caller().job_state(GROUPS[group], id)?;
         let attempts = self.model.attempts_of(job).filter(|it| it.group == group);
         let live = attempts.clone().filter(|it| it.is_live());
         let mut allowed: Vec<_> = live.clone().flat_map(|attempt| self.shown(attempt)).collect();
@@ -120,7 +120,7 @@ impl Run {
             {
                 allowed.extend([JobState::Finished, JobState::Cancelled]);
             }
-            if decode_offset_message_id(id).is_some_and(|(_, at)| at < self.store().min_offset()) {
+            if decode_offset_message_id(id).is_some_and(|(_, at)| at.get() < self.start()) {
                 allowed.push(JobState::Unknown);
             }
         }

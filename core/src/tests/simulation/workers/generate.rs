@@ -9,7 +9,7 @@ use crate::tests::simulation::seeds::Plan;
 type Make = fn(&mut Generator) -> Op;
 
 /// The operations, each with its weight and with the percentage of seeds that have it.
-const OPS: [(usize, u64, Make); 31] = [
+const OPS: [(usize, u64, Make); 38] = [
     (12, 90, |it| Op::Append(job(it))),
     (1, 15, |it| Op::Burst(it.pick(&[3, 8, 40]), job(it))),
     (4, 55, |it| Op::Fill(it.pick(&[1, 3, 4, 7]))),
@@ -39,12 +39,19 @@ const OPS: [(usize, u64, Make); 31] = [
     (1, 30, |_| Op::SaveOffsets),
     (3, 60, |_| Op::Compare),
     (1, 15, |_| Op::Audit),
+    (1, 20, |it| Op::Regroup(it.below(2))),
+    (1, 20, |it| Op::Skip(it.below(2))),
     (1, 5, |_| Op::Backup),
     (3, 70, |it| Op::Restart(stop(it))),
+    (2, 70, |_| Op::Failover),
+    (3, 70, |_| Op::LoseAnswer),
+    (2, 15, copy),
+    (1, 15, |_| Op::Follow),
+    (1, 15, |_| Op::Promote),
 ];
 
 /// Small sets of operations for what needs many steps in the right order.
-const THEMES: [&[Make]; 7] = [
+const THEMES: [&[Make]; 9] = [
     // Jobs that kill their workers.
     &[
         |it| Op::Append(Job { when: When::Now, ..job(it) }),
@@ -70,6 +77,7 @@ const THEMES: [&[Make]; 7] = [
             let how = How::KillInRetention(Rule::Expired, it.below(40) as u32);
             Op::Restart(Stop { how, ..it.stop() })
         },
+        |it| it.pick(&[Op::Regroup, Op::Skip])(it.below(2)),
         any,
         any,
     ],
@@ -107,6 +115,30 @@ const THEMES: [&[Make]; 7] = [
         |it| Op::Retain(safe(it.rule())),
         any,
     ],
+    // Failovers while jobs run.
+    &[
+        |it| Op::Append(job(it)),
+        poll,
+        poll,
+        reply,
+        |it| Op::Wait(it.span()),
+        |_| Op::Fill(4),
+        |_| Op::Tidy,
+        |it| it.pick(&[Op::Failover, Op::LoseAnswer]),
+        any,
+    ],
+    // Slaves that lag.
+    &[
+        |it| Op::Burst(2, job(it)),
+        work,
+        |_| Op::WaitForNext,
+        |it| it.pick(&[Op::Fill(4), Op::Tidy]),
+        copy,
+        copy,
+        |_| Op::Follow,
+        |_| Op::Promote,
+        any,
+    ],
     // Runs that overlap.
     &[series, |_| Op::WaitForNext, |_| Op::WaitForNext, poll, reply, any],
 ];
@@ -119,14 +151,18 @@ pub(super) fn plan_of(seed: u64) -> Plan<Setup> {
     let mut ops: Vec<Op> = (0..count).map(|_| it.pick(&makers)(&mut it)).collect();
     // At the end, all jobs that are left must come.
     ops.extend([Op::Compare, Op::Wait(Days(900)), Op::Audit]);
-    ops.extend([Op::Work(0, Answer::Acknowledge), Op::Work(1, Answer::Acknowledge), Op::Compare]);
+    ops.extend([4, 5].map(|worker| Op::Work(worker, Answer::Acknowledge)));
+    ops.push(Op::Compare);
     Plan { setup, ops }
 }
 
 fn setup(it: &mut Generator) -> Setup {
-    let has_limit = it.percent(25);
+    let (has_limit, is_shared) = (it.percent(25), it.percent(35));
     Setup {
         has_preset: it.percent(70),
+        is_shared,
+        is_sync: it.percent(15),
+        has_filters: it.percent(25),
         max_files: it.pick(&[0, 0, 2, 4]),
         keep_unconsumed_hours: it.pick(&[5, 720, 720]),
         keep_dead_letters_hours: it.pick(&[5, 720, 720]),
@@ -141,7 +177,8 @@ fn setup(it: &mut Generator) -> Setup {
             .percent(20)
             .then(|| (it.pick(&[1, 2, 5]), it.pick(&[Secs(1), Secs(60), Hours(1)]))),
         in_flight: [0; 3].map(|_| if has_limit { it.below(4) } else { 0 }),
-        auto_extend: it.percent(30),
+        // A client extends timeouts on a thread that waits in real time.
+        auto_extend: !is_shared && it.percent(40),
         dispatches_late: it.percent(30),
         always_compares: it.percent(30),
     }
@@ -173,6 +210,7 @@ fn job(it: &mut Generator) -> Job {
         key: it.percent(60).then(|| it.key()),
         kind,
         priority: it.pick(&[0, 1, 2]),
+        tag: it.below(2),
         padding_bytes: if it.uses(Variant::Padding, 40) { it.pick(&[1000, 5000]) } else { 0 },
     }
 }
@@ -185,6 +223,10 @@ fn series(it: &mut Generator) -> Op {
 fn worker(it: &mut Generator) -> usize {
     let nth = if it.uses(Variant::SecondWorker, 100) { it.below(3) } else { 0 };
     2 * nth + usize::from(it.uses(Variant::SecondGroup, 50))
+}
+
+fn copy(it: &mut Generator) -> Op {
+    Op::Copy(it.pick(&[30, 70, 100, 100]))
 }
 
 fn poll(it: &mut Generator) -> Op {
@@ -211,6 +253,8 @@ fn answer(it: &mut Generator) -> Answer {
         Answer::GiveBack
     } else if it.uses(Variant::Extend, 15) {
         Answer::Extend(it.span())
+    } else if it.uses(Variant::NotStarted, 40) {
+        Answer::SetStarted(it.percent(25))
     } else if it.uses(Variant::RetryAfter, 30) {
         Answer::RetryAfter(it.span())
     } else if it.uses(Variant::Failure, 55) || it.percent(10) {

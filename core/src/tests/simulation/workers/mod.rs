@@ -10,8 +10,10 @@ mod attempts;
 mod audit;
 mod control;
 mod counts;
+mod failover;
 mod generate;
 mod model;
+mod operator;
 mod plan;
 mod polls;
 mod regressions;
@@ -19,6 +21,7 @@ mod restarts;
 mod retention;
 mod run;
 mod schedule;
+mod slave;
 
 use super::seeds::{check_random_seeds, check_seeds};
 use plan::Setup;

@@ -14,6 +14,7 @@ pub(super) struct Job {
     pub(super) key: Option<usize>,
     pub(super) kind: Kind,
     pub(super) priority: u32,
+    pub(super) tag: usize,
     pub(super) size_bytes: u64,
     /// Whether all its groups were done with it at some time. It can be unfinished again later.
     pub(super) was_finished: bool,
@@ -65,6 +66,8 @@ pub(super) struct Attempt {
     pub(super) state: State,
     pub(super) deliveries: Between,
     pub(super) crashes: Between,
+    /// False while its worker says that it has not started.
+    pub(super) is_started: bool,
     /// Whether the job was cancelled or purged while this attempt ran, or before its end was saved.
     pub(super) is_withdrawn: bool,
     /// The state to which a power failure can set it back, because its end is not durable.
@@ -98,7 +101,9 @@ impl Attempt {
 
     /// Takes the job from its worker, which has died or let it time out if this `is_sure`.
     pub(super) fn crash(&mut self, is_sure: bool) {
-        self.crashes.add(is_sure);
+        if self.is_started {
+            self.crashes.add(is_sure);
+        }
         self.release();
     }
 
@@ -155,6 +160,7 @@ impl Model {
             state,
             deliveries: Between::default(),
             crashes: Between::default(),
+            is_started: true,
             is_withdrawn: false,
             unsaved: None,
             since_ms: self.age_ms,
@@ -188,6 +194,20 @@ impl Model {
     /// Whether the job waits for its first time.
     pub(super) fn is_scheduled(&self, job: usize) -> bool {
         self.attempts_of(job).any(|it| it.state == State::Scheduled && it.failures == 0)
+    }
+
+    /// Whether a group that has begun has not ended its first attempt of a job.
+    pub(super) fn is_in_topic(&self, job: usize) -> bool {
+        let topic = self.jobs[job].topic;
+        self.attempts_of(job)
+            .take(groups_of(topic).count())
+            .any(|it| self.begun.contains(&(it.group, topic)) && it.audited() == Some(State::Ready))
+    }
+
+    /// Whether a group has not begun with the topic of a job, or has not got the job.
+    pub(super) fn was_deleted(&self, job: usize, group: usize) -> bool {
+        !self.begun.contains(&(group, self.jobs[job].topic))
+            || self.attempts_of(job).any(|it| (it.group, it.state) == (group, State::Gone))
     }
 
     pub(super) fn has_group(&self, topic: usize) -> bool {

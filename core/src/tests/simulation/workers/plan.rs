@@ -8,6 +8,8 @@ pub(super) const SUBSCRIPTIONS: [[usize; 2]; 2] = [[0, 2], [0, 1]];
 /// The number of workers. Even ones are in the first group, and odd ones in the second.
 pub(super) const WORKERS: usize = 6;
 
+pub(super) const TAGS: [&str; 2] = ["red", "blue"];
+
 pub(super) fn group_of(worker: usize) -> usize {
     worker % 2
 }
@@ -21,6 +23,11 @@ with_defaults! {
     Setup, SETUP {
         /// Without the preset, the run sets its options one by one.
         has_preset: bool = true,
+        /// Whether a client has the workers, and makes the calls of programs and operators.
+        is_shared: bool = false,
+        is_sync: bool = false,
+        /// Whether the first and the second worker of each group want only one of two tags.
+        has_filters: bool = false,
         /// `max_total_bytes`, in log files.
         max_files: u64 = 0,
         keep_unconsumed_hours: u64 = 720,
@@ -55,6 +62,7 @@ with_defaults! {
         key: Option<usize> = None,
         kind: Kind = Kind::Plain,
         priority: u32 = 0,
+        tag: usize = 0,
         padding_bytes: usize = 0,
     }
 }
@@ -86,6 +94,7 @@ pub(super) enum Answer {
     GiveUp,
     GiveBack,
     Extend(Span),
+    SetStarted(bool),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,8 +146,22 @@ pub(super) enum Op {
     Compare,
     /// Compares the jobs in a copy of the store with the model.
     Audit,
+    /// In a copy of the store, deletes a group and lets it begin again.
+    Regroup(usize),
+    /// In a copy of the store, a group skips all jobs that are in its topics.
+    Skip(usize),
     Backup,
     Restart(Stop),
+    /// The leader of a shared store closes it.
+    Failover,
+    /// The leader does the work of the next operation, and closes the store before it answers.
+    LoseAnswer,
+    /// A slave copies this percentage of what it lacks.
+    Copy(u64),
+    /// The slave asks for the positions of its master.
+    Follow,
+    /// Promotes the slave, and compares its jobs with the model. The master continues.
+    Promote,
 }
 
 impl Op {

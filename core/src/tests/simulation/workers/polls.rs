@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::audit::Found;
-use super::model::{Attempt, Start, State};
-use super::plan::{GROUPS, SETUP, SUBSCRIPTIONS, Setup, WORKERS, group_of};
+use super::model::{Attempt, Job, Start, State};
+use super::plan::{GROUPS, SETUP, SUBSCRIPTIONS, Setup, TAGS, WORKERS, group_of};
 use super::run::{Held, Run};
 use crate::tests::simulation::failure::{Checked, Failure, ensure};
 use crate::tests::simulation::plan::{Span, TOPICS};
@@ -14,14 +14,18 @@ use crate::{ConsumerOptions, Delivery, Filter, StartFrom};
 const DRAIN: Span = Span::Secs(1);
 
 /// The options of a consumer of all topics of a group.
-pub(super) fn subscribed(group: usize) -> ConsumerOptions {
+pub(super) fn subscribed(group: usize, filter: &Filter) -> ConsumerOptions {
     let topics = SUBSCRIPTIONS[group].map(|topic| TOPICS[topic]).into_iter();
-    topics.fold(ConsumerOptions::default(), |all, topic| all.subscribe(topic, Filter::all()))
+    topics.fold(ConsumerOptions::default(), |all, topic| all.subscribe(topic, filter.clone()))
 }
 
 impl Setup {
     fn worker_options(self, worker: usize) -> Checked<ConsumerOptions> {
-        let mut options = subscribed(group_of(worker));
+        let filter =
+            self.tag_of(worker).map_or(Ok(Filter::all()), |tag| Filter::tags(TAGS[tag]))?;
+        let mut options = subscribed(group_of(worker), &filter);
+        // In virtual time, each job would be quick enough for it.
+        options.set("prefetch", "0")?;
         options.consume_timeout_ms = self.timeout.ms().unsigned_abs();
         options.max_reconsume_times = self.retries;
         options.retry_delays = self.backoff.map(Span::duration).into_iter().collect();
@@ -45,6 +49,15 @@ impl Setup {
             options.start_from = StartFrom::First;
         }
         Ok(options)
+    }
+
+    /// The only tag that a worker wants.
+    fn tag_of(self, worker: usize) -> Option<usize> {
+        Some(worker / 2).filter(|tag| self.has_filters && *tag < TAGS.len())
+    }
+
+    fn wants(self, worker: usize, job: &Job) -> bool {
+        self.tag_of(worker).is_none_or(|tag| tag == job.tag)
     }
 
     fn extends(self, worker: usize) -> bool {
@@ -74,8 +87,17 @@ impl Run {
                 // A group without members keeps the window of its rate in times of the wall clock.
                 self.model.doubt_starts(|other| other == group);
             }
-            let options = self.setup.worker_options(worker)?;
-            self.workers[worker] = Some(self.store().consumer(GROUPS[group], options)?);
+            let join = |worker| -> Checked<_> {
+                let options = self.setup.worker_options(worker)?;
+                Ok(self.process_of_workers().consumer(GROUPS[group], options)?)
+            };
+            let is_new =
+                SUBSCRIPTIONS[group].iter().any(|it| !self.model.begun.contains(&(group, *it)));
+            if self.setup.has_filters && is_new {
+                // Jobs wait only for a filter that their group has had.
+                [group, group + 2].into_iter().try_for_each(|other| join(other).map(drop))?;
+            }
+            self.workers[worker] = Some(join(worker)?);
             self.model.begun.extend(SUBSCRIPTIONS[group].map(|topic| (group, topic)));
             self.end_step();
         }
@@ -115,7 +137,7 @@ impl Run {
         let is_within = count <= most && (limit == 0 || count <= limit);
         ensure!(is_within, "a poll returns too many jobs", "{count}");
         if count == 0 {
-            self.check_idle(group_of(worker))?;
+            self.check_idle(worker)?;
         }
         deliveries.into_iter().try_for_each(|delivery| self.take(worker, delivery))?;
         self.end_step();
@@ -159,13 +181,18 @@ impl Run {
         self.setup.competing || self.members(group).count() == 1
     }
 
+    /// Whether an attempt is ready, and a worker of its group wants it.
+    fn is_for(&self, worker: usize, attempt: &Attempt) -> bool {
+        attempt.state == State::Ready && self.setup.wants(worker, &self.model.jobs[attempt.job])
+    }
+
     /// Checks that a poll has a reason to return nothing.
-    fn check_idle(&self, group: usize) -> Checked {
-        let drains = self.model.elapsed_ms < self.drains_until_ms;
+    fn check_idle(&self, worker: usize) -> Checked {
+        let (group, drains) = (group_of(worker), self.model.elapsed_ms < self.drains_until_ms);
         if !self.reads_all(group) || self.is_at_limit(group, false) || drains {
             return Ok(());
         }
-        let Some((_, ready)) = self.polled(group).find(|(_, it)| it.state == State::Ready) else {
+        let Some((_, ready)) = self.polled(group).find(|(_, it)| self.is_for(worker, it)) else {
             return Ok(());
         };
         let job = self.model.describe(ready.job);
@@ -185,27 +212,36 @@ impl Run {
         let (index, mut attempt) = meant
             .min_by_key(|(_, it)| it.crashes.least)
             .ok_or_else(|| found.unexpected(model, "a poll"))?;
-        self.check_delivery(&attempt, &delivery)?;
+        self.check_delivery(worker, &attempt, &delivery)?;
         let elapsed_ms = model.elapsed_ms;
         let until_ms = self.setup.deadline_ms(worker, elapsed_ms, self.setup.timeout);
-        attempt.state = State::Running { worker, until_ms };
+        (attempt.state, attempt.is_started) = (State::Running { worker, until_ms }, true);
         attempt.deliveries.add(true);
         self.model.attempts[index] = attempt;
         self.model.starts.push(Start { group, at_ms: elapsed_ms, is_sure: true });
         self.held.iter_mut().for_each(|held| held.is_late |= held.attempt == index);
-        self.held.push(Held { worker, attempt: index, delivery, is_late: false });
+        self.held.push(Held {
+            worker,
+            attempt: index,
+            delivery,
+            is_late: false,
+            is_extended: false,
+        });
         Ok(())
     }
 
-    fn check_delivery(&self, attempt: &Attempt, delivery: &Delivery) -> Checked {
+    fn check_delivery(&self, worker: usize, attempt: &Attempt, delivery: &Delivery) -> Checked {
         let (setup, model, group) = (self.setup, &self.model, attempt.group);
         let (job, text) = (&model.jobs[attempt.job], || model.describe(attempt.job));
         let id = delivery.id();
         let is_same = job.id.as_ref().is_none_or(|it| *it == id);
         ensure!(is_same, "a job has another id", "{id}: {}", text());
         ensure!(delivery.topic() == TOPICS[job.topic], "a job has another topic", "{}", text());
+        ensure!(setup.wants(worker, job), "a worker gets a job of another filter", "{}", text());
         if delivery.is_redelivery() {
-            ensure!(attempt.deliveries.most > 0, "a first delivery is a redelivery", "{}", text());
+            // A group saves how far it has delivered, and not which jobs a filter has passed.
+            let may_be = attempt.deliveries.most > 0 || setup.has_filters;
+            ensure!(may_be, "a first delivery is a redelivery", "{}", text());
         } else {
             ensure!(attempt.deliveries.least == 0, "a redelivery is not marked", "{}", text());
         }
@@ -216,7 +252,7 @@ impl Run {
             let both = || format!("{}\n{}", text(), model.describe(other.job));
             let has_suspect = setup.is_suspect(attempt.crashes.least.max(other.crashes.least));
             ensure!(!(other.is_running() && has_suspect), "a suspect is not alone", "{}", both());
-            let overtakes = other.state == State::Ready
+            let overtakes = self.is_for(worker, &other)
                 && model.jobs[other.job].priority > job.priority
                 && !setup.is_suspect(other.crashes.most.max(attempt.crashes.most));
             ensure!(!overtakes, "a job overtakes a more urgent one", "{}", both());

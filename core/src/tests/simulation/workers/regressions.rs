@@ -169,3 +169,19 @@ fn a_message_that_has_expired_is_not_ready_after_a_kill_in_retention() {
         );
     }
 }
+
+#[test]
+fn a_worker_whose_job_has_timed_out_does_not_claim_it_in_a_failover() {
+    check(
+        Setup { is_shared: true, ..SETUP },
+        &[
+            Append(JOB),
+            Poll(0, 1),
+            Wait(Hours(1)),
+            Poll(2, 1),
+            Failover,
+            Reply(0, Acknowledge),
+            Reply(0, Acknowledge),
+        ],
+    );
+}

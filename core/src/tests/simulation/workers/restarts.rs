@@ -3,6 +3,8 @@
 //! A kill loses nothing. After a power failure, the store has all changes up to the end of its log,
 //! but can have forgotten the ends of attempts since the offsets were saved.
 
+use std::rc::Rc;
+
 use super::model::{Attempt, Model, State};
 use super::run::Run;
 use crate::tests::simulation::failure::{Checked, ensure};
@@ -23,8 +25,16 @@ impl Model {
 
 impl Run {
     pub(super) fn end_process(&mut self, stop: Stop) -> Checked {
-        let workers = (std::mem::take(&mut self.held), std::mem::take(&mut self.workers));
-        Ok(self.machine.stop(self.store.take().expect("the store is open"), workers, stop)?)
+        if matches!(stop.how, How::Close | How::KillInClose(_)) {
+            self.close_client()?;
+        }
+        if stop.cuts_power() || stop.how == How::Restore {
+            self.slave = None;
+        }
+        let workers =
+            (std::mem::take(&mut self.held), std::mem::take(&mut self.workers), self.client.take());
+        let store = self.store.take().and_then(Rc::into_inner).expect("the store is open");
+        Ok(self.machine.stop(store, workers, stop)?)
     }
 
     pub(super) fn restart(&mut self, stop: Stop) -> Checked {
@@ -39,7 +49,7 @@ impl Run {
         self.machine.pause(stop);
         self.model.pass(stop.pause.ms());
         self.model.age_ms += stop.clock_set_by.ms().abs();
-        self.store = Some(self.machine.open()?);
+        self.open()?;
         let end = self.store().recovery_report().end_offset.get();
         ensure!(end >= durable, "the log has lost durable records", "{end} is before {durable}");
         (self.promised, self.observed) = (self.promised.min(end), end);

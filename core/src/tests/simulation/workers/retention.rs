@@ -35,16 +35,16 @@ impl Run {
             State::Ready if !model.has_group(model.jobs[attempt.job].topic) => {
                 is_older(setup.keep_unconsumed_hours)
             }
-            State::Ready => !model.counts(attempt),
+            State::Ready => !model.counts(attempt) && !model.is_in_topic(attempt.job),
             _ => false,
         }
     }
 
     pub(super) fn retain(&mut self, rule: Rule) -> Checked {
-        let before = (self.store().min_offset(), self.end());
+        let before = (self.start(), self.end());
         let (removed, warnings) = warnings_of(|| remove(self.store(), rule));
         removed?;
-        if before == (self.store().min_offset(), self.end()) {
+        if before == (self.start(), self.end()) {
             return Ok(());
         }
         self.observed = self.end();
@@ -70,7 +70,7 @@ impl Run {
         }
         let live = model.attempts.iter().filter(|it| it.is_live() && model.counts(it));
         let bytes: u64 = live.map(|it| model.jobs[it.job].size_bytes + RECORD_BYTES).sum();
-        let kept = self.end() - self.store().min_offset().get();
+        let kept = self.end() - self.start();
         let is_within = kept <= 2 * bytes + 2 * SEGMENT;
         ensure!(is_within, "the log does not shrink", "{kept} bytes for {bytes} live ones");
         Ok(())

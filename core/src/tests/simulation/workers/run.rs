@@ -1,9 +1,13 @@
 //! Runs a plan on a store and on the model. The other files add the operations to [`Run`].
 
+use std::rc::Rc;
+
+use super::failover::Client;
 use super::generate::plan_of;
 use super::model::Model;
 use super::plan::{Op, Setup, WORKERS};
 use crate::files::clock::Clock;
+use crate::replication::ManualSlave;
 use crate::tests::scene::SEGMENT;
 use crate::tests::simulation::failure::Checked;
 use crate::tests::simulation::machine::Machine;
@@ -18,13 +22,17 @@ pub(super) struct Held {
     pub(super) delivery: Delivery,
     /// Whether the attempt was delivered again since.
     pub(super) is_late: bool,
+    pub(super) is_extended: bool,
 }
 
 pub(super) struct Run {
     pub(super) held: Vec<Held>,
     pub(super) workers: [Option<Consumer>; WORKERS],
-    /// `None` while no process has the store. It is dropped before its directory.
-    pub(super) store: Option<Store>,
+    pub(super) slave: Option<ManualSlave>,
+    /// `None` unless the store is shared.
+    pub(super) client: Option<Client>,
+    /// The process that writes. `None` while there is none. It is dropped before its directory.
+    pub(super) store: Option<Rc<Store>>,
     pub(super) machine: Machine,
     pub(super) setup: Setup,
     pub(super) model: Model,
@@ -53,8 +61,10 @@ impl Simulation for Setup {
         let mut run = Run::new(self, ops)?;
         for (index, op) in ops.iter().enumerate() {
             *step = index;
-            run.apply(*op)?;
+            let loses_answer = index > 0 && ops[index - 1] == Op::LoseAnswer;
+            run.apply(*op, loses_answer)?;
         }
+        run.close_client()?;
         Ok(run.store().close()?)
     }
 
@@ -75,7 +85,8 @@ impl Setup {
             keep_dead_letters_hours: self.keep_dead_letters_hours,
             ..Machine::options()
         };
-        options.set("shared", "false")?;
+        options.set("shared", &self.is_shared.to_string())?;
+        options.set("flush_mode", if self.is_sync { "sync" } else { "async" })?;
         options.set(if self.has_preset { "preset" } else { "retention_rule" }, "jobs")?;
         Ok(options)
     }
@@ -85,10 +96,12 @@ impl Run {
     fn new(setup: Setup, ops: &[Op]) -> Checked<Self> {
         let reboots = ops.iter().any(|op| matches!(op, Op::Restart(stop) if stop.reboots));
         let machine = Machine::new(setup.store_options()?, reboots);
-        Ok(Self {
+        let mut run = Self {
             held: Vec::new(),
             workers: Default::default(),
-            store: Some(machine.open()?),
+            slave: None,
+            client: None,
+            store: None,
             machine,
             setup,
             model: Model::default(),
@@ -99,10 +112,20 @@ impl Run {
             is_full: false,
             drains_until_ms: 0,
             serial: 0,
-        })
+        };
+        run.open().map(|()| run)
     }
 
-    fn apply(&mut self, op: Op) -> Checked {
+    /// Opens the store in all its processes.
+    pub(super) fn open(&mut self) -> Checked {
+        self.store = Some(Rc::new(self.machine.open()?));
+        self.open_client(true)
+    }
+
+    fn apply(&mut self, op: Op, loses_answer: bool) -> Checked {
+        if loses_answer {
+            self.lose_answer_to(op);
+        }
         match op {
             Op::Append(job) => self.append(job)?,
             Op::Burst(count, job) => (0..count).try_for_each(|_| self.append(job))?,
@@ -147,9 +170,17 @@ impl Run {
             }
             Op::Compare => self.compare()?,
             Op::Audit => self.audit()?,
+            Op::Regroup(group) => self.regroup(group)?,
+            Op::Skip(group) => self.skip(group)?,
             Op::Backup => self.machine.back_up()?,
             Op::Restart(stop) => self.restart(stop)?,
+            Op::Failover => self.close_leader()?,
+            Op::LoseAnswer => {}
+            Op::Copy(percent) => self.copy_to_slave(percent)?,
+            Op::Follow => self.follow_master()?,
+            Op::Promote => self.promote()?,
         }
+        self.end_failover()?;
         if !self.setup.dispatches_late {
             self.store().dispatch_all()?;
         }
@@ -169,8 +200,10 @@ impl Run {
         }
     }
 
+    /// The process that writes.
     pub(super) fn store(&self) -> &Store {
-        self.store.as_ref().expect("the store is open")
+        let successor = self.client.as_ref().and_then(Client::as_leader);
+        successor.or(self.store.as_deref()).expect("the store is open")
     }
 
     pub(super) fn now_ms(&self) -> i64 {
@@ -180,6 +213,11 @@ impl Run {
     pub(super) fn pass(&mut self, ms: i64) {
         self.machine.clock.advance(ms);
         self.model.pass(ms);
+    }
+
+    /// The beginning of the log. A shared store shows it only a second after a round of retention.
+    pub(super) fn start(&self) -> u64 {
+        self.store().master_parts().log.min_offset()
     }
 
     /// The end of the log.

@@ -119,6 +119,19 @@ public final class Delivery {
   }
 
   /**
+   * Tells the group whether work on the message has started. A message that has not started is not
+   * blamed ({@code max_crashes}) if its process dies or its visibility timeout ends.
+   *
+   * @param started a delivery counts as started. If you poll messages ahead of their work, pass
+   *     false after the poll, and true before the work
+   * @return false if the attempt has already ended
+   */
+  public boolean setStarted(boolean started) {
+    return consumer.callWith(
+        this, (member, given, at) -> Native.batchSetStarted(given, at, started));
+  }
+
+  /**
    * Records why this attempt failed. Call it before you ask for a retry. An exception of a listener
    * is recorded without this call.
    *

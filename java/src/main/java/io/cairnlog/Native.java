@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 1601890621;
+  static final int ABI_VERSION = 1755349391;
 
   private Native() {}
 
@@ -169,6 +169,8 @@ final class Native {
   static native boolean batchGiveUp(long batch, int index);
 
   static native boolean batchGiveBack(long batch, int index);
+
+  static native boolean batchSetStarted(long batch, int index, boolean isStarted);
 
   static native boolean consumerExtend(long consumer, long batch, int index, long timeMs);
 

@@ -83,7 +83,8 @@ class JobsTest extends StoreTestCase {
       assertTrue(lines.contains("\"shop\"") && lines.contains("state=\"running\"} 1\n"), lines);
       assertEquals(JobState.RUNNING, groups.jobState(GROUP, id));
       refused(Status.INVALID_ARGUMENT, () -> first.retryLater(Duration.ofSeconds(-1)));
-      assertTrue(first.retryLater(Duration.ofMillis(1)));
+      assertTrue(first.setStarted(false) && first.retryLater(Duration.ofMillis(1)));
+      assertFalse(first.setStarted(true));
       assertFalse(first.giveUp() || first.giveBack() || worker.acknowledge(first));
 
       Delivery second = take(worker);

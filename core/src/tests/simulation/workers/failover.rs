@@ -1,0 +1,123 @@
+//! The client of a shared store, and the ends of its leader.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use super::model::State;
+use super::plan::{Answer, Op, WORKERS};
+use super::run::Run;
+use crate::Store;
+use crate::shared::{APPEND, Call, NEXT_LOSS};
+use crate::tests::simulation::failure::Checked;
+
+/// A process beside the leader.
+pub(super) struct Client {
+    store: Store,
+    /// Otherwise they are in the leader, which was a client when they joined.
+    has_workers: bool,
+    /// Whether the leader has closed during the present operation.
+    leads: Rc<Cell<bool>>,
+}
+
+impl Client {
+    pub(super) fn as_leader(&self) -> Option<&Store> {
+        self.leads.get().then_some(&self.store)
+    }
+}
+
+/// The request with which a client makes the change of an operation.
+fn request_of(op: Op) -> Option<u8> {
+    let call = match op {
+        Op::Append(_) | Op::Burst(..) => return Some(APPEND),
+        Op::Every(..) => Call::every,
+        Op::Reply(_, Answer::RetryLater | Answer::RetryAfter(_) | Answer::GiveUp) => Call::retry,
+        Op::Reply(_, Answer::Extend(_)) => Call::extend,
+        Op::Reply(_, Answer::SetStarted(_)) => Call::set_started,
+        Op::Cancel(..) => Call::cancel,
+        Op::CancelReady(..) | Op::CancelReadyId(_) => Call::cancel_ready,
+        Op::RetryDead(_) => Call::retry_dead_letter,
+        Op::DeleteDead(_) => Call::delete_dead_letter,
+        Op::RetryAllDead(_) => Call::retry_dead_letters,
+        Op::Purge(_) => Call::purge_topic,
+        Op::DeleteTopic(_) => Call::delete_topic,
+        _ => return None,
+    };
+    Some(call as u8)
+}
+
+impl Run {
+    pub(super) fn open_client(&mut self, has_workers: bool) -> Checked {
+        if self.setup.is_shared {
+            let (store, leads) = (self.machine.open_client()?, Rc::default());
+            self.client = Some(Client { store, has_workers, leads });
+        }
+        Ok(())
+    }
+
+    pub(super) fn close_client(&mut self) -> Checked {
+        Ok(self.client.take().map_or(Ok(()), |client| client.store.close())?)
+    }
+
+    /// The process that makes the calls of programs and operators.
+    pub(super) fn caller(&self) -> &Store {
+        self.client.as_ref().map_or_else(|| self.store(), |client| &client.store)
+    }
+
+    pub(super) fn process_of_workers(&self) -> &Store {
+        let client = self.client.as_ref().filter(|client| client.has_workers);
+        client.map_or_else(|| self.store(), |client| &client.store)
+    }
+
+    /// Waits until the leader knows the acknowledgements of the workers.
+    pub(super) fn confirm(&self) -> Checked {
+        Ok(self.process_of_workers().groups().map(drop)?)
+    }
+
+    pub(super) fn lose_answer_to(&self, op: Op) {
+        // The next leader would take a job before it has measured the disk.
+        let client = self.client.as_ref().filter(|client| client.has_workers && !self.is_full);
+        if let Some((client, request)) = client.zip(request_of(op)) {
+            // The client goes by the last end of the log for 0.1 s of real time.
+            let _ = client.store.durable_offset();
+            let (leader, leads) = (self.store.clone().unwrap(), Rc::clone(&client.leads));
+            let close = move || {
+                leader.close().unwrap();
+                leads.set(true);
+            };
+            NEXT_LOSS.set(Some((request, Box::new(close))));
+        }
+    }
+
+    pub(super) fn close_leader(&mut self) -> Checked {
+        let Some(client) = &self.client else { return Ok(()) };
+        let leads = Rc::clone(&client.leads);
+        if !client.has_workers {
+            (0..WORKERS).for_each(|worker| self.leave(worker));
+        }
+        self.store().close()?;
+        leads.set(true);
+        Ok(())
+    }
+
+    /// If the leader has closed, lets the client take its place, and opens another client.
+    pub(super) fn end_failover(&mut self) -> Checked {
+        NEXT_LOSS.take();
+        let Some(client) = self.client.take_if(|client| client.leads.get()) else { return Ok(()) };
+        self.machine.set_full(&client.store, self.is_full);
+        self.store = Some(Rc::new(client.store));
+        self.workers.iter().flatten().for_each(|worker| drop(worker.assigned()));
+        let elapsed_ms = self.model.elapsed_ms;
+        for held in self.held.iter().filter(|held| !held.is_late) {
+            let attempt = &mut self.model.attempts[held.attempt];
+            if attempt.is_overdue(elapsed_ms) {
+                attempt.crash(false);
+            } else if let State::Running { until_ms, .. } = &mut attempt.state
+                && !held.is_extended
+            {
+                *until_ms = self.setup.deadline_ms(held.worker, elapsed_ms, self.setup.timeout);
+            }
+        }
+        self.model.doubt_starts(|_| true);
+        self.open_client(!client.has_workers)
+    }
+}
