@@ -74,12 +74,13 @@ COMPLETELY_FULL = """
 import contextlib, os, shutil, time
 import cairnlog
 
-options = {"preset": "jobs", "segment_size_bytes": "256K", "max_message_size_bytes": "32K"}
+options = dict(preset="jobs", segment_size_bytes="256K", max_message_size_bytes="32K")
 with cairnlog.Store.open("store", **options) as store, store.consumer("g", "mails") as worker:
     for _ in range(4):
         store.append("mails", bytes(20_000), delay=3600)
     for _ in range(400):
         store.append("mails", bytes(20_000))
+    store.wait_dispatched(store.max_offset)
     while not os.path.exists("store/retention.ballast"):
         time.sleep(0.1)
     with open("other", "wb", buffering=0) as other:
@@ -88,13 +89,14 @@ with cairnlog.Store.open("store", **options) as store, store.consumer("g", "mail
                 other.write(bytes(4096))
     with contextlib.suppress(cairnlog.Error):
         while True:
-            store.append("mails", bytes(100), properties={"CAIRN_FINISHES": "true"})
-    while jobs := worker.poll(1, 1):
-        jobs[0].acknowledge()
-    end = time.monotonic() + 30
+            store.append("mails", bytes(100), properties=dict(CAIRN_FINISHES="true"))
+    for _ in range({finished}):
+        worker.poll(1, 30)[0].acknowledge()
+    end = time.monotonic() + {wait}
     while shutil.disk_usage(".").free < 5_000_000 and time.monotonic() < end:
         time.sleep(0.1)
-    print(shutil.disk_usage(".").free >= 5_000_000, store.backlog("g", "mails").scheduled)
+print(shutil.disk_usage(".").free >= 5_000_000, os.path.exists("store/abort"))
+print(cairnlog.Store.open_reader("store").backlog("g", "mails").scheduled)
 """
 
 
@@ -135,7 +137,14 @@ def test_a_disk_that_refuses_new_tasks_takes_results(tmp_path: Path) -> None:
 
 @pytest.mark.needs_linux("a mount in a namespace")
 def test_finished_jobs_free_a_disk_that_is_completely_full(tmp_path: Path) -> None:
-    assert on_a_small_disk(tmp_path, COMPLETELY_FULL) == ["True", "4"]
+    program = COMPLETELY_FULL.format(finished=400, wait=60)
+    assert on_a_small_disk(tmp_path, program) == ["True", "False", "4"]
+
+
+@pytest.mark.needs_linux("a mount in a namespace")
+def test_a_job_queue_closes_on_a_disk_that_is_completely_full(tmp_path: Path) -> None:
+    program = COMPLETELY_FULL.format(finished=1, wait=0)
+    assert on_a_small_disk(tmp_path, program) == ["False", "False", "4"]
 
 
 def test_messages_that_a_group_has_missed_are_reported(

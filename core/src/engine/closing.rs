@@ -105,10 +105,10 @@ impl Engine {
         Some(groups)
     }
 
-    /// Whether closing has failed for a full disk, although no sync has. The files are then as
-    /// after a kill.
+    /// Whether closing has failed for a full disk or queues that cannot be written, although no
+    /// sync has. The files are then as after a kill.
     fn lacks_only_space(&self, error: &Error) -> bool {
-        error.status() == Status::DiskFull
+        [Status::DiskFull, Status::DispatchBlocked].contains(&error.status())
             && self.writer.fence.cause().is_none()
             && !self.queues.as_ref().is_some_and(|queues| queues.dispatching.has_failed_sync())
     }

@@ -1,7 +1,7 @@
-//! Disk space that retention holds back for itself.
+//! Disk space that is held back for retention and for closing.
 //!
-//! Before it can delete a file, it must copy the unfinished jobs out of it. On a disk that is
-//! completely full, one such job would keep all finished files for ever.
+//! Before retention can delete a file, it must copy the unfinished jobs out of it. On a disk that
+//! is completely full, one such job would keep all finished files for ever.
 
 use std::io;
 use std::path::PathBuf;
@@ -55,11 +55,21 @@ impl Ballast {
             return Ok(true);
         }
         disk.remove(&self.path).if_exists()?;
-        let store = self.path.parent().unwrap_or(&self.path);
-        if disk.usage(store)?.available_bytes < PARTS_OF_FREE * bytes {
+        if self.available_bytes(disk)? < PARTS_OF_FREE * bytes {
             return Ok(false);
         }
         disk.create(&self.path, bytes)?.allocate(0, bytes).map(|()| true)
+    }
+
+    fn available_bytes(&self, disk: &dyn Disk) -> io::Result<u64> {
+        Ok(disk.usage(self.path.parent().unwrap_or(&self.path))?.available_bytes)
+    }
+
+    /// Frees the space if queues and state files may have no room.
+    pub(super) fn release_if_full(&mut self, disk: &dyn Disk) {
+        if self.available_bytes(disk).is_ok_and(|bytes| bytes < STATE_BYTES) {
+            self.release(disk);
+        }
     }
 
     /// Frees the space. Returns whether there was any.

@@ -76,10 +76,14 @@ impl Cleaner {
         Self { parts, state: Mutex::default(), ballast, closed: AtomicBool::new(false) }
     }
 
-    /// Stops the cleaner. When this returns, no file is removed any more.
+    /// Stops the cleaner. When this returns, no file is removed any more. A disk that is completely
+    /// full gets room for closing the store.
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
         drop(self.state.lock());
+        if self.parts.rules.keeps_jobs {
+            self.ballast.lock().release_if_full(self.parts.writer.log.queue().disk());
+        }
     }
 
     /// Keeps retention from moving messages until the result is dropped. The caller has no other
@@ -175,6 +179,8 @@ impl Cleaner {
         let (parts, log) = (&self.parts, self.parts.writer.log.queue());
         let dispatched = parts.queues.as_ref().map_or(0, |it| it.dispatcher.dispatched().get());
         if file.end() > dispatched.min(log.durable().get()) {
+            // Without their queues, the jobs of this file cannot be finished.
+            self.ballast.lock().release_if_full(log.disk());
             return Ok(false);
         }
         match state.outlook.decide(parts, queued, (file, dispatched))? {

@@ -101,9 +101,11 @@ fn a_poison_message_that_cannot_be_a_dead_letter_blocks_no_other() {
 
 #[test]
 fn a_close_that_only_lacks_space_keeps_the_acknowledgements() {
-    for (call, part, is_trusted) in
-        [(Call::Create, "json.tmp", true), (Call::SyncAll, "consumequeue", false)]
-    {
+    for (call, part, is_trusted) in [
+        (Call::Create, "json.tmp", true),
+        (Call::Create, "consumequeue/other", true),
+        (Call::SyncAll, "consumequeue", false),
+    ] {
         let mut scene = Scene::new(FlushMode::Async);
         scene.options.flush_consumer_offset_interval_ms = 3_600_000;
         scene.options.flush_consume_queue_interval_ms = 3_600_000;
@@ -112,6 +114,7 @@ fn a_close_that_only_lacks_space_keeps_the_acknowledgements() {
         scene.disk.fail(call, part, Hits::From(1), libc::ENOSPC);
         store.append(&JOB).unwrap();
         assert!(consumer.acknowledge(&next(&consumer)));
+        store.append(&Message::new("other", b"late")).unwrap();
         assert!(store.close().is_err());
         scene.disk.mend();
         assert_eq!(counts(&scene.open().unwrap())[0], u64::from(!is_trusted), "{part}");
