@@ -224,6 +224,13 @@ impl LocalConsumer {
         self.member.release_at(receipt.address())
     }
 
+    /// Whether the member can still acknowledge a message.
+    pub(crate) fn holds(&self, receipt: &Receipt) -> bool {
+        let state = self.member.group.state.lock();
+        let (place, offset, epoch) = state.resolve(receipt.address());
+        state.position(place).is_some_and(|at| at.holds(self.member.id, offset, epoch))
+    }
+
     /// The record of an unacknowledged message. That of the receipt is gone if it has moved.
     pub(crate) fn record_of(&self, receipt: &Receipt) -> PhysicalOffset {
         self.member.group.state.lock().copy_of(receipt.address()).unwrap_or(receipt.physical_offset)

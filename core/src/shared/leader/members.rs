@@ -316,13 +316,18 @@ impl ClientMembers {
         let mut deliveries = Vec::new();
         for (receipt, error) in &failed {
             // A retry is a copy of the message.
-            let message = self.engine.readable().read_at(member.record_of(receipt))?;
+            let message = match self.engine.readable().read_at(member.record_of(receipt)) {
+                // Retention can have deleted the record of an attempt that is over.
+                Err(_) if !member.holds(receipt) => continue,
+                read => read?,
+            };
             let delivery = Delivery::new(message, member.receiver(), receipt);
             delivery.note_error(error.as_deref().unwrap_or_default());
             deliveries.push(delivery);
         }
         let retried = match (&*deliveries, failure) {
             ([one], Some(failure)) => member.fail(one, failure),
+            ([], _) => Ok(false),
             (all, _) => member.retry_all_later(all).map(|()| true),
         };
         self.engine.commit_log();

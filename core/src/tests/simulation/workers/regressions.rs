@@ -185,3 +185,19 @@ fn a_worker_whose_job_has_timed_out_does_not_claim_it_in_a_failover() {
         ],
     );
 }
+
+#[test]
+fn a_late_answer_of_a_client_is_no_error_when_its_record_is_deleted() {
+    check(
+        Setup { is_shared: true, timeout: Millis(300), ..SETUP },
+        &[
+            Append(JOB),
+            Poll(2, 1),
+            Freeze(Millis(300)),
+            Poll(0, 1),
+            Fill(7),
+            Tidy,
+            Reply(0, GiveUp),
+        ],
+    );
+}
