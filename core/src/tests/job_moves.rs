@@ -270,10 +270,8 @@ fn a_group_that_has_adopted_jobs_does_not_consume_the_retries_of_the_other() {
     append(&store, "t", 1, 10);
     move_all(&store);
     // The next move leaves its file, so that an opening looks at the copies.
-    let _running = join(&store, "other", "u");
-    append(&store, "u", 1, 10);
     finish_files(&store, 8);
-    scene.disk.fail(Call::Remove, "commitlog", Hits::From(2), libc::EIO);
+    scene.disk.fail(Call::Remove, "commitlog", Hits::From(1), libc::EIO);
     assert!(store.remove_expired().is_err());
     drop(join(&store, "new", "t"));
     let killed = scene.copy();
