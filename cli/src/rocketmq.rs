@@ -18,6 +18,9 @@ pub(crate) const RETRY_TOPIC_PREFIX: &str = "%RETRY%";
 /// The prefix of the topic with the messages that a group has given up.
 pub(crate) const DEAD_LETTER_TOPIC_PREFIX: &str = "%DLQ%";
 
+/// The property of a moved job with the time at which its topic got it.
+pub(crate) const PROPERTY_STORED: &str = "CAIRN_STORED_MS";
+
 /// The topic in which delayed messages wait. The queue id is the delay level minus 1.
 pub(crate) const SCHEDULE_TOPIC: &str = "SCHEDULE_TOPIC_XXXX";
 /// The topic in which messages wait for their time.

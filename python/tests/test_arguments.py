@@ -33,6 +33,7 @@ RIGHT: dict[str, Any] = {
     "queues": 1,
     "schedule": "10m",
     "share": 0.5,
+    "started": True,
     "store": "orders",
     "text": "a",
     "timeout": 0,

@@ -71,7 +71,7 @@ with cairnlog.Store.open("store", preset="jobs", **options) as store:
 
 
 COMPLETELY_FULL = """
-import contextlib, os, shutil, time
+import contextlib, os, pathlib, shutil, time
 import cairnlog
 
 options = dict(preset="jobs", segment_size_bytes="256K", max_message_size_bytes="32K")
@@ -81,7 +81,7 @@ with cairnlog.Store.open("store", **options) as store, store.consumer("g", "mail
     for _ in range(400):
         store.append("mails", bytes(20_000))
     store.wait_dispatched(store.max_offset)
-    while not os.path.exists("store/retention.ballast"):
+    while sum(file.stat().st_size for file in pathlib.Path().glob("store/*.ballast")) < 500_000:
         time.sleep(0.1)
     with open("other", "wb", buffering=0) as other:
         with contextlib.suppress(OSError):
@@ -97,6 +97,52 @@ with cairnlog.Store.open("store", **options) as store, store.consumer("g", "mail
         time.sleep(0.1)
 print(shutil.disk_usage(".").free >= 5_000_000, os.path.exists("store/abort"))
 print(cairnlog.Store.open_reader("store").backlog("g", "mails").scheduled)
+"""
+
+
+MOSTLY_FAILING = """
+import shutil, time
+import cairnlog
+
+def left(jobs):
+    return jobs.ready + jobs.running + jobs.scheduled
+
+def work(job):
+    if job.message.body[0] < 6:
+        raise KeyError
+
+options = dict(preset="jobs", segment_size_bytes="512K", max_message_size_bytes="32K")
+with cairnlog.Store.open("store", **options) as store:
+    store.consumer("g", "mails").close()
+    count = 0
+    while shutil.disk_usage(".").free > 2_200_000:
+        store.append("mails", bytes([count % 10]) * 7000)
+        count += 1
+    with store.subscribe("g", "mails", work, retry_delays=[1], max_reconsume_times=1):
+        end = time.monotonic() + 120
+        while left(store.backlog("g", "mails")) and time.monotonic() < end:
+            time.sleep(0.2)
+    print(store.backlog("g", "mails").dead == sum(number % 10 < 6 for number in range(count)))
+"""
+
+KILLED_ON_A_FULL_DISK = """
+import contextlib, subprocess, sys
+import cairnlog
+
+with cairnlog.Store.open("store", preset="jobs") as store:
+    store.append_many(cairnlog.Message("mails", str(number)) for number in range(3))
+with open("other", "wb", buffering=0) as other, contextlib.suppress(OSError):
+    while True:
+        other.write(bytes(4096))
+worker = '''
+import cairnlog, os
+store = cairnlog.Store.open("store")
+job = (consumer := store.consumer("g", "mails")).poll(1, 30)[0]
+print(job.message.text(), job.acknowledge(), flush=True)
+os.kill(os.getpid(), 9)
+'''
+for _ in range(3):
+    subprocess.run([sys.executable, "-c", worker])
 """
 
 
@@ -145,6 +191,17 @@ def test_finished_jobs_free_a_disk_that_is_completely_full(tmp_path: Path) -> No
 def test_a_job_queue_closes_on_a_disk_that_is_completely_full(tmp_path: Path) -> None:
     program = COMPLETELY_FULL.format(finished=1, wait=0)
     assert on_a_small_disk(tmp_path, program) == ["False", "False", "4"]
+
+
+@pytest.mark.needs_linux("a mount in a namespace")
+def test_a_backlog_that_mostly_fails_drains_on_a_full_disk(tmp_path: Path) -> None:
+    assert on_a_small_disk(tmp_path, MOSTLY_FAILING) == ["True"]
+
+
+@pytest.mark.needs_linux("a mount in a namespace")
+def test_killed_workers_continue_on_a_disk_that_is_completely_full(tmp_path: Path) -> None:
+    said = on_a_small_disk(tmp_path, KILLED_ON_A_FULL_DISK)
+    assert said == ["0", "True", "1", "True", "2", "True"]
 
 
 def test_messages_that_a_group_has_missed_are_reported(

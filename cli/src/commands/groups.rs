@@ -7,8 +7,8 @@ use std::ops::Range;
 use std::path::Path;
 
 use cairnlog::{
-    ConsumerOffsets, LogReader, QueueOffset, ReadableStore, Store, StoreOptions, TimeBoundary,
-    Topics,
+    ConsumerOffsets, LogReader, MessageView, QueueOffset, ReadRequest, ReadableStore, Store,
+    StoreOptions, TimeBoundary, Topics,
 };
 use serde_json::json;
 
@@ -18,7 +18,7 @@ use crate::arguments::{Groups, ResetTo};
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
 use crate::queues::Queues;
-use crate::rocketmq::RETRY_TOPIC_PREFIX;
+use crate::rocketmq::{PROPERTY_STORED, RETRY_TOPIC_PREFIX};
 use crate::sys::interrupt;
 use crate::{names, open};
 
@@ -69,28 +69,53 @@ fn reset(store: &Store, command: &Groups, owner: (&str, &str), to: ResetTo) -> O
     let (group, topic) = owner;
     open::wait_dispatched(store)?;
     let targets = targets(store, &command.dir, topic, command.queue, to)?;
+    // A broker moves no jobs, and decides when it saves offsets.
+    let is_cluster = Store::is_cluster(&command.dir);
     for (queue_id, target) in &targets {
+        let is_first = store.queue_range(topic, *queue_id)?.is_some_and(|it| it.start == *target);
+        if is_first && !is_cluster && matches!(to, ResetTo::First | ResetTo::TimeMs(_)) {
+            // This tells the beginning of an empty queue from its end.
+            store.commit_offset(group, topic, *queue_id, QueueOffset::new(0))?;
+        }
         store.commit_offset(group, topic, *queue_id, *target)?;
     }
-    // A broker decides when it saves offsets.
-    if Store::is_cluster(&command.dir) {
+    if is_cluster {
         return Ok(());
     }
-    if matches!(to, ResetTo::Last) {
-        let (settings, retry_topic) =
-            (Topics::read(&command.dir)?, format!("{RETRY_TOPIC_PREFIX}{group}"));
-        for moved in
-            targets.iter().filter_map(|(id, _)| settings.moved_queue(&retry_topic, topic, *id))
-        {
-            store.commit_offset(
-                group,
-                &retry_topic,
-                moved,
-                store.next_queue_offset(&retry_topic, moved),
-            )?;
-        }
+    let before_ms = match to {
+        ResetTo::Last => i64::MAX,
+        ResetTo::TimeMs(time_ms) => time_ms,
+        ResetTo::First | ResetTo::Offset(_) => return Ok(store.persist_offsets()?),
+    };
+    open::wait_dispatched(store)?;
+    let (settings, retries) = (Topics::read(&command.dir)?, format!("{RETRY_TOPIC_PREFIX}{group}"));
+    for moved in targets.iter().filter_map(|(id, _)| settings.moved_queue(&retries, topic, *id)) {
+        skip_moved(store, group, (&retries, moved), before_ms)?;
     }
     Ok(store.persist_offsets()?)
+}
+
+/// Skips the first jobs in a queue of moved jobs, as far as their topic got them before a time.
+fn skip_moved(store: &Store, group: &str, queue: (&str, i32), before_ms: i64) -> Outcome {
+    let (topic, queue_id) = queue;
+    let from = store.consumer_offset(group, topic, queue_id)?.unwrap_or_default();
+    let mut next = from.to_i64();
+    let end = loop {
+        let batch = store.read(&ReadRequest::new(topic, queue_id, next))?;
+        let stays = |job: &&MessageView| {
+            let stored_ms = job.property(PROPERTY_STORED).and_then(|time| time.parse().ok());
+            stored_ms.is_none_or(|stored_ms: i64| stored_ms >= before_ms)
+        };
+        match batch.messages().iter().find(stays) {
+            Some(job) => break job.queue_offset(),
+            None if batch.next_offset() > next => next = batch.next_offset(),
+            None => break QueueOffset::new(next.unsigned_abs()),
+        }
+    };
+    if end > from {
+        store.commit_offset(group, topic, queue_id, end)?;
+    }
+    Ok(())
 }
 
 /// The queue offsets that a position stands for, in one queue of a topic or in all.

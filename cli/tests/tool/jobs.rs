@@ -222,7 +222,7 @@ fn a_change_of_a_group_is_reported_in_json() {
 }
 
 #[test]
-fn a_moved_job_is_found_and_a_reset_to_the_end_skips_it() {
+fn a_moved_job_is_found_and_counts_as_the_beginning_of_its_queue() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("store");
     let store = path.to_str().unwrap();
@@ -239,8 +239,15 @@ fn a_moved_job_is_found_and_a_reset_to_the_end_skips_it() {
     opened.close().unwrap();
     assert!(output(&["query", store, "--id", &id]).contains("invoice"));
     assert!(output(&["query", store, "-t", "mails", "--key", "order-7"]).contains("invoice"));
-    for (to, row) in [("first", "g mails 1 0 0 0"), ("last", "g mails 0 0 0 0")] {
-        output(&["groups", store, "-g", "g", "-t", "mails", "--reset-to", to]);
+    for (group, to, row) in [
+        ("g", "first", "g mails 1 0 0 0"),
+        ("new", "last", "new mails 0 0 0 0"),
+        ("new", "@1700000000000", "new mails 1 0 0 0"),
+        ("new", "@4700000000000", "new mails 0 0 0 0"),
+        ("new", "first", "new mails 1 0 0 0"),
+        ("g", "last", "g mails 0 0 0 0"),
+    ] {
+        output(&["groups", store, "-g", group, "-t", "mails", "--reset-to", to]);
         assert!(backlog(store).contains(row), "{to}: {}", backlog(store));
     }
 }

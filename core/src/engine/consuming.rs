@@ -51,7 +51,7 @@ impl Engine {
         DeadLetters::new(self.job_source()?, group)
     }
 
-    pub(super) fn job_source(&self) -> Result<JobSource<'_>> {
+    fn job_source(&self) -> Result<JobSource<'_>> {
         let reading = self.readable.reading_now()?;
         let dispatched = self.dispatching()?.dispatcher.dispatched().get();
         let schedule = match &self.delays {
@@ -121,10 +121,9 @@ impl Consuming for Engine {
             let what = format!("the queue ends at {end}: there is nothing");
             return Err(Error::new(Status::OffsetOutOfRange, what).at_offset(offset.get()));
         }
-        let dispatcher = &self.dispatching()?.dispatcher;
-        groups.skip_moved(dispatcher, group, (topic, queue_id), offset)?;
+        self.moved_jobs(group, topic)?.go_to(queue_id, offset)?;
         groups.set_offset(group, topic, queue_id, offset);
-        dispatcher.interrupt();
+        self.dispatching()?.dispatcher.interrupt();
         Ok(())
     }
 

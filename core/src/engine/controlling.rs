@@ -87,6 +87,7 @@ impl Engine {
         self.writer.check_writable(&Message::new(TIMER_TOPIC, b"0"))?;
         self.writer.log.check_open()?;
         self.check_has_jobs()?;
+        self.cleaner.make_room();
         check_topic(topic)
     }
 

@@ -60,6 +60,7 @@ impl Engine {
     /// Syncs the log and completes the queues, because other files cannot be removed.
     fn prepare_removal(&self) -> Result<()> {
         self.flush()?;
+        self.cleaner.make_room();
         if let Some(queues) = &self.queues {
             let end = self.writer.log.queue().durable().get();
             // On a full disk, the queues may have no room. The files before that can go.

@@ -55,6 +55,7 @@ impl Engine {
         if !jobs.may_have_jobs() {
             return Ok(0);
         }
+        self.cleaner.make_room();
         let count = jobs.with(|table| {
             delay::cancel(&self.writer, table, (topic, key), SeriesBy::AnyRun, sender)
         })?;

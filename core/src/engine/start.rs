@@ -1,7 +1,7 @@
 //! Starts the services of a store after recovery.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -56,7 +56,8 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
     let disk_limit = DiskLimit {
         store_path: path.to_path_buf(),
         most_per_cent: rules.warning_per_cent,
-        refusing_per_cent: AtomicU32::new(0),
+        refusing_per_cent: 0.into(),
+        finishing_end: u64::MAX.into(),
     };
     let builder = RecordBuilder::new(options, log.file_size_bytes())?;
     let parts = CommitLogParts {

@@ -34,6 +34,7 @@ use queues::{DerivedFiles, FoundQueues, raise_next_offsets};
 use recovered::StateFiles;
 pub(crate) use recovered::{Buffers, Environment, Opening, Recovered};
 
+use crate::files::ballast::Ballast;
 use crate::files::clock::{ClockSteps, KeepClock};
 use crate::files::lock::{ABORT_FILE, AbortMarker, LOCK_FILE, Patience, StoreLock, is_locked};
 use crate::files::mapped::{FoundFile, MappedFileQueue, QueuePaths, open_files};
@@ -155,6 +156,7 @@ pub(crate) fn open<S, U: FnOnce()>(
     // Before this call took the lock, another process may have created a store here and closed it.
     let is_missing = |name: &&str| disk.find(&path.join(name)).is_ok_and(|found| found.is_none());
     made.is_new &= [CHECKPOINT_FILE, ABORT_FILE].iter().all(is_missing);
+    Ballast(&**disk, &path).release_if_full();
     // If this fails, the lock is held until the new files are removed again.
     let mut undo = None;
     let opened = when_locked().and_then(|function| {

@@ -9,12 +9,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 
 use super::age::NewestTime;
-use super::ballast::Ballast;
 use super::claims::Queued;
 use super::copy_forward::{copy_forward, copy_waiting};
 use super::finished::{Outlook, Verdict};
 use super::missed::warn_of_missed;
 use super::moving::{Move, complete_last_move};
+use super::reserve::{AMPLE_BYTES, Reserve};
 use super::room::{self, HeldFiles};
 use super::{CleanerParts, Pressure, RemovedFiles};
 use crate::files::codec::QueueKind;
@@ -24,9 +24,6 @@ use crate::replication::ask_log_of_master;
 use crate::runtime::error::{Error, Result};
 use crate::sys::disk::DiskUsage;
 use crate::types::status::Status;
-
-/// With the rule `jobs`, a disk with this much free space is not too full, however large it is.
-const AMPLE_BYTES: u64 = 1 << 30;
 
 /// The state of the cleaner. Only the thread that holds its lock removes files.
 #[derive(Debug, Default)]
@@ -40,6 +37,8 @@ struct CleanerState {
     master_log: Option<Range<u64>>,
     /// The beginning of the file of which it was last said why it stays.
     stays: Option<u64>,
+    /// Whether the oldest file stays because copying would free too little.
+    is_dense: bool,
 }
 
 impl CleanerState {
@@ -57,8 +56,6 @@ impl CleanerState {
 pub(crate) struct Cleaner {
     parts: CleanerParts,
     state: Mutex<CleanerState>,
-    /// Only the rule `jobs` has one.
-    ballast: Mutex<Ballast>,
     closed: AtomicBool,
 }
 
@@ -72,8 +69,7 @@ impl Cleaner {
         if let Some(queued) = parts.queued().filter(|_| moves) {
             complete_last_move(queued);
         }
-        let ballast = Mutex::new(Ballast::new(&parts.writer));
-        Self { parts, state: Mutex::default(), ballast, closed: AtomicBool::new(false) }
+        Self { parts, state: Mutex::default(), closed: AtomicBool::new(false) }
     }
 
     /// Stops the cleaner. When this returns, no file is removed any more. A disk that is completely
@@ -81,9 +77,23 @@ impl Cleaner {
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
         drop(self.state.lock());
-        if self.parts.rules.keeps_jobs {
-            self.ballast.lock().release_if_full(self.parts.writer.log.queue().disk());
+        self.reserve().inspect(|reserve| reserve.keep_ballast());
+        self.make_room();
+    }
+
+    /// Frees the ballast if the disk is completely full, and measures its reserve.
+    pub(crate) fn make_room(&self) {
+        if let Some(reserve) = self.reserve() {
+            reserve.ballast().release_if_full();
+            reserve.divide(false);
         }
+    }
+
+    /// `None` unless the store moves jobs by itself, and may write.
+    fn reserve(&self) -> Option<Reserve<'_>> {
+        let CleanerParts { writer, rules, .. } = &self.parts;
+        let moves = rules.keeps_jobs && writer.options.retention_enable && !writer.log.is_copy();
+        (moves && writer.fence.cause().is_none()).then_some(Reserve(writer))
     }
 
     /// Keeps retention from moving messages until the result is dropped. The caller has no other
@@ -146,7 +156,13 @@ impl Cleaner {
             Some(queued) if oldest.end() <= end => self.release_finished(state, queued, oldest),
             _ => Ok(false),
         };
-        self.remove_released(release, is_enough)
+        let removed = self.remove_released(release, is_enough);
+        let is_dense = std::mem::take(&mut self.state.lock().is_dense);
+        if let Some(reserve) = self.reserve().filter(|_| self.check_open().is_ok()) {
+            reserve.keep_ballast();
+            reserve.divide(is_dense);
+        }
+        removed
     }
 
     /// The physical offset before which the master has removed its files, if this slave has the
@@ -179,11 +195,12 @@ impl Cleaner {
         let (parts, log) = (&self.parts, self.parts.writer.log.queue());
         let dispatched = parts.queues.as_ref().map_or(0, |it| it.dispatcher.dispatched().get());
         if file.end() > dispatched.min(log.durable().get()) {
-            // Without their queues, the jobs of this file cannot be finished.
-            self.ballast.lock().release_if_full(log.disk());
             return Ok(false);
         }
-        match state.outlook.decide(parts, queued, (file, dispatched))? {
+        let room_bytes = self.reserve().and_then(|reserve| reserve.divide(false));
+        let verdict = state.outlook.decide(parts, queued, (file, dispatched), room_bytes)?;
+        state.is_dense = matches!(verdict, Verdict::IsNeeded);
+        match verdict {
             Verdict::Goes => {}
             Verdict::IsPinned(reason) => return Ok(state.keep(file, &reason)),
             Verdict::IsNeeded if parts.rules.is_too_much(log, file.start()) => {
@@ -235,7 +252,7 @@ impl Cleaner {
                 }
                 Err(error)
                     if error.status() == Status::DiskFull
-                        && self.ballast.lock().release(self.parts.writer.log.queue().disk()) => {}
+                        && Reserve(&self.parts.writer).ballast().release() => {}
                 Err(error) => break Err(error),
             }
         };
@@ -251,11 +268,7 @@ impl Cleaner {
             removed.files >= self.parts.rules.batch_max || pause()
         };
         if self.parts.rules.keeps_jobs {
-            let removed = self.remove_finished(is_enough);
-            if removed.is_ok() {
-                self.ballast.lock().adjust(self.parts.writer.log.queue());
-            }
-            return removed;
+            return self.remove_finished(is_enough);
         }
         self.remove_while(|state, oldest| self.is_due_now(pressure.get(), state, oldest), is_enough)
     }
@@ -353,6 +366,7 @@ impl Cleaner {
 
     /// Measures how full the file systems are, and refuses or allows appends accordingly.
     pub(super) fn measure(&self) -> Pressure {
+        self.make_room();
         let parts = &self.parts;
         let disk = parts.writer.log.queue().disk();
         let per_cent_of = |usage: DiskUsage| match usage.available_bytes {

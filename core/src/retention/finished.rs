@@ -39,8 +39,8 @@ pub(super) enum Verdict {
 pub(super) struct Outlook {
     /// It is worth moving what is live before this physical offset.
     worth_before: u64,
-    /// The last result of [`state_of`] that a look has seen.
-    seen: (u64, u64),
+    /// The last result of [`state_of`] that a look has seen, and whether the disk was full.
+    seen: ((u64, u64), bool),
     /// The next look is due between these times of the monotonic clock.
     next_ms: Range<u64>,
 }
@@ -52,11 +52,13 @@ impl Outlook {
     }
 
     /// Decides about the oldest file. All records before `dispatched` are in their queues.
+    /// `room_bytes` is given if jobs cannot finish before retention has freed space.
     pub(super) fn decide(
         &mut self,
         parts: &CleanerParts,
         queued: Queued<'_>,
         (file, dispatched): (&MappedFile, u64),
+        room_bytes: Option<u64>,
     ) -> Result<Verdict> {
         if file.end() <= self.worth_before
             || !has_live(queued, file.end())?
@@ -68,10 +70,10 @@ impl Outlook {
         // The newest file is never removed.
         let end = dispatched.min(log.published().saturating_sub(1));
         let most = usize::try_from((end - file.start()) / file.size_bytes()).unwrap_or(usize::MAX);
-        if most < 2 || now_ms < self.next_ms.start {
+        if room_bytes.is_none() && (most < 2 || now_ms < self.next_ms.start) || most == 0 {
             return Ok(Verdict::IsNeeded);
         }
-        let state = state_of(queued)?;
+        let state = (state_of(queued)?, room_bytes.is_some());
         if now_ms < self.next_ms.end && state == self.seen {
             return Ok(Verdict::IsNeeded);
         }
@@ -83,7 +85,7 @@ impl Outlook {
             };
             let queues = queued.claims_before(live.end())?;
             claims(&queues).try_for_each(|claim| add_live(queued, claim, &mut live))?;
-            let worth = live.worth_copying_before();
+            let worth = live.worth_copying_before().or_else(|| live.frees_room_before(room_bytes?));
             if worth.is_none() && count < most {
                 continue;
             }

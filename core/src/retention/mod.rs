@@ -16,7 +16,6 @@
 //! the next one does this.
 
 mod age;
-mod ballast;
 mod claims;
 mod clean_commit_log;
 mod cleaner;
@@ -26,11 +25,11 @@ mod missed;
 mod moving;
 mod own_queue;
 mod plan;
+mod reserve;
 mod room;
 
 pub(crate) use clean_commit_log::start_clean_commit_log;
 pub(crate) use cleaner::Cleaner;
-pub(crate) use moving::read_to_move;
 pub(crate) use own_queue::return_to_topic;
 pub(crate) use plan::removable_files;
 

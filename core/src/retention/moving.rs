@@ -19,14 +19,14 @@ use serde_json::{Value, json};
 
 use super::claims::{Claim, ClaimedQueue, Holder, Queued, first_pin, is_running};
 use super::own_queue::{append_to_own_queue, first_stored_ms, is_copy_in_own_queue};
-use crate::delivery::group::{MessageState, first_id};
+use crate::delivery::group::{MessageState, first_id, read_to_move};
 use crate::files::clock::{ClockSteps, HeldClock};
 use crate::files::codec::properties::PROPERTY_MOVED;
 use crate::files::codec::record::CrcCheck;
-use crate::files::mapped::{MappedFile, MappedFileQueue};
+use crate::files::mapped::MappedFile;
 use crate::files::state;
 use crate::indexes::consume_queue::Unit;
-use crate::log::commit_log::{LogItem, MessageView, Walk, find_at, read_at};
+use crate::log::commit_log::{LogItem, MessageView, Walk, find_at};
 use crate::log::writer::Caller;
 use crate::runtime::error::Result;
 use crate::types::names::{
@@ -51,21 +51,6 @@ const REST_BYTES: u64 = 16 << 20;
 pub(super) fn has_expired(jumps: &ClockSteps, claim: &Claim, message: &MessageView) -> bool {
     let age_ms = || jumps.age_ms(message.physical_offset().get(), first_stored_ms(message));
     claim.keep_ms.is_some_and(|keep_ms| age_ms() >= keep_ms)
-}
-
-/// Reads a message, and checks its CRC. `None` if it is damaged.
-pub(crate) fn read_to_move(
-    log: &MappedFileQueue,
-    offset: PhysicalOffset,
-) -> Result<Option<MessageView>> {
-    match read_at(log, offset) {
-        Err(error) if [Status::Corruption, Status::NotARecord].contains(&error.status()) => {
-            // No consumer could get it either.
-            tracing::error!(%error, "a damaged message is removed with its file");
-            Ok(None)
-        }
-        read => read.map(Some),
-    }
 }
 
 /// A message of a claim. The record is absent if it needs no copy.
@@ -166,8 +151,8 @@ impl<'a> Move<'a> {
                 && bytes < BYTES_PER_TURN
                 && let Some(unit) = units.next().transpose()?
             {
-                let (log, jumps) = (self.queued.writer.log.queue(), &self.queued.writer.jumps);
-                let mut message = read_to_move(log, PhysicalOffset::new(unit.physical_offset))?;
+                let (writer, jumps) = (self.queued.writer, &self.queued.writer.jumps);
+                let mut message = read_to_move(writer, PhysicalOffset::new(unit.physical_offset))?;
                 if message.take_if(|message| has_expired(jumps, claim, message)).is_some() {
                     expired += u64::from(unit.messages);
                 }

@@ -2,6 +2,7 @@
 
 use crate::delivery::group::first_id;
 use crate::files::clock::HeldClock;
+use crate::files::codec::batch::encode_batch_item;
 use crate::files::codec::properties::{
     PROPERTY_DELIVERED, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_JOB,
     PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_MOVED, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_RETRY_TOPIC,
@@ -14,6 +15,7 @@ use crate::log::writer::Writer;
 use crate::runtime::error::Result;
 use crate::types::message::{EncodedBatch, Message};
 use crate::types::offset::AppendResult;
+use crate::types::status::Status;
 
 /// Properties that describe the place of a record, and not its message.
 const OF_THE_RECORD: [&str; 4] =
@@ -79,12 +81,7 @@ fn append_copy(
     let properties = with_values(record.own_properties_raw(), &changes);
     let sys_flag = record.sys_flag() & !sys_flag::TRANSACTION_TYPE;
     let prepared_transaction_offset = !offset.to_i64();
-    let placed = if record.queue_kind() == QueueKind::Simple {
-        let copy = writer.builder.copy(&record, &properties, topic, queue_id)?;
-        let fields = RecordFields { sys_flag, prepared_transaction_offset, ..*copy.fields() };
-        let copy = [NewRecord::new(fields)?];
-        writer.for_later_record(|| writer.write_records(&copy, topic, queue_id, 1))?
-    } else {
+    let write_batch = |items: &[u8]| {
         let text = |bytes| str::from_utf8(bytes).ok();
         let pairs = PropertyIter::new(&properties);
         let pairs: Vec<_> = pairs.filter_map(|(name, value)| text(name).zip(text(value))).collect();
@@ -97,10 +94,25 @@ fn append_copy(
             prepared_transaction_offset,
             ..Message::new(topic, b"").properties(&pairs)
         };
-        let batch = EncodedBatch { items: record.body(), shared };
+        let batch = EncodedBatch { items, shared };
         let builder = writer.builder.for_taken();
-        writer
-            .for_later_record(|| writer.write_as_inner_batch(&builder, &batch, topic, queue_id))?
+        writer.for_later_record(|| writer.write_as_inner_batch(&builder, &batch, topic, queue_id))
+    };
+    let placed = if record.queue_kind() == QueueKind::Simple {
+        let copy = writer.builder.copy(&record, &properties, topic, queue_id)?;
+        let fields = RecordFields { sys_flag, prepared_transaction_offset, ..*copy.fields() };
+        let copy = [NewRecord::new(fields)?];
+        match writer.for_later_record(|| writer.write_records(&copy, topic, queue_id, 1)) {
+            // The messages of an inner batch have moved one by one.
+            Err(error) if error.status() == Status::BatchIllegal => {
+                let mut items = Vec::new();
+                encode_batch_item(&mut items, record.flag(), record.body(), &[])?;
+                write_batch(&items)?
+            }
+            placed => placed?,
+        }
+    } else {
+        write_batch(record.body())?
     };
     writer.after_async_append().map(|()| placed)
 }

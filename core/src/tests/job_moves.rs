@@ -6,8 +6,8 @@ use super::fault_disk::{Call, Hits};
 use super::job_retention::{append, files, finish_files, join, scene, take, work};
 use super::retention::{HOUR_MS, settle};
 use crate::{
-    ConsumeOrder, Consumer, ConsumerOptions, Filter, JobState, Message, MessageView, QueueOffset,
-    ReadableStore, StartFrom, Store,
+    ConsumeOrder, Consumer, ConsumerOptions, EncodedBatch, Filter, JobState, Message, MessageView,
+    QueueOffset, ReadableStore, StartFrom, Store, encode_batch_item,
 };
 
 /// Lets retention move all unfinished jobs.
@@ -308,6 +308,73 @@ fn moved_jobs_return_to_their_topic_when_its_last_group_is_deleted() {
             [&*ids[2], &ids[3], &ids[0]]
         );
     }
+}
+
+#[test]
+fn a_group_that_goes_back_gets_the_jobs_that_have_moved_for_others() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    drop(join(&store, "slow", "t"));
+    let ids = append(&store, "t", 3, 10);
+    assert_eq!(work(&store, "fast", "t"), ids);
+    move_all(&store);
+    let (consumer, zero) = (join(&store, "fast", "t"), QueueOffset::new(0));
+    let end = store.next_queue_offset("t", 0);
+    assert!(consumer.seek("t", 0, end) && finish(&store, &consumer).is_empty());
+    assert!(consumer.seek("t", 0, zero) && consumer.seek("t", 0, zero));
+    assert_eq!(finish(&store, &consumer), ids);
+    store.commit_offset("new", "t", 0, zero).unwrap();
+    assert_eq!(work(&store, "new", "t"), ids);
+}
+
+#[test]
+fn a_group_that_begins_at_a_time_gets_the_moved_jobs_that_were_stored_since() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    drop(join(&store, "old", "t"));
+    append(&store, "t", 2, 10);
+    scene.clock.advance_wall_and_steady(HOUR_MS);
+    let job = Message { born_timestamp_ms: Some(1), ..Message::new("t", b"job") };
+    let placed = store.append(&job).unwrap();
+    scene.clock.advance_wall_and_steady(HOUR_MS);
+    move_all(&store);
+    move_all(&store);
+    let start_from = StartFrom::Timestamp(placed.store_timestamp_ms);
+    let consumer = store.consumer("new", ConsumerOptions { start_from, ..options(&["t"]) });
+    assert_eq!(finish(&store, &consumer.unwrap()), [placed.offset_message_id()]);
+}
+
+#[test]
+fn the_messages_of_a_moved_inner_batch_return_to_their_topic() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    drop(join(&store, "old", "t"));
+    let mut items = Vec::new();
+    for body in [b"a", b"a", b"b"] {
+        encode_batch_item(&mut items, 0, body, b"").unwrap();
+    }
+    store
+        .append_inner_batch(&EncodedBatch { items: &items, shared: Message::new("t", b"") })
+        .unwrap();
+    move_all(&store);
+    assert_eq!(work(&store, "second", "t").len(), 3);
+    assert!(store.delete_group("second").unwrap() && store.delete_group("old").unwrap());
+    assert_eq!(work(&store, "new", "t").len(), 3);
+}
+
+#[test]
+fn a_deletion_that_fails_halfway_leaves_each_job_once() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    drop(join(&store, "old", "t"));
+    let ids = append(&store, "t", 30, 5000);
+    move_all(&store);
+    scene.disk.fail(Call::Create, "commitlog", Hits::From(1), libc::ENOSPC);
+    let end = store.max_offset();
+    assert!(store.delete_group("old").is_err() && store.max_offset() > end);
+    scene.disk.mend();
+    assert_eq!(work(&store, "new", "t"), ids);
+    assert_eq!(work(&store, "old", "t"), ids);
 }
 
 #[test]

@@ -9,7 +9,7 @@ pub(crate) const TIMER_WHEEL_FILE: &str = "timerwheel";
 pub(crate) const TIMER_LOG_DIRECTORY: &str = "timerlog";
 /// The directory of the job table. It is cairnlog's own.
 pub(crate) const JOB_TABLE_DIRECTORY: &str = "jobtable";
-/// The file whose space retention frees on a disk that is completely full.
+/// The file whose space a job queue frees on a disk that is completely full.
 pub(crate) const BALLAST_FILE: &str = "retention.ballast";
 /// The topic of half messages. They wait here until their transaction is committed.
 pub(crate) const HALF_TOPIC: &str = "RMQ_SYS_TRANS_HALF_TOPIC";

@@ -36,6 +36,7 @@ pub(super) fn deliver(
     properties: &[u8],
 ) -> Result<AppendResult> {
     writer.check()?;
+    writer.check_reserve(0)?;
     let (topic, queue_id) = real_queue(message)?;
     if [SCHEDULE_TOPIC, HALF_TOPIC, TIMER_TOPIC].contains(&&*topic) {
         // RocketMQ skips these, too, because they would never reach a consumer.

@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+/// By about so much a copy is larger than the first record of its job.
+const GROWTH_BYTES: u64 = 200;
+
 /// The bytes in one or more files that are still needed.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Live {
@@ -10,6 +13,8 @@ pub(crate) struct Live {
     transactions: u64,
     /// Messages in their queues, which only the retention rule `jobs` counts.
     queued: u64,
+    /// The number of delayed and queued messages.
+    records: u64,
 }
 
 impl Live {
@@ -57,7 +62,10 @@ impl LiveBytes {
     }
 
     pub(super) fn add_delayed(&mut self, offset: u64, bytes: u32) {
-        self.add(offset, |live| live.delayed += u64::from(bytes));
+        self.add(offset, |live| {
+            live.delayed += u64::from(bytes);
+            live.records += 1;
+        });
     }
 
     pub(super) fn add_key(&mut self, offset: u64, bytes: u64) {
@@ -69,7 +77,10 @@ impl LiveBytes {
     }
 
     pub(crate) fn add_queued(&mut self, offset: u64, bytes: u32) {
-        self.add(offset, |live| live.queued += u64::from(bytes));
+        self.add(offset, |live| {
+            live.queued += u64::from(bytes);
+            live.records += 1;
+        });
     }
 
     /// The sums for the first file, the first two files, and so on.
@@ -79,6 +90,7 @@ impl LiveBytes {
             sum.keys += file.keys;
             sum.transactions += file.transactions;
             sum.queued += file.queued;
+            sum.records += file.records;
             Some(*sum)
         })
     }
@@ -99,5 +111,17 @@ impl LiveBytes {
             sum.bytes() <= (files - u64::from(sum.queued > 0)) * self.file_bytes / 2
         };
         self.sums().zip(1..).find(is_sparse).map(|(_, files)| self.start + files * self.file_bytes)
+    }
+
+    /// Where the fewest files end whose removal frees an eighth of a file, if their copies can be
+    /// made with so much room.
+    pub(crate) fn frees_room_before(&self, room_bytes: u64) -> Option<u64> {
+        let copied = self.sums().map(|sum| sum.bytes() + sum.records * GROWTH_BYTES).zip(0..);
+        let mut possible =
+            copied.take_while(|(bytes, gone)| *bytes <= room_bytes + gone * self.file_bytes);
+        let frees = |(bytes, gone): &(u64, u64)| {
+            bytes + self.file_bytes / 8 <= (gone + 1) * self.file_bytes
+        };
+        possible.find(frees).map(|(_, gone)| self.start + (gone + 1) * self.file_bytes)
     }
 }

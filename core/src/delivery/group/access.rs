@@ -6,11 +6,9 @@ use std::time::{Duration, Instant};
 use super::groups::{Group, Groups};
 use super::history::{Crashes, existed_before};
 use super::position::{MessageState, Position};
-use super::retry::{Deliveries, Retry, is_moved_unfailed};
+use super::retry::{Deliveries, Retry};
 use super::state::{GroupState, QueueKey};
-use crate::delivery::dispatch::Dispatcher;
-use crate::indexes::consume_queue::Unit;
-use crate::log::commit_log::{MessageView, find_at};
+use crate::log::commit_log::MessageView;
 use crate::log::writer::Writer;
 use crate::runtime::error::Result;
 use crate::types::names::RETRY_TOPIC_PREFIX;
@@ -183,36 +181,6 @@ impl Groups {
             let inherit = |position: &mut Position| position.inherit(offset, crashes);
             self.with_queue(group, &topic, queue_id, |queue| queue.change(inherit));
         }
-    }
-
-    /// Call this before a group goes to a queue offset. If that skips messages of the queue, this
-    /// skips the ready jobs that have moved out of it, because they are older.
-    pub(crate) fn skip_moved(
-        &self,
-        dispatcher: &Dispatcher,
-        group: &str,
-        (topic, queue_id): (&str, i32),
-        offset: QueueOffset,
-    ) -> Result<()> {
-        let retry_topic = format!("{RETRY_TOPIC_PREFIX}{group}");
-        let Some(moved_id) = self.topics.moved_queue(&retry_topic, topic, queue_id) else {
-            return Ok(());
-        };
-        let first = self.queues.find(topic, queue_id).map_or(0, |queue| queue.range().start);
-        if offset.get() <= self.with_queue(group, topic, queue_id, |it| it.next()).max(first) {
-            return Ok(());
-        }
-        dispatcher.refresh();
-        let Some(moved) = self.queues.find(&retry_topic, moved_id) else { return Ok(()) };
-        let next = self.with_queue(group, &retry_topic, moved_id, |it| it.next());
-        for unit in moved.units(next.max(moved.range().start)..moved.range().end) {
-            let Unit { index, physical_offset, .. } = unit?;
-            // A broker can have put retries into this queue.
-            if find_at(&self.log.log, physical_offset).is_some_and(|it| is_moved_unfailed(&it)) {
-                self.with_queue(group, &retry_topic, moved_id, |it| it.finish(index..index + 1));
-            }
-        }
-        Ok(())
     }
 
     /// The groups that have begun with a topic, or have an offset in it. Sorted.

@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 pub(super) use contents::Contents;
+pub(crate) use moved::MovedJob;
 pub(super) use positions::without;
 pub(crate) use positions::{Positions, SavedPositions};
 
@@ -91,10 +92,9 @@ impl JobSource<'_> {
             counts.insert(&**group, self.count_queues(&contents, group, positions)?);
         }
         if let Some((group, topic)) = group.zip(topic)
-            && let others = positions.offsets().consumers_of(topic)
-            && !others.iter().any(|other| other == group)
+            && !positions.offsets().consumers_of(topic).iter().any(|other| other == group)
         {
-            let moved = self.moved_for_others(group, topic, &others)?.len() as u64;
+            let moved = self.moved_for_others(&positions, group, topic)?.len() as u64;
             counts.entry(group).or_default().entry(topic.to_owned()).or_default().ready += moved;
         }
         let scheduled = self.count_scheduled(&contents, timed, &mut counts)?;

@@ -98,7 +98,7 @@ pub(crate) struct Groups {
     pub(super) live: Option<LiveOffsets>,
     pub(super) topics: Arc<Topics>,
     pub(super) queues: Arc<ConsumeQueues>,
-    pub(super) log: LogSync,
+    log: LogSync,
     /// The groups that have members. Lock this before the state of a group.
     pub(super) active: Mutex<Active>,
     /// The processes whose consumers count crashes, by their session.

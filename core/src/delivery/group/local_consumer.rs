@@ -12,6 +12,7 @@ use super::history::Cause;
 use super::interrupts::Interrupts;
 use super::isolation::CrashLimit;
 use super::membership::{Membership, PAUSE_AFTER_ERROR};
+use super::moved::MovedJobs;
 use super::options::{ConsumeMode, ConsumeOrder, ConsumerOptions};
 use super::state::{Awaited, Joining, Next, Purpose};
 use super::wake::{ConsumerWait, Polled};
@@ -474,10 +475,10 @@ impl Member for LocalConsumer {
             return false;
         }
         let _polling = self.member.begin_poll();
-        let Membership { groups, dispatcher, options, .. } = &*self.member;
+        let Membership { writer, groups, dispatcher, options, .. } = &*self.member;
+        let moved = MovedJobs { writer, groups, dispatcher, group: self.group(), topic };
         if !self.assigned().contains(&queue)
-            || options.mode == ConsumeMode::Clustering
-                && groups.skip_moved(dispatcher, self.group(), (topic, queue_id), offset).is_err()
+            || options.mode == ConsumeMode::Clustering && moved.go_to(queue_id, offset).is_err()
         {
             return false;
         }

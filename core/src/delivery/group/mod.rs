@@ -29,6 +29,7 @@ mod local_consumer;
 mod membership;
 #[cfg(test)]
 mod model;
+mod moved;
 mod options;
 mod popped;
 mod position;
@@ -54,6 +55,7 @@ pub(crate) use interrupts::Interrupts;
 #[cfg(test)]
 pub(crate) use local_consumer::READ_OF_OTHER;
 pub(crate) use local_consumer::{LocalConsumer, OfQueue, Origin};
+pub(crate) use moved::{MovedJobs, read_to_move};
 pub(crate) use options::MAX_PREFETCH;
 pub use options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
 pub(crate) use popped::{Popped, PoppedSource};

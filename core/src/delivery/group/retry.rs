@@ -16,8 +16,8 @@ use crate::files::codec::properties::{
     PROPERTY_DELAY, PROPERTY_DELIVERED, PROPERTY_ERROR, PROPERTY_EXPIRES, PROPERTY_INNER_BASE,
     PROPERTY_INNER_NUM, PROPERTY_JOB, PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_MOVED,
     PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
-    PROPERTY_RECORD_CRC, PROPERTY_RETRY_TOPIC, PROPERTY_SENDER, PROPERTY_TRANSACTION_PREPARED,
-    PROPERTY_UNIQUE, PROPERTY_WAIT, PropertyIter, TIMER_PROPERTIES,
+    PROPERTY_RECORD_CRC, PROPERTY_RETRY_TOPIC, PROPERTY_SENDER, PROPERTY_STORED,
+    PROPERTY_TRANSACTION_PREPARED, PROPERTY_UNIQUE, PROPERTY_WAIT, PropertyIter, TIMER_PROPERTIES,
 };
 use crate::files::codec::record::sys_flag;
 use crate::files::codec::{QueueKind, RecordView};
@@ -376,6 +376,7 @@ impl Retry<'_> {
         let is_left_out = |name: &str| match name {
             PROPERTY_EXPIRES => !can_expire,
             PROPERTY_ERROR => to.moved.is_none(),
+            PROPERTY_STORED => to.moved.is_none() || was_forwarded,
             PROPERTY_PRIORITY => priority.is_some(),
             _ => LEFT_OUT.contains(&name),
         };
@@ -393,6 +394,8 @@ impl Retry<'_> {
         let has = |wanted: &str| kept.iter().any(|(name, _)| name == wanted);
         let mut properties: Vec<(&str, &str)> =
             kept.iter().map(|(name, value)| (&**name, &**value)).collect();
+        let stored_ms =
+            (to.moved.is_some() && was_forwarded).then(|| message.store_timestamp_ms().to_string());
         let is_note =
             |name: &str| [PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_JOB, PROPERTY_ERROR].contains(&name);
         properties.extend(priority.as_deref().map(|priority| (PROPERTY_PRIORITY, priority)));
@@ -413,6 +416,7 @@ impl Retry<'_> {
         if due != Due::Now || is_job {
             properties.push((PROPERTY_JOB, &job_id));
         }
+        properties.extend(stored_ms.as_deref().map(|time| (PROPERTY_STORED, time)));
         properties.extend(to.error.map(|error| (PROPERTY_ERROR, error)));
         loop {
             let mut again = Message::new(topic, item.body).properties(&properties);

@@ -183,6 +183,8 @@ impl Jobs {
             let is_moved = !identity.is_dead_letter
                 && record.reconsume_times() == 0
                 && JobProperties::of(&record).is_moved;
+            let is_open = |owner| known.state_of(owner, &record) != JobState::Finished;
+            let is_moved = is_moved && identity.group.is_some_and(is_open);
             // A group that begins with the topic gets the jobs that have moved for others.
             let adopts =
                 |group: &String| is_moved && !known.groups_of(identity.topic).contains(group);

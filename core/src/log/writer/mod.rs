@@ -16,6 +16,7 @@
 //! and append through it.
 
 mod deduplicator;
+mod disk_limit;
 mod jobs;
 mod many;
 mod partitioner;
@@ -25,13 +26,13 @@ mod rules;
 mod special;
 mod unique_key;
 
-use std::path::PathBuf;
 use std::slice;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 pub(crate) use deduplicator::{Deduplicator, repeated};
+pub(crate) use disk_limit::DiskLimit;
 pub use partitioner::ANY_QUEUE;
 pub(crate) use partitioner::{Partitioner, priorities_of};
 pub(crate) use pending::Caller;
@@ -43,7 +44,7 @@ pub(crate) use unique_key::KeyGenerator;
 use crate::files::clock::{Clock, ClockSteps};
 use crate::files::codec::QueueKind;
 use crate::files::codec::inherited::own_properties;
-use crate::files::codec::properties::{InnerBatch, PROPERTY_FINISHES};
+use crate::files::codec::properties::InnerBatch;
 use crate::files::codec::record::NewRecord;
 use crate::files::state::Topics;
 use crate::log::commit_log::{
@@ -90,39 +91,6 @@ pub(crate) struct Writer {
     pub(crate) acknowledged: Acknowledged,
 }
 
-/// Whether the disk has room for new jobs. Retention measures that. The rest of the disk is the
-/// reserve for all that finishes jobs.
-#[derive(Debug)]
-pub(crate) struct DiskLimit {
-    pub(crate) store_path: PathBuf,
-    /// Above this, appends are refused.
-    pub(crate) most_per_cent: u32,
-    /// How full the file system is while appends are refused for it, in per cent. Otherwise 0.
-    pub(crate) refusing_per_cent: AtomicU32,
-}
-
-impl DiskLimit {
-    /// Fails with [`Status::DiskUsageHigh`] while the file system is too full for a message of the
-    /// program. Costs one relaxed load.
-    #[inline(always)]
-    fn check(&self, message: &Message<'_>) -> Result<()> {
-        match self.refusing_per_cent.load(Ordering::Relaxed) {
-            0 => Ok(()),
-            per_cent => self.check_in_reserve(message, per_cent),
-        }
-    }
-
-    #[cold]
-    fn check_in_reserve(&self, message: &Message<'_>, per_cent: u32) -> Result<()> {
-        if message.properties.iter().any(|(name, _)| *name == PROPERTY_FINISHES) {
-            return Ok(());
-        }
-        Err(Error::new(Status::DiskUsageHigh, "the file system is too full for appends")
-            .at_path(&self.store_path)
-            .expected(format!("at most {} per cent in use", self.most_per_cent), per_cent))
-    }
-}
-
 /// The file `config/topics.json`. RocketMQ serves only the topics in it.
 #[derive(Debug)]
 pub(crate) struct Registry {
@@ -155,11 +123,12 @@ impl Writer {
     }
 
     /// Appends a message that was in the store before, for example one that a consumer sends back.
-    /// Unlike [`Writer::append`], it applies neither the limits for new messages nor that of the
-    /// disk.
+    /// Unlike [`Writer::append`], it does not apply the limits for new messages, and can use the
+    /// reserve of the disk.
     pub(crate) fn append_taken(&self, message: &Message<'_>) -> Result<AppendResult> {
         self.timed(|| {
             self.check_writable(message)?;
+            self.check_reserve(0)?;
             self.acknowledge_now(self.write_taken(message)?, message)
         })
     }
@@ -251,7 +220,7 @@ impl Writer {
     #[inline(always)]
     pub(crate) fn check_appendable(&self, message: &Message<'_>) -> Result<()> {
         self.check()?;
-        self.disk_limit.check(message)?;
+        self.check_disk(message)?;
         self.check_copies(message)
     }
 

@@ -14,6 +14,7 @@ use std::time::SystemTime;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::image::{Content, Image, random_for};
+use super::space::Space;
 use crate::sys::disk::{Access, Disk, DiskFile, DiskUsage, Entry, OsDisk};
 use crate::sys::region::Region;
 
@@ -46,6 +47,7 @@ struct State {
     crash: Option<Crash>,
     /// Whether the disk is too full for new jobs.
     is_full: bool,
+    space: Space,
 }
 
 impl State {
@@ -60,8 +62,8 @@ pub(super) struct CrashDisk(Arc<Mutex<State>>);
 impl CrashDisk {
     pub(super) fn new(root: &Path, tracks_syncs: bool) -> Self {
         let (root, synced) = (root.to_owned(), Synced::default());
-        let state =
-            State { root, synced, tracks_syncs, countdown: None, crash: None, is_full: false };
+        let (countdown, crash, is_full, space) = Default::default();
+        let state = State { root, synced, tracks_syncs, countdown, crash, is_full, space };
         Self(Arc::new(Mutex::new(state)))
     }
 
@@ -79,6 +81,11 @@ impl CrashDisk {
 
     pub(super) fn set_full(&self, is_full: bool) {
         self.0.lock().is_full = is_full;
+    }
+
+    /// Lets another program take all free space.
+    pub(super) fn fill_completely(&self) {
+        self.0.lock().space.free_bytes = Some(0);
     }
 
     /// Returns the crash that has happened, or else one that happens now.
@@ -154,8 +161,13 @@ impl CrashDisk {
         state
     }
 
-    fn wrap(&self, file: Box<dyn DiskFile>, number: Option<usize>) -> Box<dyn DiskFile> {
-        Box::new(CrashFile { disk: self.clone(), file, number })
+    fn wrap(
+        &self,
+        path: &Path,
+        file: Box<dyn DiskFile>,
+        number: Option<usize>,
+    ) -> Box<dyn DiskFile> {
+        Box::new(CrashFile { disk: self.clone(), path: path.to_owned(), file, number })
     }
 }
 
@@ -175,7 +187,7 @@ impl Disk for CrashDisk {
 
     fn open(&self, path: &Path, access: Access) -> io::Result<Box<dyn DiskFile>> {
         let number = self.0.lock().synced.names.get(path).copied();
-        Ok(self.wrap(OsDisk.open(path, access)?, number))
+        Ok(self.wrap(path, OsDisk.open(path, access)?, number))
     }
 
     fn create(&self, path: &Path, size_bytes: u64) -> io::Result<Box<dyn DiskFile>> {
@@ -183,18 +195,20 @@ impl Disk for CrashDisk {
         let (file, number) = (OsDisk.create(path, size_bytes)?, synced.contents.len());
         synced.contents.push(Content::zeros(size_bytes));
         synced.names.insert(path.to_owned(), number);
-        Ok(self.wrap(file, Some(number)))
+        Ok(self.wrap(path, file, Some(number)))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        let synced = &mut self.change().synced;
+        let State { synced, space, .. } = &mut *self.change();
+        space.free(path);
         OsDisk.remove(path)?;
         synced.names.remove(path);
         Ok(())
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let synced = &mut self.change().synced;
+        let State { synced, space, .. } = &mut *self.change();
+        space.rename(from, to);
         OsDisk.rename(from, to)?;
         synced.names.remove(to);
         if let Some(number) = synced.names.remove(from) {
@@ -216,7 +230,8 @@ impl Disk for CrashDisk {
     }
 
     fn usage(&self, _path: &Path) -> io::Result<DiskUsage> {
-        let free_bytes = if self.0.lock().is_full { 1 << 20 } else { 90 << 30 };
+        let State { is_full, space, .. } = &*self.0.lock();
+        let free_bytes = space.free_bytes.unwrap_or(if *is_full { 64 << 20 } else { 90 << 30 });
         Ok(DiskUsage { total_bytes: 100 << 30, free_bytes, available_bytes: free_bytes })
     }
 
@@ -232,6 +247,7 @@ impl Disk for CrashDisk {
 #[derive(Debug)]
 struct CrashFile {
     disk: CrashDisk,
+    path: PathBuf,
     file: Box<dyn DiskFile>,
     /// `None` if the file was not created on this disk. Then a power failure does not change it.
     number: Option<usize>,
@@ -252,17 +268,19 @@ impl DiskFile for CrashFile {
         self.file.map(size_bytes, access)
     }
 
-    fn allocate(&self, _offset: u64, _length: u64) -> io::Result<()> {
-        Ok(())
+    fn allocate(&self, offset: u64, length: u64) -> io::Result<()> {
+        self.disk.0.lock().space.grow(&self.path, offset + length)
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
-        let _state = self.disk.change();
+        let mut state = self.disk.change();
+        state.space.grow(&self.path, offset + bytes.len() as u64)?;
         self.file.write_at(bytes, offset)
     }
 
     fn write_zeros(&self, offset: u64, length: u64) -> io::Result<()> {
-        let _state = self.disk.change();
+        let mut state = self.disk.change();
+        state.space.grow(&self.path, offset + length)?;
         self.file.write_zeros(offset, length)
     }
 

@@ -126,11 +126,25 @@ impl Machine {
 
     /// Opens a copy of the files as a kill would leave them now.
     pub(super) fn open_copy(&self) -> Result<Store> {
-        let copy = self.directory.path().join("copy");
+        self.make_copy();
+        Ok(self.reopen_copy()?.0)
+    }
+
+    fn copy_path(&self) -> PathBuf {
+        self.directory.path().join("copy")
+    }
+
+    pub(super) fn make_copy(&self) {
+        let copy = self.copy_path();
         std::fs::create_dir_all(&copy).unwrap();
         Image::read(&self.store_path()).moved(&self.store_path(), &copy).write(&copy);
-        let environment = self.environment(CrashDisk::new(&copy, false));
-        Store::open_in(&copy, &self.unshared_options()?, &environment)
+    }
+
+    /// Opens the last copy on a disk of its own.
+    pub(super) fn reopen_copy(&self) -> Result<(Store, CrashDisk)> {
+        let (copy, options) = (self.copy_path(), self.unshared_options()?);
+        let disk = CrashDisk::new(&copy, false);
+        Ok((Store::open_in(&copy, &options, &self.environment(disk.clone()))?, disk))
     }
 
     pub(super) fn back_up(&self) -> Result<()> {

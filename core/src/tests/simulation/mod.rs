@@ -37,6 +37,7 @@ mod retention;
 mod run;
 mod seeds;
 mod shrink;
+mod space;
 mod transactions;
 mod workers;
 

@@ -69,6 +69,7 @@ impl Timer {
         if now < pause.1 {
             return Some(Duration::from_millis(pause.1 - now));
         }
+        let delivered = self.counts().delivered;
         let wait_ms =
             match writer.with_jobs(|table, now_ms| self.deliver_due(writer, table, now_ms)) {
                 Ok(wait_ms) => wait_ms,
@@ -76,7 +77,8 @@ impl Timer {
                     if error.status() != Status::StoreClosed {
                         tracing::warn!(%error, "a message of the timer cannot be delivered yet");
                     }
-                    let pause_ms = (pause.0 * 2).clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
+                    let doubled = if self.counts().delivered > delivered { 0 } else { pause.0 * 2 };
+                    let pause_ms = doubled.clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
                     *pause = (pause_ms, now.saturating_add(pause_ms));
                     return Some(Duration::from_millis(pause_ms));
                 }

@@ -1,68 +1,84 @@
-//! Finds the jobs that retention has moved out of a topic. A group that begins with the topic gets
-//! them from the retry topics of the others.
+//! Finds the unfinished jobs that retention has moved out of a topic.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
-use super::{Contents, JobSource};
+use super::{Contents, JobSource, Positions, without};
 use crate::delivery::group::retry::{first_topic, is_moved_unfailed};
-use crate::files::codec::properties::{PROPERTY_MOVED, PROPERTY_ORIGIN_MESSAGE_ID};
+use crate::files::codec::properties::{PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_STORED};
 use crate::log::commit_log::{MessageView, find_at};
 use crate::log::jobs::Identity;
 use crate::runtime::error::Result;
 use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::{PhysicalOffset, decode_offset_message_id};
 
-/// The newest copy of a job in the retry topic of one group.
+/// The copy of a job in the retry topic of one group.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct MovedJob {
-    /// The physical offset in the id of the job. The messages of an inner batch share it.
-    id: u64,
+    /// The physical offset in the id of the job, which the messages of an inner batch share, and
+    /// the CRC of its body.
+    name: (u64, u32),
+    /// When it came to its topic. A copy of version 0.1.0 has only the time of its birth.
+    pub(crate) stored_ms: i64,
     pub(crate) copy: PhysicalOffset,
+    pub(crate) size_bytes: u32,
 }
 
 impl JobSource<'_> {
     /// The jobs that have moved for a group and are no longer in their topic, in the order of each
-    /// queue. The group may have finished them since.
-    pub(crate) fn moved_for(&self, group: &str, topic: &str) -> Result<Vec<MovedJob>> {
-        let retry_topic = format!("{RETRY_TOPIC_PREFIX}{group}");
+    /// queue.
+    pub(crate) fn moved_for(
+        &self,
+        positions: &impl Positions,
+        group: &str,
+        topic: &str,
+    ) -> Result<Vec<MovedJob>> {
+        let (retry_topic, mut jobs) = (format!("{RETRY_TOPIC_PREFIX}{group}"), Vec::new());
         let contents = Contents::read(*self, Some(vec![retry_topic.clone()]))?;
-        let (mut jobs, mut replaced) = (Vec::new(), HashSet::new());
         for (queue_id, range) in contents.ranges(&retry_topic) {
-            let copies = contents.messages(&retry_topic, queue_id, vec![range]);
+            let done = positions.consumed(group, &retry_topic, queue_id).done;
+            let copies = contents.messages(&retry_topic, queue_id, without([range], &done));
             self.for_each(copies, |copy, is_withdrawn| {
                 if !is_withdrawn
                     && is_moved_unfailed(copy)
                     && first_topic(group, &retry_topic, copy) == topic
                     && !self.has_original(topic, copy)
                 {
-                    let id = Identity::of(&copy.record()).id;
-                    jobs.push(MovedJob { id, copy: copy.physical_offset() });
-                    let earlier = copy.property(PROPERTY_MOVED);
-                    replaced.extend(earlier.and_then(|offset| offset.parse::<u64>().ok()));
+                    let stored_ms = copy.property(PROPERTY_STORED).and_then(|it| it.parse().ok());
+                    jobs.push(MovedJob {
+                        name: (Identity::of(&copy.record()).id, copy.body_crc()),
+                        stored_ms: stored_ms.unwrap_or_else(|| copy.born_timestamp_ms()),
+                        copy: copy.physical_offset(),
+                        size_bytes: copy.size_bytes(),
+                    });
                 }
                 Ok(())
             })?;
         }
-        jobs.retain(|job| !replaced.contains(&job.copy.get()));
         Ok(jobs)
     }
 
-    /// The jobs of a topic that have moved for `others`, each once, as far as a group lacks them.
+    /// The jobs of a topic that have moved for other groups and not for this one, each once, the
+    /// oldest first.
     pub(crate) fn moved_for_others(
         &self,
+        positions: &impl Positions,
         group: &str,
         topic: &str,
-        others: &[String],
     ) -> Result<Vec<MovedJob>> {
-        let (mut lacking, mut known) = (Vec::new(), HashMap::<u64, usize>::new());
-        for job in self.moved_for(group, topic)? {
-            *known.entry(job.id).or_default() += 1;
+        let mut groups = positions.offsets().consumers_of(topic);
+        groups.retain(|other| other != group);
+        if groups.is_empty() {
+            return Ok(Vec::new());
         }
-        for other in others {
-            let mut counts = HashMap::<u64, usize>::new();
-            for job in self.moved_for(other, topic)? {
+        let (mut lacking, mut known) = (Vec::new(), HashMap::<_, usize>::new());
+        for job in self.moved_for(positions, group, topic)? {
+            *known.entry(job.name).or_default() += 1;
+        }
+        for other in &groups {
+            let mut counts = HashMap::<_, usize>::new();
+            for job in self.moved_for(positions, other, topic)? {
                 let (count, known) =
-                    (counts.entry(job.id).or_default(), known.entry(job.id).or_default());
+                    (counts.entry(job.name).or_default(), known.entry(job.name).or_default());
                 *count += 1;
                 if count > known {
                     *known = *count;
@@ -70,6 +86,7 @@ impl JobSource<'_> {
                 }
             }
         }
+        lacking.sort_by_key(|job| job.stored_ms);
         Ok(lacking)
     }
 

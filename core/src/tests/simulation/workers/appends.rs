@@ -10,7 +10,14 @@ use crate::tests::simulation::failure::{Checked, ensure};
 use crate::tests::simulation::plan::{
     FILLER_TOPIC, KEYS, PRIORITY_TOPIC, Repeat, Span, TOPICS, When,
 };
-use crate::{AppendResult, ConsumerOptions, Message, StartFrom};
+use crate::{AppendResult, Consumer, ConsumerOptions, Message, StartFrom, Store};
+
+pub(super) fn reader_of_fillers(store: &Store) -> Checked<Consumer> {
+    let mut options = ConsumerOptions::of_topic(FILLER_TOPIC);
+    options.start_from = StartFrom::First;
+    options.set("max_crashes", "0")?;
+    Ok(store.consumer("readers", options)?)
+}
 
 impl Run {
     /// The name of a topic. Gives the topic its priorities before it is first used.
@@ -31,10 +38,7 @@ impl Run {
     }
 
     pub(super) fn fill(&self, count: usize) -> Checked {
-        let mut options = ConsumerOptions::of_topic(FILLER_TOPIC);
-        options.start_from = StartFrom::First;
-        options.set("max_crashes", "0")?;
-        let consumer = self.store().consumer("readers", options)?;
+        let consumer = reader_of_fillers(self.store())?;
         let body = vec![b' '; SEGMENT as usize / 3 - 1000];
         for _ in 0..count {
             self.unless_full(self.store().append(&Message::new(FILLER_TOPIC, &body)))?;

@@ -159,7 +159,7 @@ impl Run {
             let is_its = |group: &&str| topic.strip_prefix("%DLQ%") == Some(group);
             let Some(group) = GROUPS.iter().position(is_its) else { continue };
             let (label, id) = (label_of(&message), id_of(&message));
-            let found = Found { group, label, id, failures: 0, state: State::Dead };
+            let found = Found { group, label, id, failures: 0, state: State::Dead, is_copy: true };
             letters.push((found, message.property(PROPERTY_ERROR).map(String::from)));
         }
         Ok(letters)

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::model::{Attempt, Model, State};
-use super::plan::{GROUPS, groups_of};
+use super::plan::GROUPS;
 use super::polls::subscribed;
 use super::run::Run;
 use super::schedule::scheduled_in;
@@ -19,12 +19,15 @@ pub(super) struct Found {
     pub(super) id: String,
     pub(super) failures: i32,
     pub(super) state: State,
+    /// Whether it was delivered from a retry topic.
+    pub(super) is_copy: bool,
 }
 
 impl Found {
     pub(super) fn of(group: usize, delivery: &Delivery, state: State) -> Self {
         let (label, id) = (label_of(delivery.message()), delivery.id());
-        Self { group, label, id, failures: delivery.reconsume_times(), state }
+        let is_copy = delivery.message().topic() != delivery.topic();
+        Self { group, label, id, failures: delivery.reconsume_times(), state, is_copy }
     }
 
     /// Whether this can be an attempt of the model, apart from its state.
@@ -44,16 +47,13 @@ impl Found {
             })
     }
 
-    /// The attempt of a group that has not begun, if the job had left its topic. It is back there
-    /// when a dead letter of it was retried and has moved.
-    fn is_adopted(&self, model: &Model) -> Option<usize> {
-        let was_retried = |job: usize| {
-            let groups = groups_of(model.jobs[job].topic).count();
-            model.attempts_of(job).skip(groups).any(|it| it.failures == 0)
-        };
-        let gone = model.select(|it, _| it.state == State::Gone && !model.counts(it));
-        let gone = gone.into_iter().find(|index| self.is(model, *index));
-        gone.filter(|index| self.state == State::Ready && was_retried(model.attempts[*index].job))
+    /// The attempt of a group that has not begun, if it gets the job from the other group. It can
+    /// have been gone before a dead letter was retried, or before a power failure.
+    pub(super) fn is_adopted(&self, model: &Model) -> Option<usize> {
+        let open = model
+            .select(|it, _| [State::Gone, State::Ready].contains(&it.state) && !model.counts(it));
+        let index = open.into_iter().find(|index| self.is(model, *index));
+        index.filter(|_| self.state == State::Ready && self.is_copy)
     }
 
     /// The failure if `source` has this attempt, and the model has not.
@@ -68,6 +68,18 @@ impl Found {
         };
         let job = job.map(|job| model.describe(job)).unwrap_or_default();
         Failure::new(format!("{source} has {what}"), format!("{self:?}: {job}"))
+    }
+}
+
+impl Model {
+    pub(super) fn note_adoptable(&mut self, all: &[Found]) {
+        for found in all {
+            let index = found.is_adopted(self).filter(|it| self.has_owner(self.attempts[*it].job));
+            if let Some(index) = index {
+                (self.attempts[index].state, self.attempts[index].is_adoptable) =
+                    (State::Ready, true);
+            }
+        }
     }
 }
 
@@ -93,8 +105,9 @@ pub(super) fn auditor(store: &Store, group: usize) -> Checked<Consumer> {
 /// Finishes all attempts of a store, and returns them.
 pub(super) fn find_in(store: &Store) -> Checked<Vec<Found>> {
     let mut all: Vec<_> = scheduled_in(store)?.into_iter().map(|(found, _)| found).collect();
-    for (group, name) in GROUPS.into_iter().enumerate() {
-        let consumer = auditor(store, group)?;
+    let consumers: Vec<_> =
+        (0..GROUPS.len()).map(|it| auditor(store, it)).collect::<Checked<_>>()?;
+    for (group, (name, consumer)) in GROUPS.into_iter().zip(consumers).enumerate() {
         for state in [State::Ready, State::Dead] {
             store.dispatch_all()?;
             if state == State::Dead {
@@ -109,7 +122,7 @@ pub(super) fn find_in(store: &Store) -> Checked<Vec<Found>> {
         // Other jobs have the unique keys of these.
         for (id, _, letter) in store.dead_letters(name)? {
             let label = label_of(&letter);
-            all.push(Found { group, label, id, failures: 0, state: State::Dead });
+            all.push(Found { group, label, id, failures: 0, state: State::Dead, is_copy: true });
         }
     }
     Ok(all)
@@ -132,22 +145,32 @@ impl Run {
         event: &str,
         may_go: impl Fn(&Self, &Attempt) -> bool,
     ) -> Checked<Vec<State>> {
+        self.model.forget_unowned();
+        let found = self.find_all()?;
+        self.model.note_adoptable(&found);
+        let missing = self.compare_found(event, found, may_go)?;
+        let gone =
+            |index: usize| std::mem::replace(&mut self.model.attempts[index].state, State::Gone);
+        Ok(missing.into_iter().map(gone).collect())
+    }
+
+    /// Returns the attempts that are missing.
+    pub(super) fn compare_found(
+        &self,
+        event: &str,
+        all: Vec<Found>,
+        may_go: impl Fn(&Self, &Attempt) -> bool,
+    ) -> Checked<Vec<usize>> {
         let model = &self.model;
         let mut missing = model.select(|attempt, _| attempt.audited().is_some());
         missing.sort_by_key(|index| may_go(self, &model.attempts[*index]));
-        let mut again = Vec::new();
-        for found in self.find_all()? {
+        for found in all {
             let is_it = |index: &usize| {
                 model.attempts[*index].audited() == Some(found.state) && found.is(model, *index)
             };
             match missing.iter().position(is_it) {
                 Some(at) => drop(missing.remove(at)),
                 None if found.is_cancelled(model) => {}
-                None if let Some(index) = found.is_adopted(model)
-                    && !again.contains(&index) =>
-                {
-                    again.push(index)
-                }
                 None => return Err(found.unexpected(model, &format!("after {event}, the store"))),
             }
         }
@@ -155,9 +178,6 @@ impl Run {
             let kind = format!("{event} loses a job that is {:?}", attempt.audited().unwrap());
             ensure!(may_go(self, attempt), kind, "{}", model.describe(attempt.job));
         }
-        again.into_iter().for_each(|index| self.model.attempts[index].state = State::Ready);
-        let gone =
-            |index: usize| std::mem::replace(&mut self.model.attempts[index].state, State::Gone);
-        Ok(missing.into_iter().map(gone).collect())
+        Ok(missing)
     }
 }

@@ -9,7 +9,7 @@ use crate::tests::simulation::seeds::Plan;
 type Make = fn(&mut Generator) -> Op;
 
 /// The operations, each with its weight and with the percentage of seeds that have it.
-const OPS: [(usize, u64, Make); 38] = [
+const OPS: [(usize, u64, Make); 39] = [
     (12, 90, |it| Op::Append(job(it))),
     (1, 15, |it| Op::Burst(it.pick(&[3, 8, 40]), job(it))),
     (4, 55, |it| Op::Fill(it.pick(&[1, 3, 4, 7]))),
@@ -41,6 +41,7 @@ const OPS: [(usize, u64, Make); 38] = [
     (1, 15, |_| Op::Audit),
     (1, 20, |it| Op::Regroup(it.below(2))),
     (1, 20, |it| Op::Skip(it.below(2))),
+    (1, 25, |_| Op::Drain),
     (1, 5, |_| Op::Backup),
     (3, 70, |it| Op::Restart(stop(it))),
     (2, 70, |_| Op::Failover),

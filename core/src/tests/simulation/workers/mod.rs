@@ -10,6 +10,7 @@ mod attempts;
 mod audit;
 mod control;
 mod counts;
+mod drain;
 mod failover;
 mod generate;
 mod model;

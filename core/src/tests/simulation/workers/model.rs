@@ -68,6 +68,8 @@ pub(super) struct Attempt {
     pub(super) crashes: Between,
     /// False while its worker says that it has not started.
     pub(super) is_started: bool,
+    /// Whether its group has not begun, and would get it from the retry topic of the other.
+    pub(super) is_adoptable: bool,
     /// Whether the job was cancelled or purged while this attempt ran, or before its end was saved.
     pub(super) is_withdrawn: bool,
     /// The state to which a power failure can set it back, because its end is not durable.
@@ -161,6 +163,7 @@ impl Model {
             deliveries: Between::default(),
             crashes: Between::default(),
             is_started: true,
+            is_adoptable: false,
             is_withdrawn: false,
             unsaved: None,
             since_ms: self.age_ms,
@@ -202,6 +205,25 @@ impl Model {
         self.attempts_of(job)
             .take(groups_of(topic).count())
             .any(|it| self.begun.contains(&(it.group, topic)) && it.audited() == Some(State::Ready))
+    }
+
+    /// Whether a group that has begun has an attempt of a job without failures.
+    pub(super) fn has_owner(&self, job: usize) -> bool {
+        let is_open = |it: &Attempt| it.failures == 0 && it.audited() == Some(State::Ready);
+        self.attempts_of(job)
+            .any(|it| is_open(it) && self.begun.contains(&(it.group, self.jobs[job].topic)))
+    }
+
+    /// Forgets the jobs that a group could have adopted, until the other one has ended them.
+    pub(super) fn forget_unowned(&mut self) {
+        for index in self.select(|it, _| it.is_adoptable) {
+            let Attempt { job, group, state, .. } = self.attempts[index];
+            if self.begun.contains(&(group, self.jobs[job].topic)) {
+                self.attempts[index].is_adoptable = false;
+            } else if state == State::Ready && !self.has_owner(job) {
+                self.attempts[index].state = State::Gone;
+            }
+        }
     }
 
     /// Whether a group has not begun with the topic of a job, or has not got the job.

@@ -150,6 +150,8 @@ pub(super) enum Op {
     Regroup(usize),
     /// In a copy of the store, a group skips all jobs that are in its topics.
     Skip(usize),
+    /// In a copy of the store, the disk is completely full, and workers finish what is ready.
+    Drain,
     Backup,
     Restart(Stop),
     /// The leader of a shared store closes it.

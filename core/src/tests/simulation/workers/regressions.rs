@@ -206,3 +206,8 @@ fn a_late_answer_of_a_client_is_no_error_when_its_record_is_deleted() {
 fn a_slave_without_the_retry_of_a_job_has_the_job() {
     check(SETUP, &[Append(JOB), Copy(100), Work(0, RetryLater), Follow, Promote]);
 }
+
+#[test]
+fn a_backlog_frees_a_disk_that_is_completely_full() {
+    check(SETUP, &[Fill(4), Append(JOB), Fill(4), Drain]);
+}

@@ -94,7 +94,8 @@ impl Run {
         // Attempts that surely wait come first, so that they get what the store has.
         let mut missing: Vec<_> = (0..after.attempts.len()).collect();
         missing.sort_by_key(|index| after.attempts[*index].audited().is_none());
-        for found in self.find_all()? {
+        let all = self.find_all()?;
+        for found in all.iter().filter(|found| found.is_adopted(&after).is_none()) {
             let is_it = |index: &usize| allows(*index, found.state) && found.is(&after, *index);
             if let Some(at) = missing.iter().position(is_it) {
                 model.attempts[missing.remove(at)].state = found.state;
@@ -114,6 +115,7 @@ impl Run {
         for (attempt, last) in model.attempts.iter_mut().zip(&self.model.attempts) {
             attempt.deliveries = last.deliveries;
         }
+        model.note_adoptable(&all);
         self.model = model;
         self.check_kept(&before, &after, in_retention)?;
         self.forget_details(before.jobs.len());
@@ -122,8 +124,9 @@ impl Run {
 
     /// Checks that each job is there which had to be, both before and after the call.
     fn check_kept(&self, before: &Model, after: &Model, in_retention: bool) -> Checked {
-        let is_owed =
-            |it: &&Attempt| it.audited().is_some() && !(in_retention && self.may_delete(it));
+        let is_owed = |it: &&Attempt| {
+            it.audited().is_some() && !it.is_adoptable && !(in_retention && self.may_delete(it))
+        };
         for Attempt { job, group, .. } in before.attempts.iter().filter(is_owed) {
             let has = |model: &Model| {
                 model.attempts_of(*job).any(|it| it.group == *group && it.audited().is_some())

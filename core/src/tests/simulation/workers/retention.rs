@@ -13,6 +13,12 @@ const RECORD_BYTES: u64 = 700;
 /// The cleaner looks at all files again within this time.
 const PAUSE: Span = Span::Secs(60);
 
+/// The log has at most twice the size of these attempts, plus two files.
+pub(super) fn most_bytes(model: &Model, is_kept: impl Fn(&Attempt) -> bool) -> u64 {
+    let kept = model.attempts.iter().filter(|attempt| is_kept(attempt));
+    2 * kept.map(|it| model.jobs[it.job].size_bytes + RECORD_BYTES).sum::<u64>() + 2 * SEGMENT
+}
+
 impl Model {
     /// After a running job has moved, the ready ones that moved before it can be redeliveries.
     pub(super) fn doubt_first_deliveries(&mut self) {
@@ -56,7 +62,7 @@ impl Run {
         Ok(())
     }
 
-    /// Checks that the log has at most twice the size of the jobs in it, plus two files.
+    /// Checks that retention keeps the log within its bound.
     pub(super) fn tidy(&mut self) -> Checked {
         self.fill(0)?;
         self.wait(PAUSE.ms())?;
@@ -68,11 +74,9 @@ impl Run {
         if model.attempts.iter().any(|it| it.is_running() && it.is_withdrawn) {
             return Ok(());
         }
-        let live = model.attempts.iter().filter(|it| it.is_live() && model.counts(it));
-        let bytes: u64 = live.map(|it| model.jobs[it.job].size_bytes + RECORD_BYTES).sum();
+        let most = most_bytes(model, |it| it.is_live() && model.counts(it));
         let kept = self.end() - self.start();
-        let is_within = kept <= 2 * bytes + 2 * SEGMENT;
-        ensure!(is_within, "the log does not shrink", "{kept} bytes for {bytes} live ones");
+        ensure!(kept <= most, "the log does not shrink", "{kept} bytes, and not {most}");
         Ok(())
     }
 }

@@ -172,6 +172,7 @@ impl Run {
             Op::Audit => self.audit()?,
             Op::Regroup(group) => self.regroup(group)?,
             Op::Skip(group) => self.skip(group)?,
+            Op::Drain => self.drain()?,
             Op::Backup => self.machine.back_up()?,
             Op::Restart(stop) => self.restart(stop)?,
             Op::Failover => self.close_leader()?,
@@ -192,6 +193,7 @@ impl Run {
 
     /// Call this whenever the model has all effects of a call.
     pub(super) fn end_step(&mut self) {
+        self.model.forget_unowned();
         self.model.note_finished_jobs();
         let end = self.end();
         if !self.history.is_empty() {

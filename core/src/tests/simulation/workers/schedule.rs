@@ -32,7 +32,14 @@ pub(super) fn scheduled_in(store: &Store) -> Checked<Vec<(Found, i64)>> {
         };
         let (label, id) = (label_of(&listed.message), id_of(&listed.message));
         let (failures, state) = (listed.message.reconsume_times(), State::Scheduled);
-        let found = |group| Found { group, label: label.clone(), id: id.clone(), failures, state };
+        let found = |group| Found {
+            group,
+            label: label.clone(),
+            id: id.clone(),
+            failures,
+            state,
+            is_copy: false,
+        };
         all.extend(groups.into_iter().map(|group| (found(group), listed.deliver_at_ms)));
     }
     Ok(all)

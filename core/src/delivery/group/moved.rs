@@ -1,0 +1,144 @@
+//! The jobs that retention has moved out of a queue count as its beginning. A group gets them if it
+//! begins there or goes back there, and skips them if it goes past it.
+
+use super::backlog::{JobSource, MovedJob};
+use super::groups::Groups;
+use super::retry::{Retry, is_moved_unfailed};
+use crate::delivery::dispatch::Dispatcher;
+use crate::files::state::RetryQueue;
+use crate::indexes::consume_queue::Unit;
+use crate::log::commit_log::{MessageView, find_at, read_at};
+use crate::log::writer::Writer;
+use crate::options::RetentionRule;
+use crate::runtime::error::Result;
+use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_failed};
+use crate::types::offset::{PhysicalOffset, QueueOffset};
+use crate::types::status::Status;
+
+/// Reads a message, and checks its CRC. `None` if it is damaged, or if its file has just gone.
+pub(crate) fn read_to_move(writer: &Writer, offset: PhysicalOffset) -> Result<Option<MessageView>> {
+    let log = writer.log.queue();
+    match read_at(log, offset) {
+        Err(_) if offset.get() < log.min_offset() => Ok(None),
+        Err(error) if [Status::Corruption, Status::NotARecord].contains(&error.status()) => {
+            // No consumer could get it either.
+            tracing::error!(%error, "a damaged message is removed with its file");
+            Ok(None)
+        }
+        read => read.map(Some),
+    }
+}
+
+/// The moved jobs of one topic, as one group sees them.
+#[derive(Clone, Copy)]
+pub(crate) struct MovedJobs<'a> {
+    pub(crate) writer: &'a Writer,
+    pub(crate) groups: &'a Groups,
+    pub(crate) dispatcher: &'a Dispatcher,
+    pub(crate) group: &'a str,
+    pub(crate) topic: &'a str,
+}
+
+impl MovedJobs<'_> {
+    fn source(&self) -> Result<JobSource<'_>> {
+        let (log, queues, jobs) =
+            (self.writer.log.queue(), &self.groups.queues, self.writer.jobs()?);
+        let dispatched = self.dispatcher.dispatched().get();
+        Ok(JobSource { log, queues, jobs, schedule: None, dispatched })
+    }
+
+    /// Those that the group has not finished.
+    pub(crate) fn own(&self) -> Result<Vec<MovedJob>> {
+        self.source()?.moved_for(&self.groups, self.group, self.topic)
+    }
+
+    /// Fails unless the disk has room for copies of all these jobs.
+    pub(crate) fn check_room(&self, jobs: &[MovedJob]) -> Result<()> {
+        let bytes = jobs.iter().map(|job| u64::from(job.size_bytes)).sum();
+        let checked = if bytes > 0 { self.writer.check_reserve(bytes) } else { Ok(()) };
+        checked.map_err(|error| {
+            let (count, topic) = (jobs.len(), self.topic);
+            error.advise(format!(
+                "{count} moved jobs of topic {topic} need {bytes} bytes: free space, or purge it"
+            ))
+        })
+    }
+
+    /// The queue out of which a job has moved. If that is unknown, the one of its priority.
+    pub(crate) fn queue_id_of(&self, copy: &MessageView) -> i32 {
+        match self.groups.topics.retry_queue(&copy.topic(), copy.queue_id()) {
+            Some(RetryQueue::Moved { topic, queue_id }) if topic == self.topic => queue_id,
+            Some(RetryQueue::Retries { priority, .. }) => priority,
+            // Version 0.1.0 has a queue for each priority.
+            _ => {
+                let priority = copy.queue_id().unsigned_abs();
+                self.writer.queue_of_priority(self.topic, priority).unwrap_or(0)
+            }
+        }
+    }
+
+    /// Gives the group the jobs that only others have, from a time on, of one queue or of all.
+    /// After a failure or a crash, the next call adds what is missing.
+    pub(crate) fn adopt(&self, since_ms: i64, of_queue: Option<i32>) -> Result<()> {
+        let Self { writer, groups, group, topic, .. } = *self;
+        let mut jobs = self.source()?.moved_for_others(&groups, group, topic)?;
+        let is_of_queue = |job: &MovedJob| {
+            let copy = || find_at(writer.log.queue(), job.copy.get());
+            of_queue.is_none_or(|id| copy().is_some_and(|copy| self.queue_id_of(&copy) == id))
+        };
+        jobs.retain(|job| job.stored_ms >= since_ms && is_of_queue(job));
+        self.check_room(&jobs)?;
+        for job in jobs {
+            let Some(copy) = read_to_move(writer, job.copy)? else { continue };
+            // The job table stays locked, so that no job is cancelled before its copy.
+            writer.jobs()?.with(|table| match table.is_withdrawn(&copy.record())? {
+                true => Ok(()),
+                false => Retry { group }.adopt(writer, &copy, self.queue_id_of(&copy)),
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Call this before the group goes to an offset of a queue. In an empty queue, only an offset
+    /// before its first one tells the beginning from the end.
+    pub(crate) fn go_to(&self, queue_id: i32, offset: QueueOffset) -> Result<()> {
+        let Self { writer, groups, group, topic, .. } = *self;
+        let first = groups.queues.find(topic, queue_id).map_or(0, |queue| queue.range().start);
+        if first == 0
+            || writer.options.retention_rule != RetentionRule::Jobs
+            || writer.log.is_copy()
+            || group_of_failed(topic).is_some()
+        {
+            return Ok(());
+        }
+        let (offset, next) = (offset.get(), groups.offset(group, topic, queue_id));
+        let next = next.map(QueueOffset::get);
+        if offset < first || offset == first && next.is_none_or(|next| offset < next) {
+            self.adopt(i64::MIN, Some(queue_id))
+        } else if offset > first && next.is_none_or(|next| offset > next) {
+            self.skip(queue_id)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn skip(&self, queue_id: i32) -> Result<()> {
+        let Self { writer, groups, group, topic, dispatcher } = *self;
+        let retry_topic = format!("{RETRY_TOPIC_PREFIX}{group}");
+        let Some(id) = groups.topics.moved_queue(&retry_topic, topic, queue_id) else {
+            return Ok(());
+        };
+        dispatcher.refresh();
+        let Some(moved) = groups.queues.find(&retry_topic, id) else { return Ok(()) };
+        let next = groups.with_queue(group, &retry_topic, id, |queue| queue.next());
+        for unit in moved.units(next.max(moved.range().start)..moved.range().end) {
+            let Unit { index, physical_offset, .. } = unit?;
+            // A broker can have put retries into this queue.
+            if find_at(writer.log.queue(), physical_offset).is_some_and(|it| is_moved_unfailed(&it))
+            {
+                groups.with_queue(group, &retry_topic, id, |queue| queue.finish(index..index + 1));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,56 @@
+//! Refuses appends while the disk is too full for them.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+
+use super::Writer;
+use crate::files::codec::properties::PROPERTY_FINISHES;
+use crate::runtime::error::{Error, Result};
+use crate::types::message::Message;
+use crate::types::status::Status;
+
+/// Whether the disk has room for new jobs. Retention measures that. The rest of the disk is the
+/// reserve for all that finishes jobs.
+#[derive(Debug)]
+pub(crate) struct DiskLimit {
+    pub(crate) store_path: PathBuf,
+    /// Above this, appends are refused.
+    pub(crate) most_per_cent: u32,
+    /// How full the file system is while appends are refused for it, in per cent. Otherwise 0.
+    pub(crate) refusing_per_cent: AtomicU32,
+    /// The physical offset up to which appends may finish jobs. Retention needs the rest.
+    pub(crate) finishing_end: AtomicU64,
+}
+
+impl Writer {
+    /// Fails with [`Status::DiskUsageHigh`] while the file system is too full for a message of the
+    /// program. Costs one relaxed load.
+    #[inline(always)]
+    pub(super) fn check_disk(&self, message: &Message<'_>) -> Result<()> {
+        match self.disk_limit.refusing_per_cent.load(Ordering::Relaxed) {
+            0 => Ok(()),
+            per_cent => self.check_full_disk(message, per_cent),
+        }
+    }
+
+    #[cold]
+    fn check_full_disk(&self, message: &Message<'_>, per_cent: u32) -> Result<()> {
+        if message.properties.iter().any(|(name, _)| *name == PROPERTY_FINISHES) {
+            return self.check_reserve(0);
+        }
+        let DiskLimit { store_path, most_per_cent, .. } = &self.disk_limit;
+        Err(Error::new(Status::DiskUsageHigh, "the file system is too full for appends")
+            .at_path(store_path)
+            .expected(format!("at most {most_per_cent} per cent in use"), per_cent))
+    }
+
+    /// Fails with [`Status::DiskFull`] if so many more bytes would take the room of retention.
+    pub(crate) fn check_reserve(&self, bytes: u64) -> Result<()> {
+        let end = self.log.queue().published().saturating_add(bytes);
+        if end < self.disk_limit.finishing_end.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let what = "no space is left on the disk, except what retention needs to free more";
+        Err(Error::new(Status::DiskFull, what).at_path(&self.disk_limit.store_path))
+    }
+}
