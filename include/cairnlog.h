@@ -883,8 +883,8 @@ typedef struct cairn_message {
     // Messages of a batch or a transaction cannot have such a key.
     struct cairn_str unique_key;
     // The TTL: how long consumers can get the message, in milliseconds from the time at which it
-    // is due. After that they skip it. 0 for no limit. Messages of a batch or a transaction, or
-    // with a `delay_level`, cannot have one.
+    // is due. After that they skip it. 0 for no limit. Messages of a batch or a transaction
+    // cannot have one.
     uint64_t expires_ms;
     // How urgent the message is, in a topic of `cairn_store_create_priority_topic`. Consumers get
     // messages with a higher number first. If it is not 0, it takes the place of `queue_id`.
@@ -2087,8 +2087,7 @@ void cairn_delays_free(struct cairn_delays *delays);
 // or the id that `cairn_append_result_message_id` writes. Consumers never get these messages.
 // `*out_count` is their number, and can be NULL.
 //
-// To cancel none is no error: the message was delivered before, or there was none. A message that
-// waits for its delay level stays.
+// To cancel none is no error: the message was delivered before, or there was none.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_cancel(struct cairn_store *store,
                                 struct cairn_str topic,

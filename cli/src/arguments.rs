@@ -144,8 +144,7 @@ pub(crate) enum Command {
     /// Cancel delayed messages before their delivery
     ///
     /// Consumers never get them. The exit status is 1 if no undelivered delayed message has this
-    /// key. A message with a delay level cannot be cancelled. With --ready, a job that is running
-    /// is not counted: it finishes, but is not retried.
+    /// key. With --ready, a job that is running is not counted: it finishes, but is not retried.
     Cancel(Cancel),
     /// Show the append and sync metrics of a running program
     ///
@@ -353,7 +352,7 @@ pub(crate) struct Append {
     #[arg(long, value_name = "K", conflicts_with_all = ["every", "unique_key"])]
     pub(crate) debounce_key: Option<String>,
     /// TTL: consumers skip a message this long after it is due, for example 1h
-    #[arg(long, value_name = "TIME", value_parser = parse_expires, conflicts_with = "delay_level")]
+    #[arg(long, value_name = "TIME", value_parser = parse_expires)]
     pub(crate) expires: Option<Duration>,
     /// Priority: consumers get messages with a higher number first
     #[arg(long, value_name = "N", default_value_t = 0, conflicts_with_all = ["queue", "queues"])]

@@ -121,8 +121,7 @@ pub unsafe extern "C" fn cairn_delays_free(delays: *mut cairn_delays) {
 /// or the id that `cairn_append_result_message_id` writes. Consumers never get these messages.
 /// `*out_count` is their number, and can be NULL.
 ///
-/// To cancel none is no error: the message was delivered before, or there was none. A message that
-/// waits for its delay level stays.
+/// To cancel none is no error: the message was delivered before, or there was none.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_cancel(

@@ -88,8 +88,8 @@ pub struct cairn_message {
     /// Messages of a batch or a transaction cannot have such a key.
     pub unique_key: cairn_str,
     /// The TTL: how long consumers can get the message, in milliseconds from the time at which it
-    /// is due. After that they skip it. 0 for no limit. Messages of a batch or a transaction, or
-    /// with a `delay_level`, cannot have one.
+    /// is due. After that they skip it. 0 for no limit. Messages of a batch or a transaction
+    /// cannot have one.
     pub expires_ms: u64,
     /// How urgent the message is, in a topic of `cairn_store_create_priority_topic`. Consumers get
     /// messages with a higher number first. If it is not 0, it takes the place of `queue_id`.

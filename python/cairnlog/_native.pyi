@@ -1914,8 +1914,6 @@ class Store(ReadableStore):
           key: one of the message's `keys`, or the `offset_message_id` of the append's result
           ready: also cancel jobs that are ready or wait for a retry, in all groups. A running
               job is not counted: it continues, but gets no retry; default False
-
-        A message with a delay level cannot be cancelled.
         """
     @overload
     def create_topic(self, topic: str, queues: int, *, priorities: None = None) -> None:

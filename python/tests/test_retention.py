@@ -171,8 +171,6 @@ def test_consumers_skip_a_message_after_its_end(store: Store) -> None:
         store.append("orders", b"x", expires=-1)
     with pytest.raises(ValueError, match="expires must be 0 to 1e19 seconds: found -1"):
         Message("orders", b"x", expires=-1)
-    with pytest.raises(cairnlog.InvalidArgumentError, match="delay level .* expires"):
-        store.append("orders", b"x", expires=1, delay_level=1)
     sleep(0.005)
     with store.consumer("billing", "orders", start_from="first") as consumer:
         (delivery,) = consumer.poll(timeout=LONG)

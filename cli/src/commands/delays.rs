@@ -33,6 +33,8 @@ fn count(command: &Delays, options: &StoreOptions) -> Outcome {
     let mut files = files.map_err(cannot_read(&command.dir))?.queues;
     let mut levels: BTreeSet<i32> = delays_ms.keys().chain(offsets.keys()).copied().collect();
     levels.extend(queues.ids_of(SCHEDULE_TOPIC)?.iter().map(|queue_id| queue_id + 1));
+    let runs =
+        queues.log.as_ref().map(|log| log.waiting_in_levels()).transpose()?.unwrap_or_default();
     let mut output = Output::new();
     let mut with_level = 0;
     output.begin_table(command.json, "level delay_ms next_offset waiting next_due")?;
@@ -40,16 +42,14 @@ fn count(command: &Delays, options: &StoreOptions) -> Outcome {
         let queue_id = level - 1;
         let delay_ms = delays_ms.get(&level).copied();
         let next_offset = offsets.get(&level).map(|offset| offset.get());
-        let range = queues.range(SCHEDULE_TOPIC, queue_id)?;
-        // If no offset is stored for the level, all its messages wait.
-        let next = next_offset.unwrap_or(0).max(range.start);
-        let waiting = range.end.saturating_sub(next);
+        let runs = runs.get(&level).map_or(&[][..], Vec::as_slice);
+        let waiting: u64 = runs.iter().map(|run| run.end - run.start).sum();
         with_level += waiting;
         let (mut next_due, level) = (None, Some(level));
-        if waiting > 0 {
+        if let Some(first) = runs.first() {
             let stored = queues.undispatched_ms(SCHEDULE_TOPIC, queue_id);
-            next_due =
-                due_ms(&mut files, queue_id, next)?.or_else(|| stored?.checked_add(delay_ms?));
+            next_due = due_ms(&mut files, queue_id, first.start)?
+                .or_else(|| stored?.checked_add(delay_ms?));
         }
         output.row(&LevelRow { level, delay_ms, next_offset, waiting, next_due })?;
     }

@@ -233,6 +233,32 @@ fn only_messages_that_wait_are_copied_as_such() {
 }
 
 #[test]
+fn withdrawn_jobs_with_a_delay_level_are_neither_counted_nor_copied() {
+    let (_directory, store) = new_store();
+    let append = |topic: &str, text: &[u8], options: &[&str]| {
+        let arguments = ["append", &store, "-t", topic, "--delay-level", "18"];
+        stdout_of(&run_with_input(&[&arguments, options].concat(), text));
+    };
+    append("T", b"stays\n", &["--segment-size", "64K", "--expires", "1h"]);
+    append("T", b"cancelled\n", &["--keys", "a"]);
+    append("T", b"replaced\n", &["--debounce-key", "b"]);
+    append("T", b"last\n", &["--debounce-key", "b"]);
+    append("U", b"purged\n", &[]);
+    stdout_of(&run(&["cancel", &store, "T", "a"]));
+    stdout_of(&run(&["topics", &store, "--purge", "U", "--yes"]));
+    append("U", b"later\n", &[]);
+    let (_copy_directory, copy) = copy(&store, &[]);
+    for store in [&store, &copy] {
+        let waiting =
+            json_lines(stdout_of(&run(&["delays", store, "--list", "--json"])).as_bytes());
+        let waiting: Vec<_> = waiting.iter().map(|message| &message["body"]).collect();
+        assert_eq!(waiting, ["stays", "last", "later"]);
+        let levels = json_lines(stdout_of(&run(&["delays", store, "--json"])).as_bytes());
+        assert_eq!((levels.len(), &levels[17]["waiting"]), (18, &json!(3)));
+    }
+}
+
+#[test]
 fn a_line_with_the_property_delay_is_delayed() {
     let (_directory, store) = new_store();
     let line = b"{\"topic\":\"T\",\"body\":\"x\",\"properties\":{\"DELAY\":\"18\"}}\n";

@@ -88,7 +88,7 @@ fn errors_in_json_name_their_cause() {
         (r#"{"body":"x","keys":["a b"]}"#, &["a key is empty or holds a space"]),
         (r#"{"body":"x","queue_id":-7}"#, &["queue"]),
         (r#"{"body":"x","priority":1}"#, &["has no priorities"]),
-        (r#"{"body":"x","delay_level":1,"expires":5}"#, &["a delay level"]),
+        (r#"{"body":"x","delay_level":1,"delay":5}"#, &["only one of delay"]),
     ] {
         let content = format!("{{\"body\":\"good\"}}\n{line}\n");
         let (output, stored) = append_file(content.as_bytes(), &["--format", "jsonl"]);

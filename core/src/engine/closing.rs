@@ -52,7 +52,7 @@ impl Engine {
             return outcome.clone();
         }
         self.writer.closed.store(true, Ordering::Release);
-        if let Some(delays) = self.delays.as_ref().and_then(|delays| delays.made()) {
+        if let Some(delays) = &self.delays {
             delays.shutdown();
         }
         self.transactions.checking.program.shutdown();

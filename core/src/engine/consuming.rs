@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use super::Engine;
 use crate::backend::Consuming;
-use crate::delivery::delay::DelayQuery;
 use crate::delivery::group::backlog::{JobSource, MAX_COUNTS};
 use crate::delivery::group::dead_letters::DeadLetters;
 use crate::delivery::group::{
@@ -54,23 +53,13 @@ impl Engine {
     fn job_source(&self) -> Result<JobSource<'_>> {
         let reading = self.readable.reading_now()?;
         let dispatched = self.dispatching()?.dispatcher.dispatched().get();
-        let schedule = match &self.delays {
-            Some(delays) => {
-                // A store that delivers no delayed messages reads their state on first use.
-                delays.list(&DelayQuery { limit: 0, ..DelayQuery::default() })?;
-                delays.made().map(|schedule| &**schedule)
-            }
-            None => None,
-        };
         let (log, queues, jobs) = (&*reading.log, &*reading.queues, self.writer.jobs()?);
-        Ok(JobSource { log, queues, jobs, schedule, dispatched })
+        Ok(JobSource { log, queues, jobs, dispatched })
     }
 
     /// The number of messages that a group sent back and that wait for a retry.
     pub(super) fn waiting_retries(&self, group: &str) -> Result<u64> {
-        self.commit_log();
-        let dispatched = self.dispatching()?.dispatcher.dispatched().get();
-        self.delays.as_ref().map_or(Ok(0), |delays| delays.count_retries(group, dispatched))
+        self.delays.as_ref().map_or(Ok(0), |delays| delays.count_retries(group))
     }
 }
 

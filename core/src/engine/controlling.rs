@@ -1,20 +1,17 @@
 //! Finds and cancels jobs in any state. `purging.rs` withdraws all jobs of a topic.
 //!
-//! The locks are taken in this order: delay levels, job table, clock, groups.
+//! The locks are taken in this order: job table, clock, groups.
 
 use std::collections::BTreeSet;
 
 use super::Engine;
 use crate::backend::Controlling;
-use crate::delivery::delay::{self, HeldLevels, SeriesBy};
+use crate::delivery::delay::{self, SeriesBy};
 use crate::delivery::group::{Groups, MessageState};
 use crate::files::codec::RecordView;
 use crate::files::state::consumer_offsets::check_group;
-use crate::indexes::consume_queue::without_queues;
 use crate::log::commit_log::{check_topic, find_at};
-use crate::log::jobs::{
-    GroupStates, Identity, JobProperties, RecordState, Table, WITHDRAWAL_NOTE, Withdrawal,
-};
+use crate::log::jobs::{GroupStates, Identity, JobProperties, RecordState, Table, Withdrawal};
 use crate::runtime::error::{Error, Result};
 use crate::types::jobs::JobState;
 use crate::types::message::Message;
@@ -39,16 +36,16 @@ impl GroupStates for Groups {
 
 impl Controlling for Engine {
     fn job_state(&self, group: &str, id: &str) -> Result<JobState> {
-        let levels = self.hold_levels()?;
+        self.writer.check_readable()?;
+        let jobs = self.writer.jobs()?;
         check_group(group)?;
         if decode_offset_message_id(id).is_none() {
             return Err(Error::new(Status::InvalidArgument, "this is no id of a job")
                 .expected("32 or 56 hexadecimal digits", format!("{id:?}")));
         }
         self.commit_log();
-        let jobs = self.writer.jobs()?;
         jobs.with(|table| match find_id(table, id)? {
-            Some(id) => jobs.state_in_group(table, id, group, &|record| levels.waits(record)),
+            Some(id) => jobs.state_in_group(table, id, group),
             None => Ok(JobState::Unknown),
         })
     }
@@ -77,11 +74,6 @@ fn find_id(table: &Table, id: &str) -> Result<Option<u64>> {
 }
 
 impl Engine {
-    pub(super) fn hold_levels(&self) -> Result<HeldLevels<'_>> {
-        self.writer.check_readable()?;
-        self.delays.as_ref().ok_or_else(without_queues)?.hold_levels()
-    }
-
     /// Fails if the store cannot append the note that withdraws jobs of a topic.
     pub(super) fn check_withdrawal(&self, topic: &str) -> Result<()> {
         self.writer.check_writable(&Message::new(TIMER_TOPIC, b"0"))?;
@@ -108,7 +100,7 @@ impl Engine {
     ) -> Result<u64> {
         self.check_withdrawal(topic)?;
         let (jobs, ids) = (self.writer.jobs()?, self.ids_with_key(topic, key)?);
-        let (mut levels, end) = (self.hold_levels()?, self.writer.log.queue().published());
+        let end = self.writer.log.queue().published();
         let mut count = 0;
         self.writer.with_jobs(|table, now_ms| {
             count +=
@@ -116,19 +108,18 @@ impl Engine {
             jobs.begin_withdrawal();
             for id in ids.iter().copied().chain(find_id(table, key)?) {
                 jobs.read_new_records(table)?;
-                let states = jobs.states_in_topic(table, id, topic, &|it| levels.waits(it))?;
+                let states = jobs.states_in_topic(table, id, topic)?;
                 let Some(mut withdrawal) = withdrawal_of(table, topic, &states)? else { continue };
                 let counts = !is_running(&states);
-                self.write_withdrawal(sender.filter(|_| counts), &withdrawal, now_ms)?;
-                if self.end_records(table, &mut levels, &states, &mut withdrawal)? {
+                self.writer.write_withdrawal(sender.filter(|_| counts), &withdrawal, now_ms)?;
+                if self.end_records(table, &states, &mut withdrawal)? {
                     count += u64::from(counts);
                 } else {
-                    self.write_withdrawal(None, &withdrawal, now_ms)?;
+                    self.writer.write_withdrawal(None, &withdrawal, now_ms)?;
                 }
             }
             Ok(())
         })?;
-        drop(levels);
         if self.writer.log.queue().published() > end {
             self.flush()?;
         }
@@ -149,22 +140,11 @@ impl Engine {
         self.dispatch_appended()?;
         let groups = self.all_groups()?.consumers_of(topic).into_iter();
         let retries = groups.flat_map(|group| retry_topics(&group));
-        for place in retries.chain([topic, SCHEDULE_TOPIC].map(String::from)).filter(|_| has_index)
-        {
+        for place in retries.chain([topic.to_owned()]).filter(|_| has_index) {
             found.extend(self.readable.query_key(&place, key, 0, i64::MAX, usize::MAX)?);
         }
         let found = found.iter().map(|message| Identity::of(&message.record()));
         Ok(found.filter(|job| job.topic == topic).map(|job| job.id).collect())
-    }
-
-    pub(super) fn write_withdrawal(
-        &self,
-        sender: Option<&str>,
-        withdrawal: &Withdrawal,
-        now_ms: i64,
-    ) -> Result<()> {
-        let body = withdrawal.encode(self.writer.log.queue().file_size_bytes());
-        self.writer.write_note_for(sender, WITHDRAWAL_NOTE, &body, now_ms)
     }
 
     /// Ends the records of a withdrawn job that are ready or wait, so that offsets, brokers and
@@ -173,7 +153,6 @@ impl Engine {
     fn end_records(
         &self,
         table: &Table,
-        levels: &mut HeldLevels<'_>,
         states: &[RecordState],
         withdrawal: &mut Withdrawal,
     ) -> Result<bool> {
@@ -183,9 +162,10 @@ impl Engine {
             match (&*record.topic(), &one.group) {
                 (TIMER_TOPIC, _) => {
                     let row = table.at(record.physical_offset().get())?;
-                    row.map_or(Ok(()), |job| self.writer.write_markers(table, job, None))?;
+                    row.map_or(Ok(()), |job| self.writer.write_cancellation(table, job, None))?;
                 }
-                (SCHEDULE_TOPIC, _) => levels.remove(&record)?,
+                // The note ends this row. Brokers have no marker for it.
+                (SCHEDULE_TOPIC, _) => {}
                 (topic, Some(group)) => groups.with_queue(group, topic, record.queue_id(), |it| {
                     if one.state == JobState::Ready
                         && it.state(offsets.start) != MessageState::Ready

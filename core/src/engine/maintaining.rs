@@ -138,7 +138,7 @@ impl Engine {
     fn deliver_copied(&self) -> Result<()> {
         if let Some(delays) = self.delays.as_ref().filter(|_| self.writer.options.schedule_enable) {
             let (disk, path) = self.dispatching()?.queues().place();
-            delays.load(DelayOffsets::load(Arc::clone(disk), path)?)?;
+            delays.take_over(&DelayOffsets::load(Arc::clone(disk), path)?)?;
             self.deliver_delayed();
         }
         Ok(())

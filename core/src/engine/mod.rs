@@ -26,7 +26,7 @@ use closing::Ending;
 use parking_lot::Mutex;
 
 use crate::backend::Backend;
-use crate::delivery::delay::Delays;
+use crate::delivery::delay::ScheduleMessageService;
 use crate::delivery::group::Groups;
 use crate::delivery::transaction::Transactions;
 use crate::indexes::consume_queue::without_queues;
@@ -51,7 +51,7 @@ pub(crate) struct Engine {
     replication: Arc<Replication>,
     /// `None` if `consume_queue_enable` is off.
     queues: Option<QueueServices>,
-    delays: Option<Arc<Delays>>,
+    delays: Option<Arc<ScheduleMessageService>>,
     /// `None` if `consume_queue_enable` is on. Then [`Dispatching`] updates the checkpoint.
     checkpoint_thread: Option<ServiceThread>,
     cleaner: Arc<Cleaner>,
@@ -122,7 +122,7 @@ impl Backend for Engine {
         let syncs = self.writer.log.queue().syncs();
         let refused = self.writer.metrics.refused_count();
         let mut stats = self.writer.counters.read(refused, syncs, self.writer.topics.stats());
-        if let Some(delays) = self.delays.as_ref().and_then(|delays| delays.made()) {
+        if let Some(delays) = &self.delays {
             let counts = delays.counts();
             stats.delayed_delivered = counts.delivered;
             stats.delayed_undeliverable = counts.undeliverable;

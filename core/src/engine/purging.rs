@@ -41,12 +41,10 @@ impl Engine {
             return Err(Error::new(Status::TopicIllegal, what)
                 .advise("name the topic to which the jobs were appended"));
         }
-        let (groups, mut levels) = (self.all_groups()?, self.hold_levels()?);
+        let groups = self.all_groups()?;
         let ends = self.writer.with_jobs(|_, now_ms| self.write_purge(groups, topic, now_ms))?;
         self.flush()?;
         self.dispatch_appended()?;
-        levels.remove_withdrawn()?;
-        drop(levels);
         for group in groups.consumers_of(topic) {
             for (queue_id, end) in &ends {
                 groups.with_queue(&group, topic, *queue_id, |queue| queue.finish(0..*end));
@@ -84,7 +82,7 @@ impl Engine {
                 }
             }
         }
-        self.write_withdrawal(None, &withdrawal, now_ms)?;
+        writer.write_withdrawal(None, &withdrawal, now_ms)?;
         Ok(withdrawal.queued.iter().map(|(queue_id, _, end)| (*queue_id, *end)).collect())
     }
 
@@ -139,17 +137,15 @@ impl Engine {
         }
         let [usual, of_cluster] = retry_topics(group);
         self.check_withdrawal(&usual)?;
-        let mut levels = self.hold_levels()?;
         let was_known = self.writer.with_jobs(|_, now_ms| {
-            let purge = |topic| self.write_withdrawal(None, &self.begin_purge(topic)?, now_ms);
+            let purge =
+                |topic| self.writer.write_withdrawal(None, &self.begin_purge(topic)?, now_ms);
             let was_on_cluster = !self.writer.topics.next_offsets(&of_cluster).is_empty();
             let mut topics = once(&*usual).chain(was_on_cluster.then_some(&*of_cluster));
             groups.forget(group, || topics.try_for_each(purge))
         })?;
         self.flush()?;
         self.dispatch_appended()?;
-        levels.remove_withdrawn()?;
-        drop(levels);
         groups.persist().map(|()| was_known)
     }
 

@@ -2,7 +2,7 @@
 
 use super::Engine;
 use crate::backend::Scheduling;
-use crate::delivery::delay::{self, DelayQuery, DelayedMessages, Recurrence, SeriesBy};
+use crate::delivery::delay::{self, DelayQuery, DelayedMessages, Recurrence, Scheduled, SeriesBy};
 use crate::readable::listed;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Due, Message};

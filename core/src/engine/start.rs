@@ -8,12 +8,12 @@ use parking_lot::Mutex;
 
 use super::Engine;
 use super::closing::Ending;
-use crate::delivery::delay::{Delays, ScheduleMessageService};
+use crate::delivery::delay::{ScheduleMessageService, Scheduled};
 use crate::delivery::group::{Groups, Popped, PoppedSource};
 use crate::delivery::transaction::Transactions;
 use crate::log::commit_log::{CommitLog, CommitLogParts, RecordBuilder};
 use crate::log::flush::{Acknowledged, FlushServices, start_checkpoint_service};
-use crate::log::jobs::{Jobs, JobsParts};
+use crate::log::jobs::{Jobs, JobsParts, Levels};
 use crate::log::writer::{
     Deduplicator, DiskLimit, KeyGenerator, Partitioner, Writer, has_quick_way,
 };
@@ -77,6 +77,10 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
         let parts = JobsParts {
             log: Arc::clone(log),
             queues: Arc::clone(dispatching.queues()),
+            levels: Levels {
+                queues: Arc::clone(dispatching.queues()),
+                delays: Arc::clone(&builder.levels),
+            },
             dispatched: Arc::clone(dispatching.dispatcher.dispatched()),
             jumps: Arc::clone(jumps),
             window_ms: Some(window_ms),
@@ -118,11 +122,11 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
     if let (Some(QueueServices { dispatching, config }), Some(jobs)) = (&queues, &writer.jobs) {
         jobs.set_groups(config.groups());
         transactions.load(log, dispatching.queues(), config.groups())?;
-        delays = Some(Arc::new(Delays::new(&writer, dispatching.queues(), jobs)));
+        delays = Some(Arc::new(ScheduleMessageService::new(&writer, jobs)));
     }
     let delivers = options.role != Role::Slave;
     if let (Some(delays), Some(offsets)) = (&delays, state.delays.filter(|_| delivers)) {
-        delays.load(offsets)?;
+        delays.take_over(&offsets)?;
     }
     let cleaner = Arc::new(Cleaner::new(CleanerParts {
         writer: Arc::clone(&writer),
@@ -159,7 +163,7 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
         checkpoint: Arc::clone(checkpoint),
         ending: Mutex::new(Ending { lock: None, abort, keep_abort, outcome: None }),
     };
-    if let Some(delays) = engine.delays.as_ref().and_then(|it| it.made()).filter(|_| is_manual) {
+    if let Some(delays) = engine.delays.as_ref().filter(|_| is_manual) {
         // A thread that was shut down never starts.
         delays.shutdown();
     }
@@ -172,9 +176,9 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
 }
 
 impl Engine {
-    /// Starts to deliver delayed messages, if it is loaded which ones were delivered before.
+    /// Starts to deliver delayed messages, unless the store leaves that to others.
     pub(super) fn deliver_delayed(&self) {
-        let delays = self.delays.as_ref().and_then(|delays| delays.made());
+        let delays = self.delays.as_ref().filter(|delays| delays.delivers());
         if let (Some(queues), Some(delays)) = (&self.queues, delays) {
             let taken = self.take_back_popped(queues.config.groups(), delays);
             if let Err(error) = taken {
@@ -189,11 +193,11 @@ impl Engine {
     fn take_back_popped(&self, groups: &Groups, delays: &ScheduleMessageService) -> Result<()> {
         let source = PoppedSource {
             log: self.writer.log.queue(),
-            queues: &delays.parts.queues,
+            queues: self.dispatching()?.queues(),
             topics: groups.topics(),
             offsets: &groups.offsets,
         };
-        let popped = Popped::find(source, |topic| delays.timed_for(topic))?;
+        let popped = Popped::find(source, |topic| delays.waiting_for(topic))?;
         popped.give_back(source, &self.writer, groups)
     }
 }

@@ -25,7 +25,7 @@ use crate::sys::local_time::local_time;
 use crate::sys::{steady_ms, ticks};
 use crate::types::status::Status;
 pub(crate) use steps::{
-    ClockSteps, HeldClock, Jump, KeepClock, KnownClock, LEAST_WARNING_MS, MAX_JUMPS, Since,
+    ClockSteps, HeldClock, Jump, KeepClock, KnownClock, LEAST_WARNING_MS, MAX_JUMPS,
 };
 
 /// The clocks the store reads.

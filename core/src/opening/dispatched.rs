@@ -6,18 +6,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::queues::{last_message, trusted_start};
-use crate::delivery::delay::{ScheduleMessageService, ScheduleParts, WaitingRetries};
+use crate::delivery::delay::{ScheduleReader, Scheduled};
 use crate::delivery::group::{Popped, PoppedSource};
 use crate::files::clock::ClockSteps;
 use crate::files::mapped::MappedFileQueue;
-use crate::files::state::{ConsumerOffsets, DelayOffsets, Topics};
+use crate::files::state::{ConsumerOffsets, Topics};
 use crate::indexes::consume_queue::ConsumeQueues;
 use crate::log::commit_log::LogReader;
-use crate::log::jobs::{Jobs, JobsParts};
+use crate::log::jobs::{Jobs, JobsParts, Levels};
 use crate::options::StoreOptions;
 use crate::options::delay_levels::{DEFAULT_DELAY_LEVELS, DelayLevels};
 use crate::runtime::error::Result;
-use crate::runtime::watermark::Watermark;
 use crate::sys::disk::{Access, OsDisk};
 use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_retries};
 use crate::types::offset::PhysicalOffset;
@@ -72,9 +71,15 @@ impl LogReader {
         Ok((PhysicalOffset::new(last.unwrap_or(min).max(min)), false))
     }
 
+    /// The same offset according to the checkpoint, without a look at the queues. `u64::MAX` if
+    /// RocketMQ wrote the store last.
+    pub(crate) fn noted_as_dispatched(&self) -> u64 {
+        self.parts().2.notes.map_or(u64::MAX, |notes| notes.dispatched_offset)
+    }
+
     /// The number of messages that consumer groups sent back and that wait for a retry, by retry
     /// topic: `%RETRY%` and the name of the group. Messages that POP consumers had not yet
-    /// acknowledged when a RocketMQ broker stopped count, too. Reads all scheduled messages.
+    /// acknowledged when a RocketMQ broker stopped count, too.
     ///
     /// # Errors
     ///
@@ -82,19 +87,14 @@ impl LogReader {
     /// - [`Status::Io`](crate::Status::Io),
     ///   [`Status::PermissionDenied`](crate::Status::PermissionDenied): a file cannot be read.
     pub fn waiting_retries(&self) -> Result<BTreeMap<String, u64>> {
-        // Read this before the queues. They then have all messages up to this offset.
-        let dispatched = self.dispatched_offset()?.get();
-        let schedule = schedule_of(self, |_| true)?;
-        let mut waiting = WaitingRetries::default();
-        waiting.update(&schedule, dispatched)?;
-        let (path, parts) = (self.parts().0, &schedule.parts);
-        let timed = parts.jobs.with(|table| Ok(table.summary.topics.clone()))?;
+        let schedule = schedule_of(self, self.dispatched_offset()?.get(), |_| true)?;
+        let (path, parts) = (self.parts().0, &schedule.jobs.parts);
+        let scheduled = schedule.jobs.with(|table| Ok(table.summary.topics.clone()))?;
         let mut counts = BTreeMap::<_, u64>::new();
         let mut add = |group: &str, count| {
             *counts.entry(format!("{RETRY_TOPIC_PREFIX}{group}")).or_default() += count;
         };
-        let in_levels = waiting.counts().iter().map(|(topic, count)| (&**topic, *count));
-        for (topic, count) in in_levels.filter(|(_, count)| *count > 0).chain(timed.all()) {
+        for (topic, count) in scheduled.all() {
             group_of_retries(topic).into_iter().for_each(|group| add(group, count));
         }
         let (topics, offsets) = (Topics::read(path)?, ConsumerOffsets::read(path)?);
@@ -104,18 +104,20 @@ impl LogReader {
             topics: &topics,
             offsets: &offsets,
         };
-        for (group, count) in Popped::find(source, |topic| schedule.timed_for(topic))?.counts() {
+        for (group, count) in Popped::find(source, |topic| schedule.waiting_for(topic))?.counts() {
             add(group, count);
         }
         Ok(counts)
     }
 }
 
-/// The delayed messages of a store, to look at them. Reads the queues of the wanted topics.
+/// The scheduled jobs of a store, to look at them. Reads the queues of the wanted topics, which
+/// have all records before the physical offset `dispatched`.
 pub(crate) fn schedule_of(
     reader: &LogReader,
+    dispatched: u64,
     is_wanted: fn(&str) -> bool,
-) -> Result<ScheduleMessageService> {
+) -> Result<ScheduleReader> {
     let (path, log, known) = reader.parts();
     let queues = read_only_queues(path);
     match queues.load_topics(log.min_offset(), log.committed().get(), is_wanted) {
@@ -126,31 +128,20 @@ pub(crate) fn schedule_of(
     let log = MappedFileQueue::new(Arc::new(OsDisk), log.file_size_bytes(), files);
     let (log, clock) = (Arc::new(log), Arc::clone(&reader.clock));
     let jumps = Arc::new(ClockSteps::of_reader(&clock, reader.boot_id, &log, &known.clock));
-    let (queues, dispatched) = (Arc::new(queues), Arc::new(Watermark::default()));
-    dispatched.reset(known.notes.map_or(u64::MAX, |notes| notes.dispatched_offset));
-    let jobs = JobsParts {
-        log: Arc::clone(&log),
-        queues: Arc::clone(&queues),
-        dispatched,
+    let (queues, delays) = (Arc::new(queues), Arc::new(DelayLevels::parse(DEFAULT_DELAY_LEVELS)?));
+    let parts = JobsParts {
+        log,
+        levels: Levels { queues: Arc::clone(&queues), delays },
+        queues,
+        dispatched: Arc::default(),
         jumps: Arc::clone(&jumps),
         window_ms: None,
         keeps_jobs: false,
         tracks_retries: false,
         access: Access::Read,
     };
-    let schedule = ScheduleMessageService::new(ScheduleParts {
-        jobs: Arc::new(Jobs::new(jobs, u64::MAX, clock.wall_ms())),
-        jumps,
-        levels: DelayLevels::parse(DEFAULT_DELAY_LEVELS)?,
-        log,
-        queues,
-        clock,
-        offsets: DelayOffsets::read(path)?,
-        flush_interval_ms: 0,
-        writer: None,
-    });
-    schedule.look_for_progress(reader.clock.wall_ms())?;
-    Ok(schedule)
+    parts.dispatched.reset(dispatched);
+    Ok(ScheduleReader { jobs: Jobs::new(parts, u64::MAX, clock.wall_ms()), jumps })
 }
 
 /// The queues of a store, before they are loaded.

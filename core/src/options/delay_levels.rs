@@ -141,13 +141,9 @@ pub(crate) fn without_own_delay<'a>(record: &RecordView<'a>) -> &'a [u8] {
     split_own_delay(record).2
 }
 
-/// The properties of a record, with this delay as [`OWN_DELAY`] and this time as [`BEGIN`].
-pub(crate) fn with_own_delay(
-    record: &RecordView<'_>,
-    delay: Duration,
-    begin_ms: Option<i64>,
-) -> Vec<u8> {
-    [&with_begin(&encode_own_delay(delay), begin_ms), without_own_delay(record)].concat()
+/// When the delay of a record of the schedule topic began.
+pub(crate) fn begin_ms(record: &RecordView<'_>) -> i64 {
+    split_own_delay(record).1.unwrap_or_else(|| record.store_timestamp_ms())
 }
 
 fn parse_delay(text: &str) -> Result<Duration> {

@@ -317,8 +317,7 @@ options! {
     /// Delivers delayed messages when they are due. With `false` they wait until a program opens
     /// the store with `true`.
     schedule_enable: bool = true, "", value::switch;
-    /// How soon the store records which delayed messages it has delivered. After a crash, opening
-    /// searches the log for the later ones.
+    /// How soon the store records for a broker which messages with a delay level it has delivered.
     flush_delay_offset_interval_ms: u64 = 10_000,
         "flushDelayOffsetInterval", value::positive_ms, from 1;
     /// The age at which the store first asks the transaction checker about an open transaction.

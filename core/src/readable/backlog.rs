@@ -1,18 +1,13 @@
 //! Counts the jobs of groups and lists their dead letters, from the files alone.
 
-use std::sync::Arc;
-
 use super::StoreReader;
-use crate::delivery::delay::ScheduleParts;
 use crate::delivery::group::backlog::{JobSource, MAX_COUNTS, SavedPositions};
 use crate::delivery::group::dead_letters::DeadLetters;
 use crate::files::lock::is_locked;
 use crate::files::state::ConsumerOffsets;
 use crate::log::commit_log::{LogReader, MessageView};
-use crate::log::jobs::{Jobs, JobsParts};
 use crate::opening::schedule_of;
 use crate::runtime::error::Result;
-use crate::sys::disk::Access;
 use crate::types::jobs::{Backlog, GroupBacklog};
 use crate::types::status::Status;
 
@@ -98,32 +93,13 @@ impl StoreReader {
             };
             // Read this before the queues. They then have all messages up to this offset.
             let dispatched = reader.dispatched_offset()?.get();
-            let schedule = schedule_of(&reader, |_| true)?;
-            let (parts, schedule) = (&schedule.parts, Some(&schedule));
-            let (log, queues, jobs) =
-                (&*parts.log, &*parts.queues, &jobs_of(parts, dispatched, false));
-            found = work(JobSource { log, queues, jobs, schedule, dispatched })?;
+            let jobs = &schedule_of(&reader, dispatched, |_| true)?.jobs;
+            let (log, queues) = (&*jobs.parts.log, &*jobs.parts.queues);
+            found = work(JobSource { log, queues, jobs, dispatched })?;
             if self.min_offset() == log_min && self.max_offset().get() <= log.committed().get() {
                 break;
             }
         }
         Ok(found)
     }
-}
-
-/// The job table. That of `parts` trusts the checkpoint, so it cannot be rebuilt without the files
-/// of the queues.
-pub(super) fn jobs_of(parts: &ScheduleParts, dispatched: u64, tracks_retries: bool) -> Jobs {
-    let jobs = JobsParts {
-        log: Arc::clone(&parts.log),
-        queues: Arc::clone(&parts.queues),
-        dispatched: Arc::default(),
-        jumps: Arc::clone(&parts.jumps),
-        window_ms: None,
-        keeps_jobs: false,
-        tracks_retries,
-        access: Access::Read,
-    };
-    jobs.dispatched.reset(dispatched);
-    Jobs::new(jobs, u64::MAX, parts.clock.wall_ms())
 }

@@ -1,9 +1,13 @@
 //! Lists the scheduled messages, from the files alone.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ops::Range;
 
 use super::{ReadableStore, StoreReader, WrittenBy};
-use crate::delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages};
+use crate::delivery::delay::{
+    DelayQuery, DelayedMessage, DelayedMessages, ScheduleReader, Scheduled,
+};
 use crate::files::codec::properties::{
     PROPERTY_EVERY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
 };
@@ -26,11 +30,26 @@ impl LogReader {
     /// - [`Status::Corruption`](crate::Status::Corruption): a file is damaged.
     /// - [`Status::Io`](crate::Status::Io): a file cannot be read.
     pub fn delays(&self, query: &DelayQuery<'_>) -> Result<DelayedMessages> {
-        let has_waiting = |topic: &str| [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic);
-        let waiting = schedule_of(self, has_waiting)?.list(query)?;
+        let waiting = self.schedule()?.list(query)?;
         listed(waiting.count, &waiting.into_first(), |offset| {
             read_at(self.parts().1, PhysicalOffset::new(offset))
         })
+    }
+
+    /// By delay level, the queue offsets of the messages that wait.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`LogReader::delays`].
+    #[doc(hidden)]
+    pub fn waiting_in_levels(&self) -> Result<BTreeMap<i32, Vec<Range<u64>>>> {
+        let (jobs, log_min) = (self.schedule()?.jobs, self.parts().1.min_offset());
+        jobs.with(|table| table.snapshot().waiting_in_levels(log_min))
+    }
+
+    fn schedule(&self) -> Result<ScheduleReader> {
+        let has_waiting = |topic: &str| [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic);
+        schedule_of(self, self.noted_as_dispatched(), has_waiting)
     }
 }
 
@@ -49,7 +68,7 @@ impl StoreReader {
 }
 
 impl ReadableStore {
-    /// The scheduled jobs with a unique key. The key index lacks them, because a job has another
+    /// The timer's jobs with a unique key. The key index lacks them, because a job has another
     /// `UNIQ_KEY` until it is delivered.
     pub(super) fn scheduled_with(&self, unique_key: &str) -> Result<Vec<MessageView>> {
         let with_key = |jobs: &Jobs| match jobs.may_have_jobs() {
@@ -65,12 +84,14 @@ impl ReadableStore {
                 if checkpoint.notes.is_none() && checkpoint.fields != StoreCheckpoint::default() {
                     return Ok(Vec::new());
                 }
-                with_key(&schedule_of(&reader, |topic| topic == TIMER_TOPIC)?.parts.jobs)?
+                let dispatched = reader.noted_as_dispatched();
+                with_key(&schedule_of(&reader, dispatched, |topic| topic == TIMER_TOPIC)?.jobs)?
             }
             _ => Vec::new(),
         };
         let reading = self.reading_now()?;
-        let messages = jobs.iter().filter_map(|job| reading.message_at(job.offset).transpose());
+        let of_timer = jobs.iter().filter(|job| !job.is_level);
+        let messages = of_timer.filter_map(|job| reading.message_at(job.offset).transpose());
         let mut found = messages.collect::<Result<Vec<_>>>()?;
         found.retain(|job| job.record().has_unique_key(unique_key));
         Ok(found)

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use super::backlog::jobs_of;
 use super::{ReadableStore, WrittenBy};
 use crate::delivery::read::KeyKind;
 use crate::files::state::ConsumerOffsets;
@@ -30,8 +29,10 @@ impl ReadableStore {
                     [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic)
                         || group_of_failed(topic).is_some()
                 };
-                let schedule = schedule_of(&reader, has_later_records)?;
-                newest(&jobs_of(&schedule.parts, notes.dispatched_offset, true))?
+                let mut schedule =
+                    schedule_of(&reader, notes.dispatched_offset, has_later_records)?;
+                schedule.jobs.parts.tracks_retries = true;
+                newest(&schedule.jobs)?
             }
             _ => None,
         };

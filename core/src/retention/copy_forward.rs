@@ -66,7 +66,7 @@ pub(super) fn copy_waiting(parts: &CleanerParts, file: &MappedFile) -> Result<Op
         "the message of an open transaction is about to be removed"
     );
     // A message of this file may have been delivered a moment ago, too.
-    let has_delays = delays.as_ref().is_some_and(|delays| delays.were_used());
+    let has_delays = delays.as_ref().is_some_and(|delays| delays.was_used());
     if writer.log.queue().published() > before || has_delays {
         writer.pending_flush(Caller::WaitsHere)?.wait()?;
     }

@@ -39,7 +39,7 @@ use std::sync::Arc;
 use age::{Ages, NewestTime};
 use claims::Queued;
 
-use crate::delivery::delay::Delays;
+use crate::delivery::delay::ScheduleMessageService;
 use crate::delivery::dispatch::QueueFlusher;
 use crate::delivery::group::Groups;
 use crate::delivery::transaction::Transactions;
@@ -73,7 +73,7 @@ pub(crate) struct CleanerParts {
     pub(crate) groups: Option<Arc<Groups>>,
     pub(crate) transactions: Arc<Transactions>,
     /// Absent in a store without consume queues.
-    pub(crate) delays: Option<Arc<Delays>>,
+    pub(crate) delays: Option<Arc<ScheduleMessageService>>,
     pub(crate) rules: RetentionRules,
 }
 

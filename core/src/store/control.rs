@@ -15,7 +15,7 @@ impl Store {
     /// cancelled or purged gets no retry, and ends as finished or cancelled.
     ///
     /// The state is unknown once retention has deleted all records of the job. A message with a
-    /// delay level gets a new id when it is due, and its first id can become unknown before that.
+    /// delay level gets a new id when it is due.
     ///
     /// ```
     /// use cairnlog::{JobState, Message, Store, StoreOptions};

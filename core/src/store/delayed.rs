@@ -34,10 +34,9 @@ impl Store {
         self.backend().delays(query)
     }
 
-    /// Cancels the scheduled messages of a topic that have a due time and this key. It can also be
-    /// the unique key (property `UNIQ_KEY`), or the id that the append returned. Returns how many
-    /// there were. [`Store::cancel_ready`] also cancels messages that are ready, or that wait for a
-    /// retry or a delay level.
+    /// Cancels the scheduled messages of a topic that have this key. It can also be the unique key
+    /// (property `UNIQ_KEY`), or the id that the append returned. Returns how many there were.
+    /// [`Store::cancel_ready`] also cancels messages that are ready, or that wait for a retry.
     ///
     /// The id of any run of a series ends the series, until retention deletes that run.
     ///

@@ -37,6 +37,15 @@ fn stored(scene: &Scene, level: i32) -> Option<u64> {
     offsets.get(level).map(|offset| offset.get())
 }
 
+/// Closes the store, and appends messages as another program does: the job table does not see them.
+fn append_behind(scene: &mut Scene, store: &Store, messages: &[Message<'_>]) {
+    store.close().unwrap();
+    scene.options.consume_queue_enable = false;
+    let other = scene.open().unwrap();
+    other.append_many(messages, &mut Vec::new()).and_then(|()| other.close()).unwrap();
+    scene.options.consume_queue_enable = true;
+}
+
 fn pairs<'a>(record: &RecordView<'a>) -> Vec<(&'a [u8], &'a [u8])> {
     let mut pairs: Vec<_> = PropertyIter::new(record.own_properties_raw()).collect();
     pairs.sort_unstable();
@@ -187,8 +196,7 @@ fn a_delivery_says_nothing_about_messages_before_it() {
         sys_flag: 0x4,
         ..Message::new("orders", second.body()).queue_id(2).properties(&properties)
     };
-    store.append(&delivered).unwrap();
-    store.close().unwrap();
+    append_behind(&mut scene, &store, &[delivered]);
     scene.clock.advance_wall_and_steady(1000);
     scene.options.schedule_enable = true;
     let store = scene.open().unwrap();
@@ -212,28 +220,6 @@ fn what_is_appended_again_comes_once_after_a_kill() {
     assert_eq!(arrived(&store), [b"one", b"two"]);
 }
 
-/// While messages wait, the state file keeps up with the log. So after a kill, an opening has
-/// little to search.
-#[test]
-fn the_offsets_are_stored_again_when_the_log_has_grown() {
-    let mut scene = Scene::new(FlushMode::Async);
-    scene.options.segment_size_bytes = 128 << 20;
-    scene.options.flush_delay_offset_interval_ms = 100;
-    let store = scene.open().unwrap();
-    append(&store, b"two hours", 18);
-    let mut noted = Vec::new();
-    for _ in 0..2 {
-        super::scene::fill(&store, 17, 4_000_000);
-        store.deliver_due();
-        scene.clock.advance_monotonic(100);
-        store.flush().unwrap();
-        store.deliver_due();
-        noted.push(crate::DelayOffsets::read(scene.path()).unwrap().log_end().unwrap_or(0));
-    }
-    assert!(noted[0] > 64 << 20 && noted[1] - noted[0] > 64 << 20, "{noted:?}");
-    assert_eq!(noted[1], store.max_offset().get());
-}
-
 /// Q1. RocketMQ continues after a unit whose delivery throws an exception, so the message is lost.
 /// cairnlog retries the same unit with a growing backoff, and later units wait.
 #[test]
@@ -245,7 +231,7 @@ fn q1_a_put_that_fails_is_tried_again() {
     append(&store, &[1; 40_000], 1);
     append(&store, &[2; 10], 1);
     scene.clock.advance_wall_and_steady(1000);
-    for pause in [100, 200, 400, 800] {
+    for pause in [1000, 2000, 4000, 8000] {
         store.deliver_due();
         assert!(arrived(&store).is_empty());
         scene.clock.advance_monotonic(pause - 1);
@@ -314,6 +300,7 @@ fn no_kill_loses_or_repeats_a_delayed_message() {
     assert_eq!(stored(&scene, 1), None);
     let undurable = scene.copy();
     store.flush().unwrap();
+    scene.clock.advance_monotonic(100);
     store.deliver_due();
     assert_eq!(stored(&scene, 1), Some(2));
     let noted = scene.copy();
@@ -372,7 +359,7 @@ fn a_store_may_leave_delivery_to_others() {
     scene.clock.advance_wall_and_steady(1000);
     assert_eq!(store.deliver_due(), None);
     store.close().unwrap();
-    assert!(!scene.path().join(STORED).exists());
+    assert_eq!(stored(&scene, 1), None);
     scene.options.schedule_enable = true;
     let store = scene.open().unwrap();
     assert!(store.delivers(), "messages that wait start the thread");
@@ -499,9 +486,7 @@ fn deliveries_of_rocketmq_are_recognised() {
         sys_flag: 0x4,
         ..Message::new("orders", one.body()).queue_id(2).properties(&properties)
     };
-    store.append(&delivered).unwrap();
-    wait_for_queues(&store);
-    store.close().unwrap();
+    append_behind(&mut scene, &store, &[delivered]);
     scene.options.schedule_enable = true;
     let store = scene.open().unwrap();
     store.deliver_due();
@@ -569,9 +554,9 @@ fn no_opening_repeats_what_overtook_a_message_that_waits() {
     assert_eq!(arrived(&store).len(), 4);
 }
 
-/// A small correction of the clock must not deliver messages early.
+/// A correction of less than 0.1 s does not count as a change of the clock.
 #[test]
-fn a_clock_that_is_corrected_delivers_nothing_early() {
+fn a_clock_that_is_corrected_moves_a_delay_by_no_more_than_that() {
     for step_ms in [-50, 50] {
         let scene = Scene::new(FlushMode::Async);
         let store = scene.open().unwrap();
@@ -579,10 +564,10 @@ fn a_clock_that_is_corrected_delivers_nothing_early() {
         scene.clock.set_wall_by(step_ms);
         store.deliver_due();
         assert!(arrived(&store).is_empty());
-        scene.clock.advance_wall_and_steady(7_199_999);
+        scene.clock.advance_wall_and_steady(7_199_949);
         store.deliver_due();
         assert!(arrived(&store).is_empty(), "{step_ms}");
-        scene.clock.advance_wall_and_steady(51);
+        scene.clock.advance_wall_and_steady(101);
         store.deliver_due();
         assert_eq!(arrived(&store), [b"two hours"]);
     }
@@ -690,4 +675,54 @@ fn an_opening_notes_how_far_it_searched_the_log() {
     let noted = crate::DelayOffsets::read(scene.path()).unwrap();
     assert_eq!((noted.log_end(), noted.get(1)), (Some(end.get()), None));
     store.close().unwrap();
+}
+
+/// Messages that are appended in the same millisecond can be equal. Then only the number of a
+/// broker's deliveries tells how many of them still wait.
+#[test]
+fn deliveries_of_rocketmq_end_no_equal_message_that_waits() {
+    let mut scene = Scene::new(FlushMode::Async);
+    scene.options.schedule_enable = false;
+    let store = scene.open().unwrap();
+    store.append(&Message::new("orders", b"plain")).unwrap();
+    let placed = [(); 5].map(|()| append(&store, b"equal", 1));
+    let waited = store.read_at(placed[0].physical_offset).unwrap();
+    scene.clock.advance_wall_and_steady(1000);
+    let text = |bytes| std::str::from_utf8(bytes).unwrap();
+    let all = PropertyIter::new(waited.own_properties_raw());
+    let properties: Vec<_> = all.map(|(name, value)| (text(name), text(value))).collect();
+    let delivered = Message {
+        born_timestamp_ms: Some(waited.born_timestamp_ms()),
+        sys_flag: 0x4,
+        ..Message::new("orders", waited.body()).queue_id(2).properties(&properties)
+    };
+    append_behind(&mut scene, &store, &[delivered; 3]);
+    for (noted, has_table) in [(0, false), (2, false), (3, false), (2, true), (3, true)] {
+        let mut copy = scene.copy();
+        copy.options.schedule_enable = true;
+        if !has_table {
+            std::fs::remove_dir_all(copy.path().join("jobtable")).unwrap();
+        }
+        set_stored(&copy, Some(&format!(r#"{{"offsetTable":{{1:{noted}}}}}"#)));
+        let store = copy.open().unwrap();
+        store.deliver_due();
+        assert_eq!(arrived(&store).len(), 2, "{noted} {has_table}");
+    }
+}
+
+/// A program can copy the record of a waiting message from another store.
+#[test]
+fn a_record_that_is_appended_to_the_schedule_topic_is_delivered() {
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    append(&store, b"first", 1);
+    store.deliver_due();
+    let waits = [(PROPERTY_DELAY, "1"), (PROPERTY_REAL_TOPIC, "orders"), ("REAL_QID", "2")];
+    let record = Message::new(SCHEDULE_TOPIC, b"copied").queue_id(0).properties(&waits);
+    store.append(&record).unwrap();
+    store.append_many(&[record; 2], &mut Vec::new()).unwrap();
+    store.queue(SCHEDULE_TOPIC, 0).unwrap().append(&record).unwrap();
+    scene.clock.advance_wall_and_steady(1000);
+    store.deliver_due();
+    assert_eq!(arrived(&store).len(), 5);
 }

@@ -40,12 +40,12 @@ impl Store {
     }
 
     fn schedule(&self) -> Option<&ScheduleMessageService> {
-        self.engine().delays.as_ref()?.made().map(|delays| &**delays)
+        self.engine().delays.as_deref().filter(|delays| delays.delivers())
     }
 
     /// Delivers the delayed messages that are due, as the service thread does.
     pub(crate) fn deliver_due(&self) -> Option<Duration> {
-        self.schedule()?.round(&self.engine().writer)
+        self.schedule()?.round()
     }
 
     /// Dispatches the rest of the log, as the dispatcher thread does.

@@ -195,17 +195,19 @@ fn a_withdrawal_lasts_as_long_as_a_retry_after_it() {
 }
 
 #[test]
-fn retries_alone_build_no_table_and_are_found_later() {
+fn dead_letters_alone_build_no_table_and_are_found_later() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     let (consumer, ids) = (join(&store, "g"), ["a", "b"].map(|body| add(&store, job(body))));
     assert!(next(&consumer).give_up().unwrap());
+    pass(&scene, &store, 2);
+    next_file(&store);
+    assert!(!store.engine().writer.jobs().unwrap().is_used());
     assert!(consumer.retry_later(&next(&consumer)).unwrap());
     for _ in 0..3 {
         pass(&scene, &store, 2);
         next_file(&store);
     }
-    assert!(!store.engine().writer.jobs().unwrap().is_used());
     check_after_kills(&scene, &store, |store| {
         let states = ids.each_ref().map(|id| store.job_state("g", id).unwrap());
         assert_eq!(states, [JobState::Dead, JobState::Ready]);
@@ -231,4 +233,96 @@ fn look_ups_do_not_grow_with_the_backlog() {
         RECORDS_READ.get() - before
     };
     assert!(records_read(300) <= 2 * records_read(1));
+}
+
+/// The offset that a broker would get for the level of two hours.
+fn offset_for_broker(scene: &Scene) -> Option<u64> {
+    crate::DelayOffsets::read(scene.path()).unwrap().get(18).map(|offset| offset.get())
+}
+
+#[test]
+fn a_job_with_a_delay_level_is_cancelled_by_its_key_or_its_id() {
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    let unique = job("by key").unique_key("one").delay_level(18);
+    let by_key = add(&store, unique);
+    let by_id = add(&store, job("by id").delay_level(18));
+    let copied = add(&store, job("copied").delay_level(18));
+    add(&store, job("stays").delay_level(18));
+    assert_eq!([&*by_id, "one", "one"].map(|it| store.cancel("jobs", it).unwrap()), [1, 1, 0]);
+    assert_eq!(store.cancel("other", &copied).unwrap(), 0);
+    assert_eq!(store.job_state("g", &by_key).unwrap(), JobState::Cancelled);
+    store.remove_before(next_file(&store)).unwrap();
+    assert_eq!(store.cancel("jobs", &copied).unwrap(), 1);
+    assert!(!store.append(&unique).unwrap().is_repeated);
+    check_after_kills(&scene, &store, |store| {
+        assert_eq!(scheduled(store), 2);
+        assert_eq!(store.job_state("g", &copied).unwrap(), JobState::Cancelled);
+    });
+    store.close().unwrap();
+    // Four records were appended, and then two copies, of which the first is cancelled.
+    assert_eq!(offset_for_broker(&scene), Some(5));
+    let store = scene.open().unwrap();
+    pass(&scene, &store, 2);
+    let jobs = join(&store, "g").poll(9, PATIENCE).unwrap();
+    let bodies: Vec<_> = jobs.iter().map(|it| it.message().body().to_vec()).collect();
+    assert_eq!(bodies, [&b"stays"[..], b"by key"]);
+}
+
+#[test]
+fn a_job_with_a_delay_level_is_debounced() {
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    let first = add(&store, job("first").debounce("k").delay_level(18));
+    add(&store, job("second").debounce("k").delay(HOUR));
+    add(&store, job("third").debounce("k").delay_level(18));
+    assert_eq!(store.job_state("g", &first).unwrap(), JobState::Cancelled);
+    store.remove_before(next_file(&store)).unwrap();
+    pass(&scene, &store, 1);
+    let last = add(&store, job("last").debounce("k").delay_level(18));
+    check_after_kills(&scene, &store, |store| assert_eq!(scheduled(store), 1));
+    pass(&scene, &store, 1);
+    assert_eq!(store.next_queue_offset("jobs", 0).get(), 0);
+    pass(&scene, &store, 1);
+    assert_eq!(store.next_queue_offset("jobs", 0).get(), 1);
+    assert_eq!(next(&join(&store, "g")).id(), last);
+}
+
+#[test]
+fn a_job_with_a_delay_level_holds_its_key_until_it_is_finished() {
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    let unique = job("report").unique_until_finished("k").delay_level(18);
+    let id = add(&store, unique);
+    let is_held = |store: &Store| {
+        let again = store.append(&unique).unwrap();
+        assert_eq!((again.is_repeated, again.offset_message_id()), (true, id.clone()));
+    };
+    check_after_kills(&scene, &store, is_held);
+    store.remove_before(next_file(&store)).unwrap();
+    check_after_kills(&scene, &store, is_held);
+    pass(&scene, &store, 2);
+    check_after_kills(&scene, &store, is_held);
+    let consumer = join(&store, "g");
+    assert!(consumer.acknowledge(&next(&consumer)));
+    assert!(!store.append(&unique).unwrap().is_repeated);
+}
+
+#[test]
+fn the_ttl_of_a_delay_level_begins_when_the_job_is_due() {
+    for (step_ms, is_copied) in [(0, false), (5 * HOUR_MS, false), (5 * HOUR_MS, true)] {
+        let scene = Scene::new(FlushMode::Async);
+        let store = scene.open().unwrap();
+        add(&store, job("expires").expires(HOUR / 2).delay_level(18));
+        add(&store, job("in time").expires(2 * HOUR).delay_level(18));
+        scene.clock.set_wall_by(step_ms);
+        pass(&scene, &store, 1);
+        if is_copied {
+            store.remove_before(next_file(&store)).unwrap();
+        }
+        assert_eq!(scheduled(&store), 2);
+        pass(&scene, &store, 1);
+        pass(&scene, &store, 1);
+        assert_eq!(next(&join(&store, "g")).message().body(), b"in time", "{step_ms} {is_copied}");
+    }
 }

@@ -270,7 +270,6 @@ fn what_waits_can_be_listed_and_cancelled() {
     assert_eq!(list(DelayQuery { topic: Some("mails"), ..all }), (1, in_order[1..2].to_vec()));
     assert_eq!(list(DelayQuery { key: Some("b"), ..all }).0, 3);
 
-    assert_eq!(store.cancel("mails", "b").unwrap(), 0, "a level cannot be cancelled");
     assert_eq!(store.cancel("orders", &by_id.offset_message_id()).unwrap(), 1);
     assert_eq!(store.cancel("orders", "b").unwrap(), 1);
     assert_eq!(store.cancel("orders", "b").unwrap(), 0, "nothing is cancelled twice");

@@ -220,7 +220,7 @@ impl<'a> Message<'a> {
     ///
     /// The append is a duplicate, and stores nothing, while an earlier job of the topic with this
     /// key is scheduled, ready or running in any group, or while the topic has no group. A job that
-    /// is finished, dead or cancelled frees the key. The message cannot have a delay level.
+    /// is finished, dead or cancelled frees the key.
     ///
     /// This sets a bit in `sys_flag`, which is not stored. So set `sys_flag` first.
     #[must_use]
@@ -232,7 +232,7 @@ impl<'a> Message<'a> {
     /// Lets the message replace the job of its topic that has this debounce key and is not yet due.
     ///
     /// A job that is ready already stays. The new job has its own id and its own time. It cannot
-    /// have a delay level or a unique key.
+    /// have a unique key.
     ///
     /// This sets a bit in `sys_flag`, which is not stored. So set `sys_flag` first.
     #[must_use]

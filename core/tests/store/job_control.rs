@@ -366,7 +366,7 @@ fn wrong_arguments_are_refused() {
         (store.cancel_ready("", "k").map(drop), Status::TopicEmpty, "topic"),
         (store.purge_topic("%DLQ%g"), Status::TopicIllegal, "belongs to the store"),
         (store.delete_topic("a b").map(drop), Status::TopicIllegal, "character"),
-        (store.append(&level.debounce("k")).map(drop), Status::InvalidArgument, "delay level"),
+        (store.append(&level.delay(HOUR)).map(drop), Status::InvalidArgument, "delay level"),
         (store.append(&job("a").debounce("")).map(drop), Status::PropertiesIllegal, "empty"),
     ] {
         let error = outcome.expect_err(cause);

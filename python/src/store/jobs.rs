@@ -32,8 +32,6 @@ impl Store {
     ///   key: one of the message's `keys`, or the `offset_message_id` of the append's result
     ///   ready: also cancel jobs that are ready or wait for a retry, in all groups. A running job
     ///       is not counted: it continues, but gets no retry; default False
-    ///
-    /// A message with a delay level cannot be cancelled.
     #[pyo3(signature = (topic, key, *, ready=false))]
     fn cancel(&self, py: Python<'_>, topic: &str, key: &str, ready: bool) -> PyResult<u64> {
         let cancel = || match ready {

@@ -13,6 +13,7 @@ use cairnlog::{
 };
 use memchr::memmem;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use sha2::{Digest, Sha256};
 
 use crate::rocketmq::{SCHEDULE_TOPIC, TIMER_TOPIC};
@@ -48,6 +49,8 @@ const PROPERTY_JOB: &str = "CAIRN_JOB";
 const PROPERTY_ENDS: &str = "CAIRN_ENDS";
 /// The property with the time at which the delay of a level began.
 const PROPERTY_BEGIN: &str = "CAIRN_BEGIN_MS";
+/// The property that says what kind of note a record is.
+const PROPERTY_NOTE: &str = "CAIRN_NOTE";
 
 /// The line number of a record that is held back, and its bytes.
 type Held = (u64, Vec<u8>);
@@ -68,6 +71,13 @@ pub(super) struct Waiting {
     /// Records that were appended again while they waited, or whose delivery names them: the
     /// physical offset and the born time.
     replaced: HashSet<(i64, i64)>,
+    /// The scheduled jobs that notes have cancelled: the number of their store, and their physical
+    /// offset.
+    withdrawn: HashSet<(u64, i64)>,
+    /// For the number of a store and a topic, the physical offset before which it was purged.
+    purged: HashMap<(u64, String), i64>,
+    /// The number of the present store in the input, and its last physical offset.
+    store: (u64, i64),
     /// Half messages by their queue offset.
     halves: HashMap<u64, Held>,
     /// If a half message was appended again: the queue offset of the newest one, by that of the
@@ -85,11 +95,13 @@ pub(super) struct Waiting {
 #[derive(Debug)]
 struct Delayed {
     held: Held,
+    /// The number of its store in the input, and the topic to which it goes.
+    goes_to: (u64, String),
     physical_offset: i64,
     born_timestamp: i64,
     /// Whether the record was appended again while it waited.
     is_copy: bool,
-    /// `None` for a message with a delay level, which cannot be cancelled.
+    /// `None` for a message with a delay level, for which there are no markers.
     name: Option<Name>,
 }
 
@@ -132,16 +144,19 @@ impl Waiting {
         self.uncounted_bytes += line.len() + ENTRY_BYTES;
         let is_waiting = record.properties.contains_key(PROPERTY_REAL_TOPIC);
         let named = record.prepared_transaction_offset;
-        let is_delivered_job = record.topic != TIMER_TOPIC
-            && [PROPERTY_DUE, PROPERTY_JOB]
-                .iter()
-                .all(|name| record.properties.contains_key(*name));
+        let has = |name: &str| record.properties.contains_key(name);
+        let is_delivered_job = ![TIMER_TOPIC, SCHEDULE_TOPIC].contains(&&*record.topic)
+            && (has(PROPERTY_JOB) && (has(PROPERTY_DUE) || has(PROPERTY_DELAY))
+                || has(PROPERTY_DELAY) && named > 0);
+        let is_next_store = record.physical_offset < self.store.1;
+        self.store = (self.store.0 + u64::from(is_next_store), record.physical_offset);
         if named < 0 || is_delivered_job {
             self.replaced.insert((named.max(!named), record.born_timestamp));
         }
         let held = (number, line.to_vec());
         match &*record.topic {
             TIMER_TOPIC if record.properties.contains_key(PROPERTY_CANCELS) => {
+                self.take_withdrawal(&record);
                 let last = (number, record.born_timestamp);
                 match record.properties.get(PROPERTY_ENDS).and_then(|ends| ends.parse().ok()) {
                     Some(offset) => self.named.extend(record.name().zip(Some(offset))),
@@ -176,8 +191,20 @@ impl Waiting {
         let held = delayed.chain(self.halves.values()).chain(&self.others);
         let names = self.cancelled.keys().map(|(topic, key)| topic.len() + key.len());
         let sizes = held.map(|(_, line)| line.len()).chain(names).map(|bytes| bytes + ENTRY_BYTES);
-        let numbers = (self.replaced.len() + self.newest.len()) * size_of::<[u64; 4]>();
+        let numbers = (self.replaced.len() + self.withdrawn.len() + self.newest.len())
+            * size_of::<[u64; 4]>();
         sizes.sum::<usize>() + numbers > MAX_HELD_BYTES
+    }
+
+    /// Notes which jobs a record withdraws, if it is such a note.
+    fn take_withdrawal(&mut self, record: &Record<'_>) {
+        type Note = (String, i64, Vec<i64>, IgnoredAny, IgnoredAny, IgnoredAny);
+        if record.properties.get(PROPERTY_NOTE).is_some_and(|kind| kind == "withdrawal")
+            && let Ok((topic, before, ids, ..)) = serde_json::from_str::<Note>(&record.body)
+        {
+            self.withdrawn.extend(ids.into_iter().map(|id| (self.store.0, id)));
+            self.purged.extend((before > 0).then_some(((self.store.0, topic), before)));
+        }
     }
 
     fn hold_delayed(&mut self, record: &Record<'_>, held: Held) {
@@ -188,6 +215,10 @@ impl Waiting {
         }
         let delayed = Delayed {
             held,
+            goes_to: (
+                self.store.0,
+                record.properties.get(PROPERTY_REAL_TOPIC).cloned().unwrap_or_default(),
+            ),
             physical_offset: record.physical_offset,
             born_timestamp: record.born_timestamp,
             is_copy,
@@ -225,6 +256,8 @@ impl Waiting {
         let is_done = |one: &Delayed| {
             self.replaced.contains(&(one.physical_offset, one.born_timestamp))
                 || one.is_in(&self.cancelled)
+                || self.withdrawn.contains(&(one.goes_to.0, one.physical_offset))
+                || self.purged.get(&one.goes_to).is_some_and(|before| one.physical_offset < *before)
                 || one
                     .name
                     .clone()

@@ -104,8 +104,8 @@ impl Encoder {
         let now_ms = now_ms();
         let (level, due) = self.wait_of(message)?;
         let due_ms = due.at_ms(now_ms);
-        let end =
-            message.expires.map(|after| due_ms.max(now_ms).saturating_add(milliseconds(after)));
+        let ready_ms = due_ms.max(now_ms).saturating_add(self.builder.wait_ms(level));
+        let end = message.expires.map(|after| ready_ms.saturating_add(milliseconds(after)));
         let given = message.properties.iter().rev().find(|(name, _)| *name == PROPERTY_UNIQUE_KEY);
         let key = given.map_or_else(|| client.new_key(), |(_, key)| (*key).to_owned());
         let added = [
@@ -152,8 +152,8 @@ impl Encoder {
     /// that the store has of its own, so they become delays.
     fn wait_of(&self, message: &Message<'_>) -> Result<(u32, Due)> {
         let level = self.builder.level(message, message.topic)?;
-        if level > 0 && (message.due != Due::Now || message.expires.is_some()) {
-            let what = "a message with a delay level cannot have delay, deliver_at or expires";
+        if level > 0 && message.due != Due::Now {
+            let what = "a message with a delay level cannot have delay or deliver_at";
             return Err(Error::new(Status::InvalidArgument, what));
         }
         if let Due::At(_) = message.due {

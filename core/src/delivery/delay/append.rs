@@ -68,8 +68,7 @@ pub(super) fn append_again(
     // After a crash, this tells the next open that only the new record waits.
     let prepared_transaction_offset = !message.physical_offset().to_i64();
     let fields = RecordFields { prepared_transaction_offset, ..*new_record.fields() };
-    let write = || writer.write_records(&[NewRecord::new(fields)?], &topic, queue_id, 1);
-    if topic == SCHEDULE_TOPIC { writer.for_later_record(write) } else { write() }?;
+    writer.write_records(&[NewRecord::new(fields)?], &topic, queue_id, 1)?;
     writer.after_async_append()
 }
 

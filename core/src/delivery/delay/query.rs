@@ -2,7 +2,6 @@
 
 use std::collections::BinaryHeap;
 
-use crate::files::codec::properties::{PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY};
 use crate::log::commit_log::MessageView;
 
 /// Which delayed messages to list.
@@ -46,28 +45,6 @@ pub struct DelayedMessage {
     pub message: MessageView,
 }
 
-/// The topic and the key of the messages to find.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Wanted<'a> {
-    pub(super) topic: Option<&'a str>,
-    pub(super) key: Option<&'a str>,
-}
-
-impl Wanted<'_> {
-    pub(super) fn is_all(&self) -> bool {
-        self.topic.is_none() && self.key.is_none()
-    }
-
-    pub(super) fn has(&self, message: &MessageView) -> bool {
-        let record = message.record();
-        let is = |name, value: &str| record.property(name).is_some_and(|found| found == value);
-        self.topic.is_none_or(|topic| is(PROPERTY_REAL_TOPIC, topic))
-            && self.key.is_none_or(|key| {
-                is(PROPERTY_UNIQUE_KEY, key) || record.keys().iter().any(|known| known == key)
-            })
-    }
-}
-
 /// The number of waiting messages, and the due times and physical offsets of the first ones.
 #[derive(Debug, Default)]
 pub(crate) struct DelayedList {
@@ -82,11 +59,6 @@ impl DelayedList {
         if self.first.len() > limit {
             self.first.pop();
         }
-    }
-
-    /// Whether no message that is due at `due_ms` or later can be one of the first.
-    pub(super) fn has_first(&self, limit: usize, due_ms: i64) -> bool {
-        self.first.len() >= limit && self.first.peek().is_none_or(|(last, _)| *last <= due_ms)
     }
 
     /// The first ones, in order.

@@ -4,8 +4,8 @@
 //! So a count first reads which records have ended, and only then which records the log has. It can
 //! find a moving job twice, but it cannot miss one.
 //!
-//! The queues of a topic are counted by their offsets. Only retries, dead letters and messages with
-//! a delay level are read, because only their records tell their topic.
+//! The queues of a topic are counted by their offsets. Only retries and dead letters are read,
+//! because only their records tell their topic.
 
 mod contents;
 mod moved;
@@ -20,7 +20,6 @@ pub(super) use positions::without;
 pub(crate) use positions::{Positions, SavedPositions};
 
 use super::retry::{first_topic, has_failed_jobs_of, is_of_failed_messages};
-use crate::delivery::delay::ScheduleMessageService;
 use crate::files::codec::pop::pop_retry_topics;
 use crate::files::codec::properties::PROPERTY_REAL_TOPIC;
 use crate::files::mapped::MappedFileQueue;
@@ -47,13 +46,11 @@ pub(crate) struct JobSource<'a> {
     pub(crate) log: &'a MappedFileQueue,
     pub(crate) queues: &'a ConsumeQueues,
     pub(crate) jobs: &'a Jobs,
-    /// `None` if no message waits for a delay level.
-    pub(crate) schedule: Option<&'a ScheduleMessageService>,
     /// All records before this physical offset are in their queues.
     pub(crate) dispatched: u64,
 }
 
-/// The jobs that wait in the timer.
+/// The scheduled jobs.
 #[derive(Default)]
 struct Timed {
     /// By the topic to which they go.
@@ -97,7 +94,7 @@ impl JobSource<'_> {
             let moved = self.moved_for_others(&positions, group, topic)?.len() as u64;
             counts.entry(group).or_default().entry(topic.to_owned()).or_default().ready += moved;
         }
-        let scheduled = self.count_scheduled(&contents, timed, &mut counts)?;
+        let scheduled = self.count_scheduled(timed, &mut counts)?;
         let row = |group: Option<&str>, topic: String, counts: Backlog| {
             let scheduled = counts.scheduled + scheduled.get(&topic).unwrap_or(&0);
             let counts = Backlog { scheduled, ..counts };
@@ -213,14 +210,13 @@ impl JobSource<'_> {
     /// scheduled jobs by topic, which is the same for each group.
     fn count_scheduled(
         &self,
-        contents: &Contents<'_>,
         timed: Timed,
         groups: &mut BTreeMap<&str, Counts>,
     ) -> Result<BTreeMap<String, u64>> {
         let Timed { counts: mut scheduled, retries } = timed;
         // A record that cannot be read is never delivered.
         let retries = retries.into_iter().filter_map(|offset| find_at(self.log, offset)).map(Ok);
-        self.for_each(retries.chain(contents.in_levels()), |message, is_withdrawn| {
+        self.for_each(retries, |message, is_withdrawn| {
             let topic = message.property(PROPERTY_REAL_TOPIC).unwrap_or_default();
             let group = group_of_retries(&topic);
             match group.and_then(|group| Some((group, groups.get_mut(group)?))) {

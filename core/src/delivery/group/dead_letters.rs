@@ -39,7 +39,6 @@ pub(crate) struct DeadLetters<'a> {
 impl<'a> DeadLetters<'a> {
     pub(crate) fn new(source: JobSource<'a>, group: &'a str) -> Result<Self> {
         check_group(group)?;
-        let source = JobSource { schedule: None, ..source };
         Ok(Self { source, group, topic: format!("{DEAD_LETTER_TOPIC_PREFIX}{group}") })
     }
 

@@ -44,7 +44,7 @@ impl MovedJobs<'_> {
         let (log, queues, jobs) =
             (self.writer.log.queue(), &self.groups.queues, self.writer.jobs()?);
         let dispatched = self.dispatcher.dispatched().get();
-        Ok(JobSource { log, queues, jobs, schedule: None, dispatched })
+        Ok(JobSource { log, queues, jobs, dispatched })
     }
 
     /// Those that the group has not finished.

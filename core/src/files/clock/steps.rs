@@ -177,11 +177,30 @@ struct Seen {
 pub(crate) struct HeldClock<'c> {
     seen: MutexGuard<'c, Seen>,
     pub(crate) now_ms: i64,
+    steady_ms: u64,
+    opened: (u64, u64),
 }
 
 impl HeldClock<'_> {
     pub(crate) fn jumps(&self) -> &[Jump] {
         &self.seen.known.jumps
+    }
+
+    /// What the clock says about the record at this physical offset.
+    pub(crate) fn since(&self, offset: u64) -> Since {
+        let (known, now) =
+            (&self.seen.known, Reading { wall_ms: self.now_ms, steady_ms: self.steady_ms });
+        let later = known.jumps.iter().filter(|jump| jump.records.contains(&offset));
+        let set_by_ms = later.map(|jump| jump.by_ms).fold(0, i64::saturating_add);
+        let is_of_boot = offset >= known.boot_began;
+        let least_age_ms = match self.opened {
+            _ if !is_of_boot => now.steady_ms.saturating_sub(known.boot_began_ms),
+            (opened, opened_ms) if offset < opened => now.steady_ms.saturating_sub(opened_ms),
+            _ => 0,
+        };
+        let small_step_ms = now.ahead_ms().saturating_sub(known.ahead_ms).max(0);
+        let now_ms = now.wall_ms.saturating_sub(small_step_ms);
+        Since { now_ms, wall_ms: now.wall_ms, set_by_ms, least_age_ms, is_of_boot }
     }
 }
 
@@ -226,39 +245,18 @@ impl ClockSteps {
         loop {
             let (mut seen, now) = (self.seen.lock(), read(&*self.clock));
             let Some(by_ms) = self.notice(&mut seen, now) else {
-                return HeldClock { seen, now_ms: now.wall_ms };
+                let Reading { wall_ms: now_ms, steady_ms } = now;
+                return HeldClock { seen, now_ms, steady_ms, opened: self.opened };
             };
             drop(seen);
             warn_of_jump(by_ms);
         }
     }
 
-    /// The physical offsets at which the records begin and end that a jump has moved.
-    pub(crate) fn bounds(&self) -> Vec<u64> {
-        self.hold().jumps().iter().flat_map(|jump| [jump.records.start, jump.records.end]).collect()
-    }
-
     /// Returns what the clock says about the record at this physical offset. Keeps and logs a new
     /// jump.
     pub(crate) fn since(&self, offset: u64) -> Since {
-        let mut seen = self.seen.lock();
-        let now = read(&*self.clock);
-        let jump = self.notice(&mut seen, now);
-        let known = &seen.known;
-        let later = known.jumps.iter().filter(|jump| jump.records.contains(&offset));
-        let set_by_ms = later.map(|jump| jump.by_ms).fold(0, i64::saturating_add);
-        let is_of_boot = offset >= known.boot_began;
-        let least_age_ms = match self.opened {
-            _ if !is_of_boot => now.steady_ms.saturating_sub(known.boot_began_ms),
-            (opened, opened_ms) if offset < opened => now.steady_ms.saturating_sub(opened_ms),
-            _ => 0,
-        };
-        let small_step_ms = now.ahead_ms().saturating_sub(known.ahead_ms).max(0);
-        drop(seen);
-        jump.into_iter().for_each(warn_of_jump);
-        let wall_ms = now.wall_ms;
-        let now_ms = wall_ms.saturating_sub(small_step_ms);
-        Since { now_ms, wall_ms, set_by_ms, least_age_ms, is_of_boot }
+        self.hold().since(offset)
     }
 
     /// The age of a record by its time in milliseconds since 1970, which the clock showed when the

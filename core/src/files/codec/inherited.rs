@@ -34,7 +34,8 @@ pub(crate) fn own_properties<'m>(message: &Message<'m>) -> Vec<(&'m str, &'m str
         PROPERTY_JOB | PROPERTY_ENDS | PROPERTY_NOTE | PROPERTY_BEGIN | PROPERTY_MOVED => false,
         // It concerns only the append that has it.
         PROPERTY_FINISHES => false,
-        PROPERTY_UNIQUE | PROPERTY_RULE => message.topic == TIMER_TOPIC,
+        PROPERTY_UNIQUE => message.topic == TIMER_TOPIC,
+        PROPERTY_RULE => [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&message.topic),
         _ if is_record => true,
         PROPERTY_EXPIRES => false,
         PROPERTY_UNIQUE_KEY | PROPERTY_REAL_TOPIC | PROPERTY_REAL_QUEUE_ID => !is_of_job,

@@ -79,10 +79,10 @@ impl DelayOffsets {
         self.0.read(|table| {
             let next = u64::try_from(*table.next.get(&level)?).ok()?;
             // The runs are valid only with this offset. Another program may have changed it.
-            let runs = table
-                .runs
-                .get(&level)
-                .filter(|runs| runs.first().is_some_and(|run| run.start == next));
+            let runs = table.runs.get(&level).filter(|runs| {
+                runs.first().is_some_and(|run| run.start == next)
+                    && runs.iter().flat_map(|run| [run.start, run.end]).is_sorted()
+            });
             Some(runs.cloned().unwrap_or_else(|| iter::once(next..next).collect()))
         })
     }
@@ -92,9 +92,12 @@ impl DelayOffsets {
         self.0.read(|table| table.log_end)
     }
 
-    /// Sets the end of the log for which the offsets are stored.
-    pub(crate) fn set_log_end(&self, log_end: u64) {
-        self.0.change(|table| table.log_end.replace(log_end) != Some(log_end));
+    /// Says that it is unknown for which end of the log the offsets were stored.
+    pub(crate) fn forget_log_end(&self) {
+        self.0.change(|table| {
+            table.runs.clear();
+            table.log_end.take().is_some()
+        });
     }
 
     /// Sets the queue offsets that still wait, as runs by level, and the end of the log to which
@@ -113,11 +116,8 @@ impl DelayOffsets {
                     changed.runs.insert(*level, runs.clone());
                 }
             }
-            let has_changed = changed != *table;
-            if has_changed {
-                *table = LevelTable { log_end: Some(log_end), ..changed };
-            }
-            has_changed
+            changed.log_end = Some(log_end);
+            std::mem::replace(table, changed) != *table
         });
     }
 
@@ -142,10 +142,5 @@ impl DelayOffsets {
             let levels = table.next.iter();
             levels.filter_map(|(level, at)| Some((*level, QueueOffset::from_i64(*at)?))).collect()
         })
-    }
-
-    /// Whether there are changes that are not in the file yet.
-    pub(crate) fn is_dirty(&self) -> bool {
-        self.0.is_dirty()
     }
 }

@@ -17,7 +17,7 @@ use crate::options::StoreOptions;
 use crate::options::delay_levels::{DelayLevels, has_own_delay};
 use crate::runtime::error::{Error, Result};
 use crate::sys::crc;
-use crate::types::message::{EncodedBatch, Message};
+use crate::types::message::{EncodedBatch, Message, milliseconds};
 use crate::types::names::{HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::offset::host::EncodedHost;
 use crate::types::status::Status;
@@ -51,6 +51,7 @@ pub(crate) struct RecordBuilder {
     /// a message is delivered in time even if the store is opened with other levels. Empty if the
     /// delay is that of RocketMQ's default levels.
     own_delays: Arc<[Vec<u8>]>,
+    pub(crate) levels: Arc<DelayLevels>,
 }
 
 /// The record of a delayed message, and the queue of the schedule topic in which it waits.
@@ -79,6 +80,7 @@ impl RecordBuilder {
             own_delays: (1..=levels.count())
                 .map(|level| levels.own_delay_property(level))
                 .collect(),
+            levels: Arc::new(levels),
         })
     }
 
@@ -94,6 +96,11 @@ impl RecordBuilder {
         level.and_then(|level| self.own_delays.get(level)).map_or(&[], Vec::as_slice)
     }
 
+    /// For how many milliseconds a message with a delay level waits. 0 for the level 0.
+    pub(crate) fn wait_ms(&self, level: u32) -> i64 {
+        self.levels.find(level as usize).map_or(0, milliseconds)
+    }
+
     /// Whether the messages come from a program, and not from the store itself.
     pub(crate) fn are_new(&self) -> bool {
         self.are_new
@@ -102,7 +109,8 @@ impl RecordBuilder {
     /// The [level](Self::level) of a message, or [`SPECIAL`] if it needs more.
     #[inline(always)]
     pub(crate) fn delay_level(&self, message: &Message<'_>, topic: &str) -> Result<u32> {
-        if message.is_special() || may_inherit(message) {
+        let is_waiting = || !message.properties.is_empty() && topic == SCHEDULE_TOPIC;
+        if message.is_special() || may_inherit(message) || is_waiting() {
             return Ok(SPECIAL);
         }
         self.level(message, topic)

@@ -1,7 +1,8 @@
 //! What each record of the log does to the job table.
 //!
 //! cairnlog names the record that a new one ends, by its physical offset. A broker does not: its
-//! deliveries, copies and markers are matched by topic, `UNIQ_KEY` and `TIMER_OUT_MS`.
+//! deliveries, copies and markers are matched by topic, `UNIQ_KEY` and `TIMER_OUT_MS`. `levels.rs`
+//! has what differs for delay levels.
 
 use std::ops::Range;
 use std::sync::LazyLock;
@@ -10,7 +11,7 @@ use memchr::memmem::Finder;
 
 use super::record::{CLOCK_NOTE, JobProperties, KEYS_NOTE, Rule, SECOND_MARKER, WITHDRAWAL_NOTE};
 use super::table::{Job, QueuedRecord, Table, broker_hash, kind, word_of};
-use crate::files::clock::Jump;
+use crate::files::clock::{HeldClock, Jump};
 use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_DUE, PROPERTY_RETRY_TOPIC};
 use crate::files::codec::{QueueKind, RecordView, fnv_1a};
 use crate::files::state::Delivered;
@@ -39,9 +40,11 @@ impl Table {
         delivered: Option<Delivered>,
     ) -> Result<()> {
         let (topic, raw) = (record.topic_bytes(), record.properties_raw());
-        if topic == TIMER_TOPIC.as_bytes() {
-            let is_queued = record.queue_id() == 0 && record.is_queued();
-            if is_queued && record.queue_kind() == QueueKind::Simple {
+        if topic == TIMER_TOPIC.as_bytes() || topic == SCHEDULE_TOPIC.as_bytes() {
+            let waits = record.is_queued() && record.queue_kind() == QueueKind::Simple;
+            if waits && topic == SCHEDULE_TOPIC.as_bytes() {
+                self.apply_level(record)?;
+            } else if waits && record.queue_id() == 0 {
                 self.apply_waiting(record, delivered)?;
             }
             return self.flush_if_full();
@@ -54,12 +57,14 @@ impl Table {
             return Ok(());
         }
         let (properties, mut first) = (JobProperties::of(record), None);
-        if topic == SCHEDULE_TOPIC.as_bytes() {
-            if record.prepared_transaction_offset() >= 0 {
-                self.take_key(record, &properties, properties.real_topic.unwrap_or_default())?;
-            }
-        } else if let Some(job) = self.ended_by(record, &properties, &record.topic())? {
-            first = Some(self.end(job, record)?);
+        let ended = match self.ended_by(record, &properties, &record.topic())? {
+            None => self.delivered_by_broker(record, &properties)?,
+            ended => ended,
+        };
+        if let Some(job) = ended {
+            let id = self.end(job, record)?;
+            // Each record of a delay level is its own id.
+            first = Some(if job.is_level { job.offset } else { id });
         } else if properties.rule == Some(Rule::Debounce) {
             self.end_named(record, &properties)?;
         } else if properties.real_topic.is_none() && properties.out_ms.is_none() {
@@ -116,18 +121,25 @@ impl Table {
 
     /// Removes a row because of a record. Returns the physical offset in the id of its job.
     pub(super) fn end(&mut self, job: Job, record: &RecordView<'_>) -> Result<u64> {
-        self.summary.last_change = record.physical_offset().get();
+        match job.is_level {
+            true => self.summary.level_change = record.end_offset().get(),
+            false => self.summary.last_change = record.physical_offset().get(),
+        }
         self.remove(job)
     }
 
     /// Removes the row that a record cancels or replaces.
-    fn end_named(&mut self, record: &RecordView<'_>, properties: &JobProperties<'_>) -> Result<()> {
+    pub(super) fn end_named(
+        &mut self,
+        record: &RecordView<'_>,
+        properties: &JobProperties<'_>,
+    ) -> Result<()> {
         let ended = properties.ends.map(|offset| self.at(offset)).transpose()?.flatten();
         ended.map_or(Ok(()), |job| self.end(job, record).map(drop))
     }
 
     /// The row of which a record is the delivery or a copy. It goes to `topic`.
-    fn ended_by(
+    pub(super) fn ended_by(
         &self,
         record: &RecordView<'_>,
         properties: &JobProperties<'_>,
@@ -138,6 +150,12 @@ impl Table {
         let (born_ms, crc) = (record.born_timestamp_ms(), record.body_crc());
         // The record can also be from another store, and nearly all records have 0 there.
         let is_named = |job: &Job| match find_at(&self.log, job.offset) {
+            Some(older) if named == 0 && job.is_level => {
+                let level = older.record().properties().find(PROPERTY_DELAY);
+                (older.born_timestamp_ms(), older.body_crc(), level)
+                    == (born_ms, crc, properties.level)
+                    && properties.real_topic == Some(record.topic_bytes())
+            }
             Some(older) if named == 0 => {
                 older.born_timestamp_ms() == born_ms && properties.first_offset().is_some()
             }
@@ -162,6 +180,7 @@ impl Table {
     /// The rows of a topic with this [`broker_hash`] and this `TIMER_OUT_MS`.
     fn known_to_broker(&self, topic: &str, hash: u64, out_ms: i64) -> Result<Vec<Job>> {
         let mut jobs = self.with_hash(kind::NAME, hash, Some(topic))?;
+        jobs.retain(|job| !job.is_level);
         jobs.retain(|job| {
             // A broker deletes the record after it has made a copy.
             find_at(&self.log, job.offset).is_none_or(|older| {
@@ -226,10 +245,11 @@ impl Table {
 
     /// Takes in the changes of the clock without a note in the log. The table is never saved after
     /// that, because it has more than the log says.
-    pub(crate) fn follow_clock_in_memory(&mut self, jumps: &[Jump]) -> Result<()> {
+    pub(crate) fn follow_clock_in_memory(&mut self, clock: &HeldClock<'_>) -> Result<()> {
         self.writes = false;
-        let note = self.missing_jumps(jumps)?;
-        note.map_or(Ok(()), |note| self.move_times(&note, self.summary.position))
+        let note = self.missing_jumps(clock.jumps())?;
+        note.map_or(Ok(()), |note| self.move_times(&note, self.summary.position))?;
+        self.limit_waits(clock)
     }
 
     fn apply_clock_note(&mut self, record: &RecordView<'_>) -> Result<()> {

@@ -14,6 +14,9 @@ use crate::types::status::Status;
 const FILE: &str = "manifest";
 /// The file has these letters, a CRC of the rest, and then [`Fields`] as JSON.
 const LETTERS: &[u8] = b"CAIRNJT1";
+/// The letters if the log has had a delay level. [`Fields`] are then the first item of a list.
+/// Version 0.1.0 has no rows for delay levels, and builds its own table if it finds these.
+const WITH_LEVELS: &[u8] = b"CAIRNJT2";
 /// So many bytes before the position tell the log from another one.
 const COMPARED_BYTES: u64 = 4096;
 
@@ -52,11 +55,17 @@ pub(super) fn read(
     let bytes = disk.read_whole(&path, MAX_STATE_FILE_BYTES).if_exists();
     let Some(bytes) = bytes.or_fail("cannot read", &path)? else { return Ok(None) };
     let wrong = |what| Error::new(Status::Corruption, what).at_path(&path);
-    let fields = bytes.strip_prefix(LETTERS).and_then(<[u8]>::split_first_chunk);
-    let fields = fields.filter(|(sum, json)| u32::from_be_bytes(**sum) == crc::sum(json));
-    let fields = fields.and_then(|(_, json)| serde_json::from_slice::<Fields>(json).ok());
-    let (position, sum, last_change, clock_end, newest, counts, runs, last_withdrawal) =
+    let after = |letters| {
+        let (sum, json) = bytes.strip_prefix(letters)?.split_first_chunk()?;
+        (u32::from_be_bytes(*sum) == crc::sum(json)).then_some(json)
+    };
+    let fields: Option<(Fields, u64, bool)> = match after(LETTERS) {
+        Some(json) => serde_json::from_slice(json).ok().map(|fields| (fields, 0, false)),
+        None => after(WITH_LEVELS).and_then(|json| serde_json::from_slice(json).ok()),
+    };
+    let (fields, level_change, has_limited_waits) =
         fields.ok_or_else(|| wrong("the file is damaged"))?;
+    let (position, sum, last_change, clock_end, newest, counts, runs, last_withdrawal) = fields;
     if position <= log.min_offset() {
         return Ok(None);
     }
@@ -72,7 +81,16 @@ pub(super) fn read(
     });
     let run =
         |(number, changes, removals, index_crc)| RunId { number, changes, removals, index_crc };
-    let summary = Summary { position, last_change, last_withdrawal, clock_end, newest, topics };
+    let summary = Summary {
+        position,
+        last_change,
+        level_change,
+        has_limited_waits,
+        last_withdrawal,
+        clock_end,
+        newest,
+        topics,
+    };
     Ok(Some((summary, runs.into_iter().map(run).collect())))
 }
 
@@ -97,9 +115,15 @@ pub(super) fn write(
     );
     let (path, new) = (path_in(directory), directory.join(format!("{FILE}.new")));
     let replace = || {
-        let json = serde_json::to_vec(&fields)?;
+        let (letters, json) = match summary.level_change {
+            0 => (LETTERS, serde_json::to_vec(&fields)?),
+            level_change => (
+                WITH_LEVELS,
+                serde_json::to_vec(&(&fields, level_change, summary.has_limited_waits))?,
+            ),
+        };
         disk.remove(&new).if_exists()?;
-        disk.create_with(&new, &[LETTERS, &crc::sum(&json).to_be_bytes(), &json].concat())?;
+        disk.create_with(&new, &[letters, &crc::sum(&json).to_be_bytes(), &json].concat())?;
         // If a power failure keeps this name and loses that of a run, the table is rebuilt.
         disk.rename(&new, &path)?;
         disk.sync_directory(directory)

@@ -2,8 +2,8 @@
 //! a job are, and which jobs are withdrawn.
 //!
 //! 1. *The table follows from the log.* It changes by applying records in their order (`apply.rs`),
-//!    in a writer, a slave, a reader and after a crash alike. The only exception is a job whose
-//!    record cannot be delivered.
+//!    in a writer, a slave, a reader and after a crash alike. The exceptions are a job whose
+//!    record cannot be delivered, and those that a broker says it has passed.
 //! 2. *Each end of a wait is one record*, which names the record that waited: a delivery, a marker,
 //!    a copy or a replacement. It is newer than that one, and files are deleted oldest first. So no
 //!    part at the end of the log revives a job.
@@ -17,6 +17,7 @@
 //! does not have to read the plain messages between jobs.
 
 mod apply;
+mod levels;
 mod manifest;
 mod record;
 mod replay;
@@ -31,6 +32,7 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock, Weak};
 
+pub(crate) use levels::{Levels, level_of};
 use parking_lot::Mutex;
 pub(crate) use record::{
     CLOCK_NOTE, FILE_NOTE, Identity, JobProperties, KEYS_NOTE, Rule, SECOND_MARKER, WITHDRAWAL_NOTE,
@@ -42,7 +44,7 @@ pub(crate) use withdrawn::Withdrawal;
 
 use crate::files::clock::ClockSteps;
 use crate::files::mapped::MappedFileQueue;
-use crate::files::state::TimerCheck;
+use crate::files::state::{DelayOffsets, TimerCheck};
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues};
 use crate::indexes::sorted_set::{RunId, SortedSet};
 use crate::runtime::error::{Error, OrFail, Result};
@@ -63,6 +65,7 @@ const GAP_BYTES: u64 = 64 << 10;
 pub(crate) struct JobsParts {
     pub(crate) log: Arc<MappedFileQueue>,
     pub(crate) queues: Arc<ConsumeQueues>,
+    pub(crate) levels: Levels,
     /// All records before this physical offset are in their queues.
     pub(crate) dispatched: Arc<Watermark>,
     pub(crate) jumps: Arc<ClockSteps>,
@@ -84,7 +87,7 @@ impl JobsParts {
 /// The job table of a store. It is opened on first use.
 #[derive(Debug)]
 pub(crate) struct Jobs {
-    parts: JobsParts,
+    pub(crate) parts: JobsParts,
     directory: PathBuf,
     /// Whether the store had a manifest when it was opened.
     had_files: bool,
@@ -191,7 +194,30 @@ impl Jobs {
     pub(crate) fn may_have_jobs(&self) -> bool {
         let parts = &self.parts;
         let has_unqueued = parts.access == Access::Read && parts.dispatched.get() != u64::MAX;
-        parts.timer_queue().is_some() || has_unqueued || self.is_used()
+        let has_levels = || !parts.levels.used().is_empty();
+        parts.timer_queue().is_some() || has_unqueued || self.is_used() || has_levels()
+    }
+
+    pub(crate) fn levels(&self) -> &Levels {
+        &self.parts.levels
+    }
+
+    /// Lets a table that is open follow `delayOffset.json`, which a master has replaced. Any other
+    /// table does that when it is opened.
+    pub(crate) fn take_delay_offsets(&self) -> Result<()> {
+        let mut state = self.state.lock();
+        if state.open.is_none() {
+            return Ok(());
+        }
+        let Some(offsets) = self.delay_offsets()? else { return Ok(()) };
+        self.with_open(&mut state, |open| open.table.take_offsets(&offsets))
+    }
+
+    /// What `delayOffset.json` says about this log. `None` if the log has had no delay level.
+    fn delay_offsets(&self) -> Result<Option<DelayOffsets>> {
+        let (JobsParts { levels, log, .. }, newest_ms) =
+            (&self.parts, self.unread.lock().newest_ms);
+        (!levels.used().is_empty()).then(|| levels.offsets(log, newest_ms)).transpose()
     }
 
     /// Whether a job or a unique key may be in the log before a physical offset.
@@ -273,13 +299,25 @@ impl Jobs {
     }
 
     fn open(&self, is_damaged: bool) -> Result<OpenTable> {
+        let offsets = self.delay_offsets()?;
+        let mut open = self.load_or_build(is_damaged, offsets.as_ref())?;
+        if let Some(offsets) = offsets {
+            self.catch_up(&mut open)?;
+            open.table.take_offsets(&offsets)?;
+            open.table.summary.level_change = open.table.summary.level_change.max(1);
+        }
+        Ok(open)
+    }
+
+    fn load_or_build(&self, is_damaged: bool, offsets: Option<&DelayOffsets>) -> Result<OpenTable> {
         let (parts, (disk, store)) = (&self.parts, self.parts.queues.place());
         let table_of = |summary, runs: &[RunId]| {
             let set = SortedSet::open(disk, self.directory.clone(), runs)?;
-            Ok(Table::new(&parts.log, set, summary, parts.access != Access::Read))
+            Ok(Table::new(parts, set, summary))
         };
         if !is_damaged
             && let Some((summary, runs)) = manifest::read(&**disk, &self.directory, &parts.log)?
+            && !parts.lacks_levels(&summary)?
         {
             let saved = Some((summary.position, runs.clone()));
             return Ok(OpenTable {
@@ -295,7 +333,7 @@ impl Jobs {
         let build = |delivered| {
             let empty = Summary { position: log_min, last_change: log_min, ..Summary::default() };
             let mut table: Table = table_of(empty, &[])?;
-            parts.build(&mut table, end, delivered).map(|()| table)
+            parts.build(&mut table, end, delivered, offsets).map(|()| table)
         };
         let delivered = TimerCheck::read(&**disk, store)?.delivered(newest_ms);
         let mut table = build(delivered)?;

@@ -107,7 +107,7 @@ pub(crate) struct JobProperties<'a> {
     retry_topic: Option<&'a [u8]>,
     origin_id: Option<&'a [u8]>,
     pub(crate) is_moved: bool,
-    pub(super) has_level: bool,
+    pub(super) level: Option<&'a [u8]>,
 }
 
 fn number<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
@@ -140,7 +140,7 @@ impl<'a> JobProperties<'a> {
                 PROPERTY_RETRY_TOPIC => found.retry_topic = Some(value),
                 PROPERTY_ORIGIN_MESSAGE_ID => found.origin_id = Some(value),
                 PROPERTY_MOVED => found.is_moved = true,
-                PROPERTY_DELAY => found.has_level = true,
+                PROPERTY_DELAY => found.level = Some(value),
                 _ => {}
             }
         }

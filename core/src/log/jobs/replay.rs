@@ -1,22 +1,26 @@
 //! Reads records of the log into the job table.
 
 use std::ops::Range;
+use std::sync::Arc;
 
-use super::JobsParts;
 use super::record::JobProperties;
-use super::table::Table;
+use super::table::{Summary, Table};
+use super::{JobsParts, Levels};
 use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
-use crate::files::state::Delivered;
+use crate::files::state::{DelayOffsets, Delivered};
 use crate::indexes::consume_queue::ConsumeQueue;
 use crate::log::commit_log::{LogItem, Walk, find_at, find_record};
 use crate::runtime::error::Result;
 use crate::sys::disk::Access;
-use crate::types::names::{SCHEDULE_TOPIC, group_of_failed};
+use crate::types::names::group_of_failed;
 use crate::types::status::Status;
 
 /// A broker may have delivered jobs this long before it wrote that in `timercheck`.
 const BROKER_AHEAD_MS: i64 = 10_000;
+
+/// A queue, and a queue offset in it.
+type QueueFrom = (Arc<ConsumeQueue>, u64);
 
 impl JobsParts {
     /// Applies the records in a range of the log that the table does not have yet.
@@ -52,16 +56,25 @@ impl JobsParts {
         Ok(())
     }
 
+    /// Whether a table has passed records of delay levels without making rows, as version 0.1.0
+    /// does.
+    pub(super) fn lacks_levels(&self, summary: &Summary) -> Result<bool> {
+        let queues = self.levels.used().into_iter().filter(|_| summary.level_change == 0);
+        let first: Vec<u64> = queues.map(|it| offset_of(&it, 0)).collect::<Result<_>>()?;
+        Ok(first.iter().any(|offset| *offset < summary.position))
+    }
+
     /// Fills an empty table from the log before `end`.
     ///
     /// The log is read from the first file with a record of the timer on, and as far as unique keys
     /// count. If a broker says what it has delivered, only the timer's queue is read up to that
-    /// time.
+    /// time. The same holds for delay levels and their `offsets`.
     pub(super) fn build(
         &self,
         table: &mut Table,
         end: u64,
         delivered: Option<Delivered>,
+        offsets: Option<&DelayOffsets>,
     ) -> Result<()> {
         let mut start = self.window_start().min(self.dispatched.get()).min(end);
         // If retention has deleted a record of the timer, its delivery can be in any file.
@@ -72,54 +85,75 @@ impl JobsParts {
         {
             start = start.min(self.log.min_offset());
         }
-        let Some(queue) = self.timer_queue() else {
-            self.track_retries(table, start)?;
-            return self.replay(table, start..end, None);
-        };
-        let file_bytes = self.log.file_size_bytes();
-        let mut told_until = offset_of(&queue, 0)? / file_bytes * file_bytes;
-        if let Some(Delivered { before_ms, below }) = delivered {
-            let is_before = |_, stored_ms| stored_ms < before_ms - BROKER_AHEAD_MS;
-            told_until = self.file_start(is_before).min(offset_of(&queue, below)?).max(told_until);
+        // The queues whose records make rows, each with the queue offset of the first one.
+        let mut queues = Vec::new();
+        if let Some(queue) = self.timer_queue() {
+            let file_bytes = self.log.file_size_bytes();
+            let mut told_until = offset_of(&queue, 0)? / file_bytes * file_bytes;
+            if let Some(Delivered { before_ms, below }) = delivered {
+                let is_before = |_, stored_ms| stored_ms < before_ms - BROKER_AHEAD_MS;
+                let until = self.file_start(is_before).min(offset_of(&queue, below)?);
+                told_until = until.max(told_until);
+            }
+            start = start.min(told_until);
+            queues.push((queue, 0));
         }
-        let start = start.min(told_until);
-        self.track_retries(table, start)?;
-        self.visit_before(&queue, start, |record| table.apply(record, delivered))?;
+        if let Some(offsets) = offsets {
+            for queue in self.levels.used() {
+                let first = Levels::first_to_apply(&queue, offsets, &self.log)?;
+                start = start.min(offset_of(&queue, first)?.max(offsets.log_end().unwrap_or(0)));
+                queues.push((queue, first));
+            }
+        }
+        self.track_retries(table, start, &queues)?;
+        self.visit_before(&queues, start, |record| table.apply(record, delivered))?;
+        table.summary.position = table.summary.position.max(start);
         self.replay(table, start..end, delivered)
     }
 
     /// Tracks the retries and dead letters before a physical offset, from which the table then
-    /// reads the log.
-    fn track_retries(&self, table: &mut Table, end: u64) -> Result<()> {
+    /// reads the log. Leaves out the records of `with_rows`.
+    fn track_retries(&self, table: &mut Table, end: u64, with_rows: &[QueueFrom]) -> Result<()> {
         if !self.tracks_retries {
             return Ok(());
         }
-        table.summary.position = table.summary.position.max(end);
-        let mut queues = self.queues.all();
-        queues.retain(|it| it.topic() == SCHEDULE_TOPIC || group_of_failed(it.topic()).is_some());
-        queues.iter().try_for_each(|queue| {
-            self.visit_before(queue, end, |record| {
+        let failed =
+            self.queues.all().into_iter().filter(|it| group_of_failed(it.topic()).is_some());
+        let failed = failed.map(|queue| (queue, u64::MAX));
+        for (queue, until) in with_rows.iter().cloned().chain(failed) {
+            let end = end.min(offset_of(&queue, until)?);
+            self.visit_before(&[(queue, 0)], end, |record| {
                 table.track(record, &JobProperties::of(record), None)?;
                 table.flush_if_full()
-            })
-        })
+            })?;
+        }
+        Ok(())
     }
 
-    /// Visits the records of a queue that begin before a physical offset.
+    /// Visits the records of some queues that begin before a physical offset, in the order of the
+    /// log.
     fn visit_before(
         &self,
-        queue: &ConsumeQueue,
+        queues: &[QueueFrom],
         end: u64,
         mut visit: impl FnMut(&RecordView<'_>) -> Result<()>,
     ) -> Result<()> {
-        for unit in queue.units(queue.range()) {
-            let offset = unit?.physical_offset;
-            if offset >= end {
-                break;
-            }
-            find_at(&self.log, offset).map_or(Ok(()), |message| visit(&message.record()))?;
+        let mut units = Vec::new();
+        for (queue, from) in queues {
+            let range = queue.range();
+            units.push(queue.units(range.start.max(*from)..range.end).peekable());
         }
-        Ok(())
+        loop {
+            // An error comes first.
+            let heads = units.iter_mut().filter_map(|units| {
+                Some((units.peek()?.as_ref().ok().map(|unit| unit.physical_offset), units))
+            });
+            let next = heads.min_by_key(|(offset, _)| *offset).and_then(|(_, units)| units.next());
+            match next.transpose()?.map(|unit| unit.physical_offset).filter(|at| *at < end) {
+                Some(at) => find_at(&self.log, at).map_or(Ok(()), |it| visit(&it.record()))?,
+                None => return Ok(()),
+            }
+        }
     }
 
     /// A physical offset before which no unique key counts any more.

@@ -53,10 +53,6 @@ impl RecordState {
     }
 }
 
-/// Tells whether the record of a delay level is still to be delivered. The table alone does not see
-/// what a broker has delivered.
-type LevelWaits<'l> = &'l dyn Fn(&RecordView<'_>) -> bool;
-
 impl Jobs {
     /// Call this before jobs are appended or delivered.
     pub(crate) fn set_groups(&self, groups: &Arc<impl GroupStates + 'static>) {
@@ -74,10 +70,9 @@ impl Jobs {
         table: &mut Table,
         id: u64,
         group: &str,
-        level_waits: LevelWaits<'_>,
     ) -> Result<JobState> {
         let group = Some(group.to_owned());
-        let found = self.states(table, id, slice::from_ref(&group), level_waits)?;
+        let found = self.states(table, id, slice::from_ref(&group))?;
         let has = |state: &JobState| found.iter().any(|one| one.state == *state);
         let open = UNFINISHED.into_iter().chain([JobState::Dead]).find(has);
         Ok(open.or(found.last().map(|last| last.state)).unwrap_or(JobState::Unknown))
@@ -89,13 +84,12 @@ impl Jobs {
         table: &mut Table,
         id: u64,
         topic: &str,
-        level_waits: LevelWaits<'_>,
     ) -> Result<Vec<RecordState>> {
         let mut groups: Vec<_> = self.groups()?.groups_of(topic).into_iter().map(Some).collect();
         if groups.is_empty() {
             groups.push(None);
         }
-        self.states(table, id, &groups, level_waits)
+        self.states(table, id, &groups)
     }
 
     /// The result of the append whose job is unfinished and holds a key.
@@ -108,7 +102,7 @@ impl Jobs {
     ) -> Result<Option<AppendResult>> {
         self.read_new_records(table)?;
         for id in table.holders(topic, rule, key)? {
-            let found = self.states_in_topic(table, id, topic, &|_| true)?;
+            let found = self.states_in_topic(table, id, topic)?;
             let oldest = found.first().filter(|_| found.iter().any(RecordState::is_unfinished));
             if let Some(oldest) = oldest.map(|oldest| oldest.message.record()) {
                 // If retention has deleted the first record, the result still has the job's id.
@@ -128,7 +122,7 @@ impl Jobs {
         let (own, key) = (Identity::of(record), JobProperties::of(record).held_key(record));
         let Some((rule, key)) = key else { return Ok(false) };
         for id in table.holders(own.topic, rule, key)?.into_iter().filter(|id| *id != own.id) {
-            let found = self.states_in_topic(table, id, own.topic, &|_| true)?;
+            let found = self.states_in_topic(table, id, own.topic)?;
             if found.iter().any(RecordState::is_unfinished) {
                 return Ok(true);
             }
@@ -142,12 +136,11 @@ impl Jobs {
         table: &mut Table,
         id: u64,
         groups: &[Option<String>],
-        level_waits: LevelWaits<'_>,
     ) -> Result<Vec<RecordState>> {
         let newest = |records: &[MessageView]| records.last().map(MessageView::physical_offset);
         let mut records = table.records_of(id)?;
         loop {
-            let found = self.states_of(table, &records, groups, level_waits)?;
+            let found = self.states_of(table, &records, groups)?;
             // A retry or a copy is appended before the record is done that it continues.
             self.read_new_records(table)?;
             let seen = std::mem::replace(&mut records, table.records_of(id)?);
@@ -172,14 +165,10 @@ impl Jobs {
         table: &Table,
         records: &[MessageView],
         groups: &[Option<String>],
-        level_waits: LevelWaits<'_>,
     ) -> Result<Vec<RecordState>> {
         let (known, mut found) = (self.groups()?, Vec::new());
-        let mut seen_for = Vec::new();
         for message in records.iter().rev() {
             let (record, identity) = (message.record(), Identity::of(&message.record()));
-            let is_newest = !seen_for.contains(&identity.group);
-            seen_for.extend(is_newest.then_some(identity.group));
             let is_moved = !identity.is_dead_letter
                 && record.reconsume_times() == 0
                 && JobProperties::of(&record).is_moved;
@@ -195,9 +184,7 @@ impl Jobs {
             };
             for group in groups.iter().filter(is_for) {
                 let state = match (&*record.topic(), group) {
-                    (TIMER_TOPIC, _) => table.state_in_timer(&record)?,
-                    (SCHEDULE_TOPIC, _) if is_newest && level_waits(&record) => JobState::Scheduled,
-                    (SCHEDULE_TOPIC, _) => JobState::Unknown,
+                    (TIMER_TOPIC | SCHEDULE_TOPIC, _) => table.state_of_waiting(&record)?,
                     (_, Some(group)) => self.unless_gone(known.state_of(group, &record), &record),
                     (_, None) => self.unless_gone(JobState::Ready, &record),
                 };
@@ -221,10 +208,14 @@ impl Jobs {
 }
 
 impl Table {
-    /// The state of the job whose newest record is this one of the timer.
-    fn state_in_timer(&self, record: &RecordView<'_>) -> Result<JobState> {
+    /// The state of the job whose newest record is this one, which waits or has waited.
+    fn state_of_waiting(&self, record: &RecordView<'_>) -> Result<JobState> {
         if self.at(record.physical_offset().get())?.is_some() {
             return Ok(JobState::Scheduled);
+        }
+        if record.topic() == SCHEDULE_TOPIC {
+            // It has no markers. A withdrawal cancels it.
+            return Ok(JobState::Unknown);
         }
         let properties = JobProperties::of(record);
         let hash =

@@ -1,19 +1,24 @@
 //! The rows of the job table, and the ways to find them.
 //!
-//! A row is one record that waits in the timer's topic. It has several entries in a sorted set, one
-//! for each order in which rows are looked for. Names are stored as hashes, so the caller compares
-//! them with the record.
+//! A row is one record that waits in the timer's topic, or for a delay level. It has several entries
+//! in a sorted set, one for each order in which rows are looked for. Names are stored as hashes, so
+//! the caller compares them with the record.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::JobsParts;
+use super::levels::{Levels, level_entry};
 use super::record::{JobProperties, Rule};
+use crate::files::clock::Jump;
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::sorted_set::{Entry, Snapshot, SortedSet};
 use crate::log::commit_log::find_at;
 use crate::runtime::error::Result;
+use crate::sys::disk::Access;
+use crate::types::names::SCHEDULE_TOPIC;
 use crate::types::offset::{PhysicalOffset, offset_message_id};
 use crate::types::status::Status;
 
@@ -55,9 +60,12 @@ pub(super) mod kind {
     pub(in super::super) const WITHDRAWN_UNIT: u8 = 14;
     /// The same hash, the first queue offset that a purge has left, its note.
     pub(in super::super) const PURGED_UNITS: u8 = 15;
+    /// For the row of a delay level: queue id, queue offset and physical offset of its record.
+    pub(in super::super) const LEVEL: u8 = 16;
 }
 
-/// The details of a row have its size in the upper half, then these flags, then its topic.
+/// The details of a row have this flag, its size in 31 bits, the next two flags, and its topic.
+const IS_LEVEL: u64 = 1 << 63;
 const IS_RELATIVE: u64 = 1 << 31;
 const IS_COPY: u64 = 1 << 30;
 const TOPIC_MASK: u32 = (1 << 30) - 1;
@@ -71,6 +79,8 @@ pub(crate) struct Job {
     pub(crate) size_bytes: u32,
     /// The number of its topic in [`Topics`].
     pub(crate) topic: u32,
+    /// Whether its record is in the queue of a delay level, and not in the timer's topic.
+    pub(crate) is_level: bool,
     /// Whether its due time moves when the clock is set.
     pub(super) is_relative: bool,
     /// Whether its id names an earlier record.
@@ -88,8 +98,9 @@ pub(super) fn time_of(word: u64) -> i64 {
 
 impl Job {
     fn entries(self) -> [Entry; 2] {
-        let flags =
-            (u64::from(self.is_relative) * IS_RELATIVE) | (u64::from(self.is_copy) * IS_COPY);
+        let flags = (u64::from(self.is_level) * IS_LEVEL)
+            | (u64::from(self.is_relative) * IS_RELATIVE)
+            | (u64::from(self.is_copy) * IS_COPY);
         let details = u64::from(self.size_bytes) << 32 | flags | u64::from(self.topic);
         let (offset, due) = (self.offset, word_of(self.due_ms));
         [Entry(kind::ROW, [offset, due, details]), Entry(kind::DUE, [due, offset, details])]
@@ -100,8 +111,9 @@ impl Job {
         Self {
             offset,
             due_ms: time_of(due),
-            size_bytes: (details >> 32) as u32,
+            size_bytes: ((details & !IS_LEVEL) >> 32) as u32,
             topic: details as u32 & TOPIC_MASK,
+            is_level: details & IS_LEVEL != 0,
             is_relative: details & IS_RELATIVE != 0,
             is_copy: details & IS_COPY != 0,
         }
@@ -179,8 +191,13 @@ pub(crate) struct QueuedRecord {
 pub(crate) struct Summary {
     /// The table has what the log says before this physical offset.
     pub(crate) position: u64,
-    /// No later record has ended a row, or moved its time.
+    /// No later record has ended a row of the timer, or moved its time.
     pub(crate) last_change: u64,
+    /// The rows of delay levels that have ended did so before this physical offset. 0 if the log
+    /// has never had a delay level.
+    pub(crate) level_change: u64,
+    /// Whether [`Table::limit_waits`] has made a row due before the time in its record.
+    pub(super) has_limited_waits: bool,
     /// The newest record that withdraws jobs, or that belongs to a withdrawn job. 0 for none.
     pub(crate) last_withdrawal: u64,
     /// The table has the changes of the clock that were noticed until the log ended here.
@@ -198,9 +215,9 @@ pub(crate) struct TableSnapshot {
 }
 
 impl TableSnapshot {
-    /// All jobs, in the order of their records.
-    pub(crate) fn jobs(&self) -> impl Iterator<Item = Result<Job>> {
-        rows(&self.content, 0..u64::MAX)
+    /// The jobs in the timer's topic, in the order of their records.
+    pub(crate) fn jobs_of_timer(&self) -> impl Iterator<Item = Result<Job>> {
+        rows(&self.content, 0..u64::MAX).filter(|job| !job.as_ref().is_ok_and(|job| job.is_level))
     }
 }
 
@@ -226,7 +243,7 @@ pub(super) fn broker_hash(record: &RecordView<'_>, properties: &JobProperties<'_
     properties.broker_key.map_or_else(|| fnv_1a(&[&born, &crc]), |key| fnv_1a(&[key]))
 }
 
-/// The entries that find a job by its names.
+/// The entries that find a job by its names, and by its place in a delay level.
 fn name_entries(job: Job, record: &RecordView<'_>, properties: &JobProperties<'_>) -> Vec<Entry> {
     let entry = |kind, hash| Entry(kind, [hash, job.topic.into(), job.offset]);
     let mut entries: Vec<_> =
@@ -235,6 +252,7 @@ fn name_entries(job: Job, record: &RecordView<'_>, properties: &JobProperties<'_
         entries.push(entry(kind::NAME, broker_hash(record, properties)));
     }
     entries.extend(properties.series().map(|key| entry(kind::SERIES, fnv_1a(&[key]))));
+    entries.extend(job.is_level.then(|| level_entry(record)));
     entries.sort_unstable();
     entries.dedup();
     entries
@@ -248,6 +266,7 @@ pub(super) fn is_garbage(Entry(kind, [_, _, offset]): Entry, log_min: u64) -> bo
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(super) log: Arc<MappedFileQueue>,
+    pub(crate) levels: Levels,
     pub(super) set: SortedSet,
     pub(crate) summary: Summary,
     /// No job is due earlier. A search from here on does not pass the removals of delivered jobs.
@@ -256,33 +275,32 @@ pub(crate) struct Table {
     pub(super) writes: bool,
     /// Whether reading the log has failed, so that the table lacks records.
     pub(super) is_incomplete: bool,
+    /// The changes of the clock with which [`Table::limit_waits`] last ran.
+    pub(super) limited_with: Option<Vec<Jump>>,
     /// After a failed flush: how full the memtable must be for the next attempt.
     flush_above: usize,
 }
 
 impl Table {
-    pub(super) fn new(
-        log: &Arc<MappedFileQueue>,
-        set: SortedSet,
-        summary: Summary,
-        writes: bool,
-    ) -> Self {
-        let log = Arc::clone(log);
+    pub(super) fn new(parts: &JobsParts, set: SortedSet, summary: Summary) -> Self {
         Self {
-            log,
+            log: Arc::clone(&parts.log),
+            levels: parts.levels.clone(),
             set,
             summary,
             earliest_ms: i64::MIN,
-            writes,
+            writes: parts.access != Access::Read,
             is_incomplete: false,
+            limited_with: None,
             flush_above: 0,
         }
     }
 
-    /// Whether the log has no records of the timer, no unique keys and no retries.
+    /// Whether the log has no scheduled jobs, no notes, no unique keys and no retries.
     pub(super) fn is_blank(&self) -> Result<bool> {
         let later = within(self.set.content(), kind::LATER, 0..u64::MAX).next().transpose()?;
-        Ok(self.summary.newest.is_none() && later.is_none() && !self.has_keys(0..u64::MAX)?)
+        let has_waited = self.summary.newest.is_some() || self.summary.level_change > 0;
+        Ok(!has_waited && later.is_none() && !self.has_keys(0..u64::MAX)?)
     }
 
     pub(crate) fn snapshot(&self) -> TableSnapshot {
@@ -345,7 +363,7 @@ impl Table {
     pub(crate) fn with_debounce_key(&self, topic: &str, key: &str) -> Result<Vec<Job>> {
         let mut jobs = self.with_hash(kind::NAME, fnv_1a(&[key.as_bytes()]), Some(topic))?;
         let wanted = (Some(Rule::Debounce), Some(key.as_bytes()));
-        jobs.retain(|job| self.has(job, |found| (found.rule, found.caller_key) == wanted));
+        jobs.retain(|job| self.has(job, |found| (found.rule, found.unique_key()) == wanted));
         Ok(jobs)
     }
 
@@ -368,7 +386,7 @@ impl Table {
     }
 
     /// The physical offset in the id of a job.
-    fn first_offset(&self, job: &Job) -> Result<u64> {
+    pub(crate) fn first_offset(&self, job: &Job) -> Result<u64> {
         if !job.is_copy {
             return Ok(job.offset);
         }
@@ -398,12 +416,14 @@ impl Table {
         first: u64,
     ) {
         let offset = record.physical_offset().get();
+        let is_level = record.topic_bytes() == SCHEDULE_TOPIC.as_bytes();
         let job = Job {
             offset,
             due_ms,
             size_bytes: record.size_bytes(),
             topic: self.summary.topics.add(&properties.topic()),
-            is_relative: properties.is_relative(),
+            is_level,
+            is_relative: is_level || properties.is_relative(),
             is_copy: first != offset,
         };
         let entries = job.entries().into_iter().chain(id_entries(job, first));
@@ -413,7 +433,7 @@ impl Table {
 
     /// Removes a row, and returns the physical offset in the id of its job. If the record is gone,
     /// the entries of its names stay until they are [garbage](is_garbage).
-    pub(crate) fn remove(&mut self, job: Job) -> Result<u64> {
+    pub(super) fn remove(&mut self, job: Job) -> Result<u64> {
         let first = self.first_offset(&job)?;
         job.entries().into_iter().chain(id_entries(job, first)).for_each(|it| self.set.remove(it));
         if let Some(message) = find_at(&self.log, job.offset) {
@@ -423,6 +443,14 @@ impl Table {
         }
         self.summary.topics.remove(job.topic);
         Ok(first)
+    }
+
+    /// Removes the row of a job that can never be delivered. No record tells that.
+    pub(crate) fn skip(&mut self, job: Job) -> Result<()> {
+        if job.is_level {
+            self.summary.level_change = self.summary.position + 1;
+        }
+        self.remove(job).map(drop)
     }
 
     pub(super) fn set_due(&mut self, job: Job, due_ms: i64) {

@@ -59,7 +59,7 @@ impl Table {
         record: &RecordView<'_>,
         properties: &JobProperties<'_>,
     ) -> Option<u64> {
-        let named = Some(record.prepared_transaction_offset()).filter(|_| properties.has_level)?;
+        let named = properties.level.map(|_| record.prepared_transaction_offset())?;
         let offset = named.max(!named).cast_unsigned();
         let is_same = find_at(&self.log, offset).map_or(named != 0, |waited| {
             let is_new = named == 0 && record.topic() == SCHEDULE_TOPIC;

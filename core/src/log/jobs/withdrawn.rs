@@ -128,11 +128,6 @@ impl Jobs {
         })
     }
 
-    /// Whether a job may have been withdrawn at or after a physical offset.
-    pub(crate) fn has_withdrawn_since(&self, offset: u64) -> Result<bool> {
-        self.with_withdrawals(|table| Ok(table.summary.last_withdrawal >= offset.max(1)))
-    }
-
     /// Makes consumers wait for the lock of the table, so that they see the notes which the caller
     /// is about to write. The caller has this lock.
     pub(crate) fn begin_withdrawal(&self) {

@@ -9,7 +9,10 @@ use crate::files::codec::properties::{
 };
 use crate::indexes::consume_queue::without_queues;
 use crate::log::commit_log::find_at;
-use crate::log::jobs::{CLOCK_NOTE, FILE_NOTE, Job, JobProperties, Jobs, SECOND_MARKER, Table};
+use crate::log::jobs::{
+    CLOCK_NOTE, FILE_NOTE, Job, JobProperties, Jobs, SECOND_MARKER, Table, WITHDRAWAL_NOTE,
+    Withdrawal,
+};
 use crate::options::delay_levels::timer_interval;
 use crate::runtime::error::Result;
 use crate::types::message::Message;
@@ -38,6 +41,9 @@ impl Writer {
                     jobs.read_new_records(table)?;
                 }
             }
+            if !self.log.is_copy() {
+                table.limit_waits(&clock)?;
+            }
             work(table, clock.now_ms)
         })
     }
@@ -53,8 +59,7 @@ impl Writer {
         }
     }
 
-    /// Calls `write`, which appends a retry, a dead letter, or a copy of a message with a delay
-    /// level.
+    /// Calls `write`, which appends a retry, a dead letter or a moved job to a queue.
     pub(crate) fn for_later_record(
         &self,
         write: impl FnOnce() -> Result<AppendResult>,
@@ -87,7 +92,7 @@ impl Writer {
     }
 
     /// Writes a note with the mark of `sender`.
-    pub(crate) fn write_note_for(
+    fn write_note_for(
         &self,
         sender: Option<&str>,
         kind: &str,
@@ -106,9 +111,21 @@ impl Writer {
         self.write_to_timer(&Message::new(TIMER_TOPIC, body).properties(&properties))
     }
 
-    /// Cancels a job that waits. It gets two markers, because brokers 5.3 and 5.4 look for
-    /// different ones. They get the mark of `sender`.
-    pub(crate) fn write_markers(
+    /// Writes the note of a withdrawal, with the mark of `sender`.
+    pub(crate) fn write_withdrawal(
+        &self,
+        sender: Option<&str>,
+        withdrawal: &Withdrawal,
+        now_ms: i64,
+    ) -> Result<()> {
+        let body = withdrawal.encode(self.log.queue().file_size_bytes());
+        self.write_note_for(sender, WITHDRAWAL_NOTE, &body, now_ms)
+    }
+
+    /// Cancels a job that waits. In the timer it gets two markers, because brokers 5.3 and 5.4 look
+    /// for different ones. Brokers have none for a delay level, so such a job is withdrawn. The
+    /// records get the mark of `sender`.
+    pub(crate) fn write_cancellation(
         &self,
         table: &Table,
         job: Job,
@@ -117,6 +134,14 @@ impl Writer {
         let Some(message) = find_at(self.log.queue(), job.offset) else { return Ok(()) };
         let record = message.record();
         let waiting = JobProperties::of(&record);
+        if job.is_level {
+            let mut withdrawal = Withdrawal::new(&waiting.topic());
+            withdrawal.ids = vec![table.first_offset(&job)?, job.offset];
+            withdrawal.ids.dedup();
+            let key = waiting.unique_key().filter(|_| waiting.rule.is_none());
+            withdrawal.key = key.map(|key| String::from_utf8_lossy(key).into_owned());
+            return self.write_withdrawal(sender, &withdrawal, self.clock.wall_ms());
+        }
         let (topic, id) = (waiting.topic(), table.id_of(job, &record, &waiting)?);
         let key = waiting.broker_key.map_or_else(|| id.as_str().into(), String::from_utf8_lossy);
         let unique_key = waiting.unique.and(waiting.caller_key).map(String::from_utf8_lossy);

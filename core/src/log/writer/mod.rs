@@ -335,7 +335,8 @@ impl Writer {
         let own_delay = with_begin(builder.own_delay(level), self.begin_of_delay(now_ms));
         let Delayed { record: new_record, queue_id } =
             builder.delayed(message, topic, real_queue_id, level, &own_delay)?;
-        self.write_waiting(&new_record, (SCHEDULE_TOPIC, queue_id), topic, real_queue_id)
+        let queue = (SCHEDULE_TOPIC, queue_id);
+        self.for_jobs(|| self.write_waiting(&new_record, queue, topic, real_queue_id))
     }
 
     /// The present time, if the next record will get a later store time because the clock was set
@@ -427,7 +428,7 @@ impl Writer {
     ) -> Result<AppendResult> {
         let queue = (&*self.topics, (topic, queue_id));
         let write = || self.log.lock()?.write_found(new_records, queue, count, Publish::AtOnce);
-        if topic == TIMER_TOPIC { self.for_jobs(write) } else { write() }
+        if [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&topic) { self.for_jobs(write) } else { write() }
     }
 
     /// Whether an append waits for its sync, unless its message says no.

@@ -21,7 +21,8 @@ impl Writer {
         let replaces = earlier.last().map(|job| job.offset);
         let extras = Extras { schedule: None, rule: Some(Rule::Debounce), replaces };
         let placed = self.write_at(&self.builder, message, now_ms, extras)?;
-        let marked = earlier.into_iter().try_for_each(|job| self.write_markers(table, job, None));
+        let marked =
+            earlier.into_iter().try_for_each(|job| self.write_cancellation(table, job, None));
         marked.map(|()| placed).map_err(|error| error.with_appended(placed))
     }
 

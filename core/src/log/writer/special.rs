@@ -14,7 +14,7 @@ use crate::log::jobs::Rule;
 use crate::options::delay_levels::{encode_own_delay, timer_interval};
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{DEBOUNCE, Due, Message, UNTIL_FINISHED, milliseconds};
-use crate::types::names::TIMER_TOPIC;
+use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
@@ -53,9 +53,7 @@ impl Writer {
                 }),
                 level => {
                     let clock = self.jumps.hold();
-                    self.noting(builder, topic, false, || {
-                        self.write_level(builder, &message, (topic, queue_id), level, clock.now_ms)
-                    })
+                    self.write_level(builder, &message, (topic, queue_id), level, clock.now_ms)
                 }
             };
         }
@@ -82,8 +80,8 @@ impl Writer {
         write: impl FnOnce() -> Result<AppendResult>,
     ) -> Result<AppendResult> {
         match topic {
-            // Each record of this topic is noted anyway.
-            TIMER_TOPIC => write(),
+            // Each record of these topics is noted anyway.
+            TIMER_TOPIC | SCHEDULE_TOPIC => write(),
             _ if concerns_table => self.for_jobs(write),
             _ if builder.are_new() => write(),
             _ => self.for_later_record(write),
@@ -133,9 +131,10 @@ impl Writer {
         let rule_bits = if rule.is_some() { DEBOUNCE | UNTIL_FINISHED } else { 0 };
         let message = &Message { sys_flag: message.sys_flag & !rule_bits, ..*message };
         let Message { topic, queue_id, due, expires, priority, unique_key, .. } = *message;
-        let due_ms = due.at_ms(now_ms);
+        let (due_ms, level) = (due.at_ms(now_ms), builder.level(message, topic)?);
         // The end is counted from the time at which consumers can get the message.
-        let end = expires.map(|after| due_ms.max(now_ms).saturating_add(milliseconds(after)));
+        let ready_ms = due_ms.max(now_ms).saturating_add(builder.wait_ms(level));
+        let end = expires.map(|after| ready_ms.saturating_add(milliseconds(after)));
         let window_ms = unique_key.filter(|_| rule.is_none()).map(|_| self.deduplicator.window_ms);
         let added = [
             (PROPERTY_EXPIRES, end.map(|end| end.to_string())),
@@ -164,10 +163,10 @@ impl Writer {
             return self.write_timed(builder, message, properties, now_ms);
         }
         let plain = Message { properties: &properties, ..message.without_special() };
-        let write = || match builder.level(&plain, topic)? {
-            0 => self.write_now(builder, &plain, topic, queue_id),
-            level => self.write_level(builder, &plain, (topic, queue_id), level, now_ms),
-        };
+        if level > 0 {
+            return self.write_level(builder, &plain, (topic, queue_id), level, now_ms);
+        }
+        let write = || self.write_now(builder, &plain, topic, queue_id);
         self.noting(builder, topic, unique_key.is_some(), write)
     }
 
@@ -212,15 +211,9 @@ fn check_special(builder: &RecordBuilder, message: &Message<'_>) -> Result<()> {
         let what = "unique_key is empty or holds 0x02";
         return Err(Error::new(Status::PropertiesIllegal, what));
     }
-    let has_level = builder.level(message, message.topic)? > 0;
-    if has_level && (message.due != Due::Now || message.expires.is_some()) {
-        let what = "a message with a delay level cannot have delay, deliver_at or expires";
+    if builder.level(message, message.topic)? > 0 && message.due != Due::Now {
+        let what = "a message with a delay level cannot have delay or deliver_at";
         return Err(Error::new(Status::InvalidArgument, what));
-    }
-    if has_level && Rule::of_key(message).is_some() {
-        let what = "a message with a delay level cannot have a debounce key, or a key that is \
-                        unique until it is finished";
-        return Err(Error::new(Status::InvalidArgument, what).advise("give it a delay instead"));
     }
     Ok(())
 }

@@ -109,7 +109,7 @@ impl Waiting {
     }
 
     pub(super) fn can_be_cancelled(&self) -> bool {
-        !matches!(self.wait, Wait::Nothing | Wait::Level(_))
+        !matches!(self.wait, Wait::Nothing)
     }
 
     /// The length of its wait, if this must stay the same when the clock is set.

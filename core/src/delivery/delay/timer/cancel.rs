@@ -4,7 +4,7 @@ use crate::log::commit_log::{MessageView, find_at};
 use crate::log::jobs::{Job, JobProperties, Table};
 use crate::log::writer::Writer;
 use crate::runtime::error::Result;
-use crate::types::names::TIMER_TOPIC;
+use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, is_retry_topic};
 use crate::types::offset::decode_offset_message_id;
 
 /// The runs whose ids stand for their series.
@@ -16,7 +16,7 @@ pub(crate) enum SeriesBy {
     ScheduledRun,
 }
 
-/// Cancels the jobs of a topic that have a key or an id, and returns their number. The markers get
+/// Cancels the jobs of a topic that have a key or an id, and returns their number. The records get
 /// the mark of `sender`. Does not wait for their sync.
 pub(crate) fn cancel(
     writer: &Writer,
@@ -27,9 +27,11 @@ pub(crate) fn cancel(
 ) -> Result<u64> {
     let mut found = table.with_key(Some(topic), key)?;
     found.extend(with_id(writer, table, (topic, key), series_by)?);
+    // To withdraw a retry would cancel its job in the other groups, too.
+    found.retain(|job| !job.is_level || !is_retry_topic(topic));
     found.sort_unstable_by_key(|job| job.offset);
     found.dedup();
-    found.iter().try_for_each(|job| writer.write_markers(table, *job, sender))?;
+    found.iter().try_for_each(|job| writer.write_cancellation(table, *job, sender))?;
     Ok(found.len() as u64)
 }
 
@@ -50,8 +52,8 @@ fn with_id(
     let mut found = Vec::new();
     for record in records.iter().map(MessageView::record) {
         let properties = JobProperties::of(&record);
-        let is_named =
-            record.topic() == TIMER_TOPIC || properties.first_offset() == Some(offset.get());
+        let is_named = [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&&*record.topic())
+            || properties.first_offset() == Some(offset.get());
         if is_named && properties.topic() == topic && record.store_host() == host {
             found.extend(table.at(record.physical_offset().get())?);
             let runs = properties.series().map(|key| table.of_series(topic, key));

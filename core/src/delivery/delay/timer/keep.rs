@@ -1,12 +1,17 @@
 //! Appends waiting jobs and unique keys again before retention deletes their log files.
 
-use super::{JOBS_PER_TURN, moved_times, with_room};
+use std::time::Duration;
+
+use super::{JOBS_PER_TURN, gets_id, is_too_long, moved_times, with_room};
 use crate::delivery::delay::LiveBytes;
 use crate::delivery::delay::append::append_again;
-use crate::files::codec::properties::{PROPERTY_ENDS, PROPERTY_JOB, PROPERTY_ROLLED};
+use crate::files::codec::properties::{
+    PROPERTY_BEGIN, PROPERTY_ENDS, PROPERTY_JOB, PROPERTY_OWN_DELAY, PROPERTY_ROLLED, with_values,
+};
 use crate::log::commit_log::read_at;
 use crate::log::jobs::{Job, JobProperties, KEYS_NOTE, Table};
 use crate::log::writer::Writer;
+use crate::options::delay_levels::{encode_own_delay, with_begin};
 use crate::runtime::error::Result;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
@@ -37,10 +42,10 @@ pub(in crate::delivery::delay) fn keep_before(writer: &Writer, end: u64) -> Resu
     }
     let mut next = Some(0);
     while let Some(from) = next {
-        next = writer.with_jobs(|table, _| {
+        next = writer.with_jobs(|table, now_ms| {
             let jobs: Vec<_> =
                 table.by_offset(from..end).take(JOBS_PER_TURN).collect::<Result<_>>()?;
-            jobs.iter().try_for_each(|job| copy(writer, table, *job))?;
+            jobs.iter().try_for_each(|job| copy(writer, table, *job, now_ms))?;
             Ok(jobs.last().map(|last| last.offset + 1))
         })?;
     }
@@ -54,7 +59,7 @@ pub(in crate::delivery::delay) fn keep_before(writer: &Writer, end: u64) -> Resu
     Ok(())
 }
 
-fn copy(writer: &Writer, table: &Table, job: Job) -> Result<()> {
+fn copy(writer: &Writer, table: &Table, job: Job, now_ms: i64) -> Result<()> {
     let message = match read_at(writer.log.queue(), PhysicalOffset::new(job.offset)) {
         Err(error) if [Status::Corruption, Status::NotARecord].contains(&error.status()) => {
             // It could not be delivered either.
@@ -65,14 +70,27 @@ fn copy(writer: &Writer, table: &Table, job: Job) -> Result<()> {
     };
     let record = message.record();
     let properties = JobProperties::of(&record);
-    let id = table.id_of(job, &record, &properties)?;
-    let rolls = properties.rolls.unwrap_or(0).saturating_add(1).to_string();
-    let times = moved_times(&record, &properties, job.due_ms);
+    let times = moved_times(table, &record, &properties, job.due_ms)?;
     let mut changes: Vec<_> = times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))).collect();
-    changes.extend([
-        (PROPERTY_ENDS, None),
-        (PROPERTY_JOB, Some(id.as_bytes())),
-        (PROPERTY_ROLLED, Some(rolls.as_bytes())),
-    ]);
+    let id = table.id_of(job, &record, &properties)?;
+    changes.push((PROPERTY_ENDS, None));
+    changes.extend(gets_id(job, &properties).then_some((PROPERTY_JOB, Some(id.as_bytes()))));
+    if job.is_level {
+        // The copy waits for the rest of the delay. These properties are the first ones.
+        let begin_ms = now_ms.min(job.due_ms);
+        let delay = encode_own_delay(Duration::from_millis(job.due_ms.abs_diff(begin_ms)));
+        let first = with_begin(&delay, Some(begin_ms));
+        changes.extend([PROPERTY_OWN_DELAY, PROPERTY_BEGIN].map(|it| (it, None)));
+        let rest = with_values(record.own_properties_raw(), &changes);
+        return match append_again(writer, &message, &[&first, &rest[..]].concat()) {
+            // Its delay begins again, but it is not lost.
+            Err(error) if is_too_long(&error) => {
+                append_again(writer, &message, record.own_properties_raw())
+            }
+            appended => appended,
+        };
+    }
+    let rolls = properties.rolls.unwrap_or(0).saturating_add(1).to_string();
+    changes.push((PROPERTY_ROLLED, Some(rolls.as_bytes())));
     with_room(&record, &changes, |properties| append_again(writer, &message, properties))
 }

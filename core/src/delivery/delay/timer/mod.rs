@@ -1,13 +1,15 @@
-//! Jobs that wait in the timer of RocketMQ 5, as long as their producers like.
+//! Appends the records that end the wait of a job, and tells brokers what waits.
 //!
-//! Their records are in queue 0 of the topic `rmq_sys_wheel_timer`. Each has properties with its
-//! due time and the queue that it is meant for. The [job table](crate::log::jobs) says which of
-//! them wait. This module appends the records that end a wait, and tells brokers what waits.
+//! A job with a delay or a time waits in queue 0 of the topic `rmq_sys_wheel_timer`, as in the timer
+//! of RocketMQ 5. One with a delay level waits in the schedule topic. Each has properties with the
+//! queue that it is meant for.
 
 mod cancel;
 mod export;
 mod keep;
+mod level_export;
 mod series;
+mod timer_export;
 mod timer_log;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,24 +17,26 @@ use std::time::Duration;
 
 pub(crate) use cancel::{SeriesBy, cancel};
 use export::Export;
-pub(crate) use export::{take_timer_state, timer_state};
 pub(super) use keep::{add_live, keep_before};
 use parking_lot::Mutex;
 pub(crate) use series::every;
+pub(crate) use timer_export::{take_timer_state, timer_state};
 
+use super::ScheduleCounts;
 use super::append::deliver;
 use super::query::{DelayQuery, DelayedList};
-use super::{ScheduleCounts, can_be_cured};
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
-    PROPERTY_CALLER_KEY, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_EXPIRES,
-    PROPERTY_JOB, PROPERTY_OWN_DELAY, PROPERTY_SENDER, PROPERTY_UNIQUE_KEY, with_values,
+    PROPERTY_BEGIN, PROPERTY_CALLER_KEY, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_ENDS,
+    PROPERTY_EXPIRES, PROPERTY_JOB, PROPERTY_OWN_DELAY, PROPERTY_SENDER, PROPERTY_UNIQUE_KEY,
+    with_values,
 };
 use crate::log::commit_log::read_at;
 use crate::log::jobs::{Job, JobProperties, Table};
 use crate::log::writer::Writer;
 use crate::options::delay_levels::timer_interval;
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
+use crate::types::names::SCHEDULE_TOPIC;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
@@ -47,7 +51,7 @@ const MAX_PAUSE_MS: u64 = 60_000;
 pub(super) struct Timer {
     /// After a failure: the length of the backoff, and the monotonic time at which it ends.
     pause: Mutex<(u64, u64)>,
-    export: Mutex<Export>,
+    exports: Mutex<[Export; 2]>,
     delivered: AtomicU64,
     undeliverable: AtomicU64,
 }
@@ -75,7 +79,7 @@ impl Timer {
                 Ok(wait_ms) => wait_ms,
                 Err(error) => {
                     if error.status() != Status::StoreClosed {
-                        tracing::warn!(%error, "a message of the timer cannot be delivered yet");
+                        tracing::warn!(%error, "a delayed message cannot be delivered yet");
                     }
                     let doubled = if self.counts().delivered > delivered { 0 } else { pause.0 * 2 };
                     let pause_ms = doubled.clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
@@ -84,8 +88,10 @@ impl Timer {
                 }
             };
         *pause = (0, 0);
-        let export_in_ms = self.export.lock().write_in_time(writer);
-        wait_ms.into_iter().chain(export_in_ms).min().map(Duration::from_millis)
+        let mut exports = self.exports.lock();
+        let exports = exports.iter_mut().zip(&export::FORMATS);
+        let export_in_ms = exports.filter_map(|(it, format)| it.write_in_time(writer, format));
+        export_in_ms.chain(wait_ms).min().map(Duration::from_millis)
     }
 
     /// Delivers one turn of jobs. Returns the time until the next one is due.
@@ -105,8 +111,8 @@ impl Timer {
                 }
                 Err(error) => {
                     let offset = job.offset;
-                    tracing::error!(%error, offset, "a message of the timer is skipped");
-                    table.remove(job)?;
+                    tracing::error!(%error, offset, "a delayed message is skipped");
+                    table.skip(job)?;
                     self.undeliverable.fetch_add(1, Ordering::Relaxed)
                 }
             };
@@ -114,6 +120,13 @@ impl Timer {
         writer.jobs()?.read_new_records(table)?;
         Ok(table.first_due_ms()?.map(|next_ms| next_ms.max(now_ms).abs_diff(now_ms)))
     }
+}
+
+/// Whether a failed delivery may succeed later. It cannot if the message itself is wrong or
+/// damaged.
+fn can_be_cured(error: &Error) -> bool {
+    // A log file became shorter while the store was open. That is no reason to skip its messages.
+    error.status() == Status::WrongFileSize || !matches!(error.status().code(), 1..100 | 300..400)
 }
 
 /// Saves the job table, and tells brokers exactly what waits. Call this when the log is durable to
@@ -124,7 +137,7 @@ pub(super) fn close(writer: &Writer) -> Result<()> {
             return Ok(());
         }
         let clock = writer.jumps.hold();
-        table.follow_clock_in_memory(clock.jumps())?;
+        table.follow_clock_in_memory(&clock)?;
         export::write_if_stale(writer, table, clock.now_ms)
     })
 }
@@ -139,19 +152,26 @@ fn deliver_job(writer: &Writer, table: &mut Table, job: Job, now_ms: i64) -> Res
     if series::would_overlap(writer, table, &properties)? {
         let topic = &*properties.topic();
         tracing::info!(topic, "a run of a series is skipped, because the last one is unfinished");
-        return writer.write_markers(table, job, None).map(|()| false);
+        return writer.write_cancellation(table, job, None).map(|()| false);
     }
     let id = table.id_of(job, &record, &properties)?;
-    let times = moved_times(&record, &properties, job.due_ms);
+    let times = moved_times(table, &record, &properties, job.due_ms)?;
     let mut changes: Vec<_> = times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))).collect();
-    let dropped = [PROPERTY_OWN_DELAY, PROPERTY_SENDER, PROPERTY_ENDS, PROPERTY_CALLER_KEY];
+    let dropped =
+        [PROPERTY_OWN_DELAY, PROPERTY_BEGIN, PROPERTY_SENDER, PROPERTY_ENDS, PROPERTY_CALLER_KEY];
     changes.extend(dropped.map(|name| (name, None)));
     changes.extend(properties.caller_key.map(|key| (PROPERTY_UNIQUE_KEY, Some(key))));
-    changes.push((PROPERTY_JOB, Some(id.as_bytes())));
+    changes.extend(gets_id(job, &properties).then_some((PROPERTY_JOB, Some(id.as_bytes()))));
     with_room(&record, &changes, |properties| {
         writer.for_jobs(|| deliver(writer, &message, properties))
     })?;
     writer.after_async_append().map(|()| true)
+}
+
+/// Whether the later records of a job get its id. Those of a delay level have the bytes that
+/// RocketMQ gives them, unless a rule needs the id.
+fn gets_id(job: Job, properties: &JobProperties<'_>) -> bool {
+    !job.is_level || properties.rule.is_some()
 }
 
 /// Calls `append` with the changed properties of a record. If they leave no room for the last
@@ -162,31 +182,41 @@ fn with_room<T>(
     append: impl Fn(&[u8]) -> Result<T>,
 ) -> Result<T> {
     loop {
-        let too_long = [Status::PropertiesTooLarge, Status::MessageTooLarge];
         match (append(&with_values(record.own_properties_raw(), changes)), changes.split_last()) {
-            (Err(error), Some((_, fewer))) if too_long.contains(&error.status()) => changes = fewer,
+            (Err(error), Some((_, fewer))) if is_too_long(&error) => changes = fewer,
             (appended, _) => return appended,
         }
     }
 }
 
+fn is_too_long(error: &Error) -> bool {
+    [Status::PropertiesTooLarge, Status::MessageTooLarge].contains(&error.status())
+}
+
 /// The properties with the times of a job that is due at `due_ms`. Empty if its record has them.
 fn moved_times(
+    table: &Table,
     record: &RecordView<'_>,
     properties: &JobProperties<'_>,
     due_ms: i64,
-) -> Vec<(&'static str, String)> {
-    let by_ms = due_ms.saturating_sub(properties.due_ms().unwrap_or(due_ms));
-    if by_ms == 0 {
-        return Vec::new();
-    }
+) -> Result<Vec<(&'static str, String)>> {
+    let is_level = record.topic_bytes() == SCHEDULE_TOPIC.as_bytes();
     let end_ms = record.property(PROPERTY_EXPIRES).and_then(|end| end.parse::<i64>().ok());
+    let stored_ms = match is_level {
+        true => end_ms.map(|_| table.levels.due_ms(record)).transpose()?,
+        false => properties.due_ms(),
+    };
+    let by_ms = due_ms.saturating_sub(stored_ms.unwrap_or(due_ms));
+    if by_ms == 0 {
+        return Ok(Vec::new());
+    }
+    let due_ms = Some(due_ms).filter(|_| !is_level);
     let times = [
-        (PROPERTY_DELIVER_MS, Some(due_ms)),
-        (PROPERTY_DUE, Some(timer_interval(due_ms.saturating_sub(1)))),
+        (PROPERTY_DELIVER_MS, due_ms),
+        (PROPERTY_DUE, due_ms.map(|due_ms| timer_interval(due_ms.saturating_sub(1)))),
         (PROPERTY_EXPIRES, end_ms.map(|end_ms| end_ms.saturating_add(by_ms))),
     ];
-    times.into_iter().filter_map(|(name, ms)| Some((name, ms?.to_string()))).collect()
+    Ok(times.into_iter().filter_map(|(name, ms)| Some((name, ms?.to_string()))).collect())
 }
 
 /// The number of waiting jobs that a query wants, and the first ones.

@@ -49,7 +49,7 @@ pub(crate) fn every(
             let extras = Extras { schedule, rule, replaces };
             writer.write_first_run(&Message { due, ..message }, extras, now_ms)
         })?;
-        others.into_iter().try_for_each(|job| writer.write_markers(table, job, None))?;
+        others.into_iter().try_for_each(|job| writer.write_cancellation(table, job, None))?;
         Ok(placed)
     })
 }
@@ -107,7 +107,7 @@ pub(super) fn append_next_run(
     };
     writer.check()?;
     let key = writer.keys.next(now_ms);
-    let times = moved_times(record, &properties, next_ms);
+    let times = moved_times(table, record, &properties, next_ms)?;
     let mut changes: Vec<_> = times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))).collect();
     let dropped = [PROPERTY_ROLLED, PROPERTY_SENDER, PROPERTY_JOB, PROPERTY_ENDS];
     changes.extend(dropped.map(|name| (name, None)));

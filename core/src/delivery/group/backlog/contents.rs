@@ -1,18 +1,15 @@
 //! The messages of queues up to the end of the log, also those that are not dispatched yet.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::Arc;
 
 use super::JobSource;
 use crate::delivery::group::retry::is_of_failed_messages;
 use crate::files::codec::RecordView;
-use crate::files::codec::properties::PROPERTY_DELAY;
 use crate::files::codec::record::CrcCheck;
 use crate::indexes::consume_queue::ConsumeQueue;
 use crate::log::commit_log::{LogItem, MessageView, Walk, find_at, read_at};
 use crate::runtime::error::Result;
-use crate::types::names::SCHEDULE_TOPIC;
 use crate::types::offset::PhysicalOffset;
 
 /// The queues as they were at one moment, and the records that the log has got since.
@@ -22,12 +19,6 @@ pub(crate) struct Contents<'a> {
     queues: BTreeMap<String, BTreeMap<i32, Queue>>,
     /// Whether topics are added that are not in `queues`.
     has_all_topics: bool,
-    /// The queue of each delay level, and the queue offsets that waited in it.
-    levels: Vec<(Arc<ConsumeQueue>, Vec<Range<u64>>)>,
-    /// The physical offsets of later messages with a delay level.
-    later_in_levels: Vec<u64>,
-    /// The records that later ones have ended, by physical offset and born timestamp.
-    ended: BTreeSet<(u64, i64)>,
     /// The physical offset up to which the log was read.
     end: u64,
 }
@@ -54,9 +45,6 @@ impl<'a> Contents<'a> {
             source,
             queues: topics.into_iter().map(with_queues).collect(),
             has_all_topics,
-            levels: source.schedule.map_or(Ok(Vec::new()), |schedule| schedule.waiting())?,
-            later_in_levels: Vec::new(),
-            ended: BTreeSet::new(),
             end: source.dispatched,
         };
         contents.catch_up().map(|()| contents)
@@ -85,17 +73,6 @@ impl<'a> Contents<'a> {
         }
         let (topic, queue_id) = (record.topic(), record.queue_id());
         let (start, offset) = (record.queue_offset().get(), record.physical_offset().get());
-        // A delivery or a copy names the record that waited. Nearly all other records have 0 there.
-        let named = record.prepared_transaction_offset();
-        if named != 0 || topic != SCHEDULE_TOPIC && record.property(PROPERTY_DELAY).is_some() {
-            self.ended.insert((named.max(!named).cast_unsigned(), record.born_timestamp_ms()));
-        }
-        if topic == SCHEDULE_TOPIC {
-            let level = self.levels.iter().find(|(queue, _)| queue.queue_id() == queue_id);
-            if level.and_then(|(_, runs)| runs.last()).is_none_or(|last| last.end <= start) {
-                self.later_in_levels.push(offset);
-            }
-        }
         if self.has_all_topics && !self.queues.contains_key(&*topic) {
             self.queues.insert(topic.to_string(), BTreeMap::new());
         }
@@ -149,20 +126,5 @@ impl<'a> Contents<'a> {
             found => Ok(found),
         };
         offsets.filter_map(move |offset| offset.and_then(message).transpose())
-    }
-
-    /// The messages that wait for their delay level.
-    pub(super) fn in_levels(&self) -> impl Iterator<Item = Result<MessageView>> {
-        let units = self
-            .levels
-            .iter()
-            .flat_map(|(queue, runs)| runs.iter().flat_map(move |run| queue.units(run.clone())));
-        let offsets = units.map(|unit| unit.map(|unit| unit.physical_offset));
-        let waiting = |offset| {
-            let found = find_at(self.source.log, offset);
-            found.filter(|found| !self.ended.contains(&(offset, found.born_timestamp_ms())))
-        };
-        let offsets = offsets.chain(self.later_in_levels.iter().copied().map(Ok));
-        offsets.filter_map(move |offset| offset.map(waiting).transpose())
     }
 }

@@ -30,8 +30,7 @@ impl Run {
 
     pub(super) fn cancel(&mut self, topic: usize, key: usize) -> Checked {
         let count = self.caller().cancel(TOPICS[topic], KEYS[key])?;
-        // A job with a delay level has no id, and stays.
-        let is_meant = |job: &Job| (job.topic, job.key) == (topic, Some(key)) && job.id.is_some();
+        let is_meant = |job: &Job| (job.topic, job.key) == (topic, Some(key));
         let expected = self.cancel_scheduled(is_meant) as u64;
         ensure!(count == expected, "cancel counts wrong", "{count} for {expected} jobs");
         if count > 0 {

@@ -371,7 +371,7 @@ public final class CairnStore extends ReadableStore {
 
   /**
    * Cancels the delayed messages of a topic that have this key and are not delivered yet. Consumers
-   * never get them. A message with a delay level cannot be cancelled.
+   * never get them.
    *
    * @param key one of the message's keys, or {@link MessageView#offsetMessageId}
    * @return how many messages there were

@@ -403,7 +403,7 @@ public final class Message {
 
     /**
      * Sets the TTL of the message. After it has expired, consumers skip the message. Messages of a
-     * batch or a transaction, or with a {@link #delayLevel}, cannot have a TTL.
+     * batch or a transaction cannot have a TTL.
      *
      * @param after the time from the moment at which the message is due, in milliseconds; by
      *     default consumers can always get it
