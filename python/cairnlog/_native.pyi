@@ -1631,8 +1631,8 @@ class Store(ReadableStore):
           dedup_window_ms: Deduplication window: how long a unique key blocks duplicates in a
               topic; default 3600000 ms
           schedule_enable: Delivers delayed messages when they are due; default True
-          flush_delay_offset_interval_ms: How soon the store records which delayed messages it
-              has delivered; at least 1 ms; default 10000 ms
+          flush_delay_offset_interval_ms: How soon the store records for a broker which
+              messages with a delay level it has delivered; at least 1 ms; default 10000 ms
           transaction_timeout_ms: The age at which the store first asks the transaction
               checker about an open transaction; at least 1 ms; default 6000 ms
           transaction_check_max: How many checks one transaction gets; at least 1; default 15

@@ -365,7 +365,8 @@ impl Jobs {
             let mut unread = self.unread.lock();
             let end = log.published();
             unread.has_table = true;
-            (unread.all_before.min(end), std::mem::take(&mut unread.ranges), end)
+            // The list keeps its memory, so that an append allocates none.
+            (unread.all_before.min(end), Vec::from_iter(unread.ranges.drain(..)), end)
         };
         if table.summary.position < all_before || !ranges.is_empty() {
             // The records can still be in a buffer.

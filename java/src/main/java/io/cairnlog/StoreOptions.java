@@ -513,8 +513,8 @@ public final class StoreOptions {
     }
 
     /**
-     * How soon the store records which delayed messages it has delivered. After a crash, opening
-     * searches the log for the later ones. At least 1 ms; default 10000 ms.
+     * How soon the store records for a broker which messages with a delay level it has delivered.
+     * At least 1 ms; default 10000 ms.
      */
     public Builder flushDelayOffsetIntervalMs(long value) {
       return set("flush_delay_offset_interval_ms", value);
