@@ -163,9 +163,9 @@ stock-short: python-package stock-judge
 	$(pytest)
 
 # Like `deployments`, with 8 signals to programs in three languages that share a store.
-deploy = $(PYTHON) tests/loopback.py $(venv)/bin/python tests/deployments.py
+scenarios = PYTHONPATH=tests $(venv)/bin/python -m workers.run
 deployment-short: python-package
-	$(deploy) --rounds 8 together
+	$(scenarios) together --rounds 8
 
 # Runs the examples in Go and Node.js over the C ABI. Leaves one out if `go` or `npm` is missing.
 go-and-node: programs
@@ -252,21 +252,26 @@ replication: python-package stock-judge
 	ROUNDS=$(or $(ROUNDS),10) $(PYTHON) tests/loopback.py \
 		$(venv)/bin/python tests/replication/pairs.py $(NAMES)
 
+rounds = $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(EVENTS),--events $(EVENTS))
+
 # Deploys web applications in Python ROUNDS=20 times with each tool, while clients send orders.
 # KINDS="hup term" chooses the tools. With KINDS=together, servers, workers in three languages and
 # cron jobs share a store and get ROUNDS signals, 1000 in about ten minutes.
 deployments: python-package
-	$(deploy) --rounds $(or $(ROUNDS),20) $(KINDS)
+	$(scenarios) $(or $(KINDS),deployments) $(rounds)
 
 # Kills, stops or closes the leader of a shared store, or kills a client, ROUNDS=200 times, while
-# workers in three languages append, cancel and consume. EVENTS="kill close" chooses what happens.
+# workers in four languages append, cancel and consume. EVENTS="kill close" chooses what happens.
 failover: python-package
-	PYTHONPATH=tests $(venv)/bin/python -m failover.run --rounds $(or $(ROUNDS),200) $(EVENTS)
+	$(scenarios) failover $(rounds)
 
 # Kills producers and eight workers in three languages at random for MINUTES=30. Some jobs kill
 # their worker. Compares the counts with a model, and checks that the directory stops growing.
+# Then fills a small disk ROUNDS=12 times, beside the kills. SCENARIOS=full-disk runs only this
+# scenario of tests/workers/run.py, and EVENTS="limit full" chooses how it fills the disk.
 workers: python-package
-	PYTHONPATH=tests $(venv)/bin/python -m workers.run --minutes $(or $(MINUTES),30)
+	$(scenarios) $(or $(SCENARIOS),crashes full-disk-crashes full-disk) \
+		--minutes $(or $(MINUTES),30) $(rounds)
 
 # Kills writers in Rust, C, Python and Java KILLS=200 times with SIGKILL at random moments, and
 # checks their stores. A failure prints the SEED and STORE that repeat it. Writes target/crash.json.

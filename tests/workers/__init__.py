@@ -1,1 +1,1 @@
-"""A job queue whose producers and workers are killed; see run.py."""
+"""Kills real workers of a shared store, in several scenarios; see run.py."""

@@ -10,6 +10,7 @@ import cairnlog
 with cairnlog.Store.open("orders", shared=True) as store:
     for _ in range(20):
         order = f"order {time.time_ns()}"
+        print(f"sent: {order}", flush=True)
         store.append("orders", order)
         print(f"answered: {order}", flush=True)
     with store.consumer("billing", "orders", start_from="first", timeout=0.1) as consumer:

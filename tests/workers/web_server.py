@@ -17,8 +17,8 @@ import time
 from pathlib import Path
 
 from seeds import seed
+from workers.scenario import PATIENCE_SECONDS
 
-PATIENCE_SECONDS = 120
 CLIENTS = 4
 # The orders that must be answered before and after each deployment.
 ORDERS = 20
@@ -35,8 +35,9 @@ class WebServer:
 
     def __init__(self, words: str, port: int = 8000, **more: str) -> None:
         self._command = [sys.executable, "-m", *words.format(port=port, **more).split()]
-        self._port = port
-        # The orders that the server has acknowledged. Each is sent only once.
+        self.port = port
+        # The orders that clients have sent, each only once, and those that the server acknowledged.
+        self.sent: list[str] = []
         self.answered: list[str] = []
         self.killed = 0
         self._chance = random.Random(seed())
@@ -63,11 +64,13 @@ class WebServer:
 
     def _send_orders(self) -> None:
         while not self._stopped.wait(0.005):
-            order = f"order {self._port}.{next(self._numbers)}"
+            order = f"order {self.port}.{next(self._numbers)}"
             connection = http.client.HTTPConnection(
-                "127.0.0.1", self._port, timeout=PATIENCE_SECONDS
+                "127.0.0.1", self.port, timeout=PATIENCE_SECONDS
             )
             try:
+                connection.connect()
+                self.sent.append(order)
                 connection.request("POST", "/", order)
                 if connection.getresponse().status == 201:
                     self.answered.append(order)

@@ -1,1 +1,0 @@
-"""Failovers of a shared store; see run.py."""
