@@ -193,7 +193,8 @@ class OnSmallDisk(Scenario):
 
 class FullDisk(OnSmallDisk):
     """The scenario `full-disk`. Each language has a producer, a worker that polls and a listener.
-    They work by themselves, so a kill can meet any call. Resting workers have ended."""
+    They work by themselves, so a kill can meet any call. Resting workers have ended.
+    Sometimes the producers end, too, so that the store is closed and opened on the full disk."""
 
     # A job that waits for room can be in many killed workers, and must not die of that.
     CONSUMER = "retry_delays=50ms max_crashes=0"
@@ -225,18 +226,25 @@ class FullDisk(OnSmallDisk):
         await self.until("a producer runs", producers)
         return self.chance.choice(producers())
 
+    async def end(self, *roles: str) -> None:
+        ending = [one for one in self.workers if self.roles[one] in roles]
+        for worker in ending:
+            self.end_worker(worker)
+        await self.until("the workers end", lambda: all(one.has_ended for one in ending))
+
     async def rest(self) -> None:
         await self.eventually("the backlog does not end", self.is_drained)
         async with self.changing:
-            resting = [one for one in self.workers if self.roles[one] != "producer"]
-            for worker in resting:
-                self.end_worker(worker)
-            await self.until("the workers end", lambda: all(one.has_ended for one in resting))
+            await self.end("poller", "listener")
 
     async def resume(self) -> None:
         async with self.changing:
-            roles = itertools.product(self.commands, ("poller", "listener"))
-            await asyncio.gather(*(self.add(language, role) for language, role in roles))
+            if self.workers and not self.is_flooded and self.chance.random() < 0.5:
+                self.judge.figures["restarts of all processes"] += 1
+                await self.end("producer")
+            roles = {"producer", "poller", "listener"} - {self.roles[one] for one in self.workers}
+            pairs = itertools.product(self.commands, sorted(roles))
+            await asyncio.gather(*(self.add(language, role) for language, role in pairs))
 
     async def append_one(self) -> bool:
         name = f"m{next(self.numbers)}" + "!" * (self.chance.random() < 0.1)
@@ -279,8 +287,6 @@ class FullDisk(OnSmallDisk):
 
     async def play(self) -> None:
         self.create_store(f"preset=jobs {JOB_QUEUE}").close()
-        for language in self.commands:
-            await self.add(language, "producer")
         await self.resume()
         async with asyncio.TaskGroup() as tasks:
             killing = tasks.create_task(self.kill_at_random())
