@@ -15,7 +15,7 @@ _STORE = "core/store/"
 # simulation, and the leader's code runs beside each client.
 SLOW = (
     f"{_STORE}*::leader",
-    f"{_ENGINE}tests::simulation::*seeds_from_*",
+    f"{_ENGINE}tests::simulation::seeds_from_*",
     f"{_ENGINE}tests::powercut::what_was_acknowledged_survives_every_power_cut",
     f"{_ENGINE}delivery::delay::every::vixie::*",
     f"{_STORE}hostile::*",
@@ -30,7 +30,7 @@ NOT_QUICK = (
     *(f"{_STORE}{file}::*" for file in ("examples", "fork", "shared", "sigbus")),
     "*kill*",
     # They try many cases, or wait for real time.
-    f"{_ENGINE}tests::simulation::random_plans*",
+    f"{_ENGINE}tests::simulation::random_plans",
     f"{_ENGINE}tests::faults::*",
     f"{_ENGINE}tests::index::*",
     f"{_ENGINE}tests::many_queues::*",

@@ -1,190 +1,192 @@
-//! Appends jobs and series, and checks what the calls return.
+//! Appends jobs, and checks debounce and unique keys.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::failure::{Checked, ensure};
-use super::model::{Claim, Event, Id, Wait, Waiting, Window};
-use super::plan::{
-    FILLER_TOPIC, JOB, Job, KEYS, LEVELS, PRIORITY_TOPIC, Series, Span, TOPICS, When,
-};
+use super::model::{self, Id, Wait};
+use super::plan::{FILLER_TOPIC, Job, KEYS, Kind, LEVELS, PRIORITY_TOPIC, TAGS, TOPICS, When};
 use super::run::Run;
-use crate::log::commit_log::RECORDS_READ;
+use super::time::{Keeps, Window};
+use crate::files::codec::properties::{PROPERTY_KEYS, PROPERTY_PRIORITY, PROPERTY_TAGS};
 use crate::tests::scene::SEGMENT;
-use crate::{AppendResult, Message, Store};
+use crate::{AppendResult, Consumer, ConsumerOptions, Delivery, Message, StartFrom, Store};
 
-/// The expiry of the runs of a series that has one.
-const RUN_EXPIRES: Span = Span::Secs(20);
-/// How many records `every` may read, besides some for each job with its key.
-const MAX_READS: u64 = 200;
+/// The history has the model after each append of a burst, unless the burst is longer than this.
+const MAX_STEPS: usize = 40;
+
+pub(super) fn reader_of_fillers(store: &Store) -> Checked<Consumer> {
+    let mut options = ConsumerOptions::of_topic(FILLER_TOPIC);
+    options.start_from = StartFrom::First;
+    options.set("max_crashes", "0")?;
+    Ok(store.consumer("readers", options)?)
+}
 
 impl Run {
     /// The name of a topic. Gives the topic its priorities before it is first used.
-    fn use_topic(&mut self, topic: usize) -> Checked<&'static str> {
+    pub(super) fn use_topic(&mut self, topic: usize) -> Checked<&'static str> {
         if TOPICS[topic] == PRIORITY_TOPIC && !self.has_priority_topic {
-            self.store().create_priority_topic(PRIORITY_TOPIC, 3)?;
+            self.caller().create_priority_topic(PRIORITY_TOPIC, 3)?;
             self.has_priority_topic = true;
         }
         Ok(TOPICS[topic])
     }
 
-    pub(super) fn fill(&mut self) -> Checked {
-        self.append_to(FILLER_TOPIC, Job { padding_bytes: SEGMENT as usize / 3 - 1000, ..JOB })
+    /// Checks that a new job is refused exactly while the disk is too full. No other call may fail.
+    pub(super) fn unless_full(
+        &self,
+        appended: crate::Result<AppendResult>,
+    ) -> Checked<Option<AppendResult>> {
+        let status = appended.as_ref().err().map(crate::Error::status);
+        let is_refused = status == Some(crate::Status::DiskUsageHigh);
+        ensure!(is_refused == self.is_full, "the limit of the disk is wrong", "{appended:?}");
+        Ok(if is_refused { None } else { Some(appended?) })
     }
 
-    pub(super) fn append(&mut self, job: Job) -> Checked {
-        let topic = self.use_topic(job.topic)?;
-        self.append_to(topic, job)
+    pub(super) fn fill(&self, count: usize) -> Checked {
+        let consumer = reader_of_fillers(self.store())?;
+        let body = vec![b' '; SEGMENT as usize / 3 - 1000];
+        for _ in 0..count {
+            self.unless_full(self.store().append(&Message::new(FILLER_TOPIC, &body)))?;
+        }
+        self.store().dispatch_all()?;
+        while let Some(delivery) = consumer.poll(1, Duration::ZERO)?.pop() {
+            ensure!(consumer.acknowledge(&delivery), "an acknowledgement fails", "of a filler");
+        }
+        Ok(())
     }
 
-    fn append_to(&mut self, topic: &'static str, job: Job) -> Checked {
-        let (waiting, now_ms) = (self.waiting_of(topic, job), self.now_ms());
-        let mut body = format!("{} ", waiting.label).into_bytes();
-        body.extend(b"x".repeat(job.padding_bytes));
+    /// Keeps the properties for a later job, without those that are fields of a message.
+    pub(super) fn keep_properties(&mut self, delivery: &Delivery) {
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        let all = delivery.message().properties().map(|(name, value)| (text(name), text(value)));
+        let fields = [PROPERTY_KEYS, PROPERTY_PRIORITY, PROPERTY_TAGS];
+        self.received = all.filter(|(name, _)| !fields.contains(&&**name)).collect();
+    }
+
+    pub(super) fn burst(&mut self, count: usize, job: Job) -> Checked {
+        for _ in 0..count {
+            self.append(job.allowed())?;
+            if (2..=MAX_STEPS).contains(&count) {
+                self.observe()?;
+                self.end_step();
+            }
+        }
+        Ok(())
+    }
+
+    fn append(&mut self, job: Job) -> Checked {
+        let (topic, label) = (self.use_topic(job.topic)?, self.new_label());
+        let body = format!("{label} {}", "x".repeat(job.padding_bytes));
         let keys: Vec<_> = job.key.iter().map(|key| KEYS[*key]).collect();
         let copied = self.received.iter().filter(|_| job.copies);
         let properties: Vec<_> = copied.map(|(name, value)| (&**name, &**value)).collect();
-        let message = Message {
-            queue_id: waiting.queue.unwrap_or(0),
-            priority: waiting.priority,
-            expires: waiting.expires.map(Span::duration),
-            unique_key: job.unique.map(|key| KEYS[key]),
-            ..Message::new(topic, &body).keys(&keys).properties(&properties)
+        let message = Message::new(topic, body.as_bytes()).keys(&keys).properties(&properties);
+        let message = self.with_fields(message, job);
+        let Some(placed) = self.unless_full(self.caller().append(&message))? else { return Ok(()) };
+        match job.kind {
+            Kind::Unique(_) => self.check_claims(job, &placed)?,
+            _ => self.check_holder(job, &placed)?,
+        }
+        if !placed.is_repeated {
+            let added =
+                model::Job { size_bytes: body.len() as u64, ..model::Job::new(label, job.topic) };
+            self.add(job, added, placed);
+        }
+        Ok(())
+    }
+
+    fn with_fields<'m>(&self, mut message: Message<'m>, job: Job) -> Message<'m> {
+        message.expires = job.expires.map(|span| span.duration());
+        match TOPICS[job.topic] {
+            PRIORITY_TOPIC => message.priority = job.priority,
+            _ => message.queue_id = job.queue,
+        }
+        let message = match job.kind {
+            Kind::Unique(key) => Message { unique_key: Some(KEYS[key]), ..message },
+            Kind::UntilFinished(key) => message.unique_until_finished(KEYS[key]),
+            Kind::Debounced(key) => message.debounce(KEYS[key]),
+            _ => message,
         };
         let time = |ms: i64| UNIX_EPOCH + Duration::from_millis(ms.unsigned_abs());
         let message = match job.when {
             When::Now => message,
             When::After(span) => message.delay(span.duration()),
-            When::At(span) => message.deliver_at(time(now_ms + span.ms())),
+            When::At(span) => message.deliver_at(time(self.now_ms() + span.ms())),
             When::Level(level) => message.delay_level(level),
         };
-        let (placed, records) = self.call(|store| store.append(&message))?;
-        let (serial, unique_key) = (waiting.serial, job.unique.map(|key| KEYS[key]));
-        self.check_repeated(topic, unique_key, &placed)?;
-        if placed.is_repeated {
-            return Ok(());
-        }
-        if let Some(key) = unique_key {
-            // After the clock was set back, the store time is in the future. A key counts up to and
-            // including the last millisecond of its window.
-            let latest_ms = placed.store_timestamp_ms.max(now_ms) + 1;
-            let end = Window { earliest_ms: now_ms, latest_ms }.plus(self.setup.dedup_window.ms());
-            let claim = Claim { serial, topic, key, placed, end };
-            self.model.record(records.clone(), Event::Claimed(claim));
-        }
-        self.model.record(records.clone(), Event::Added(waiting));
-        if topic != FILLER_TOPIC {
-            self.model.record(records, Event::Named(Id { serial, topic, placed, series: None }));
-        }
-        Ok(())
+        message.tag(TAGS[job.tag])
     }
 
-    fn waiting_of(&mut self, topic: &str, job: Job) -> Waiting {
-        let wait = match job.when {
-            When::After(span) => Wait::Delay(span),
-            When::At(span) if span.ms() > 0 => Wait::Time,
-            When::Now | When::At(_) => Wait::Nothing,
-            When::Level(level) => Wait::Level(LEVELS[level as usize - 1]),
+    /// Gives the model a job that the store has taken.
+    fn add(&mut self, job: Job, added: model::Job, placed: AppendResult) {
+        let (now_ms, has_priorities) = (self.now_ms(), TOPICS[job.topic] == PRIORITY_TOPIC);
+        let (wait, ahead_ms) = match job.when {
+            When::After(span) => (Wait::Delay(span), 0),
+            When::At(span) if span.ms() > 0 => (Wait::Time, span.ms()),
+            When::Now | When::At(_) => (Wait::Nothing, 0),
+            When::Level(level) => (Wait::Level(LEVELS[level as usize - 1]), 0),
         };
-        let (new, has_priorities) = (self.new_job(topic, wait), topic == PRIORITY_TOPIC);
-        Waiting {
-            due: if let When::At(span) = job.when {
-                new.due.plus(span.ms().max(0))
-            } else {
-                new.due
-            },
-            queue: (!has_priorities).then_some(job.queue),
-            priority: if has_priorities { job.priority } else { 0 },
-            keys: job.key.iter().chain(&job.unique).map(|key| KEYS[*key]).collect(),
-            expires: job.expires.filter(|_| !matches!(wait, Wait::Level(_))),
-            ..new
+        if let Kind::Debounced(_) = job.kind {
+            let replaced =
+                self.scheduled_jobs(|old| (old.topic, old.kind) == (job.topic, job.kind));
+            replaced.into_iter().for_each(|old| self.model.cancel(old));
         }
+        // After the clock was set back, the store time is in the future. A key counts up to and
+        // including the last millisecond of its window.
+        let latest_ms = placed.store_timestamp_ms.max(now_ms) + 1;
+        let end = Window { earliest_ms: now_ms, latest_ms }.plus(self.setup.dedup_window.ms());
+        let claim = (placed, self.model.time.deadline(end, Keeps::Either));
+        let added = model::Job {
+            id: wait.keeps_id().then(|| placed.offset_message_id()),
+            queue: (!has_priorities).then_some(job.queue),
+            key: job.key,
+            kind: job.kind,
+            expires: job.expires,
+            priority: if has_priorities { job.priority } else { 0 },
+            tag: job.tag,
+            claim: matches!(job.kind, Kind::Unique(_)).then_some(claim),
+            ..added
+        };
+        let job = self.model.add_job(added, wait, self.model.due_after(wait).plus(ahead_ms));
+        self.model.ids.push(Id { job, placed });
     }
 
-    fn check_repeated(&self, topic: &str, key: Option<&str>, placed: &AppendResult) -> Checked {
-        let now_ms = self.now_ms();
-        let claims = self.model.claims.iter().filter(|it| it.topic == topic && Some(it.key) == key);
-        let claims: Vec<_> = claims.filter(|claim| !claim.end.has_come(now_ms)).collect();
+    /// Checks the result of an append whose unique key counts for a time.
+    fn check_claims(&self, job: Job, placed: &AppendResult) -> Checked {
+        let time = &self.model.time;
+        let claims =
+            self.model.claims().filter(|it| (it.0.topic, it.0.kind) == (job.topic, job.kind));
+        let claims: Vec<_> = claims.collect();
         if !placed.is_repeated {
-            let counts = claims.iter().find(|claim| !claim.end.may_have_come(now_ms));
-            ensure!(counts.is_none(), "a unique key is forgotten", "at {now_ms}: {counts:?}");
+            let counts = claims.iter().find(|(.., end)| !time.may_have_come(*end));
+            ensure!(counts.is_none(), "a unique key is forgotten", "at {time:?}: {counts:?}");
             return Ok(());
         }
-        ensure!(!claims.is_empty(), "a free unique key is refused", "at {now_ms}: {placed:?}");
+        ensure!(!claims.is_empty(), "a free unique key is refused", "at {time:?}: {placed:?}");
         let position = |it: &AppendResult| (it.physical_offset, it.queue_id, it.queue_offset);
-        let is_first = claims.iter().any(|claim| position(&claim.placed) == position(placed));
+        let is_first = claims.iter().any(|(_, first, _)| position(first) == position(placed));
         ensure!(is_first, "a repeated append has another position", "{placed:?}, not {claims:?}");
         Ok(())
     }
 
-    pub(super) fn every(&mut self, series: Series) -> Checked {
-        let (topic, key) = (self.use_topic(series.topic)?, KEYS[series.key]);
-        let (repeat, before_ms) = (series.repeat, self.now_ms());
-        let text = u8::from(series.other_text) + 2 * u8::from(series.expires);
-        let mut run = Waiting {
-            label: format!("{topic}-{key}-{text}"),
-            keys: vec![key],
-            expires: series.expires.then_some(RUN_EXPIRES),
-            ..self.new_job(topic, Wait::Run(repeat))
+    /// Checks that an append is repeated exactly if an unfinished job holds its key.
+    fn check_holder(&self, job: Job, placed: &AppendResult) -> Checked {
+        let (model, id) = (&self.model, Some(placed.offset_message_id()));
+        let has_key = |old: &usize| {
+            let old = &model.jobs[*old];
+            matches!(job.kind, Kind::UntilFinished(_))
+                && (old.topic, old.kind) == (job.topic, job.kind)
         };
-        let body = run.label.clone();
-        let expires = run.expires.map(Span::duration);
-        let message = Message { expires, ..Message::new(topic, body.as_bytes()) };
-        let every = |store: &Store| store.every(&*repeat.text(), key, &message);
-        let old = self.runs_of(topic, key);
-        let is_same = old.iter().any(|old| old.label == run.label && old.wait == run.wait);
-
-        self.machine.clock.stall_after(series.stalls_after.filter(|_| old.is_empty()));
-        let reads = RECORDS_READ.get();
-        let called = self.call(every);
-        let reads = RECORDS_READ.get() - reads;
-        self.machine.clock.stall_after(None);
-        let ((placed, records), now_ms) = (called?, self.now_ms());
-        ensure!(
-            placed.is_repeated == is_same,
-            "every is wrong about repeated",
-            "{placed:?} {old:?}"
-        );
-
-        let first_ms = |from_ms| repeat.next_ms(from_ms, from_ms);
-        run.due = Window { earliest_ms: first_ms(before_ms), latest_ms: first_ms(now_ms) };
-        if old.is_empty() {
-            self.model.record(records.clone(), Event::Replaced(run));
-        } else if !is_same {
-            self.observe_during(Some(&run))?;
-            let is_missed = |old: &Waiting| self.model.job(old.serial).is_some();
-            let missed = old.iter().any(|it| it.due.has_come(now_ms)) && old.iter().all(is_missed);
-            ensure!(!missed, "every drops an overdue run", "at {now_ms}: {old:?}");
-            self.model.record(records.clone(), Event::Replaced(run));
-        }
-        self.observe()?;
-        if let [waiting] = &self.runs_of(topic, key)[..]
-            && now_ms == before_ms
-        {
-            let id = Id { serial: waiting.serial, topic, placed, series: Some(key) };
-            self.model.record(records, Event::Named(id));
-        }
-        self.check_reads(key, reads, every)
-    }
-
-    pub(super) fn runs_of(&self, topic: &str, key: &str) -> Vec<Waiting> {
-        self.model.waiting.iter().filter(|job| job.is_run_of(topic, key)).cloned().collect()
-    }
-
-    /// Checks that the cost of `every` does not grow with the number of waiting jobs. One call may
-    /// be slow, for example the first after the clock was set.
-    fn check_reads(
-        &self,
-        key: &str,
-        reads: u64,
-        every: impl Fn(&Store) -> crate::Result<AppendResult>,
-    ) -> Checked {
-        let with_key = self.model.waiting.iter().filter(|job| job.keys.contains(&key)).count();
-        let most = MAX_READS + 4 * with_key as u64;
-        if reads > most {
-            let before = RECORDS_READ.get();
-            every(self.store())?;
-            let reads = RECORDS_READ.get() - before;
-            ensure!(reads <= most, "every reads the jobs of other keys", "{reads} records");
+        let mut earlier = (0..model.jobs.len()).filter(has_key);
+        if placed.is_repeated {
+            let holder = earlier.find(|old| model.jobs[*old].id == id);
+            let holds = holder.is_some_and(|old| model.is_unfinished(old) != Some(false));
+            let holder = holder.map(|old| model.describe(old)).unwrap_or_default();
+            ensure!(holds, "the key of a finished job is refused", "{placed:?} {holder}");
+        } else {
+            let holder = earlier.find(|old| model.is_unfinished(*old) == Some(true));
+            let holder = holder.map(|old| model.describe(old)).unwrap_or_default();
+            ensure!(holder.is_empty(), "the key of an unfinished job is free", "{holder}");
         }
         Ok(())
     }

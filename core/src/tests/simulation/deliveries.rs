@@ -1,29 +1,36 @@
-//! Lets time pass, and checks each message that the store puts into a queue.
+//! Lets time pass, and checks each record that the store puts into a queue.
 
 use std::time::Duration;
 
+use super::attempts::ERROR;
 use super::failure::{Checked, Failure, ensure};
-use super::model::{Done, Event, Ready, Wait, Waiting, Window};
-use super::plan::{FILLER_TOPIC, Repeat, TOPICS};
-use super::run::{Run, label_of};
-use crate::{MessageView, PhysicalOffset};
+use super::found::{Found, source_of};
+use super::model::{Attempt, Place, Source, State, Wait};
+use super::plan::TOPICS;
+use super::run::Run;
+use super::time::Keeps;
+use crate::files::codec::properties::PROPERTY_MOVED;
+use crate::{MessageView, PROPERTY_ERROR, PhysicalOffset};
 
 /// After this many rounds at one moment, delivery counts as an endless loop.
 const MAX_ROUNDS: usize = 10_000;
-/// The copy of a job with a level waits for those in front of it that are due this much later.
-const COPIED_LEVEL_LATE_MS: i64 = 100;
 
 impl Run {
     /// Runs one round of delivery. Returns how long the store would sleep after it.
     pub(super) fn deliver_once(&mut self) -> Checked<Option<Duration>> {
         self.store().dispatch_all()?;
-        let sleep = self.store().deliver_due();
-        self.observe()?;
+        let (end, sleep) = (self.end(), self.store().deliver_due());
+        if self.end() > end {
+            self.observe()?;
+            self.observe_skipped_runs()?;
+            self.learn_ids_of_runs()?;
+            self.end_step();
+        }
         Ok(sleep)
     }
 
     pub(super) fn wait(&mut self, ms: i64) -> Checked {
-        self.machine.clock.advance(ms);
+        self.pass(ms);
         for _ in 0..MAX_ROUNDS {
             let end = self.end();
             let sleep = self.deliver_once()?;
@@ -35,7 +42,7 @@ impl Run {
     }
 
     pub(super) fn wait_for_next(&mut self) -> Checked {
-        let next = self.model.waiting.iter().map(|job| job.due.latest_ms).min();
+        let next = self.model.waiting().map(|it| self.model.time.window(it.due).latest_ms).min();
         let left_ms = next.map_or(0, |due_ms| due_ms - self.now_ms());
         if left_ms > 1 {
             self.wait(left_ms - 1)?;
@@ -45,97 +52,110 @@ impl Run {
 
     /// Checks that no job is overdue, and that the store wakes up in time for the next one.
     fn check_rest(&self, sleep: Option<Duration>) -> Checked {
-        let was_copied = self.store().min_offset().get() > 0;
-        let latest_ms = |job: &Waiting| match job.wait {
-            Wait::Level(_) if was_copied => job.due.latest_ms + COPIED_LEVEL_LATE_MS,
-            _ => job.due.latest_ms,
+        let (model, was_copied) = (&self.model, self.start() > 0);
+        let left_ms = |it: &Attempt| {
+            let late_ms = if was_copied { it.wait.late_ms_of_copy() } else { 0 };
+            model.time.window(it.due).latest_ms + late_ms - self.now_ms()
         };
-        let Some(next) = self.model.waiting.iter().min_by_key(|job| latest_ms(job)) else {
-            return Ok(());
-        };
-        let (now_ms, kind) = (self.now_ms(), next.kind());
-        ensure!(latest_ms(next) > now_ms, format!("{kind} does not come"), "at {now_ms}: {next:?}");
-        let left = Duration::from_millis((latest_ms(next) - now_ms).unsigned_abs());
+        let Some(next) = model.waiting().min_by_key(|it| left_ms(it)) else { return Ok(()) };
+        let (kind, text) = (next.kind(), || model.describe(next.job));
+        ensure!(left_ms(next) > 0, format!("{kind} does not come"), "{}", text());
+        let left = Duration::from_millis(left_ms(next).unsigned_abs());
         let wakes = sleep.is_some_and(|sleep| sleep <= left);
-        ensure!(wakes, format!("the store sleeps past {kind}"), "{sleep:?} for {left:?}: {next:?}");
+        ensure!(wakes, format!("the store sleeps past {kind}"), "{sleep:?}, {left:?}: {}", text());
         Ok(())
     }
 
-    /// Gives the model the deliveries in the new part of the log.
+    /// Gives the model the jobs, retries and dead letters in the new part of the log.
     pub(super) fn observe(&mut self) -> Checked {
-        self.observe_during(None)
-    }
-
-    /// Like [`Self::observe`]. An overdue run can have the text of `new_run`, which replaces it.
-    pub(super) fn observe_during(&mut self, new_run: Option<&Waiting>) -> Checked {
-        let (start, end) = (self.observed.max(self.store().min_offset().get()), self.end());
+        let (start, end) = (self.observed.max(self.start()), self.end());
         if start < end {
             for message in self.store().scan(PhysicalOffset::new(start))? {
                 let message = message?;
-                let topic = message.topic();
-                if TOPICS.contains(&&*topic) || topic == FILLER_TOPIC || topic.starts_with('%') {
-                    self.take_delivery(&message, start, new_run)?;
+                // Audits check what retention has moved.
+                let is_moved =
+                    || self.setup.keeps_jobs() && message.property(PROPERTY_MOVED).is_some();
+                if let Some((source, groups)) = source_of(&message.topic()).filter(|_| !is_moved())
+                {
+                    self.take_record(&message, source, groups[0])?;
                 }
             }
         }
         self.observed = end;
-        let missing = self.model.waiting.iter().find(|job| job.wait == Wait::Nothing);
-        ensure!(missing.is_none(), "a job without a delay does not come", "{missing:?}");
-        Ok(())
-    }
-
-    /// `start` is the physical offset at which the call began that has delivered the message.
-    fn take_delivery(
-        &mut self,
-        message: &MessageView,
-        start: u64,
-        new_run: Option<&Waiting>,
-    ) -> Checked {
-        let (label, topic, now_ms) = (label_of(message), message.topic(), self.now_ms());
-        let new_run = new_run.filter(|run| run.label == label && run.topic == topic);
-        let is_meant = |job: &&Waiting| {
-            job.topic == topic && job.label == label && job.attempts == message.reconsume_times()
-                || new_run.is_some_and(|run| job.is_run_of(&run.topic, run.keys[0]))
-        };
-        let meant = self.model.waiting.iter().filter(is_meant);
-        let first = meant.min_by_key(|job| (!job.due.may_have_come(now_ms), job.due.latest_ms));
-        let Some(job) = first.cloned() else {
-            let kind = match self.model.cancelled.iter().find(is_meant) {
-                Some(job) => format!("{} comes although it was cancelled", job.kind()),
-                None => "a job comes that does not wait".to_owned(),
-            };
-            return Err(Failure::new(kind, format!("{label} in {topic} at {now_ms}")));
-        };
-        let (kind, queue) = (job.kind(), message.queue_id());
-        let is_due = job.due.may_have_come(now_ms);
-        ensure!(is_due, format!("{kind} comes early or twice"), "at {now_ms}: {job:?}");
-        ensure!(job.queue.is_none_or(|it| it == queue), "a job is in another queue", "{job:?}");
-        let end = message.end_offset().get();
-        if let Some(repeat) = job.repeat().filter(|_| !job.has_successor) {
-            let next = self.successor(&job, repeat);
-            self.model.record(start..end, Event::Continued(job.serial, next));
+        if let Some(missing) = self.model.waiting().find(|it| it.wait == Wait::Nothing) {
+            let kind = format!("{} does not come", missing.kind());
+            return Err(Failure::new(kind, self.model.describe(missing.job)));
         }
-        let expiry = match job.label == label {
-            true => job.expires.map(|span| job.due.plus(span.ms())),
-            // The run has the new text, and can have the old or the new expiry.
-            false => Some(Window { earliest_ms: 0, latest_ms: i64::MAX / 2 }),
-        };
-        let Waiting { topic, attempts, priority, serial, .. } = job;
-        let ready = Ready { label, topic, queue, attempts, priority, expiry, done: [Done::No; 4] };
-        let offset = message.physical_offset().get();
-        self.model.record(offset..end, Event::Delivered(serial, offset, ready));
         Ok(())
     }
 
-    /// The run after one that is delivered now. Times that have passed are left out.
-    fn successor(&mut self, run: &Waiting, repeat: Repeat) -> Waiting {
-        let now_ms = self.now_ms();
-        let due = match repeat {
-            Repeat::Interval(span) if run.due.earliest_ms < run.due.latest_ms => {
-                Window { earliest_ms: now_ms + 1, latest_ms: now_ms + span.ms() }
-            }
-            _ => Window::at(repeat.next_ms(run.due.latest_ms, now_ms)),
+    fn take_record(&mut self, message: &MessageView, source: Source, group: usize) -> Checked {
+        let state = if source == Source::DeadLetters { State::Dead } else { State::Ready };
+        let (model, found) = (&self.model, Found::in_record(group, message, state));
+        let mut meant = model.select(|it, _| (it.state, it.source) == (State::Scheduled, source));
+        meant.retain(|index| found.is(model, *index));
+        let first = meant.into_iter().min_by_key(|index| {
+            let due = model.attempts[*index].due;
+            (!model.time.may_have_come(due), model.time.window(due).latest_ms)
+        });
+        let index = match (first, source) {
+            (_, Source::DeadLetters) => self.check_dead_letter(first, &found, message)?,
+            (Some(index), _) => index,
+            (None, _) => return Err(found.unexpected(model, "a queue")),
         };
-        Waiting { serial: self.next_serial(), due, is_of_boot: true, ..run.clone() }
+        let (model, attempt) = (&self.model, self.model.attempts[index].clone());
+        let (job, text) = (&model.jobs[attempt.job], || model.describe(attempt.job));
+        let is_due = model.time.may_have_come(attempt.due);
+        ensure!(is_due, format!("{} comes early or twice", attempt.kind()), "{}", text());
+        let (offset, end) = (message.physical_offset().get(), message.end_offset().get());
+        let (place, mut expiry) = (Place { offset, end, queue: message.queue_id() }, None);
+        let mut indexes = vec![index];
+        if source == Source::Topic {
+            let is_right = TOPICS[job.topic] == message.topic()
+                && job.queue.is_none_or(|it| it == place.queue);
+            ensure!(is_right, "a job is in another queue", "{}", text());
+            let end = job.expires.map(|span| model.time.window(attempt.due).plus(span.ms()));
+            expiry = end.map(|end| model.time.deadline(end, Keeps::Either));
+            indexes = model.select(|it, _| (it.job, it.source) == (attempt.job, source));
+            self.continue_series(&attempt, true)?;
+        }
+        for index in indexes {
+            let attempt = &mut self.model.attempts[index];
+            (attempt.state, attempt.place, attempt.expiry) = (state, Some(place), expiry);
+            attempt.since_ms = self.model.time.age_ms;
+        }
+        Ok(())
+    }
+
+    /// Returns the attempt of a dead letter. Unless it is `expected`, only crashes can cause it.
+    fn check_dead_letter(
+        &mut self,
+        expected: Option<usize>,
+        letter: &Found,
+        message: &MessageView,
+    ) -> Checked<usize> {
+        let (model, error) = (&self.model, message.property(PROPERTY_ERROR));
+        let text = || {
+            let job = model.find_job(&letter.label, &letter.id);
+            format!("{error:?}: {}", job.map(|job| model.describe(job)).unwrap_or_default())
+        };
+        if let Some(index) = expected {
+            ensure!(error.as_deref() == Some(ERROR), "a dead letter lacks its error", "{}", text());
+            let own = model.attempts_of(model.attempts[index].job);
+            let mut failed =
+                own.filter(|it| (it.group, it.state) == (letter.group, State::Finished));
+            let is_counted = failed.any(|it| it.failures + 1 == message.reconsume_times());
+            ensure!(is_counted, "a dead letter has a wrong count of attempts", "{}", text());
+            return Ok(index);
+        }
+        let killers = model.select(|attempt, job| {
+            let attempt = attempt.after_timeout(model.time.elapsed_ms);
+            (attempt.group, attempt.state) == (letter.group, State::Ready)
+                && job.is(&letter.label, &letter.id)
+                && self.setup.is_killer(attempt.crashes.most)
+        });
+        ensure!(!killers.is_empty(), "a job is a dead letter without a cause", "{}", text());
+        ensure!(error.is_some(), "a dead letter has no reason", "{}", text());
+        Ok(self.model.dead_letter(killers[0]))
     }
 }

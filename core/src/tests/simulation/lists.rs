@@ -1,95 +1,101 @@
-//! Compares the lists and counts of waiting jobs with the model.
+//! Compares the lists and counts of scheduled jobs with the model.
 
 use super::failure::{Checked, Failure, ensure};
-use super::model::Waiting;
+use super::found::{Found, source_of};
+use super::model::{Attempt, Source, State};
 use super::plan::{KEYS, Repeat, TOPICS};
-use super::run::{Run, label_of};
+use super::run::Run;
 use crate::{DelayQuery, DelayedMessage, DelayedMessages};
 
 pub(super) const ALL: DelayQuery<'_> = DelayQuery { topic: None, key: None, limit: 100_000 };
 
-impl Waiting {
-    /// Whether an entry of a list can be this job, apart from its time.
-    pub(super) fn matches(&self, listed: &DelayedMessage) -> bool {
-        let rest = listed.message.body().strip_prefix(self.label.as_bytes());
-        rest.is_some_and(|rest| rest.first().is_none_or(|byte| *byte == b' '))
-            && self.topic == listed.topic
-            && self.attempts == listed.message.reconsume_times()
-            && self.repeat().map(Repeat::text) == listed.every
-    }
-}
-
 impl Run {
+    /// Checks only the list of all jobs.
+    pub(super) fn check_scheduled(&self) -> Checked {
+        self.check_lists("the store", 0, |query| self.store().delays(query))
+    }
+
     pub(super) fn check_store_lists(&self) -> Checked {
-        self.check_lists("the store", true, |query| self.store().delays(query))
+        self.check_lists("the store", usize::MAX, |query| self.caller().delays(query))
     }
 
     pub(super) fn check_reader_lists(&self) -> Checked {
         let reader = self.machine.open_reader()?;
-        self.check_lists("a reader", false, |query| reader.delays(query))
+        self.check_lists("a reader", 1, |query| reader.delays(query))
     }
 
-    /// Checks the list of all jobs, and then counts by topic and key: all, or only one of them.
+    /// Checks the list of all jobs, and then at most so many counts by topic and key.
     fn check_lists(
         &self,
         who: &str,
-        all_counts: bool,
+        counts: usize,
         list: impl Fn(&DelayQuery<'_>) -> crate::Result<DelayedMessages>,
     ) -> Checked {
         let all = list(&ALL)?;
-        self.check_entries(who, &all.first)?;
+        let attempts = self.check_entries(who, &all.first)?;
         let (count, listed) = (all.count, all.first.len() as u64);
         ensure!(count == listed, format!("{who} counts wrong"), "{count} for {listed} jobs");
         let is_sorted = all.first.is_sorted_by_key(|listed| listed.deliver_at_ms);
         ensure!(is_sorted, format!("{who} lists jobs out of order"), "{count} jobs");
-        let keys = || KEYS.into_iter().map(Some).chain([None]);
-        let queries = TOPICS.into_iter().flat_map(|topic| keys().map(move |key| (topic, key)));
-        for (topic, key) in queries.take(if all_counts { usize::MAX } else { 1 }) {
-            let is_wanted = |job: &&Waiting| {
-                job.topic == topic && key.is_none_or(|key| job.keys.contains(&key))
-            };
-            let count = self.model.waiting.iter().filter(is_wanted).count();
-            let found = list(&DelayQuery { topic: Some(topic), key, limit: 1 })?;
-            let found = (found.count, found.first.len());
+        let first = attempts.iter().filter(|it| it.source == Source::Topic);
+        let jobs: Vec<_> = first.map(|it| &self.model.jobs[it.job]).collect();
+        let keys = || (0..KEYS.len()).map(Some).chain([None]);
+        let queries = (0..TOPICS.len()).flat_map(|topic| keys().map(move |key| (topic, key)));
+        for (topic, key) in queries.take(counts) {
+            let own = jobs.iter().filter(|job| job.topic == topic);
+            let count = own.filter(|job| key.is_none_or(|key| job.has_key(key))).count();
+            let query =
+                DelayQuery { topic: Some(TOPICS[topic]), key: key.map(|it| KEYS[it]), limit: 1 };
+            let found = list(&query).map(|found| (found.count, found.first.len()))?;
             let is_right = found == (count as u64, count.min(1));
-            ensure!(
-                is_right,
-                format!("{who} counts wrong"),
-                "{topic} {key:?}: {found:?} of {count}"
-            );
+            ensure!(is_right, format!("{who} counts wrong"), "{query:?}: {found:?} of {count}");
         }
         Ok(())
     }
 
-    fn check_entries(&self, who: &str, entries: &[DelayedMessage]) -> Checked {
-        let mut left: Vec<_> = self.model.waiting.iter().collect();
-        left.sort_by_key(|job| job.due.latest_ms);
+    /// Returns the attempt of each entry.
+    fn check_entries(&self, who: &str, entries: &[DelayedMessage]) -> Checked<Vec<&Attempt>> {
+        let (model, time) = (&self.model, &self.model.time);
+        let mut left = model.select(|it, _| {
+            (it.state == State::Scheduled || it.may_stay_listed()) && model.is_first_of_record(it)
+        });
+        let attempt = |index: &usize| &model.attempts[*index];
+        left.sort_by_key(|it| {
+            (attempt(it).may_stay_listed(), time.window(attempt(it).due).latest_ms)
+        });
+        let mut matched = Vec::new();
         for listed in entries {
-            let due_ms = listed.deliver_at_ms;
-            let fits = |job: &&Waiting| {
-                // The copy of an overdue job can be due at the time of copying.
-                let latest_ms = job.due.latest_ms.max(self.now_ms());
-                (job.due.earliest_ms..=latest_ms).contains(&due_ms) && job.matches(listed)
+            let (source, groups) = source_of(&listed.topic)
+                .ok_or_else(|| Failure::new(format!("{who} lists another topic"), &listed.topic))?;
+            let found = Found::in_record(groups[0], &listed.message, State::Scheduled);
+            let is_meant = |index: &usize| {
+                let Attempt { job, wait, .. } = *attempt(index);
+                found.is(model, *index)
+                    && attempt(index).source == source
+                    && (source != Source::Topic || TOPICS[model.jobs[job].topic] == listed.topic)
+                    && wait.repeat().map(Repeat::text) == listed.every
             };
-            if let Some(index) = left.iter().position(fits) {
-                left.remove(index);
+            let due_ms = listed.deliver_at_ms;
+            let fits = |index: &usize| {
+                // The copy of an overdue job can be due at the time of copying.
+                let due = time.window(attempt(index).due);
+                (due.earliest_ms..=due.latest_ms.max(time.now_ms)).contains(&due_ms)
+            };
+            if let Some(at) = left.iter().position(|index| is_meant(index) && fits(index)) {
+                matched.push(attempt(&left.remove(at)));
                 continue;
             }
-            let waiting = left.iter().find(|job| job.matches(listed));
-            let cancelled = self.model.cancelled.iter().find(|job| job.matches(listed));
-            let kind = match (waiting, cancelled) {
-                (Some(job), _) => format!("{who} lists {} with a wrong time", job.kind()),
-                (None, Some(_)) => format!("{who} lists a cancelled job"),
-                (None, None) => format!("{who} lists a job that does not wait"),
+            let Some(meant) = left.iter().find(|index| is_meant(index)).map(attempt) else {
+                return Err(found.unexpected(model, &format!("the list of {who}")));
             };
-            let label = label_of(&listed.message);
-            return Err(Failure::new(kind, format!("{label}, due at {due_ms}: {waiting:?}")));
+            let (due, text) = (time.window(meant.due), model.describe(meant.job));
+            let kind = format!("{who} lists {} with a wrong time", meant.kind());
+            return Err(Failure::new(kind, format!("{due_ms} is not in {due:?}: {text}")));
         }
-        match left.first() {
-            Some(job) => {
-                Err(Failure::new(format!("{who} does not list {}", job.kind()), format!("{job:?}")))
-            }
-            None => Ok(()),
+        if let Some(missed) = left.iter().map(attempt).find(|it| it.state == State::Scheduled) {
+            let kind = format!("{who} does not list {}", missed.kind());
+            return Err(Failure::new(kind, model.describe(missed.job)));
         }
+        Ok(matched)
     }
 }

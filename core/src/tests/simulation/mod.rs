@@ -2,69 +2,84 @@
 //!
 //! A seed makes a plan (`generate.rs`): a list of the operations in `plan.rs`. A run (`run.rs`)
 //! applies them to a store whose threads do nothing by themselves, so a plan always has the same
-//! outcome. After each operation the run reads the new part of the log, and gives each delivery to
-//! the model (`model.rs`). A plan that fails is shrunk, and printed as a test for `regressions.rs`.
+//! outcome. A plan that fails is shrunk, and printed as a test for `regressions/`.
 //!
-//! This model follows a job until it is in its queue. A second one (`workers/`) follows it from
-//! there on. Both use the same machine, seeds and shrinker.
+//! The model (`model.rs`) follows each job from its append through all its attempts in each group.
+//! After each call, the run reads the new part of the log, and checks each record that has reached
+//! a queue (`deliveries.rs`). Where the manual leaves the store a choice, as after a power failure,
+//! an audit (`audit.rs`) finds out what the store has chosen. So the model is exact again after
+//! each operation.
 //!
 //! To add a feature, add its operation to `plan.rs` and `generate.rs`, and its rule to the model.
 //!
 //! | Variable | Meaning |
 //! |---|---|
 //! | `CAIRNLOG_SEED` | Chooses the seeds: each value has a million of its own. |
-//! | `CAIRNLOG_SIMULATION_SEEDS` | How many seeds to run. The second model runs a fifth. |
+//! | `CAIRNLOG_SIMULATION_SEEDS` | How many seeds to run. |
 //! | `CAIRNLOG_SIMULATION_FIRST` | The first seed, in place of `CAIRNLOG_SEED`. |
 //! | `CAIRNLOG_SIMULATION_SURVEY` | Continues after failures, and shrinks this many of each kind. |
 
 mod appends;
+mod attempts;
+mod audit;
 mod cancels;
 mod clock;
+mod counts;
+mod dead_letters;
 mod deliveries;
 mod disk;
+mod drain;
+mod failover;
 mod failure;
+mod found;
 mod generate;
-mod groups;
-mod history;
 mod image;
+mod invisible;
+mod known_faults;
+mod levels;
 mod lists;
 mod machine;
 mod model;
+mod operator;
 mod plan;
+mod polls;
 mod regressions;
+mod release;
 mod restarts;
 mod retention;
 mod run;
 mod seeds;
+mod series;
 mod shrink;
+mod slave;
 mod space;
+mod swarm;
+mod time;
 mod transactions;
-mod workers;
 
-use plan::Setup;
 use seeds::{check_random_seeds, check_seeds};
 
 #[test]
 fn random_plans() {
-    check_random_seeds::<Setup>(1);
-}
-
-#[test]
-fn random_plans_of_workers() {
-    workers::check_random_plans();
+    check_random_seeds();
 }
 
 #[test]
 fn seeds_from_0() {
-    check_seeds::<Setup>(0..150);
+    check_seeds(0..125);
 }
 
 #[test]
-fn seeds_from_150() {
-    check_seeds::<Setup>(150..300);
+fn seeds_from_125() {
+    check_seeds(125..250);
 }
 
 #[test]
-fn seeds_from_300() {
-    check_seeds::<Setup>(300..450);
+fn seeds_from_250() {
+    check_seeds(250..375);
+}
+
+#[test]
+fn seeds_from_375() {
+    check_seeds(375..500);
 }

@@ -11,6 +11,21 @@ pub(super) const FILLER_TOPIC: &str = "logs";
 pub(super) const KEYS: [&str; 3] = ["ada", "bob", "eve"];
 pub(super) const LEVELS: [Span; 5] =
     [Span::Secs(1), Span::Secs(5), Span::Secs(10), Span::Hours(1), Span::Days(3)];
+pub(super) const GROUPS: [&str; 2] = ["senders", "counters"];
+/// The topics of each group. The first topic has both groups.
+pub(super) const SUBSCRIPTIONS: [[usize; 2]; 2] = [[0, 2], [0, 1]];
+/// The number of workers. Even ones are in the first group, and odd ones in the second.
+pub(super) const WORKERS: usize = 6;
+
+pub(super) const TAGS: [&str; 2] = ["red", "blue"];
+
+pub(super) fn group_of(worker: usize) -> usize {
+    worker % 2
+}
+
+pub(super) fn groups_of(topic: usize) -> impl Iterator<Item = usize> + Clone {
+    (0..GROUPS.len()).filter(move |group| SUBSCRIPTIONS[*group].contains(&topic))
+}
 
 /// A length of time. It is negative if the clock is set back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,21 +95,43 @@ macro_rules! with_defaults {
         }
     };
 }
-pub(super) use with_defaults;
 
 with_defaults! {
-    /// What stays the same during a run.
+    /// What stays the same during a run. Most fields are options of the store or of the workers.
     Setup, SETUP {
-        dedup_window: Span = Span::Hours(1),
+        profile: Profile = Profile::Preset,
+        /// Whether a client has the workers, and makes the calls of programs and operators.
+        is_shared: bool = false,
+        is_sync: bool = false,
+        /// Whether the first and the second worker of each group want only one of two tags.
+        has_filters: bool = false,
         /// `max_total_bytes`, in log files.
         max_files: u64 = 0,
+        dedup_window: Span = Span::Hours(1),
         reserved_hours: u64 = 72,
+        keep_unconsumed_hours: u64 = 720,
+        keep_dead_letters_hours: u64 = 720,
+        competing: bool = true,
+        max_per_poll: usize = 1,
+        max_crashes: usize = 5,
+        timeout: Span = Span::Secs(900),
         /// How many retries a job gets before it is a dead letter.
         retries: i32 = 2,
-        /// The first of the `retry_delays` of [`Group::Delays`].
-        retry_delay: Span = Span::Secs(15),
+        /// The first of two `retry_delays`. Without one, retries wait in delay levels.
+        backoff: Option<Span> = Some(Span::Secs(15)),
+        jitter_per_cent: usize = 0,
+        /// `group_rate`.
+        rate: Option<(usize, Span)> = None,
+        /// `group_max_in_flight` of the first, second and third worker of each group.
+        in_flight: [usize; 3] = [0; 3],
+        /// Whether the second worker of each group has `auto_extend`.
+        auto_extend: bool = false,
         /// Whether records stay undispatched until an operation needs the queues.
         dispatches_late: bool = false,
+        /// Whether [`Op::Compare`] follows each operation.
+        always_compares: bool = false,
+        /// Whether the plan runs a second time, on a store that never frees its files.
+        runs_twice: bool = false,
     }
 }
 
@@ -105,10 +142,11 @@ with_defaults! {
         queue: i32 = 0,
         when: When = When::Now,
         key: Option<usize> = None,
-        unique: Option<usize> = None,
+        kind: Kind = Kind::Plain,
         expires: Option<Span> = None,
         priority: u32 = 0,
-        /// Whether it gets the properties of the job that a group received last.
+        tag: usize = 0,
+        /// Whether it gets the properties of the job that a worker received last.
         copies: bool = false,
         padding_bytes: usize = 0,
     }
@@ -120,6 +158,7 @@ with_defaults! {
         topic: usize = 0,
         key: usize = 0,
         repeat: Repeat = Repeat::Interval(Span::Hours(1)),
+        overlaps: bool = true,
         other_text: bool = false,
         expires: bool = false,
         /// If the series is new, 1.5 seconds pass after this many readings of the clock.
@@ -143,6 +182,56 @@ with_defaults! {
         /// Whether a reader lists the jobs of the closed store.
         is_read: bool = false,
     }
+}
+
+/// The kind of a store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Profile {
+    /// Has the preset `jobs`.
+    Preset,
+    /// Has only the retention rule `jobs`. Workers name their options one by one.
+    RuleJobs,
+    /// Has the default rule of retention, which does not wait for groups.
+    Log,
+}
+
+/// What a job has to do with other jobs. Each number is a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Plain,
+    /// Has a unique key that counts for the `dedup_window`.
+    Unique(usize),
+    UntilFinished(usize),
+    Debounced(usize),
+    /// A run of a series.
+    Overlapping,
+    /// A run of a series with `no_overlap`.
+    NotOverlapping,
+}
+
+impl Kind {
+    pub(super) fn key(self) -> Option<usize> {
+        match self {
+            Self::Unique(key) | Self::UntilFinished(key) | Self::Debounced(key) => Some(key),
+            Self::Plain | Self::Overlapping | Self::NotOverlapping => None,
+        }
+    }
+
+    pub(super) fn is_run(self) -> bool {
+        matches!(self, Self::Overlapping | Self::NotOverlapping)
+    }
+}
+
+/// What a worker does with a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Answer {
+    Acknowledge,
+    RetryLater,
+    RetryAfter(Span),
+    GiveUp,
+    GiveBack,
+    Extend(Span),
+    SetStarted(bool),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -187,27 +276,29 @@ pub(super) enum Rule {
     Round,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Group {
-    /// Consumes all topics, and retries with delay levels.
-    Levels,
-    /// Consumes all topics, and retries with `retry_delays`.
-    Delays,
-    /// Consumes the dead letters of these two.
-    Audit,
-    /// Has no consumers, and commits offsets by hand.
-    Report,
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Op {
     Append(Job),
     /// Appends this many jobs.
     Burst(usize, Job),
-    /// Appends this many messages of a third of a log file.
+    /// Appends this many messages of a third of a log file, which a group of their own finishes.
     Fill(usize),
     Every(Series),
-    /// Cancels by topic and key.
+    /// Begins a transaction with a topic and a delay level.
+    Begin(usize, u32),
+    Commit(usize),
+    Rollback(usize),
+    /// A worker joins its group if it has not, polls for so many jobs, and keeps them.
+    Poll(usize, usize),
+    /// The nth of the jobs that workers keep gets an answer, also after its timeout.
+    Reply(usize, Answer),
+    /// Like [`Op::Reply`], but the process is killed when the call has read the clock so often.
+    KillInReply(usize, Answer, u32),
+    /// A worker polls and answers, until it gets no job.
+    Work(usize, Answer),
+    /// A worker closes its consumer.
+    Leave(usize),
+    /// `cancel` with a topic and a key.
     Cancel(usize, usize),
     /// Cancels with the nth id that a call has returned.
     CancelId(usize),
@@ -215,15 +306,20 @@ pub(super) enum Op {
     CancelIdElsewhere(usize),
     /// Cancels with the id of the nth run of a series in the list of waiting jobs.
     CancelRun(usize),
-    /// Begins a transaction with a topic and a delay level.
-    Begin(usize, u32),
-    Commit(usize),
-    Rollback(usize),
-    /// A group takes at most this many jobs, or all with 0. Each bit lets every eighth job fail.
-    Work(Group, usize, u8),
-    RetryDead(Group),
-    /// [`Group::Report`] commits the end of a queue of a topic.
-    CommitOffset(usize, i32),
+    CancelReady(usize, usize),
+    /// `cancel_ready` with the id of the nth job from the end.
+    CancelReadyId(usize),
+    /// Retries the nth dead letter. Without any, it names a job that is not dead.
+    RetryDead(usize),
+    DeleteDead(usize),
+    /// Retries all dead letters of a group.
+    RetryAllDead(usize),
+    /// A group of its own consumes the dead letters of all others.
+    Alert,
+    /// The workers of a group leave, and an operator commits the end of a queue of a topic.
+    CommitOffset(usize, usize, i32),
+    Purge(usize),
+    DeleteTopic(usize),
     /// Time passes, and then the store delivers all that is due.
     Wait(Span),
     /// Waits until a millisecond before the next job is due, and then until it is due.
@@ -233,17 +329,48 @@ pub(super) enum Op {
     /// One round of delivery, which can leave due jobs.
     Step,
     SetClock(Span),
+    /// The disk becomes too full for new jobs, or has space again.
+    SetFull(bool),
     Retain(Rule),
+    /// Lets retention delete all that it can, and checks the size of the log.
+    Tidy,
     Flush,
     SyncQueues,
     SaveOffsets,
-    /// Compares the lists and counts of the store with the model.
+    /// Compares the lists and counts of scheduled jobs with the model.
     List,
     /// The same in a reader.
     Read,
+    /// Compares the counts and the state of each job with the model.
+    Compare,
+    /// Compares the jobs in a copy of the store with the model.
+    Audit,
+    /// In a copy of the store, deletes a group and lets it begin again.
+    Regroup(usize),
+    /// In a copy of the store, a group skips all jobs that are in its topics.
+    Skip(usize),
+    /// In a copy of the store, the disk is completely full, and workers finish what is ready.
+    Drain,
     /// Makes or continues a backup.
     Backup,
     Restart(Stop),
+    /// The leader of a shared store closes it.
+    Failover,
+    /// The leader does the work of the next operation, and closes the store before it answers.
+    LoseAnswer,
+    /// A slave copies this percentage of what it lacks.
+    Copy(u64),
+    /// The slave asks for the positions of its master.
+    Follow,
+    /// Promotes the slave, and compares its jobs with the model. The master continues.
+    Promote,
+}
+
+impl Setup {
+    /// Whether the store has the retention rule `jobs`.
+    pub(super) fn keeps_jobs(self) -> bool {
+        self.profile != Profile::Log
+    }
 }
 
 impl Stop {
@@ -273,10 +400,18 @@ impl Op {
             Self::Every(series) => series.simpler().into_iter().map(Self::Every).collect(),
             Self::CancelId(_) => vec![Self::CancelId(0)],
             Self::Begin(topic, _) => vec![Self::Begin(topic, 0)],
-            Self::Work(group, most, fails) => {
-                vec![Self::Work(group, 0, fails), Self::Work(group, most, 0)]
+            Self::Poll(worker, most) => {
+                vec![Self::Poll(group_of(worker), most), Self::Poll(worker, 1)]
             }
-            Self::Retain(_) => vec![Self::Retain(Rule::Before(100))],
+            Self::Reply(nth, answer) => {
+                vec![Self::Reply(0, answer), Self::Reply(nth, Answer::Acknowledge)]
+            }
+            Self::Work(worker, answer) => vec![
+                Self::Poll(worker, 1),
+                Self::Work(group_of(worker), answer),
+                Self::Work(worker, Answer::Acknowledge),
+            ],
+            Self::Tidy | Self::Retain(_) => vec![Self::Retain(Rule::Expired)],
             Self::Read => vec![Self::List],
             Self::Restart(stop) => stop.plainer().into_iter().map(Self::Restart).collect(),
             _ => Vec::new(),

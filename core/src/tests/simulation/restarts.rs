@@ -1,74 +1,229 @@
 //! Ends the process, opens the store again, and gives the model what has survived.
 //!
-//! A kill loses nothing. After a power failure, the model accepts each end of the log that is not
-//! before what was durable, and forgets the events after it.
+//! A kill loses nothing. After a power failure, the store has all changes up to the end of its log,
+//! but can have forgotten the ends of attempts since the offsets were saved.
+
+use std::rc::Rc;
 
 use super::failure::{Checked, ensure};
-use super::lists::ALL;
-use super::model::{Event, Model, Waiting};
+use super::found::label_of;
+use super::model::{Attempt, Done, Model, State};
 use super::plan::{How, Stop};
-use super::run::{Run, label_of};
+use super::run::Run;
+
+impl Model {
+    /// Takes all jobs from their workers.
+    pub(super) fn end_process(&mut self, how: How) {
+        for attempt in self.attempts.iter_mut().filter(|attempt| attempt.is_running()) {
+            match how {
+                How::Close if !attempt.is_overdue(self.time.elapsed_ms) => attempt.release(),
+                How::Close | How::KillInClose(_) => attempt.crash(false),
+                _ => attempt.crash(true),
+            }
+        }
+    }
+}
 
 impl Run {
+    pub(super) fn end_process(&mut self, stop: Stop) -> Checked {
+        if matches!(stop.how, How::Close | How::KillInClose(_)) {
+            self.close_client()?;
+        }
+        if stop.cuts_power() || stop.how == How::Restore {
+            self.slave = None;
+        }
+        let workers =
+            (std::mem::take(&mut self.held), std::mem::take(&mut self.workers), self.client.take());
+        let store = self.store.take().and_then(Rc::into_inner).expect("the store is open");
+        Ok(self.machine.stop(store, workers, stop)?)
+    }
+
     pub(super) fn restart(&mut self, stop: Stop) -> Checked {
         let durable = self.promised.max(self.store().durable_offset().get());
         let durable = if stop.cuts_power() { durable } else { self.end() };
-        self.machine.stop(self.store.take().expect("the store is open"), (), stop)?;
-        if stop.how == How::Close {
-            self.model.save_offsets();
-            self.model.save_clock();
-        } else if stop.how == How::Restore || stop.cuts_power() {
-            self.model.doubt_unsaved(stop.reboots);
-        }
+        self.end_process(stop)?;
+        self.model.end_process(stop.how);
         if stop.is_read && stop.how == How::Close {
             self.check_reader_lists()?;
+            let reader = self.machine.open_store_reader()?;
+            self.check_backlogs(|group, topic| reader.backlog(group, topic))?;
         }
         self.machine.pause(stop);
-        let by_ms = stop.clock_set_by.ms();
-        if stop.reboots {
-            self.model.note(Event::Rebooted { by_ms, now_ms: self.now_ms() });
-        } else if by_ms != 0 {
-            self.model.note(Event::ClockSet { by_ms, is_known: true });
+        let time = &mut self.model.time;
+        if stop.how == How::Close {
+            time.save();
+        } else if stop.reboots {
+            time.doubt_unsaved();
         }
-        self.store = Some(self.machine.open()?);
+        time.pass(stop.pause.ms());
+        time.set_clock(stop.clock_set_by.ms(), stop.reboots);
+        self.model.note_expiries();
+        self.open()?;
         let end = self.store().recovery_report().end_offset.get();
-        ensure!(
-            end >= durable,
-            "the log has lost durable records",
-            "it ends at {end}, not {durable}"
-        );
-        self.promised = self.promised.min(end);
-        if end < self.observed {
-            self.forget_after(end)?;
+        ensure!(end >= durable, "the log has lost durable records", "{end} is before {durable}");
+        (self.promised, self.observed) = (self.promised.min(end), self.observed.min(end));
+        let in_retention = matches!(stop.how, How::KillInRetention(..));
+        if let How::KillInRetention(rule, _) = stop.how {
+            self.note_deleted_files(rule);
+        }
+        if stop.cuts_power() || stop.how == How::Restore {
+            self.recover(end, in_retention)?;
+        } else if in_retention && self.setup.keeps_jobs() {
+            self.audit_after("a kill in retention", Self::may_delete)?;
+        } else if stop.how == How::Close {
+            self.model.save();
+        }
+        if !self.setup.keeps_jobs() {
+            self.forget_dropped();
+        }
+        // The window of a rate is saved with a queue, which a rebuild leaves out if it is empty.
+        let loses_queues = stop.deletes_queues && self.start() > 0;
+        if stop.cuts_power() || stop.how == How::Restore || loses_queues {
+            self.model.doubt_starts(|_| true);
+            self.transcript.is_open &= self.setup.rate.is_none();
         }
         self.check_transactions()
     }
 
-    /// Takes back the events after the end of the log. If the log ends within the records of a
-    /// call, the lists of the store say which of its effects are left.
-    fn forget_after(&mut self, end: u64) -> Checked {
-        let is_torn = self.model.is_torn_at(end);
-        let listed = if is_torn { self.store().delays(&ALL)?.first } else { Vec::new() };
-        let open: Vec<_> = self.halves()?.iter().map(label_of).collect();
-        let is_listed = |model: &Model, job: &Waiting| {
-            let same = listed.iter().filter(|listed| job.matches(listed));
-            let (count, first) = (same.clone().count(), same.clone().next());
-            let is_known = |other: &&Waiting| first.is_some_and(|first| other.matches(first));
-            count > model.waiting.iter().filter(is_known).count()
-        };
-        self.model.cut(end, |model, event| match event {
-            Event::Added(job) | Event::Continued(_, job) | Event::Replaced(job) => {
-                is_listed(model, job)
+    /// The model before and after the call during which the log had this end.
+    fn models_around(&self, end: u64) -> (Model, Model) {
+        let next = self.history.partition_point(|(at, _)| *at <= end);
+        if next == self.history.len() {
+            return (self.model.clone(), self.model.clone());
+        }
+        let (at, before) = &self.history[next - 1];
+        (before.clone(), if *at == end { before.clone() } else { self.history[next].1.clone() })
+    }
+
+    /// Checks what a power failure has left, and makes it the model.
+    fn recover(&mut self, end: u64, in_retention: bool) -> Checked {
+        let (before, after) = self.models_around(end);
+        let last = std::mem::replace(&mut self.model, after.clone());
+        let Model { time, starts, has_alerts, .. } = last;
+        (self.model.time, self.model.starts, self.model.has_alerts) = (time, starts, has_alerts);
+        self.model.ids.clone_from(&before.ids);
+        self.recover_states(&before, &after, end)?;
+        for (attempt, last) in self.model.attempts.iter_mut().zip(&last.attempts) {
+            let doubt = |done| if done == Done::Unsaved { Done::Maybe } else { done };
+            (attempt.taken, attempt.alerted) = (doubt(last.taken), doubt(last.alerted));
+            attempt.deliveries = last.deliveries;
+            if attempt.place.take_if(|place| place.end > end).is_some() {
+                (attempt.expiry, attempt.alerted) = (None, Done::No);
+                attempt.taken = if attempt.taken == Done::No { Done::No } else { Done::Maybe };
             }
-            Event::Begun(transaction) => open.contains(&transaction.label),
-            Event::Ended(label) => !open.contains(label),
-            Event::Claimed(claim) => {
-                claim.end.earliest_ms = 0;
-                true
-            }
-            _ => false,
-        });
-        self.observed = end;
+        }
+        self.model.note_expiries();
+        self.check_kept(&before, &after, in_retention)?;
+        self.recover_calls(&before, &after)?;
+        self.forget_details(before.jobs.len());
+        self.learn_ids_of_runs()?;
+        if !self.history.is_empty() {
+            self.history = vec![(end, self.model.clone())];
+        }
         Ok(())
+    }
+
+    /// Gives each attempt the state that it has in the store, which must be one that it has had.
+    fn recover_states(&mut self, before: &Model, after: &Model, end: u64) -> Checked {
+        let allows = |index: usize, state: State| {
+            let attempt = &after.attempts[index];
+            let is_in_queue = attempt.place.is_some_and(|place| place.end <= end);
+            let both = before.attempts.get(index).into_iter().chain([attempt]);
+            let had = both.flat_map(|it| [it.audited(), it.unsaved]).any(|it| it == Some(state));
+            match state {
+                // One call can schedule the next run, and replace it.
+                State::Scheduled => {
+                    let is_new = index >= before.attempts.len() && attempt.wait.repeat().is_some();
+                    !is_in_queue && (had || is_new)
+                }
+                _ => is_in_queue && had,
+            }
+        };
+        // Attempts that surely wait come first, so that they get what the store has.
+        let mut missing: Vec<_> = (0..after.attempts.len()).collect();
+        missing.sort_by_key(|index| after.attempts[*index].audited().is_none());
+        let all = self.find_all()?;
+        for found in all.iter().filter(|found| found.is_adopted(after).is_none()) {
+            let is_it = |index: &usize| found.is(after, *index) && allows(*index, found.state);
+            if let Some(at) = missing.iter().position(is_it) {
+                self.model.attempts[missing.remove(at)].state = found.state;
+            } else if !found.is_cancelled(after) {
+                return Err(found.unexpected(after, "after a power failure, the store"));
+            }
+        }
+        for index in missing {
+            let attempt = &self.model.attempts[index];
+            // An audit does not find a job that has expired. The store can still count it.
+            let may_be_expired = allows(index, State::Ready) && self.model.has_ttl_passed(attempt);
+            let attempt = &mut self.model.attempts[index];
+            if may_be_expired && !attempt.is_withdrawn {
+                attempt.state = State::Ready;
+            } else if attempt.is_withdrawn || attempt.is_live() || index >= before.attempts.len() {
+                attempt.state = State::Gone;
+            }
+        }
+        self.model.note_adoptable(&all);
+        Ok(())
+    }
+
+    /// Checks that each job is there which had to be, both before and after the call.
+    fn check_kept(&self, before: &Model, after: &Model, in_retention: bool) -> Checked {
+        let is_owed = |it: &&Attempt| {
+            let may_go = it.is_before(self.dropped_before) || in_retention && self.may_delete(it);
+            it.audited().is_some() && !it.is_adoptable && !may_go
+        };
+        for attempt @ Attempt { job, group, .. } in before.attempts.iter().filter(is_owed) {
+            let has = |model: &Model| {
+                model.attempts_of(*job).any(|it| it.group == *group && it.audited().is_some())
+            };
+            let is_lost = has(after) && !has(&self.model);
+            let text = || after.describe(*job);
+            ensure!(!is_lost, "a power failure loses a job", "in {group}: {}", text());
+            if attempt.state == State::Scheduled && attempt.wait.repeat().is_some() {
+                let (topic, key) = (after.jobs[*job].topic, after.jobs[*job].key);
+                let is_ended = |model: &Model| model.runs_of(topic, key).is_empty();
+                let is_lost = is_ended(&self.model) && !is_ended(after);
+                ensure!(!is_lost, "a power failure ends a series", "{}", text());
+            }
+        }
+        Ok(())
+    }
+
+    /// If the log ends within a call, finds out what is left of its transaction and unique keys.
+    fn recover_calls(&mut self, before: &Model, after: &Model) -> Checked {
+        let open: Vec<_> = self.halves()?.iter().map(label_of).collect();
+        let has =
+            |model: &Model, label: &str| model.transactions.iter().any(|it| it.label == label);
+        let ended = before.transactions.iter().filter(|it| !has(after, &it.label));
+        self.model.transactions.extend(ended.cloned());
+        self.model.transactions.retain(|it| {
+            open.contains(&it.label) || has(before, &it.label) && has(after, &it.label)
+        });
+        for job in 0..after.jobs.len() {
+            let (old, new) = (before.jobs.get(job).and_then(|it| it.claim), after.jobs[job].claim);
+            if old.map(|it| it.1) != new.map(|it| it.1) {
+                self.model.jobs[job].claim = new.or(old);
+                self.model.free_key(job, false);
+            }
+        }
+        Ok(())
+    }
+
+    /// Allows the store to forget deliveries and crashes. Frees the ids of new jobs that are lost.
+    fn forget_details(&mut self, old_jobs: usize) {
+        let model = &mut self.model;
+        for job in old_jobs..model.jobs.len() {
+            if !model.attempts_of(job).any(Attempt::is_live) {
+                (model.jobs[job].id, model.jobs[job].label) = (None, String::new());
+            }
+        }
+        for attempt in &mut model.attempts {
+            attempt.deliveries.add(false);
+            attempt.crashes.add(false);
+            attempt.crashes.least = 0;
+            attempt.is_withdrawn &= !attempt.is_live();
+        }
+        model.transactions.iter_mut().for_each(|open| open.may_be_delivered = true);
+        model.save();
     }
 }

@@ -1,144 +1,251 @@
 //! Runs a plan on a store and on the model. The other files add the operations to [`Run`].
 
-use std::ops::Range;
+use std::rc::Rc;
 
+use super::failover::Client;
 use super::failure::Checked;
-use super::generate::plan_of;
-use super::history::History;
+use super::invisible::Transcript;
 use super::machine::Machine;
-use super::model::{Event, Wait, Waiting, Window};
-use super::plan::{Op, Setup};
-use super::seeds::{Plan, Simulation};
+use super::model::Model;
+use super::plan::{Op, Profile, Setup, WORKERS};
 use crate::files::clock::Clock;
+use crate::replication::ManualSlave;
 use crate::tests::scene::SEGMENT;
-use crate::{MessageView, Store, StoreOptions};
+use crate::{Consumer, Delivery, Store, StoreOptions};
+
+/// A delivery that a worker has not answered.
+pub(super) struct Held {
+    pub(super) worker: usize,
+    /// An index of [`Model::attempts`].
+    pub(super) attempt: usize,
+    pub(super) delivery: Delivery,
+    /// Whether the attempt was delivered again since.
+    pub(super) is_late: bool,
+    pub(super) is_extended: bool,
+}
 
 pub(super) struct Run {
-    /// `None` while no process has the store. It is dropped before its directory.
-    pub(super) store: Option<Store>,
+    pub(super) held: Vec<Held>,
+    pub(super) workers: [Option<Consumer>; WORKERS],
+    pub(super) slave: Option<ManualSlave>,
+    /// `None` unless the store is shared.
+    pub(super) client: Option<Client>,
+    /// The process that writes. `None` while there is none. It is dropped before its directory.
+    pub(super) store: Option<Rc<Store>>,
     pub(super) machine: Machine,
     pub(super) setup: Setup,
-    pub(super) model: History,
+    pub(super) model: Model,
+    /// The model at each earlier end of the log. Empty in a run without reboots.
+    pub(super) history: Vec<(u64, Model)>,
+    pub(super) transcript: Transcript,
+    /// Without this, the run leaves out retention.
+    pub(super) frees_files: bool,
     /// The end of the part of the log whose deliveries the model has.
     pub(super) observed: u64,
     /// The end of the part of the log that calls have promised to be durable.
     pub(super) promised: u64,
-    /// The properties of the job that a group received last.
+    /// Retention may have deleted unfinished jobs before this physical offset.
+    pub(super) dropped_before: u64,
+    /// The properties of the job that a worker received last.
     pub(super) received: Vec<(String, String)>,
     pub(super) has_priority_topic: bool,
+    /// Whether the disk is too full for new jobs.
+    pub(super) is_full: bool,
+    /// Until then a poll may find nothing, so that a suspect can run alone.
+    pub(super) drains_until_ms: i64,
     serial: u64,
 }
 
-impl Simulation for Setup {
-    type Op = Op;
-
-    fn plan_of(seed: u64) -> Plan<Self> {
-        plan_of(seed)
-    }
-
-    fn run(self, ops: &[Op], step: &mut usize) -> Checked {
-        let mut run = Run::new(self, ops)?;
-        for (index, op) in ops.iter().enumerate() {
-            *step = index;
-            run.apply(*op)?;
+impl Setup {
+    fn store_options(self) -> Checked<StoreOptions> {
+        let mut options = StoreOptions {
+            max_total_bytes: self.max_files * SEGMENT,
+            dedup_window_ms: self.dedup_window.ms().unsigned_abs(),
+            file_reserved_time_hours: self.reserved_hours,
+            keep_unconsumed_hours: self.keep_unconsumed_hours,
+            keep_dead_letters_hours: self.keep_dead_letters_hours,
+            ..Machine::options()
+        };
+        options.set("shared", &self.is_shared.to_string())?;
+        options.set("flush_mode", if self.is_sync { "sync" } else { "async" })?;
+        match self.profile {
+            Profile::Preset => options.set("preset", "jobs")?,
+            Profile::RuleJobs => options.set("retention_rule", "jobs")?,
+            Profile::Log => {}
         }
-        Ok(run.store().close()?)
+        Ok(options)
     }
-
-    fn simpler(self) -> Vec<Self> {
-        self.simpler()
-    }
-
-    fn simpler_ops(op: Op) -> Vec<Op> {
-        op.simpler()
-    }
-}
-
-/// The label of the job in a record.
-pub(super) fn label_of(message: &MessageView) -> String {
-    let label = message.body().split(|byte| *byte == b' ').next().unwrap_or_default();
-    String::from_utf8_lossy(label).into_owned()
 }
 
 impl Run {
-    fn new(setup: Setup, ops: &[Op]) -> Checked<Self> {
-        let options = StoreOptions {
-            dedup_window_ms: setup.dedup_window.ms().unsigned_abs(),
-            max_total_bytes: setup.max_files * SEGMENT,
-            file_reserved_time_hours: setup.reserved_hours,
-            ..Machine::options()
-        };
-        let reboots = ops.iter().any(|op| matches!(op, Op::Restart(stop) if stop.reboots));
-        let machine = Machine::new(options, reboots);
-        Ok(Self {
-            store: Some(machine.open()?),
-            machine,
-            setup,
-            model: History::default(),
-            observed: 0,
-            promised: 0,
-            received: Vec::new(),
-            has_priority_topic: false,
-            serial: 0,
-        })
+    /// Applies the operations to a new store. Keeps the index of the present one in `step`.
+    pub(super) fn all(
+        setup: Setup,
+        ops: &[Op],
+        frees_files: bool,
+        step: &mut usize,
+    ) -> Checked<Transcript> {
+        let mut run = Self::new(setup, ops, frees_files)?;
+        // Jitter is random.
+        run.transcript.is_open =
+            setup.runs_twice && setup.keeps_jobs() && setup.jitter_per_cent == 0;
+        for (index, op) in ops.iter().enumerate() {
+            (*step, run.transcript.step) = (index, index);
+            let loses_answer = index > 0 && ops[index - 1] == Op::LoseAnswer;
+            run.apply(*op, loses_answer)?;
+            run.note_answers(*op)?;
+        }
+        run.close_client()?;
+        run.store().close()?;
+        Ok(run.transcript)
     }
 
-    fn apply(&mut self, op: Op) -> Checked {
+    fn new(setup: Setup, ops: &[Op], frees_files: bool) -> Checked<Self> {
+        let reboots = ops.iter().any(|op| matches!(op, Op::Restart(stop) if stop.reboots));
+        let machine = Machine::new(setup.store_options()?, reboots);
+        let mut run = Self {
+            held: Vec::new(),
+            workers: Default::default(),
+            slave: None,
+            client: None,
+            store: None,
+            machine,
+            setup,
+            model: Model::default(),
+            history: reboots.then(Default::default).into_iter().collect(),
+            transcript: Transcript::default(),
+            frees_files,
+            observed: 0,
+            promised: 0,
+            dropped_before: 0,
+            received: Vec::new(),
+            has_priority_topic: false,
+            is_full: false,
+            drains_until_ms: 0,
+            serial: 0,
+        };
+        run.model.time.now_ms = run.machine.clock.wall_ms();
+        run.open().map(|()| run)
+    }
+
+    /// Opens the store in all its processes.
+    pub(super) fn open(&mut self) -> Checked {
+        self.store = Some(Rc::new(self.machine.open()?));
+        self.open_client(true)
+    }
+
+    fn apply(&mut self, op: Op, loses_answer: bool) -> Checked {
+        if loses_answer {
+            self.lose_answer_to(op);
+        }
         match op {
-            Op::Append(job) => self.append(job)?,
-            Op::Burst(count, job) => (0..count).try_for_each(|_| self.append(job))?,
-            Op::Fill(count) => (0..count).try_for_each(|_| self.fill())?,
+            Op::Append(job) => self.burst(1, job)?,
+            Op::Burst(count, job) => self.burst(count, job)?,
+            Op::Fill(count) => self.fill(count)?,
             Op::Every(series) => self.every(series)?,
+            Op::Begin(topic, level) => self.begin(topic, level)?,
+            Op::Commit(nth) => self.end_transaction(nth, true)?,
+            Op::Rollback(nth) => self.end_transaction(nth, false)?,
+            Op::Poll(worker, most) => drop(self.poll(worker, most)?),
+            Op::Reply(nth, answer) => self.reply(nth, answer)?,
+            Op::KillInReply(nth, answer, readings) => self.kill_in_reply(nth, answer, readings)?,
+            Op::Work(worker, answer) => self.work(worker, answer)?,
+            Op::Leave(worker) => self.leave(worker),
             Op::Cancel(topic, key) => self.cancel_by_key(topic, key)?,
             Op::CancelId(nth) => self.cancel_by_id(nth, true)?,
             Op::CancelIdElsewhere(nth) => self.cancel_by_id(nth, false)?,
             Op::CancelRun(nth) => self.cancel_listed_run(nth)?,
-            Op::Begin(topic, level) => self.begin(topic, level)?,
-            Op::Commit(nth) => self.end_transaction(nth, true)?,
-            Op::Rollback(nth) => self.end_transaction(nth, false)?,
-            Op::Work(group, most, fails) => self.work(group, most, fails)?,
-            Op::RetryDead(group) => self.retry_dead_letters(group)?,
-            Op::CommitOffset(topic, queue) => self.commit_offset(topic, queue)?,
+            Op::CancelReady(topic, key) => self.cancel_ready_by_key(topic, key)?,
+            Op::CancelReadyId(nth) => self.cancel_ready_by_id(nth)?,
+            Op::RetryDead(nth) => self.end_dead_letter(nth, true)?,
+            Op::DeleteDead(nth) => self.end_dead_letter(nth, false)?,
+            Op::RetryAllDead(group) => self.retry_dead_letters(group)?,
+            Op::Alert => self.alert()?,
+            Op::CommitOffset(group, topic, queue) => self.commit_offset(group, topic, queue)?,
+            Op::Purge(topic) => self.purge(topic)?,
+            Op::DeleteTopic(topic) => self.delete_topic(topic)?,
             Op::Wait(span) => self.wait(span.ms())?,
             Op::WaitForNext => self.wait_for_next()?,
-            Op::Freeze(span) => self.machine.clock.advance(span.ms()),
+            Op::Freeze(span) => self.pass(span.ms()),
             Op::Step => drop(self.deliver_once()?),
             Op::SetClock(by) => {
                 self.machine.clock.set_by(by.ms());
-                self.model.note(Event::ClockSet { by_ms: by.ms(), is_known: true });
+                self.model.time.set_clock(by.ms(), false);
+            }
+            Op::SetFull(is_full) => {
+                self.machine.set_full(self.store(), is_full);
+                self.is_full = is_full;
             }
             Op::Retain(rule) => self.retain(rule)?,
+            Op::Tidy => self.tidy()?,
             Op::Flush => {
                 self.store().flush()?;
                 self.promised = self.end();
             }
             Op::SyncQueues => {
-                self.store().flush_queues().and(self.store().save_jobs().map(drop))?
+                self.store().flush_queues().and(self.store().save_jobs().map(drop))?;
             }
             Op::SaveOffsets => {
                 self.store().persist_offsets()?;
-                self.model.save_offsets();
+                self.model.save();
             }
             Op::List => self.check_store_lists()?,
             Op::Read => {
                 self.store().dispatch_all()?;
                 self.check_reader_lists()?;
             }
+            Op::Compare => self.compare()?,
+            Op::Audit => self.audit()?,
+            Op::Regroup(group) => self.regroup(group)?,
+            Op::Skip(group) => self.skip(group)?,
+            Op::Drain => self.drain()?,
             Op::Backup => self.machine.back_up()?,
             Op::Restart(stop) => self.restart(stop)?,
+            Op::Failover => self.close_leader()?,
+            Op::LoseAnswer => {}
+            Op::Copy(percent) => self.copy_to_slave(percent)?,
+            Op::Follow => self.follow_master()?,
+            Op::Promote => self.promote()?,
         }
+        self.end_failover()?;
         if !self.setup.dispatches_late {
             self.store().dispatch_all()?;
         }
-        self.observe()
+        self.observe()?;
+        self.end_step();
+        if self.setup.always_compares { self.compare() } else { Ok(()) }
     }
 
+    /// Call this whenever the model has all effects of a call.
+    pub(super) fn end_step(&mut self) {
+        self.model.note_expiries();
+        self.model.forget_unowned();
+        self.model.note_finished_jobs();
+        let end = self.end();
+        if !self.history.is_empty() {
+            self.history.pop_if(|(last, _)| *last == end);
+            self.history.push((end, self.model.clone()));
+        }
+    }
+
+    /// The process that writes.
     pub(super) fn store(&self) -> &Store {
-        self.store.as_ref().expect("the store is open")
+        let successor = self.client.as_ref().and_then(Client::as_leader);
+        successor.or(self.store.as_deref()).expect("the store is open")
     }
 
     pub(super) fn now_ms(&self) -> i64 {
-        self.machine.clock.wall_ms()
+        self.model.time.now_ms
+    }
+
+    pub(super) fn pass(&mut self, ms: i64) {
+        self.machine.clock.advance(ms);
+        self.model.pass(ms);
+    }
+
+    /// The beginning of the log. A shared store shows it only a second after a round of retention.
+    pub(super) fn start(&self) -> u64 {
+        self.store().master_parts().log.min_offset()
     }
 
     /// The end of the log.
@@ -146,37 +253,8 @@ impl Run {
         self.store().max_offset().get()
     }
 
-    /// Makes a call. Returns its result, and the part of the log that it has appended.
-    pub(super) fn call<T>(
-        &self,
-        call: impl FnOnce(&Store) -> crate::Result<T>,
-    ) -> Checked<(T, Range<u64>)> {
-        let start = self.end();
-        Ok((call(self.store())?, start..self.end()))
-    }
-
-    pub(super) fn next_serial(&mut self) -> u64 {
+    pub(super) fn new_label(&mut self) -> String {
         self.serial += 1;
-        self.serial
-    }
-
-    /// A job with a new label that begins to wait now.
-    pub(super) fn new_job(&mut self, topic: &str, wait: Wait) -> Waiting {
-        let serial = self.next_serial();
-        let delay_ms = if let Wait::Delay(span) | Wait::Level(span) = wait { span.ms() } else { 0 };
-        Waiting {
-            serial,
-            label: format!("job-{serial}"),
-            topic: topic.to_owned(),
-            queue: None,
-            attempts: 0,
-            priority: 0,
-            keys: Vec::new(),
-            wait,
-            due: Window::at(self.now_ms() + delay_ms),
-            expires: None,
-            is_of_boot: true,
-            has_successor: false,
-        }
+        format!("job-{}", self.serial)
     }
 }

@@ -1,43 +1,39 @@
-//! Runs the plans of seeds on either model, and describes those that fail.
+//! Runs the plans of seeds, and describes those that fail.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 use std::ops::Range;
 
 use super::failure::{Checked, Failure};
+use super::generate::plan_of;
+use super::invisible;
+use super::plan::{Op, Setup};
+use super::run::Run;
 use super::shrink::shrink;
 use crate::runtime::service::catch_panic;
 use crate::tests::scene;
 
-/// A model with its operations. The type that implements this is the setup of a run.
-pub(super) trait Simulation: Copy + Debug + PartialEq {
-    type Op: Copy + Debug + PartialEq;
-
-    fn plan_of(seed: u64) -> Plan<Self>;
-    /// Applies the operations to a new store. Keeps the index of the present one in `step`.
-    fn run(self, ops: &[Self::Op], step: &mut usize) -> Checked;
-    fn simpler(self) -> Vec<Self>;
-    fn simpler_ops(op: Self::Op) -> Vec<Self::Op>;
-}
-
 #[derive(Clone, PartialEq)]
-pub(super) struct Plan<S: Simulation> {
-    pub(super) setup: S,
-    pub(super) ops: Vec<S::Op>,
+pub(super) struct Plan {
+    pub(super) setup: Setup,
+    pub(super) ops: Vec<Op>,
 }
 
-impl<S: Simulation> Plan<S> {
+impl Plan {
     /// Returns the first difference between store and model. A panic counts as one.
     pub(super) fn run(&self) -> Checked {
         let mut step = 0;
-        let outcome = catch_panic(|| self.setup.run(&self.ops, &mut step));
+        let outcome = catch_panic(|| {
+            let transcript = Run::all(self.setup, &self.ops, true, &mut step)?;
+            invisible::compare(self.setup, &self.ops, &transcript, &mut step)
+        });
         let outcome = outcome.unwrap_or_else(|text| Err(Failure::new("a panic", text)));
         outcome.map_err(|failure| Failure { step, ..failure })
     }
 }
 
-impl<S: Simulation> Debug for Plan<S> {
-    /// Writes the body of a test in `regressions.rs`.
+impl Debug for Plan {
+    /// Writes the body of a test in `regressions/`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "    check({:?}, &[", self.setup)?;
         self.ops.iter().try_for_each(|op| writeln!(f, "        {op:?},"))?;
@@ -47,7 +43,7 @@ impl<S: Simulation> Debug for Plan<S> {
 
 /// Runs one plan.
 #[track_caller]
-pub(super) fn check<S: Simulation>(setup: S, ops: &[S::Op]) {
+pub(super) fn check(setup: Setup, ops: &[Op]) {
     if let Err(failure) = (Plan { setup, ops: ops.to_vec() }).run() {
         panic!("{:?}: {}\n{}", ops[failure.step], failure.kind, failure.details);
     }
@@ -59,29 +55,29 @@ fn variable(name: &str) -> Option<u64> {
 }
 
 /// Shrinks the plan of a seed, and describes its failure.
-fn describe<S: Simulation>(seed: u64, failure: Failure) -> String {
-    let (plan, Failure { kind, details, .. }) = shrink(S::plan_of(seed), failure);
+fn describe(seed: u64, failure: Failure) -> String {
+    let (plan, Failure { kind, details, .. }) = shrink(plan_of(seed), failure);
     format!("`make simulation FIRST={seed} SEEDS=1`: {kind}\n{details}\n{plan:?}\n")
 }
 
-pub(super) fn check_seeds<S: Simulation>(seeds: Range<u64>) {
+pub(super) fn check_seeds(seeds: Range<u64>) {
     for seed in seeds {
-        if let Err(failure) = S::plan_of(seed).run() {
-            panic!("{}", describe::<S>(seed, failure));
+        if let Err(failure) = plan_of(seed).run() {
+            panic!("{}", describe(seed, failure));
         }
     }
 }
 
 /// Runs all seeds. Prints how many fail in each way, and the first `examples` of each kind.
 #[allow(clippy::print_stdout, reason = "the output is the result")]
-fn survey<S: Simulation>(seeds: Range<u64>, examples: usize) {
+fn survey(seeds: Range<u64>, examples: usize) {
     let mut kinds: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     for seed in seeds {
-        let Err(failure) = S::plan_of(seed).run() else { continue };
+        let Err(failure) = plan_of(seed).run() else { continue };
         let failed = kinds.entry(failure.kind.clone()).or_default();
         failed.push(seed);
         if failed.len() <= examples {
-            println!("{}", describe::<S>(seed, failure));
+            println!("{}", describe(seed, failure));
         }
     }
     for (kind, seeds) in &kinds {
@@ -90,13 +86,13 @@ fn survey<S: Simulation>(seeds: Range<u64>, examples: usize) {
     assert!(kinds.is_empty(), "{} kinds of failures", kinds.len());
 }
 
-/// Runs the first of the seeds that the environment chooses: one part in `parts`.
-pub(super) fn check_random_seeds<S: Simulation>(parts: u64) {
+/// Runs the seeds that the environment chooses.
+pub(super) fn check_random_seeds() {
     let first = variable("CAIRNLOG_SIMULATION_FIRST");
     let first = first.unwrap_or_else(|| scene::seed() % (1 << 40) * 1_000_000);
-    let seeds = first..first + variable("CAIRNLOG_SIMULATION_SEEDS").unwrap_or(100).div_ceil(parts);
+    let seeds = first..first + variable("CAIRNLOG_SIMULATION_SEEDS").unwrap_or(80);
     match variable("CAIRNLOG_SIMULATION_SURVEY") {
-        Some(examples) => survey::<S>(seeds, examples as usize),
-        None => check_seeds::<S>(seeds),
+        Some(examples) => survey(seeds, examples as usize),
+        None => check_seeds(seeds),
     }
 }

@@ -1,10 +1,10 @@
 //! Makes a plan that fails as short and as plain as possible.
 
 use super::failure::Failure;
-use super::seeds::{Plan, Simulation};
+use super::seeds::Plan;
 
 /// Returns a plan that fails with the same kind of failure, and from which nothing can be removed.
-pub(super) fn shrink<S: Simulation>(plan: Plan<S>, failure: Failure) -> (Plan<S>, Failure) {
+pub(super) fn shrink(plan: Plan, failure: Failure) -> (Plan, Failure) {
     let mut best = Best { plan, failure };
     best.plan.ops.truncate(best.failure.step + 1);
     loop {
@@ -17,14 +17,14 @@ pub(super) fn shrink<S: Simulation>(plan: Plan<S>, failure: Failure) -> (Plan<S>
     }
 }
 
-struct Best<S: Simulation> {
-    plan: Plan<S>,
+struct Best {
+    plan: Plan,
     failure: Failure,
 }
 
-impl<S: Simulation> Best<S> {
+impl Best {
     /// Takes the changed plan if it fails in the same way.
-    fn accepts(&mut self, change: impl FnOnce(&mut Plan<S>)) -> bool {
+    fn accepts(&mut self, change: impl FnOnce(&mut Plan)) -> bool {
         let mut plan = self.plan.clone();
         change(&mut plan);
         let Some(failure) = plan.run().err().filter(|it| it.kind == self.failure.kind) else {
@@ -53,7 +53,7 @@ impl<S: Simulation> Best<S> {
         }
         let mut at = 0;
         while let Some(&op) = self.plan.ops.get(at) {
-            let mut simpler = S::simpler_ops(op).into_iter().filter(|other| *other != op);
+            let mut simpler = op.simpler().into_iter().filter(|other| *other != op);
             if !simpler.any(|op| self.accepts(|plan| plan.ops[at] = op)) {
                 at += 1;
             }

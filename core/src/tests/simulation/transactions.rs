@@ -1,45 +1,64 @@
 //! Begins and ends transactions, and checks which ones are open.
 
 use super::failure::{Checked, ensure};
-use super::model::{Event, Transaction, Wait, Waiting, Window};
-use super::plan::{LEVELS, Span, TOPICS};
-use super::run::{Run, label_of};
+use super::found::label_of;
+use super::model::{Job, Transaction, Wait};
+use super::plan::{LEVELS, PRIORITY_TOPIC, Span, TAGS, TOPICS};
+use super::run::Run;
+use super::time::{Keeps, Window};
 use crate::{Message, MessageView};
 
 impl Run {
     pub(super) fn begin(&mut self, topic: usize, level: u32) -> Checked {
-        let (topic, label) = (TOPICS[topic], format!("transaction-{}", self.next_serial()));
-        let message = Message::new(topic, label.as_bytes()).delay_level(level);
-        let (half, records) = self.call(|store| Ok(store.begin_transaction(&message)?.half()))?;
+        let (name, label) = (self.use_topic(topic)?, self.new_label());
+        let message = Message::new(name, label.as_bytes()).tag(TAGS[0]).delay_level(level);
+        let begun = self.caller().begin_transaction(&message).map(|open| open.half());
+        let Some(half) = self.unless_full(begun)? else { return Ok(()) };
         let reserved = Span::Hours(self.setup.reserved_hours.cast_signed());
         let too_old = Window::at(self.now_ms() + reserved.ms());
-        self.model
-            .record(records, Event::Begun(Transaction { label, topic, level, half, too_old }));
+        let too_old = self.model.time.deadline(too_old, Keeps::Either);
+        self.model.transactions.push(Transaction {
+            label,
+            topic,
+            level,
+            half,
+            too_old,
+            may_be_delivered: false,
+        });
         Ok(())
     }
 
     pub(super) fn end_transaction(&mut self, nth: usize, commits: bool) -> Checked {
-        let all = &self.model.transactions;
-        let Some(open) = all.get(nth % all.len().max(1)).cloned() else { return Ok(()) };
-        let half = open.half.physical_offset;
-        let ((), records) = self.call(|store| match commits {
-            true => store.commit_transaction(half).map(|_| ()),
-            false => store.rollback_transaction(half),
-        })?;
-        if commits {
-            let level = open.level.checked_sub(1).map(|index| LEVELS[index as usize]);
-            let job = self.new_job(open.topic, level.map_or(Wait::Nothing, Wait::Level));
-            let job = Waiting { label: open.label.clone(), queue: Some(0), ..job };
-            self.model.record(records.clone(), Event::Added(job));
+        let count = self.model.transactions.len();
+        if count == 0 {
+            return Ok(());
         }
-        self.model.record(records, Event::Ended(open.label));
+        let Transaction { label, topic, level, half, may_be_delivered, .. } =
+            self.model.transactions.remove(nth % count);
+        if !commits {
+            return Ok(self.caller().rollback_transaction(half.physical_offset)?);
+        }
+        // The topic can have been deleted since the transaction began.
+        self.use_topic(topic)?;
+        let placed = self.caller().commit_transaction(half.physical_offset)?;
+        let wait =
+            level.checked_sub(1).map_or(Wait::Nothing, |it| Wait::Level(LEVELS[it as usize]));
+        let job = Job {
+            id: wait.keeps_id().then(|| placed.offset_message_id()),
+            queue: (TOPICS[topic] != PRIORITY_TOPIC).then_some(0),
+            ..Job::new(label, topic)
+        };
+        let job = self.model.add_job(job, wait, self.model.due_after(wait));
+        for attempt in self.model.attempts.iter_mut().filter(|it| it.job == job) {
+            attempt.deliveries.most = usize::from(may_be_delivered);
+        }
         Ok(())
     }
 
     /// The half messages of the open transactions, without those that retention has deleted.
     pub(super) fn halves(&self) -> Checked<Vec<MessageView>> {
         let store = self.store();
-        let open = store.open_transactions()?.into_iter().filter(|at| *at >= store.min_offset());
+        let open = store.open_transactions()?.into_iter().filter(|at| at.get() >= self.start());
         Ok(open.map(|at| store.read_at(at)).collect::<crate::Result<_>>()?)
     }
 
@@ -51,10 +70,11 @@ impl Run {
                 found.remove(index);
                 continue;
             }
-            let may_go = open.too_old.may_have_come(self.now_ms())
-                && open.half.physical_offset < self.store().min_offset();
+            let may_go = self.model.time.may_have_come(open.too_old)
+                && open.half.physical_offset.get() < self.start();
             ensure!(may_go, "an open transaction is lost", "{open:?}");
-            self.model.note(Event::Ended(open.label));
+            self.transcript.is_open = false;
+            self.model.transactions.retain(|other| other.label != open.label);
         }
         ensure!(found.is_empty(), "a transaction is open again or twice", "{found:?}");
         Ok(())

@@ -1,8 +1,24 @@
-//! Shrunk plans that have found a fault.
+//! Plans about scheduled jobs, series, keys and TTLs.
 
-use super::plan::{Group::*, How::*, Op::*, Repeat::*, Rule::*, Span::*, When::*};
-use super::plan::{JOB, Job, SERIES, SETUP, STOP, Series, Setup, Stop};
-use super::seeds::check;
+use crate::tests::simulation::plan::{
+    Answer::*, How::*, Kind::*, Op::*, Repeat::*, Rule::*, Span::*, When::*,
+};
+use crate::tests::simulation::plan::{
+    JOB, Job, Op, Profile, SERIES, SETUP, STOP, Series, Setup, Stop,
+};
+use crate::tests::simulation::seeds;
+
+/// Retries wait in delay levels.
+const LEVELS: Setup = Setup { backoff: None, ..SETUP };
+
+/// Runs a plan in a store with the default options, and in a job queue.
+#[track_caller]
+fn check(setup: Setup, ops: &[Op]) {
+    let log =
+        Setup { profile: Profile::Log, competing: false, max_per_poll: 0, max_crashes: 0, ..setup };
+    seeds::check(log, ops);
+    seeds::check(setup, ops);
+}
 
 #[test]
 fn an_id_cancels_its_job_after_retention() {
@@ -70,13 +86,13 @@ fn a_changed_series_delivers_its_overdue_run() {
 #[test]
 fn copied_properties_carry_no_expiry() {
     check(
-        SETUP,
+        LEVELS,
         &[
             Append(Job { expires: Some(Millis(2500)), ..JOB }),
-            Work(Levels, 0, 0),
+            Work(0, Acknowledge),
             Append(Job { copies: true, ..JOB }),
             Wait(Hours(1)),
-            Work(Levels, 0, 0),
+            Work(0, Acknowledge),
         ],
     );
 }
@@ -84,10 +100,10 @@ fn copied_properties_carry_no_expiry() {
 #[test]
 fn copied_properties_carry_no_identity() {
     check(
-        SETUP,
+        LEVELS,
         &[
-            Append(Job { unique: Some(1), ..JOB }),
-            Work(Levels, 0, 0),
+            Append(Job { kind: Unique(1), ..JOB }),
+            Work(0, Acknowledge),
             Append(Job { topic: 2, when: At(Days(2)), copies: true, ..JOB }),
             Cancel(2, 1),
         ],
@@ -126,12 +142,12 @@ fn every_does_not_read_the_jobs_of_other_keys() {
 #[test]
 fn a_retry_does_not_expire() {
     check(
-        SETUP,
+        LEVELS,
         &[
             Append(Job { expires: Some(Millis(1)), ..JOB }),
-            Work(Levels, 0, 255),
+            Work(0, RetryLater),
             WaitForNext,
-            Work(Levels, 0, 0),
+            Work(0, Acknowledge),
         ],
     );
 }
@@ -142,9 +158,9 @@ fn a_dead_letter_does_not_expire() {
         Setup { retries: 0, ..SETUP },
         &[
             Append(Job { expires: Some(Millis(2500)), ..JOB }),
-            Work(Delays, 0, 255),
+            Work(0, RetryLater),
             Wait(Secs(600)),
-            Work(Audit, 0, 0),
+            Alert,
         ],
     );
 }
@@ -194,7 +210,7 @@ fn remove_consumed_keeps_a_queue_without_an_offset() {
         &[
             Burst(3, Job { queue: 1, padding_bytes: 12000, ..JOB }),
             Burst(3, Job { padding_bytes: 12000, ..JOB }),
-            CommitOffset(0, 0),
+            CommitOffset(0, 0, 0),
             Retain(Consumed),
         ],
     );
@@ -204,7 +220,7 @@ fn remove_consumed_keeps_a_queue_without_an_offset() {
 fn retention_warns_of_the_dead_letters_that_it_deletes() {
     check(
         Setup { retries: 0, ..SETUP },
-        &[Append(JOB), Fill(3), Work(Delays, 0, 18), Fill(1), Retain(Before(100))],
+        &[Append(JOB), Fill(3), Work(0, RetryLater), Fill(1), Retain(Before(100))],
     );
 }
 
@@ -213,9 +229,9 @@ fn retention_keeps_retries_with_one_unique_key() {
     check(
         SETUP,
         &[
-            Append(Job { unique: Some(0), ..JOB }),
-            Append(Job { topic: 2, unique: Some(0), ..JOB }),
-            Work(Delays, 0, 255),
+            Append(Job { kind: Unique(0), ..JOB }),
+            Append(Job { topic: 2, kind: Unique(0), ..JOB }),
+            Work(0, RetryLater),
             Fill(4),
             Retain(Before(100)),
             List,
@@ -231,7 +247,7 @@ fn retention_keeps_the_retries_of_all_runs() {
             Every(Series { repeat: Interval(Secs(1)), ..SERIES }),
             Wait(Secs(1)),
             Wait(Secs(1)),
-            Work(Delays, 0, 255),
+            Work(0, RetryLater),
             Fill(4),
             Retain(Before(100)),
             List,
@@ -256,11 +272,11 @@ fn a_unique_key_outlives_its_file() {
     check(
         SETUP,
         &[
-            Append(Job { unique: Some(0), ..JOB }),
+            Append(Job { kind: Unique(0), ..JOB }),
             Fill(4),
             Restart(STOP),
             Retain(Before(100)),
-            Append(Job { unique: Some(0), ..JOB }),
+            Append(Job { kind: Unique(0), ..JOB }),
         ],
     );
 }
@@ -306,11 +322,11 @@ fn a_level_keeps_its_length_after_a_kill_with_the_clock_set_ahead() {
 #[test]
 fn a_level_keeps_its_length_after_a_kill_with_the_clock_set_back() {
     check(
-        SETUP,
+        LEVELS,
         &[
             Append(JOB),
             Restart(Stop { clock_set_by: Days(-5), ..STOP }),
-            Work(Levels, 0, 255),
+            Work(0, RetryLater),
             Restart(Stop { how: Kill, pause: Hours(1), ..STOP }),
             Wait(Millis(300)),
         ],
@@ -347,7 +363,7 @@ fn expiry_begins_when_a_delay_ends_also_after_the_clock_was_set() {
             Append(Job { when: After(Secs(600)), expires: Some(Secs(600)), ..JOB }),
             SetClock(Hours(1)),
             WaitForNext,
-            Work(Delays, 0, 0),
+            Work(0, Acknowledge),
         ],
     );
 }
@@ -357,10 +373,10 @@ fn a_repeated_append_has_the_first_position_after_delivery() {
     check(
         Setup { dedup_window: Days(30), ..SETUP },
         &[
-            Append(Job { when: After(Days(2)), unique: Some(0), ..JOB }),
+            Append(Job { when: After(Days(2)), kind: Unique(0), ..JOB }),
             Restart(STOP),
             WaitForNext,
-            Append(Job { unique: Some(0), ..JOB }),
+            Append(Job { kind: Unique(0), ..JOB }),
         ],
     );
 }
@@ -370,10 +386,10 @@ fn delivery_does_not_prolong_a_unique_key() {
     check(
         SETUP,
         &[
-            Append(Job { topic: 1, when: At(Days(5)), unique: Some(0), ..JOB }),
+            Append(Job { topic: 1, when: At(Days(5)), kind: Unique(0), ..JOB }),
             Restart(STOP),
             WaitForNext,
-            Append(Job { topic: 1, unique: Some(0), ..JOB }),
+            Append(Job { topic: 1, kind: Unique(0), ..JOB }),
         ],
     );
 }
@@ -383,9 +399,9 @@ fn cancel_ends_all_jobs_with_one_unique_key() {
     check(
         SETUP,
         &[
-            Append(Job { topic: 1, when: At(Secs(600)), unique: Some(1), ..JOB }),
+            Append(Job { topic: 1, when: At(Secs(600)), kind: Unique(1), ..JOB }),
             Freeze(Days(2)),
-            Append(Job { topic: 1, when: After(Secs(600)), unique: Some(1), ..JOB }),
+            Append(Job { topic: 1, when: After(Secs(600)), kind: Unique(1), ..JOB }),
             Cancel(1, 1),
         ],
     );

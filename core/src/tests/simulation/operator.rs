@@ -1,16 +1,50 @@
-//! Deletes and resets groups in copies of the store. What retention has done must not matter.
+//! Commits offsets, and deletes and resets groups. What retention has done must not matter.
 
 use std::time::Duration;
 
-use super::audit::{Found, auditor};
-use super::model::State;
-use super::plan::{GROUPS, SUBSCRIPTIONS, groups_of};
+use super::audit::auditor;
+use super::failure::{Checked, ensure};
+use super::found::Found;
+use super::model::{Attempt, Source, State};
+use super::plan::TOPICS;
+use super::plan::{GROUPS, SUBSCRIPTIONS, WORKERS, group_of, groups_of};
 use super::run::Run;
-use crate::tests::simulation::failure::{Checked, ensure};
-use crate::tests::simulation::plan::TOPICS;
 use crate::{Message, QueueOffset, Store};
 
 impl Run {
+    pub(super) fn commit_offset(&mut self, group: usize, topic: usize, queue: i32) -> Checked {
+        self.store().dispatch_all()?;
+        let range = self.store().queue_range(TOPICS[topic], queue)?;
+        let range = range.filter(|it| it.start < it.end && SUBSCRIPTIONS[group].contains(&topic));
+        let Some(range) = range else { return Ok(()) };
+        if self.setup.keeps_jobs() {
+            // Otherwise the jobs of the group could not move.
+            self.join(group)?;
+        }
+        (0..WORKERS).filter(|it| group_of(*it) == group).for_each(|worker| self.leave(worker));
+        self.caller().commit_offset(GROUPS[group], TOPICS[topic], queue, range.end)?;
+        self.store().persist_offsets()?;
+        let (start, model) = (self.start(), &mut self.model);
+        let is_partial = model.committed.iter().any(|it| (it.0, it.1) == (group, topic));
+        if model.begun.insert((group, topic)) || is_partial {
+            model.committed.insert((group, topic, queue));
+        }
+        let skipped = model.select(|it, job| {
+            (it.group, job.topic, it.source, it.state)
+                == (group, topic, Source::Topic, State::Ready)
+                && it.place.is_some_and(|place| place.queue == queue)
+        });
+        skipped.iter().for_each(|index| model.attempts[*index].finish());
+        // Moved jobs count as the beginning of the queue.
+        let has_moved = |index: &usize| model.attempts[*index].is_before(start);
+        let needs_audit = skipped.iter().any(has_moved);
+        model.save();
+        if needs_audit {
+            self.audit_after("a commit", |_, _: &Attempt| false)?;
+        }
+        Ok(())
+    }
+
     /// Lets a group finish what is ready. Returns the jobs that had not failed.
     fn finish_ready(&self, store: &Store, group: usize) -> Checked<Vec<usize>> {
         let (consumer, mut jobs) = (auditor(store, group)?, Vec::new());
@@ -34,6 +68,7 @@ impl Run {
                 .all(|other| other == group || !model.begun.contains(&(other, topic)));
             let is_owed = SUBSCRIPTIONS[group].contains(&topic)
                 && model.is_in_topic(job)
+                && !model.attempts_of(job).any(|it| model.has_ttl_passed(it))
                 && (is_sole
                     || first.any(|it| it.group != group && it.audited() == Some(State::Ready)));
             let count = found.iter().filter(|found| **found == job).count();

@@ -2,74 +2,13 @@
 
 use std::time::Duration;
 
+use super::failure::{Checked, ensure};
+use super::found::{Found, label_of, scheduled_in};
 use super::model::{Attempt, Model, State};
 use super::plan::GROUPS;
 use super::polls::subscribed;
 use super::run::Run;
-use super::schedule::scheduled_in;
-use crate::tests::simulation::failure::{Checked, Failure, ensure};
-use crate::tests::simulation::run::label_of;
-use crate::{Consumer, Delivery, Filter, StartFrom, Store};
-
-/// An attempt that the store has.
-#[derive(Debug, Clone)]
-pub(super) struct Found {
-    pub(super) group: usize,
-    pub(super) label: String,
-    pub(super) id: String,
-    pub(super) failures: i32,
-    pub(super) state: State,
-    /// Whether it was delivered from a retry topic.
-    pub(super) is_copy: bool,
-}
-
-impl Found {
-    pub(super) fn of(group: usize, delivery: &Delivery, state: State) -> Self {
-        let (label, id) = (label_of(delivery.message()), delivery.id());
-        let is_copy = delivery.message().topic() != delivery.topic();
-        Self { group, label, id, failures: delivery.reconsume_times(), state, is_copy }
-    }
-
-    /// Whether this can be an attempt of the model, apart from its state.
-    pub(super) fn is(&self, model: &Model, index: usize) -> bool {
-        let attempt = &model.attempts[index];
-        (attempt.group, attempt.failures) == (self.group, self.failures)
-            && model.find_job(&self.label, &self.id) == Some(attempt.job)
-    }
-
-    /// Whether it can be a cancelled job that stays in its delay level until it is due.
-    pub(super) fn is_cancelled(&self, model: &Model) -> bool {
-        let job = model.find_job(&self.label, &self.id);
-        self.state == State::Scheduled
-            && job.is_some_and(|job| {
-                (self.failures > 0 || model.jobs[job].id.is_none())
-                    && model.attempts_of(job).any(|it| it.state == State::Cancelled)
-            })
-    }
-
-    /// The attempt of a group that has not begun, if it gets the job from the other group. It can
-    /// have been gone before a dead letter was retried, or before a power failure.
-    pub(super) fn is_adopted(&self, model: &Model) -> Option<usize> {
-        let open = model
-            .select(|it, _| [State::Gone, State::Ready].contains(&it.state) && !model.counts(it));
-        let index = open.into_iter().find(|index| self.is(model, *index));
-        index.filter(|_| self.state == State::Ready && self.is_copy)
-    }
-
-    /// The failure if `source` has this attempt, and the model has not.
-    pub(super) fn unexpected(&self, model: &Model, source: &str) -> Failure {
-        let job = model.find_job(&self.label, &self.id);
-        let attempts = job.into_iter().flat_map(|job| model.attempts_of(job));
-        let what = match attempts.filter(|it| it.group == self.group).last().map(|it| it.state) {
-            None | Some(State::Gone) => "an unknown job",
-            Some(State::Cancelled) => "a cancelled job",
-            Some(State::Finished) => "a finished job",
-            Some(_) => "a job twice, or in a wrong state",
-        };
-        let job = job.map(|job| model.describe(job)).unwrap_or_default();
-        Failure::new(format!("{source} has {what}"), format!("{self:?}: {job}"))
-    }
-}
+use crate::{Consumer, Filter, StartFrom, Store};
 
 impl Model {
     pub(super) fn note_adoptable(&mut self, all: &[Found]) {
@@ -104,7 +43,7 @@ pub(super) fn auditor(store: &Store, group: usize) -> Checked<Consumer> {
 
 /// Finishes all attempts of a store, and returns them.
 pub(super) fn find_in(store: &Store) -> Checked<Vec<Found>> {
-    let mut all: Vec<_> = scheduled_in(store)?.into_iter().map(|(found, _)| found).collect();
+    let mut all = scheduled_in(store)?;
     let consumers: Vec<_> =
         (0..GROUPS.len()).map(|it| auditor(store, it)).collect::<Checked<_>>()?;
     for (group, (name, consumer)) in GROUPS.into_iter().zip(consumers).enumerate() {
@@ -154,7 +93,7 @@ impl Run {
         Ok(missing.into_iter().map(gone).collect())
     }
 
-    /// Returns the attempts that are missing.
+    /// Returns the attempts that are missing, without those that may have expired.
     pub(super) fn compare_found(
         &self,
         event: &str,
@@ -163,7 +102,8 @@ impl Run {
     ) -> Checked<Vec<usize>> {
         let model = &self.model;
         let mut missing = model.select(|attempt, _| attempt.audited().is_some());
-        missing.sort_by_key(|index| may_go(self, &model.attempts[*index]));
+        let is_optional = |it: &Attempt| it.may_be_expired || may_go(self, it);
+        missing.sort_by_cached_key(|index| is_optional(&model.attempts[*index]));
         for found in all {
             let is_it = |index: &usize| {
                 model.attempts[*index].audited() == Some(found.state) && found.is(model, *index)
@@ -174,6 +114,7 @@ impl Run {
                 None => return Err(found.unexpected(model, &format!("after {event}, the store"))),
             }
         }
+        missing.retain(|index| !model.attempts[*index].may_be_expired);
         for attempt in missing.iter().map(|index| &model.attempts[*index]) {
             let kind = format!("{event} loses a job that is {:?}", attempt.audited().unwrap());
             ensure!(may_go(self, attempt), kind, "{}", model.describe(attempt.job));

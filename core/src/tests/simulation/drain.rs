@@ -3,14 +3,16 @@
 use std::time::Duration;
 
 use super::appends::reader_of_fillers;
-use super::audit::{Found, auditor, find_in};
+use super::audit::{auditor, find_in};
+use super::dead_letters::reader_of_dead_letters;
+use super::failure::{Checked, ensure};
+use super::found::Found;
 use super::model::State;
+use super::plan::FILLER_TOPIC;
 use super::plan::GROUPS;
 use super::retention::most_bytes;
 use super::run::Run;
 use crate::tests::scene::SEGMENT;
-use crate::tests::simulation::failure::{Checked, ensure};
-use crate::tests::simulation::plan::FILLER_TOPIC;
 use crate::{Message, PROPERTY_FINISHES, Status};
 
 /// How often workers and retention take turns.
@@ -29,11 +31,15 @@ fn if_room<T>(result: crate::Result<T>) -> Checked<Option<T>> {
 impl Run {
     /// Checks this in a copy of the store.
     pub(super) fn drain(&mut self) -> Checked {
+        if !self.setup.keeps_jobs() {
+            return Ok(());
+        }
         self.machine.make_copy();
         let (copy, disk) = self.machine.reopen_copy()?;
         let workers: Vec<_> =
             (0..GROUPS.len()).map(|it| auditor(&copy, it)).collect::<Checked<_>>()?;
-        let reader = reader_of_fillers(&copy)?;
+        let mut readers = vec![reader_of_fillers(&copy)?];
+        readers.extend(self.model.has_alerts.then(|| reader_of_dead_letters(&copy)).transpose()?);
         for _ in 0..9 {
             copy.append(&Message::new(FILLER_TOPIC, &vec![b' '; SEGMENT as usize / 3 - 1000]))?;
         }
@@ -46,7 +52,7 @@ impl Run {
         let mut found = Vec::new();
         for _ in 0..TURNS {
             if_room(copy.dispatch_all())?;
-            for (group, worker) in workers.iter().chain([&reader]).enumerate() {
+            for (group, worker) in workers.iter().chain(&readers).enumerate() {
                 while let Some(job) =
                     if_room(worker.poll(1, Duration::ZERO))?.and_then(|mut it| it.pop())
                 {
@@ -64,7 +70,7 @@ impl Run {
         let kept = copy.max_offset().get() - copy.min_offset().get();
         let most = most_bytes(&self.model, |attempt| waits(attempt.state));
         ensure!(kept <= most, "a full disk stays full", "{kept} bytes, and not {most}");
-        drop((workers, reader));
+        drop((workers, readers));
         copy.close()?;
 
         let left = find_in(&self.machine.reopen_copy()?.0)?;

@@ -1,11 +1,13 @@
 //! Compares `backlog`, `job_state` and look-ups with the model.
 
-use super::model::{Attempt, Between, State};
+use std::collections::BTreeMap;
+
+use super::failure::{Checked, ensure};
+use super::found::label_of;
+use super::model::{Attempt, Between, Source, State, Wait};
 use super::plan::{GROUPS, SUBSCRIPTIONS, groups_of};
+use super::plan::{KEYS, TOPICS};
 use super::run::Run;
-use crate::tests::simulation::failure::{Checked, ensure};
-use crate::tests::simulation::plan::{KEYS, TOPICS};
-use crate::tests::simulation::run::label_of;
 use crate::types::names::TIMER_TOPIC;
 use crate::{Backlog, JobState, decode_offset_message_id};
 
@@ -13,24 +15,37 @@ use crate::{Backlog, JobState, decode_offset_message_id};
 const COUNTED: [JobState; 4] =
     [JobState::Ready, JobState::Running, JobState::Scheduled, JobState::Dead];
 
+/// The labels that a look-up finds, by topic and key.
+type LookUps = BTreeMap<(usize, usize), Vec<String>>;
+
 impl Run {
     pub(super) fn compare(&self) -> Checked {
         self.check_backlogs(|group, topic| self.caller().backlog(group, topic))?;
+        self.check_scheduled()?;
+        let mut look_ups = LookUps::new();
         for (index, job) in self.model.jobs.iter().enumerate() {
             let Some(id) = &job.id else { continue };
             groups_of(job.topic).try_for_each(|group| self.check_state(group, index, id))?;
-            self.check_found(index, id)?;
+            self.check_found(index, id, &mut look_ups)?;
         }
         Ok(())
     }
 
     /// Checks that a job is found by its id and its key, as long as the store must keep it.
-    fn check_found(&self, index: usize, id: &str) -> Checked {
+    fn check_found(&self, index: usize, id: &str, look_ups: &mut LookUps) -> Checked {
         let (model, store) = (&self.model, self.store());
         let (job, text) = (&model.jobs[index], || model.describe(index));
-        if !model.attempts_of(index).any(|it| it.is_live() && !it.is_withdrawn && model.counts(it))
-        {
+        let is_kept = |it: &Attempt| {
+            it.is_live() && !it.is_withdrawn && !it.may_be_expired && model.counts(it)
+        };
+        let is_dropped =
+            |it: &Attempt| it.source == Source::Topic && it.is_before(self.dropped_before);
+        if !model.attempts_of(index).any(is_kept) || model.attempts_of(index).any(is_dropped) {
             return Ok(());
+        }
+        if model.attempts_of(index).any(|it| it.source == Source::Topic && it.wait != Wait::Nothing)
+        {
+            self.save_table_for_look_up(id)?;
         }
         let found = store.find_by_message_id(TOPICS[job.topic], id)?;
         // The id of a job that was scheduled names its record in the timer.
@@ -38,8 +53,13 @@ impl Run {
         let is_found = found.is_some_and(|message| label_of(&message) == job.label);
         ensure!(is_found, "a job is not found by its id", "{}", text());
         if let Some(key) = job.key.filter(|_| !model.is_scheduled(index)) {
-            let found = store.query_key(TOPICS[job.topic], KEYS[key], 0, i64::MAX, usize::MAX)?;
-            let is_found = found.iter().any(|message| label_of(message) == job.label);
+            let labels = look_ups.entry((job.topic, key)).or_default();
+            if labels.is_empty() {
+                let found =
+                    store.query_key(TOPICS[job.topic], KEYS[key], 0, i64::MAX, usize::MAX)?;
+                labels.extend(found.iter().map(label_of));
+            }
+            let is_found = labels.contains(&job.label);
             ensure!(is_found, "a job is not found by its key", "{}", text());
         }
         Ok(())
@@ -47,15 +67,16 @@ impl Run {
 
     /// The states that the store may show. It can notice a timeout as late as in the next poll.
     fn shown(&self, attempt: &Attempt) -> Vec<JobState> {
-        let mut states = vec![attempt.state, attempt.after_timeout(self.model.elapsed_ms).state];
+        let mut states =
+            vec![attempt.state, attempt.after_timeout(self.model.time.elapsed_ms).state];
         states.dedup();
+        states.extend(attempt.may_be_expired.then_some(State::Finished));
         let shown = |state| match state {
             State::Scheduled => JobState::Scheduled,
             State::Ready => JobState::Ready,
             State::Running { .. } => JobState::Running,
             State::Dead => JobState::Dead,
             State::Finished => JobState::Finished,
-
             State::Cancelled => JobState::Cancelled,
             State::Gone => JobState::Unknown,
         };
@@ -111,7 +132,9 @@ impl Run {
         let attempts = self.model.attempts_of(job).filter(|it| it.group == group);
         let live = attempts.clone().filter(|it| it.is_live());
         let mut allowed: Vec<_> = live.clone().flat_map(|attempt| self.shown(attempt)).collect();
-        if !live.into_iter().any(|it| it.after_timeout(self.model.elapsed_ms).is_live()) {
+        let elapsed_ms = self.model.time.elapsed_ms;
+        if !live.into_iter().any(|it| it.after_timeout(elapsed_ms).is_live() && !it.may_be_expired)
+        {
             let last = attempts.clone().last().expect("a job has an attempt in each group");
             allowed.extend(self.shown(last));
             if attempts

@@ -1,7 +1,9 @@
-//! Shrunk plans that have found a fault.
+//! Plans about workers, and the retention of a job queue.
 
-use super::plan::{Answer::*, JOB, Job, Kind::*, Op::*, SETUP, Setup};
-use crate::tests::simulation::plan::{How::*, Rule::*, STOP, Span::*, Stop, When::*};
+use crate::tests::simulation::plan::{
+    Answer::*, How::*, Kind::*, Op::*, Repeat::*, Rule::*, Span::*, When::*,
+};
+use crate::tests::simulation::plan::{JOB, Job, SERIES, SETUP, STOP, Series, Setup, Stop};
 use crate::tests::simulation::seeds::check;
 
 const KILL: Stop = Stop { how: Kill, ..STOP };
@@ -158,7 +160,7 @@ fn a_message_that_has_expired_is_not_ready_after_a_kill_in_retention() {
         check(
             SETUP,
             &[
-                Every(0, 1, Secs(45), NotOverlapping),
+                Every(Series { key: 1, repeat: Interval(Secs(45)), overlaps: false, ..SERIES }),
                 Append(JOB),
                 Freeze(Days(400)),
                 Wait(Days(25)),

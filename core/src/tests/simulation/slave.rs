@@ -1,10 +1,10 @@
 //! A slave that lags, and is promoted.
 
 use super::audit::find_in;
+use super::failure::{Checked, ensure};
 use super::run::Run;
 use crate::decode_offset_message_id;
 use crate::replication::ManualSlave;
-use crate::tests::simulation::failure::{Checked, ensure};
 
 impl Run {
     /// The slave. If the master has deleted what it lacks, it begins again.
@@ -46,9 +46,12 @@ impl Run {
         {
             let id = model.jobs[attempt.job].id.as_deref().and_then(decode_offset_message_id);
             let is_owed = is_complete || id.is_some_and(|(_, offset)| log.contains(&offset));
-            let is_found = found.iter().any(|it| {
-                it.group == attempt.group && model.find_job(&it.label, &it.id) == Some(attempt.job)
-            });
+            // A slave does not know which jobs were taken in time.
+            let is_owed =
+                is_owed && !model.attempts_of(attempt.job).any(|it| model.has_ttl_passed(it));
+            let job = &model.jobs[attempt.job];
+            let is_found =
+                found.iter().any(|it| it.group == attempt.group && job.is(&it.label, &it.id));
             ensure!(is_found || !is_owed, "a slave loses a job", "{}", model.describe(attempt.job));
         }
         let mut left = model.select(|attempt, _| attempt.audited().is_some());

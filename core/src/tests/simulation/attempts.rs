@@ -1,19 +1,30 @@
 //! Ends attempts, and checks the retries and dead letters that follow.
 
-use super::audit::Found;
-use super::model::State;
-use super::plan::{Answer, GROUPS};
+use super::failure::{Checked, ensure};
+use super::model::{State, Wait};
+use super::plan::{Answer, How, LEVELS, STOP, Setup, Span, Stop};
 use super::run::{Held, Run};
-use super::schedule::{id_of, scheduled_in};
-use crate::tests::simulation::failure::{Checked, ensure};
-use crate::tests::simulation::plan::{How, LEVELS, STOP, Stop};
-use crate::tests::simulation::run::label_of;
-use crate::{PROPERTY_ERROR, PhysicalOffset};
 
 /// What a worker notes before it fails a job.
-const ERROR: &str = "no such address";
+pub(super) const ERROR: &str = "no such address";
+/// The second of the `retry_delays`, which all later retries have, too.
+pub(super) const LATER_BACKOFF: Span = Span::Days(3);
 /// The most polls of one [`Op::Work`](super::plan::Op::Work).
 const MAX_POLLS: usize = 60;
+
+impl Setup {
+    /// What a retry waits for after so many earlier failures, and by how much jitter can delay it.
+    fn backoff_after(self, failures: i32) -> (Wait, i64) {
+        let delay = match (self.backoff, failures) {
+            (None, _) => LEVELS[2 + failures as usize],
+            (Some(first), 0) => first,
+            (Some(_), _) => LATER_BACKOFF,
+        };
+        let jitter_ms = (delay.ms() * self.jitter_per_cent as i64 + 99) / 100;
+        let has_level = self.backoff.is_none() && jitter_ms == 0;
+        (if has_level { Wait::Level(delay) } else { Wait::Delay(delay) }, jitter_ms)
+    }
+}
 
 impl Run {
     pub(super) fn work(&mut self, worker: usize, answer: Answer) -> Checked {
@@ -32,7 +43,7 @@ impl Run {
             return Ok(());
         }
         let held = self.held.remove(nth % self.held.len());
-        let (index, elapsed_ms) = (held.attempt, self.model.elapsed_ms);
+        let (index, elapsed_ms) = (held.attempt, self.model.time.elapsed_ms);
         let is_taken = self.call(&held, answer)?;
         self.confirm()?;
         let attempt = &self.model.attempts[index];
@@ -75,7 +86,7 @@ impl Run {
     pub(super) fn kill_in_reply(&mut self, nth: usize, answer: Answer, readings: u32) -> Checked {
         let has_job = |held: &&Held| {
             let attempt = &self.model.attempts[held.attempt];
-            let is_open = !attempt.is_withdrawn && !attempt.is_overdue(self.model.elapsed_ms);
+            let is_open = !attempt.is_withdrawn && !attempt.is_overdue(self.model.time.elapsed_ms);
             attempt.is_running() && is_open && !held.is_late
         };
         let held: Vec<_> = self.held.iter().filter(has_job).collect();
@@ -111,76 +122,21 @@ impl Run {
 
     /// Adds the retry or the dead letter of an attempt that has failed.
     fn fail(&mut self, index: usize, answer: Answer) -> Checked {
-        let attempt = self.model.attempts[index].clone();
-        let is_last = answer == Answer::GiveUp || attempt.failures >= self.setup.retries;
-        let letters = self.new_dead_letters()?;
+        let (attempt, retries) = (&mut self.model.attempts[index], self.setup.retries);
+        let failures = attempt.failures;
         if attempt.is_withdrawn {
-            self.model.attempts[index].release();
-            ensure!(letters.is_empty(), "a withdrawn job is a dead letter", "{letters:?}");
-        } else if is_last {
-            let is_right = matches!(&letters[..], [(_, Some(error))] if error == ERROR);
-            ensure!(is_right, "a failed job is no dead letter with its error", "{letters:?}");
-            self.model.follow(index, 0, State::Dead);
+            attempt.release();
+        } else if answer == Answer::GiveUp || failures >= retries {
+            self.model.dead_letter(index);
         } else {
-            ensure!(letters.is_empty(), "a job is a dead letter too early", "{letters:?}");
-            self.model.follow(index, attempt.failures + 1, State::Scheduled);
-            self.check_delay(attempt.failures, answer)?;
+            let (wait, jitter_ms) = match answer {
+                Answer::RetryAfter(delay) => (Wait::Delay(delay), 0),
+                _ => self.setup.backoff_after(failures),
+            };
+            let mut due = self.model.due_after(wait);
+            due.latest_ms += jitter_ms;
+            self.model.retry(index, failures + 1, wait, due);
         }
-        Ok(())
-    }
-
-    /// Checks the due time of the retry that the model has added last.
-    fn check_delay(&self, failures: i32, answer: Answer) -> Checked {
-        let (delay, jitter) = match (answer, self.setup.backoff) {
-            (Answer::RetryAfter(delay), _) => (delay, 0),
-            (_, Some(delay)) => (delay, self.setup.jitter_per_cent),
-            (_, None) => (LEVELS[2 + failures as usize], self.setup.jitter_per_cent),
-        };
-        let allowed = delay.ms()..=delay.ms() + (delay.ms() * jitter as i64 + 99) / 100;
-        let mut listed = scheduled_in(self.store())?;
-        listed.retain(|(found, _)| found.is(&self.model, self.model.attempts.len() - 1));
-        let delays: Vec<_> = listed.iter().map(|(_, due_ms)| due_ms - self.now_ms()).collect();
-        let is_right = delays.iter().any(|delay_ms| allowed.contains(delay_ms));
-        ensure!(is_right, "a retry has a wrong delay", "{delays:?} is not in {allowed:?}");
-        Ok(())
-    }
-
-    /// The dead letters in the new part of the log, with their errors.
-    fn new_dead_letters(&mut self) -> Checked<Vec<(Found, Option<String>)>> {
-        let (start, end) = (self.observed.max(self.start()), self.end());
-        self.observed = end;
-        let mut letters = Vec::new();
-        if start >= end {
-            return Ok(letters);
-        }
-        for message in self.store().scan(PhysicalOffset::new(start))? {
-            let message = message?;
-            let topic = message.topic();
-            let is_its = |group: &&str| topic.strip_prefix("%DLQ%") == Some(group);
-            let Some(group) = GROUPS.iter().position(is_its) else { continue };
-            let (label, id) = (label_of(&message), id_of(&message));
-            let found = Found { group, label, id, failures: 0, state: State::Dead, is_copy: true };
-            letters.push((found, message.property(PROPERTY_ERROR).map(String::from)));
-        }
-        Ok(letters)
-    }
-
-    /// Checks the dead letters that no worker has asked for. Only crashes can cause them.
-    pub(super) fn observe_crashes(&mut self) -> Checked {
-        for (letter, error) in self.new_dead_letters()? {
-            let model = &self.model;
-            let job = model.find_job(&letter.label, &letter.id);
-            let killers = model.select(|attempt, _| {
-                let attempt = attempt.after_timeout(model.elapsed_ms);
-                (Some(attempt.job), attempt.group, attempt.state)
-                    == (job, letter.group, State::Ready)
-                    && self.setup.is_killer(attempt.crashes.most)
-            });
-            let text = job.map(|job| model.describe(job)).unwrap_or_default();
-            ensure!(!killers.is_empty(), "a job is blamed for crashes", "{error:?}: {text}");
-            ensure!(error.is_some(), "a dead letter has no reason", "{text}");
-            self.model.follow(killers[0], 0, State::Dead);
-        }
-        Ok(())
+        self.observe()
     }
 }

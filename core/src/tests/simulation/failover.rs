@@ -3,12 +3,12 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use super::failure::Checked;
 use super::model::State;
 use super::plan::{Answer, Op, WORKERS};
 use super::run::Run;
 use crate::Store;
 use crate::shared::{APPEND, Call, NEXT_LOSS};
-use crate::tests::simulation::failure::Checked;
 
 /// A process beside the leader.
 pub(super) struct Client {
@@ -28,12 +28,17 @@ impl Client {
 /// The request with which a client makes the change of an operation.
 fn request_of(op: Op) -> Option<u8> {
     let call = match op {
-        Op::Append(_) | Op::Burst(..) => return Some(APPEND),
-        Op::Every(..) => Call::every,
+        Op::Append(_) | Op::Burst(..) | Op::Begin(..) => return Some(APPEND),
+        Op::Every(_) => Call::every,
         Op::Reply(_, Answer::RetryLater | Answer::RetryAfter(_) | Answer::GiveUp) => Call::retry,
         Op::Reply(_, Answer::Extend(_)) => Call::extend,
         Op::Reply(_, Answer::SetStarted(_)) => Call::set_started,
-        Op::Cancel(..) => Call::cancel,
+        Op::Commit(_) => Call::commit_transaction,
+        Op::Rollback(_) => Call::rollback_transaction,
+        Op::CommitOffset(..) => Call::commit_offset,
+        Op::Cancel(..) | Op::CancelId(_) | Op::CancelIdElsewhere(_) | Op::CancelRun(_) => {
+            Call::cancel
+        }
         Op::CancelReady(..) | Op::CancelReadyId(_) => Call::cancel_ready,
         Op::RetryDead(_) => Call::retry_dead_letter,
         Op::DeleteDead(_) => Call::delete_dead_letter,
@@ -106,7 +111,7 @@ impl Run {
         self.machine.set_full(&client.store, self.is_full);
         self.store = Some(Rc::new(client.store));
         self.workers.iter().flatten().for_each(|worker| drop(worker.assigned()));
-        let elapsed_ms = self.model.elapsed_ms;
+        let elapsed_ms = self.model.time.elapsed_ms;
         for held in self.held.iter().filter(|held| !held.is_late) {
             let attempt = &mut self.model.attempts[held.attempt];
             if attempt.is_overdue(elapsed_ms) {

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use super::audit::Found;
-use super::model::{Attempt, Job, Start, State};
-use super::plan::{GROUPS, SETUP, SUBSCRIPTIONS, Setup, TAGS, WORKERS, group_of};
+use super::attempts::LATER_BACKOFF;
+use super::failure::{Checked, Failure, ensure};
+use super::found::Found;
+use super::invisible::Seen;
+use super::model::{Attempt, Done, Job, Start, State};
+use super::plan::{GROUPS, Profile, SETUP, SUBSCRIPTIONS, Setup, TAGS, WORKERS, group_of};
+use super::plan::{Span, TOPICS};
 use super::run::{Held, Run};
-use crate::tests::simulation::failure::{Checked, Failure, ensure};
-use crate::tests::simulation::plan::{Span, TOPICS};
 use crate::{ConsumerOptions, Delivery, Filter, StartFrom};
 
 /// For so long after a suspect had to wait, its process may get no other job.
@@ -28,7 +30,12 @@ impl Setup {
         options.set("prefetch", "0")?;
         options.consume_timeout_ms = self.timeout.ms().unsigned_abs();
         options.max_reconsume_times = self.retries;
-        options.retry_delays = self.backoff.map(Span::duration).into_iter().collect();
+        options.retry_delays = self
+            .backoff
+            .iter()
+            .flat_map(|first| [*first, LATER_BACKOFF])
+            .map(Span::duration)
+            .collect();
         options.retry_jitter_per_cent = self.jitter_per_cent;
         options.auto_extend = self.extends(worker);
         options.group_max_in_flight = self.in_flight[worker / 2];
@@ -41,19 +48,24 @@ impl Setup {
         };
         let names = ["competing", "max_per_poll", "max_crashes"];
         for ((name, text), preset) in names.into_iter().zip(texts(self)).zip(texts(SETUP)) {
-            if !self.has_preset || text != preset {
+            if self.profile != Profile::Preset || text != preset {
                 options.set(name, &text)?;
             }
         }
-        if !self.has_preset {
+        if self.profile != Profile::Preset {
             options.start_from = StartFrom::First;
         }
         Ok(options)
     }
 
+    /// Whether workers have filters. Only with the rule `jobs` do jobs wait for their filter.
+    pub(super) fn filters(self) -> bool {
+        self.has_filters && self.keeps_jobs()
+    }
+
     /// The only tag that a worker wants.
     fn tag_of(self, worker: usize) -> Option<usize> {
-        Some(worker / 2).filter(|tag| self.has_filters && *tag < TAGS.len())
+        Some(worker / 2).filter(|tag| self.filters() && *tag < TAGS.len())
     }
 
     fn wants(self, worker: usize, job: &Job) -> bool {
@@ -80,10 +92,10 @@ impl Setup {
 }
 
 impl Run {
-    fn join(&mut self, worker: usize) -> Checked {
+    pub(super) fn join(&mut self, worker: usize) -> Checked {
         let group = group_of(worker);
         if self.workers[worker].is_none() {
-            if self.members(group).next().is_none() && self.clock_was_set() {
+            if self.members(group).next().is_none() && self.model.time.clock_was_set() {
                 // A group without members keeps the window of its rate in times of the wall clock.
                 self.model.doubt_starts(|other| other == group);
             }
@@ -93,12 +105,13 @@ impl Run {
             };
             let is_new =
                 SUBSCRIPTIONS[group].iter().any(|it| !self.model.begun.contains(&(group, *it)));
-            if self.setup.has_filters && is_new {
+            if self.setup.filters() && is_new {
                 // Jobs wait only for a filter that their group has had.
                 [group, group + 2].into_iter().try_for_each(|other| join(other).map(drop))?;
             }
             self.workers[worker] = Some(join(worker)?);
             self.model.begun.extend(SUBSCRIPTIONS[group].map(|topic| (group, topic)));
+            self.model.committed.retain(|(other, ..)| *other != group);
             self.end_step();
         }
         Ok(())
@@ -107,7 +120,7 @@ impl Run {
     pub(super) fn leave(&mut self, worker: usize) {
         self.held.retain(|held| held.worker != worker);
         self.workers[worker] = None;
-        let elapsed_ms = self.model.elapsed_ms;
+        let elapsed_ms = self.model.time.elapsed_ms;
         for attempt in &mut self.model.attempts {
             match attempt.state {
                 State::Running { worker: other, .. } if other != worker => {}
@@ -128,11 +141,11 @@ impl Run {
         self.join(worker)?;
         self.store().dispatch_all()?;
         if self.may_wait_for_suspect() {
-            self.drains_until_ms = self.model.elapsed_ms + DRAIN.ms();
+            self.drains_until_ms = self.model.time.elapsed_ms + DRAIN.ms();
         }
         let consumer = self.workers[worker].as_ref().expect("it has joined");
         let deliveries = consumer.poll(most, Duration::ZERO)?;
-        self.observe_crashes()?;
+        self.observe()?;
         let (count, limit) = (deliveries.len(), self.setup.max_per_poll);
         let is_within = count <= most && (limit == 0 || count <= limit);
         ensure!(is_within, "a poll returns too many jobs", "{count}");
@@ -140,6 +153,9 @@ impl Run {
             self.check_idle(worker)?;
         }
         deliveries.into_iter().try_for_each(|delivery| self.take(worker, delivery))?;
+        if count > 0 {
+            self.transcript.note(Seen::EndOfPoll);
+        }
         self.end_step();
         Ok(count)
     }
@@ -147,7 +163,7 @@ impl Run {
     /// The attempts of a group as a poll finds them, with their indexes.
     fn polled(&self, group: usize) -> impl Iterator<Item = (usize, Attempt)> + Clone {
         let all = self.model.attempts.iter().enumerate().filter(move |(_, it)| it.group == group);
-        all.map(|(index, attempt)| (index, attempt.after_timeout(self.model.elapsed_ms)))
+        all.map(|(index, attempt)| (index, attempt.after_timeout(self.model.time.elapsed_ms)))
     }
 
     /// Whether the limits of a group allow no further delivery. Unless this must be `sure`,
@@ -158,7 +174,7 @@ impl Run {
         let is_full = limits.filter(|most| *most > 0).any(|most| running >= most);
         is_full
             || self.setup.rate.is_some_and(|(count, period)| {
-                let from_ms = self.model.elapsed_ms - period.ms();
+                let from_ms = self.model.time.elapsed_ms - period.ms();
                 let counts = |it: &&Start| match sure {
                     true => it.is_sure && it.at_ms > from_ms,
                     false => it.at_ms >= from_ms - period.ms() / 100,
@@ -181,18 +197,27 @@ impl Run {
         self.setup.competing || self.members(group).count() == 1
     }
 
-    /// Whether an attempt is ready, and a worker of its group wants it.
+    /// Whether an attempt is surely ready, and a worker of its group wants it.
     fn is_for(&self, worker: usize, attempt: &Attempt) -> bool {
-        attempt.state == State::Ready && self.setup.wants(worker, &self.model.jobs[attempt.job])
+        attempt.state == State::Ready
+            && !attempt.may_be_expired
+            && self.setup.wants(worker, &self.model.jobs[attempt.job])
     }
 
     /// Checks that a poll has a reason to return nothing.
-    fn check_idle(&self, worker: usize) -> Checked {
-        let (group, drains) = (group_of(worker), self.model.elapsed_ms < self.drains_until_ms);
+    fn check_idle(&mut self, worker: usize) -> Checked {
+        let (group, drains) = (group_of(worker), self.model.time.elapsed_ms < self.drains_until_ms);
         if !self.reads_all(group) || self.is_at_limit(group, false) || drains {
             return Ok(());
         }
         let Some((_, ready)) = self.polled(group).find(|(_, it)| self.is_for(worker, it)) else {
+            // The poll has skipped these.
+            let setup = self.setup;
+            for index in self.model.select(|it, job| {
+                it.group == group && it.may_be_expired && setup.wants(worker, job)
+            }) {
+                self.model.attempts[index].finish();
+            }
             return Ok(());
         };
         let job = self.model.describe(ready.job);
@@ -209,14 +234,25 @@ impl Run {
         let meant = self
             .polled(group)
             .filter(|(index, it)| it.state == State::Ready && found.is(model, *index));
+        // After a power failure, a job can be ready beside its dead letter that was retried.
+        let offset = delivery.message().physical_offset().get();
+        let is_other = |it: &Attempt| it.place.is_none_or(|place| place.offset != offset);
         let (index, mut attempt) = meant
-            .min_by_key(|(_, it)| it.crashes.least)
+            .min_by_key(|(_, it)| (is_other(it), it.may_be_expired, it.crashes.least))
             .ok_or_else(|| found.unexpected(model, "a poll"))?;
         self.check_delivery(worker, &attempt, &delivery)?;
-        let elapsed_ms = model.elapsed_ms;
+        let elapsed_ms = model.time.elapsed_ms;
         let until_ms = self.setup.deadline_ms(worker, elapsed_ms, self.setup.timeout);
         (attempt.state, attempt.is_started) = (State::Running { worker, until_ms }, true);
         attempt.deliveries.add(true);
+        attempt.may_be_expired = false;
+        if attempt.taken != Done::Yes {
+            attempt.taken = Done::Unsaved;
+        }
+        let queue =
+            (attempt.source, model.jobs[attempt.job].topic, attempt.place.map(|it| it.queue));
+        self.transcript.note(Seen::Delivery(index, queue));
+        self.keep_properties(&delivery);
         self.model.attempts[index] = attempt;
         self.model.starts.push(Start { group, at_ms: elapsed_ms, is_sure: true });
         self.held.iter_mut().for_each(|held| held.is_late |= held.attempt == index);
@@ -233,14 +269,12 @@ impl Run {
     fn check_delivery(&self, worker: usize, attempt: &Attempt, delivery: &Delivery) -> Checked {
         let (setup, model, group) = (self.setup, &self.model, attempt.group);
         let (job, text) = (&model.jobs[attempt.job], || model.describe(attempt.job));
-        let id = delivery.id();
-        let is_same = job.id.as_ref().is_none_or(|it| *it == id);
-        ensure!(is_same, "a job has another id", "{id}: {}", text());
+        ensure!(!model.is_expired(attempt), "a worker gets an expired job", "{}", text());
         ensure!(delivery.topic() == TOPICS[job.topic], "a job has another topic", "{}", text());
         ensure!(setup.wants(worker, job), "a worker gets a job of another filter", "{}", text());
         if delivery.is_redelivery() {
             // A group saves how far it has delivered, and not which jobs a filter has passed.
-            let may_be = attempt.deliveries.most > 0 || setup.has_filters;
+            let may_be = attempt.deliveries.most > 0 || setup.filters();
             ensure!(may_be, "a first delivery is a redelivery", "{}", text());
         } else {
             ensure!(attempt.deliveries.least == 0, "a redelivery is not marked", "{}", text());

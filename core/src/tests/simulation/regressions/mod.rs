@@ -1,0 +1,4 @@
+//! Shrunk plans that have found a fault.
+
+mod scheduling;
+mod workers;
