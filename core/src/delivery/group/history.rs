@@ -7,7 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::files::codec::properties::PROPERTY_REAL_TOPIC;
+use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_REAL_TOPIC};
+use crate::files::codec::record::sys_flag::TRANSACTION_TYPE;
 use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;
 
@@ -26,8 +27,13 @@ pub(super) fn existed_before(message: &MessageView, offset: u64) -> bool {
     offset > 0 && {
         let record = message.record();
         let waited = record.prepared_transaction_offset();
+        // A program can copy `REAL_TOPIC` to a new message, which has 0 there and never waited.
+        let has_waited = waited != 0
+            || record.property(PROPERTY_DELAY).is_some()
+            || record.sys_flag() & TRANSACTION_TYPE != 0;
         Identity::of(&record).id.min(record.physical_offset().get()) < offset
-            || record.property(PROPERTY_REAL_TOPIC).is_some()
+            || has_waited
+                && record.property(PROPERTY_REAL_TOPIC).is_some()
                 && waited.max(!waited).cast_unsigned() < offset
     }
 }

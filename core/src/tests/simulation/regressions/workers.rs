@@ -213,3 +213,11 @@ fn a_slave_without_the_retry_of_a_job_has_the_job() {
 fn a_backlog_frees_a_disk_that_is_completely_full() {
     check(SETUP, &[Fill(4), Append(JOB), Fill(4), Drain]);
 }
+
+#[test]
+fn copied_properties_make_no_redelivery_after_a_power_failure() {
+    let delivery = [Wait(Secs(10)), Poll(0, 1)];
+    let first = [Append(Job { when: Level(3), ..JOB }), Poll(0, 1)];
+    let copy = [Append(Job { copies: true, ..JOB }), Poll(0, 1)];
+    check(SETUP, &[&first[..], &delivery, &[Restart(POWER_FAILURE)], &delivery, &copy].concat());
+}
