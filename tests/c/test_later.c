@@ -212,9 +212,6 @@ static void a_message_can_have_a_unique_key_and_an_end(const char *directory) {
     CHECK_OK(cairn_store_append(store, &message, NULL, &error));
     message.expires_ms = UINT64_MAX;
     INVALID(cairn_store_append(store, &message, NULL, &error));
-    message.expires_ms = 1;
-    message.delay_level = 1;
-    INVALID(cairn_store_append(store, &message, NULL, &error));
     cairn_consumer_options *options = from_first("t");
     cairn_consumer *consumer = NULL;
     CHECK_OK(cairn_consumer_open(store, CAIRN_STR("g"), options, &consumer, &error));

@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 use memchr::memmem::Finder;
 
 use super::record::{CLOCK_NOTE, JobProperties, KEYS_NOTE, Rule, SECOND_MARKER, WITHDRAWAL_NOTE};
-use super::table::{Job, QueuedRecord, Table, broker_hash, kind, word_of};
+use super::table::{Job, QueuedRecord, ROWS_AT_ONCE, Table, broker_hash, kind, word_of};
 use crate::files::clock::{HeldClock, Jump};
 use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_DUE, PROPERTY_RETRY_TOPIC};
 use crate::files::codec::{QueueKind, RecordView, fnv_1a};
@@ -19,9 +19,6 @@ use crate::indexes::sorted_set::Entry;
 use crate::log::commit_log::find_at;
 use crate::runtime::error::Result;
 use crate::types::names::{HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC};
-
-/// A pass over many rows reads this many at a time.
-pub(super) const ROWS_AT_ONCE: usize = if cfg!(test) { 7 } else { 4096 };
 
 /// The body of a clock note: for each change of the clock, the physical offsets of the records that
 /// were stored before, and by how much it was set.

@@ -17,6 +17,7 @@
 //! does not have to read the plain messages between jobs.
 
 mod apply;
+mod level_queues;
 mod levels;
 mod manifest;
 mod record;
@@ -32,7 +33,7 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock, Weak};
 
-pub(crate) use levels::{Levels, level_of};
+pub(crate) use level_queues::{Levels, level_of};
 use parking_lot::Mutex;
 pub(crate) use record::{
     CLOCK_NOTE, FILE_NOTE, Identity, JobProperties, KEYS_NOTE, Rule, SECOND_MARKER, WITHDRAWAL_NOTE,

@@ -1,15 +1,15 @@
 //! The rows of the job table, and the ways to find them.
 //!
-//! A row is one record that waits in the timer's topic, or for a delay level. It has several entries
-//! in a sorted set, one for each order in which rows are looked for. Names are stored as hashes, so
-//! the caller compares them with the record.
+//! A row is one record that waits in the timer's topic, or for a delay level. It has several
+//! entries in a sorted set, one for each order in which rows are looked for. Names are stored as
+//! hashes, so the caller compares them with the record.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use super::JobsParts;
-use super::levels::{Levels, level_entry};
+use super::level_queues::Levels;
 use super::record::{JobProperties, Rule};
 use crate::files::clock::Jump;
 use crate::files::codec::{RecordView, fnv_1a};
@@ -21,6 +21,9 @@ use crate::sys::disk::Access;
 use crate::types::names::SCHEDULE_TOPIC;
 use crate::types::offset::{PhysicalOffset, offset_message_id};
 use crate::types::status::Status;
+
+/// A pass over many rows reads this many at a time.
+pub(super) const ROWS_AT_ONCE: usize = if cfg!(test) { 7 } else { 4096 };
 
 /// The kinds of entries, and their three numbers.
 pub(super) mod kind {
@@ -241,6 +244,12 @@ fn rows(content: &Snapshot, offsets: Range<u64>) -> impl Iterator<Item = Result<
 pub(super) fn broker_hash(record: &RecordView<'_>, properties: &JobProperties<'_>) -> u64 {
     let (born, crc) = (record.born_timestamp_ms().to_be_bytes(), record.body_crc().to_be_bytes());
     properties.broker_key.map_or_else(|| fnv_1a(&[&born, &crc]), |key| fnv_1a(&[key]))
+}
+
+/// The entry that finds the row of a record by its place in the queue of its level.
+fn level_entry(record: &RecordView<'_>) -> Entry {
+    let (queue_id, index) = (record.queue_id().cast_unsigned(), record.queue_offset().get());
+    Entry(kind::LEVEL, [queue_id.into(), index, record.physical_offset().get()])
 }
 
 /// The entries that find a job by its names, and by its place in a delay level.

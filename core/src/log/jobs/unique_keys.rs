@@ -5,9 +5,9 @@
 
 use std::ops::Range;
 
-use super::apply::{ROWS_AT_ONCE, hash_in};
+use super::apply::hash_in;
 use super::record::JobProperties;
-use super::table::{Table, kind, time_of, within, word_of};
+use super::table::{ROWS_AT_ONCE, Table, kind, time_of, within, word_of};
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::indexes::sorted_set::Entry;
 use crate::log::commit_log::find_at;

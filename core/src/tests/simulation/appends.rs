@@ -65,7 +65,7 @@ impl Run {
 
     pub(super) fn burst(&mut self, count: usize, job: Job) -> Checked {
         for _ in 0..count {
-            self.append(job.allowed())?;
+            self.append(job)?;
             if (2..=MAX_STEPS).contains(&count) {
                 self.observe()?;
                 self.end_step();

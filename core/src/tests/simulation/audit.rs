@@ -110,7 +110,6 @@ impl Run {
             };
             match missing.iter().position(is_it) {
                 Some(at) => drop(missing.remove(at)),
-                None if found.is_cancelled(model) => {}
                 None => return Err(found.unexpected(model, &format!("after {event}, the store"))),
             }
         }

@@ -41,7 +41,7 @@ impl Run {
     pub(super) fn scheduled_jobs(&self, is_meant: impl Fn(&Job) -> bool) -> Vec<usize> {
         let model = &self.model;
         let first = model.waiting().filter(|it| it.source == Source::Topic);
-        let jobs = first.filter(|it| it.wait.can_be_cancelled()).map(|it| it.job);
+        let jobs = first.map(|it| it.job);
         jobs.filter(|job| is_meant(&model.jobs[*job])).collect()
     }
 

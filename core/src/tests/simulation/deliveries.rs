@@ -52,11 +52,8 @@ impl Run {
 
     /// Checks that no job is overdue, and that the store wakes up in time for the next one.
     fn check_rest(&self, sleep: Option<Duration>) -> Checked {
-        let (model, was_copied) = (&self.model, self.start() > 0);
-        let left_ms = |it: &Attempt| {
-            let late_ms = if was_copied { it.wait.late_ms_of_copy() } else { 0 };
-            model.time.window(it.due).latest_ms + late_ms - self.now_ms()
-        };
+        let model = &self.model;
+        let left_ms = |it: &Attempt| model.time.window(it.due).latest_ms - self.now_ms();
         let Some(next) = model.waiting().min_by_key(|it| left_ms(it)) else { return Ok(()) };
         let (kind, text) = (next.kind(), || model.describe(next.job));
         ensure!(left_ms(next) > 0, format!("{kind} does not come"), "{}", text());

@@ -80,12 +80,6 @@ impl Found {
             && model.jobs[attempt.job].is(&self.label, &self.id)
     }
 
-    /// Whether it can be a cancelled job that stays in the list until it is due.
-    pub(super) fn is_cancelled(&self, model: &Model) -> bool {
-        self.state == State::Scheduled
-            && model.select(|it, _| it.may_stay_listed()).into_iter().any(|it| self.is(model, it))
-    }
-
     /// The attempt of a group that has not begun, if it gets the job from the other group. It can
     /// have been gone before a dead letter was retried, or before a power failure.
     pub(super) fn is_adopted(&self, model: &Model) -> Option<usize> {

@@ -56,13 +56,10 @@ impl Run {
     /// Returns the attempt of each entry.
     fn check_entries(&self, who: &str, entries: &[DelayedMessage]) -> Checked<Vec<&Attempt>> {
         let (model, time) = (&self.model, &self.model.time);
-        let mut left = model.select(|it, _| {
-            (it.state == State::Scheduled || it.may_stay_listed()) && model.is_first_of_record(it)
-        });
+        let mut left =
+            model.select(|it, _| it.state == State::Scheduled && model.is_first_of_record(it));
         let attempt = |index: &usize| &model.attempts[*index];
-        left.sort_by_key(|it| {
-            (attempt(it).may_stay_listed(), time.window(attempt(it).due).latest_ms)
-        });
+        left.sort_by_key(|it| time.window(attempt(it).due).latest_ms);
         let mut matched = Vec::new();
         for listed in entries {
             let (source, groups) = source_of(&listed.topic)
@@ -92,7 +89,7 @@ impl Run {
             let kind = format!("{who} lists {} with a wrong time", meant.kind());
             return Err(Failure::new(kind, format!("{due_ms} is not in {due:?}: {text}")));
         }
-        if let Some(missed) = left.iter().map(attempt).find(|it| it.state == State::Scheduled) {
+        if let Some(missed) = left.first().map(attempt) {
             let kind = format!("{who} does not list {}", missed.kind());
             return Err(Failure::new(kind, model.describe(missed.job)));
         }

@@ -36,7 +36,6 @@ mod generate;
 mod image;
 mod invisible;
 mod known_faults;
-mod levels;
 mod lists;
 mod machine;
 mod model;

@@ -87,6 +87,11 @@ impl Wait {
         }
     }
 
+    /// Whether a job keeps the id that its append has returned.
+    pub(super) fn keeps_id(self) -> bool {
+        !matches!(self, Self::Level(_))
+    }
+
     pub(super) fn repeat(self) -> Option<Repeat> {
         if let Self::Run(repeat) = self { Some(repeat) } else { None }
     }

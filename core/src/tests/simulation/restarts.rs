@@ -102,7 +102,6 @@ impl Run {
         let Model { time, starts, has_alerts, .. } = last;
         (self.model.time, self.model.starts, self.model.has_alerts) = (time, starts, has_alerts);
         self.model.ids.clone_from(&before.ids);
-        self.recover_states(&before, &after, end)?;
         for (attempt, last) in self.model.attempts.iter_mut().zip(&last.attempts) {
             let doubt = |done| if done == Done::Unsaved { Done::Maybe } else { done };
             (attempt.taken, attempt.alerted) = (doubt(last.taken), doubt(last.alerted));
@@ -112,6 +111,7 @@ impl Run {
                 attempt.taken = if attempt.taken == Done::No { Done::No } else { Done::Maybe };
             }
         }
+        self.recover_states(&before, &after, end)?;
         self.model.note_expiries();
         self.check_kept(&before, &after, in_retention)?;
         self.recover_calls(&before, &after)?;
@@ -147,14 +147,16 @@ impl Run {
             let is_it = |index: &usize| found.is(after, *index) && allows(*index, found.state);
             if let Some(at) = missing.iter().position(is_it) {
                 self.model.attempts[missing.remove(at)].state = found.state;
-            } else if !found.is_cancelled(after) {
+            } else {
                 return Err(found.unexpected(after, "after a power failure, the store"));
             }
         }
         for index in missing {
             let attempt = &self.model.attempts[index];
             // An audit does not find a job that has expired. The store can still count it.
-            let may_be_expired = allows(index, State::Ready) && self.model.has_ttl_passed(attempt);
+            let may_be_expired = allows(index, State::Ready)
+                && attempt.taken != Done::Yes
+                && self.model.has_ttl_passed(attempt);
             let attempt = &mut self.model.attempts[index];
             if may_be_expired && !attempt.is_withdrawn {
                 attempt.state = State::Ready;

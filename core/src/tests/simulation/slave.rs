@@ -55,7 +55,7 @@ impl Run {
             ensure!(is_found || !is_owed, "a slave loses a job", "{}", model.describe(attempt.job));
         }
         let mut left = model.select(|attempt, _| attempt.audited().is_some());
-        for found in found.iter().filter(|found| is_complete && !found.is_cancelled(model)) {
+        for found in found.iter().filter(|_| is_complete) {
             let job = model.find_job(&found.label, &found.id);
             let is_it = |index: &usize| {
                 model.attempts[*index].audited() == Some(found.state) && found.is(model, *index)

@@ -4,7 +4,6 @@
 use std::fmt;
 use std::path::Path;
 
-use super::{level_export, timer_export};
 use crate::log::jobs::Table;
 use crate::log::writer::Writer;
 use crate::runtime::error::Result;
@@ -12,8 +11,6 @@ use crate::sys::disk::Disk;
 
 /// The time until the next check whether the log is durable up to a snapshot.
 const DURABLE_AFTER_MS: u64 = 1000;
-
-pub(super) const FORMATS: [Format; 2] = [timer_export::FORMAT, level_export::FORMAT];
 
 /// One kind of export.
 pub(super) struct Format {
@@ -78,12 +75,16 @@ impl Export {
     }
 }
 
-/// Writes each export unless the last one is exact. The log must be durable.
-pub(super) fn write_if_stale(writer: &Writer, table: &mut Table, now_ms: i64) -> Result<()> {
-    let written = FORMATS.map(|format| {
-        (format.stage)(writer, table, now_ms)?.map_or(Ok(()), |staged| (staged.write)(writer))
-    });
-    written.into_iter().collect()
+impl Format {
+    /// Writes the export unless the last one is exact. The log must be durable.
+    pub(super) fn write_if_stale(
+        &self,
+        writer: &Writer,
+        table: &mut Table,
+        now_ms: i64,
+    ) -> Result<()> {
+        (self.stage)(writer, table, now_ms)?.map_or(Ok(()), |staged| (staged.write)(writer))
+    }
 }
 
 pub(super) fn place(writer: &Writer) -> (&dyn Disk, &Path) {

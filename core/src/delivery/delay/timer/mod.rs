@@ -1,8 +1,8 @@
 //! Appends the records that end the wait of a job, and tells brokers what waits.
 //!
-//! A job with a delay or a time waits in queue 0 of the topic `rmq_sys_wheel_timer`, as in the timer
-//! of RocketMQ 5. One with a delay level waits in the schedule topic. Each has properties with the
-//! queue that it is meant for.
+//! A job with a delay or a time waits in queue 0 of the topic `rmq_sys_wheel_timer`, as in the
+//! timer of RocketMQ 5. One with a delay level waits in the schedule topic. Each has properties
+//! with the queue that it is meant for.
 
 mod cancel;
 mod export;
@@ -16,11 +16,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 pub(crate) use cancel::{SeriesBy, cancel};
-use export::Export;
+use export::{Export, Format};
 pub(super) use keep::{add_live, keep_before};
 use parking_lot::Mutex;
 pub(crate) use series::every;
 pub(crate) use timer_export::{take_timer_state, timer_state};
+
+const FORMATS: [Format; 2] = [timer_export::FORMAT, level_export::FORMAT];
 
 use super::ScheduleCounts;
 use super::append::deliver;
@@ -89,7 +91,7 @@ impl Timer {
             };
         *pause = (0, 0);
         let mut exports = self.exports.lock();
-        let exports = exports.iter_mut().zip(&export::FORMATS);
+        let exports = exports.iter_mut().zip(&FORMATS);
         let export_in_ms = exports.filter_map(|(it, format)| it.write_in_time(writer, format));
         export_in_ms.chain(wait_ms).min().map(Duration::from_millis)
     }
@@ -138,7 +140,10 @@ pub(super) fn close(writer: &Writer) -> Result<()> {
         }
         let clock = writer.jumps.hold();
         table.follow_clock_in_memory(&clock)?;
-        export::write_if_stale(writer, table, clock.now_ms)
+        FORMATS
+            .map(|format| format.write_if_stale(writer, table, clock.now_ms))
+            .into_iter()
+            .collect()
     })
 }
 

@@ -178,7 +178,6 @@ class RetentionTest extends StoreTestCase {
       store.append(news.expires(Duration.ofMillis(1)).build());
       store.append(Message.builder(TOPIC, "order").expires(Duration.ofHours(1)).build());
       refused(Status.INVALID_ARGUMENT, () -> news.expires(Duration.ofMillis(-1)));
-      refused(Status.INVALID_ARGUMENT, () -> store.append(news.delayLevel(1).build()));
       Thread.sleep(5);
       ConsumerOptions options =
           ConsumerOptions.builder("billing").subscribe(TOPIC).startFromFirst().build();
