@@ -327,6 +327,27 @@ fn a_running_job_stays_with_its_worker_when_its_file_is_deleted() {
 }
 
 #[test]
+fn a_job_that_is_given_back_again_and_again_does_not_keep_its_file() {
+    let mut scene = scene();
+    scene.options.retention_rule = RetentionRule::Jobs;
+    let store = scene.open().unwrap();
+    fill(&store, "t", &["not now"]);
+    let (consumer, end) = (join(&store, "t", &[]), store.max_offset());
+    let busy = join(&store, "busy", &[]);
+    for _ in 0..15 {
+        store.append(&Message::new("busy", &[0; THIRD])).unwrap();
+        assert!(busy.acknowledge(&busy.poll(1, PATIENCE).unwrap()[0]));
+    }
+    busy.commit().unwrap();
+    pass(&scene, 5000);
+    assert!(ready(&consumer)[0].give_back());
+    let job = ready(&consumer).remove(0);
+    store.remove_expired().unwrap();
+    assert!(store.min_offset() > end);
+    assert!(consumer.acknowledge(&job) && ready(&consumer).is_empty());
+}
+
+#[test]
 fn a_job_keeps_its_crashes_when_its_file_is_deleted() {
     let mut scene = scene();
     scene.options.retention_rule = RetentionRule::Jobs;

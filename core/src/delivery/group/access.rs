@@ -14,8 +14,7 @@ use crate::runtime::error::Result;
 use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::QueueOffset;
 
-/// A running message can move after this time. Most end before, and a consumer in another process
-/// has read its record by then.
+/// A message in its first delivery can move after this time. Most end before.
 const MOVABLE_AFTER: Duration = Duration::from_secs(5);
 
 /// The position of a group in one queue. No member takes or ends a message while this exists.

@@ -71,6 +71,8 @@ struct InHand {
     epoch: u32,
     /// Whether the message is being appended to the retry topic. Then it cannot be acknowledged.
     goes_back: bool,
+    /// Whether the message, or a later one, was delivered before.
+    is_old: bool,
 }
 
 impl InHand {
@@ -247,12 +249,13 @@ impl Position {
         self.in_hand.iter().map(|(start, message)| start..message.end)
     }
 
-    /// Whether a member has had a message since `before`, and nothing is ending it. A copy of an
-    /// inner batch would be several messages, so that cannot move.
+    /// Whether a message was first delivered before a time, or before its present delivery, and
+    /// nothing is ending it. A copy of an inner batch would be several messages.
     pub(super) fn can_move(&self, offset: u64, before: Instant) -> bool {
-        let message = self.in_hand.get(offset).filter(|message| message.end == offset + 1);
-        let holder = message.filter(|message| !message.goes_back).map(|message| &message.holder);
-        holder.is_some_and(|holder| !holder.is_prefetched && holder.since <= before)
+        self.in_hand.get(offset).is_some_and(|InHand { end, holder, goes_back, is_old, .. }| {
+            let has_lasted = *is_old || holder.since <= before;
+            *end == offset + 1 && !goes_back && !holder.is_prefetched && has_lasted
+        })
     }
 
     /// Marks a running message as done, because its holder gets a copy of it. Also returns the
@@ -551,9 +554,10 @@ impl Position {
         if let Some(due) = holder.due {
             self.overdue_from = Some(self.overdue_from.map_or(due, |first| first.min(due)));
         }
-        self.history.delivered = self.history.delivered.max(offsets.end);
-        let message = InHand { end: offsets.end, holder, epoch: self.epoch, goes_back: false };
-        self.in_hand.insert(offsets.start, message);
+        let (end, epoch, is_old) =
+            (offsets.end, self.epoch, offsets.start < self.history.delivered);
+        self.history.delivered = self.history.delivered.max(end);
+        self.in_hand.insert(offsets.start, InHand { end, holder, epoch, goes_back: false, is_old });
     }
 
     /// Removes the waiting range at the start of `offsets`, at most up to their end, and returns

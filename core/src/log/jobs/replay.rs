@@ -79,10 +79,7 @@ impl JobsParts {
         let mut start = self.window_start().min(self.dispatched.get()).min(end);
         // If retention has deleted a record of the timer, its delivery can be in any file.
         let has_lost_records = self.timer_queue().is_some_and(|queue| queue.range().start > 0);
-        if self.access != Access::Read
-            && delivered.is_none()
-            && (has_lost_records || self.keeps_jobs)
-        {
+        if self.tracks_retries && delivered.is_none() && (has_lost_records || self.keeps_jobs) {
             start = start.min(self.log.min_offset());
         }
         // The queues whose records make rows, each with the queue offset of the first one.

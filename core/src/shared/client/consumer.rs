@@ -372,8 +372,15 @@ impl ClientConsumer {
             Ok(Delivery::new(view.read_named(receipt.physical_offset)?, &self.receiver, receipt))
         };
         let deliveries: Result<Vec<_>> = found.iter().map(read).collect();
-        let mut deliveries =
-            deliveries.inspect_err(|_| drop(ask.release(member, found.clone())))?;
+        let mut deliveries = match deliveries {
+            Ok(deliveries) => deliveries,
+            Err(error) => {
+                // If retention has moved a message meanwhile, the next poll gets its copy.
+                let is_moved = found.iter().any(|it| it.physical_offset < view.reader.min_offset());
+                drop(ask.release(member, found));
+                return if is_moved { Ok(Vec::new()) } else { Err(error) };
+            }
+        };
         let received = if ticket.is_some() { since } else { self.election().now() };
         let (mut messages, thread) = (self.messages.lock(), std::thread::current().id());
         for (receipt, delivery) in found.into_iter().zip(&mut deliveries) {
@@ -434,19 +441,31 @@ impl ClientConsumer {
         &self,
         (key, number): (&MessageKey, u64),
         call: impl Fn(Asking<'_>, MemberEpoch, Vec<Receipt>) -> Result<Option<bool>>,
-        if_unclaimed: bool,
+        is_done: bool,
     ) -> bool {
         let mut was_held = false;
         let finished = self.call(Limit::NONE, |ask, member| {
             let Some(receipt) = self.receipt(key, number) else {
-                return Ok(Some(was_held && if_unclaimed));
+                return Ok(Some(was_held && is_done));
             };
             was_held = true;
             Ok(call(ask, member, vec![receipt])?
                 .inspect(|_| drop(self.messages.lock().forget(key, number))))
         });
+        let finished = finished.unwrap_or_else(|_| self.finish_alone((key, number), is_done));
         self.note_finished();
-        finished.unwrap_or(false)
+        finished
+    }
+
+    /// Ends the work on one message while no leader answers. The next one learns it from the
+    /// claims. Returns whether the consumer still had the message.
+    fn finish_alone(&self, (key, number): (&MessageKey, u64), is_done: bool) -> bool {
+        let (mut messages, now) = (self.messages.lock(), self.election().now());
+        let held = messages.forget(key, number).filter(|_| self.is_usable());
+        let held = held.filter(|it| !(is_done && it.is_in_doubt || self.has_timed_out(it, now)));
+        let was_held = held.is_some();
+        messages.done.extend(held.filter(|_| is_done).map(|held| (key.clone(), held.receipt)));
+        was_held
     }
 
     /// The present receipt of a delivery that has not ended.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::open;
 use crate::shared::leader::calls::{APPEND, Call};
 use crate::shared::transport::losses::NEXT_LOSS;
-use crate::tests::PATIENCE;
+use crate::tests::{PATIENCE, eventually};
 use crate::{
     Consumer, ConsumerOptions, DelayQuery, Due, EncodedBatch, Message, PhysicalOffset, ReadRequest,
     StartFrom, Store, encode_batch,
@@ -215,4 +215,25 @@ fn removed_files_are_counted() {
         let removed = store.remove_before(last).unwrap();
         assert_eq!((removed.files, removed.bytes), (3, 3 << 20));
     });
+}
+
+#[test]
+fn answers_count_that_were_given_while_no_process_could_lead() {
+    let directory = tempfile::tempdir().unwrap();
+    let [leader, client] = [(); 2].map(|()| open(directory.path(), &[]));
+    let consumer = strict_consumer(&client);
+    client.append_many(&[job("done"), job("given back")], &mut Vec::new()).unwrap();
+    let [done, given_back] = [(); 2].map(|()| consumer.poll(1, PATIENCE).unwrap().remove(0));
+    // After this, only the leader knows whether an acknowledgement is in time.
+    assert!(done.extend(HOUR));
+    let damaged = directory.path().join("commitlog").join(format!("{:020}", 5 << 20));
+    std::fs::write(&damaged, "no log file").unwrap();
+    leader.close().unwrap();
+    assert!(client.flush().is_err());
+    assert!(consumer.acknowledge(&done) && given_back.give_back());
+    std::fs::remove_file(damaged).unwrap();
+    eventually("a process leads", || client.flush().is_ok());
+    let again = consumer.poll(9, PATIENCE).unwrap();
+    assert!(again.iter().map(|it| it.message().body()).eq([b"given back"]));
+    assert_eq!(client.backlog("workers", "jobs").unwrap().running, 1);
 }

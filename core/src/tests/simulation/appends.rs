@@ -179,9 +179,10 @@ impl Run {
         };
         let mut earlier = (0..model.jobs.len()).filter(has_key);
         if placed.is_repeated {
-            let holder = earlier.find(|old| model.jobs[*old].id == id);
-            let holds = holder.is_some_and(|old| model.is_unfinished(old) != Some(false));
-            let holder = holder.map(|old| model.describe(old)).unwrap_or_default();
+            let is_named = |old: &usize| [&id, &None].contains(&&model.jobs[*old].id);
+            let named: Vec<_> = earlier.filter(is_named).collect();
+            let holds = named.iter().any(|old| model.is_unfinished(*old) != Some(false));
+            let holder = named.last().map(|old| model.describe(*old)).unwrap_or_default();
             ensure!(holds, "the key of a finished job is refused", "{placed:?} {holder}");
         } else {
             let holder = earlier.find(|old| model.is_unfinished(*old) == Some(true));

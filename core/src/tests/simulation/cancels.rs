@@ -3,7 +3,7 @@
 use super::failure::{Checked, ensure};
 use super::found::label_of;
 use super::invisible::Seen;
-use super::model::{Attempt, Between, Id, Job, Model, Source, State};
+use super::model::{Attempt, Between, Done, Id, Job, Model, Source, State};
 use super::plan::{GROUPS, KEYS, PRIORITY_TOPIC, TOPICS, groups_of};
 use super::run::Run;
 use crate::DelayQuery;
@@ -11,6 +11,9 @@ use crate::DelayQuery;
 impl Attempt {
     /// Cancels the attempt. One that runs may finish.
     fn withdraw(&mut self) {
+        if (self.source, self.alerted) == (Source::DeadLetters, Done::No) {
+            self.alerted = Done::Maybe;
+        }
         if self.unsaved.take().is_some() || self.is_running() {
             self.is_withdrawn = true;
         } else if self.may_be_expired {
@@ -140,9 +143,18 @@ impl Run {
             // A group that begins later gets a job that the others have finished.
             if left.count() > 0 {
                 let is_scheduled = model.is_scheduled(job);
+                let own = model.select(|it, _| it.job == job && it.state != State::Dead);
+                // The others can have finished it by skipping it.
+                let may_stay = |it: &Attempt| it.may_be_expired && !model.counts(it);
+                let own: Vec<_> =
+                    own.into_iter().map(|it| (it, may_stay(&model.attempts[it]))).collect();
                 self.model.free_key(job, is_scheduled);
-                let own = self.model.attempts.iter_mut().filter(|it| it.job == job);
-                own.filter(|it| it.state != State::Dead).for_each(Attempt::withdraw);
+                for (index, may_stay) in own {
+                    match may_stay {
+                        true => self.model.attempts[index].is_withdrawn = true,
+                        false => self.model.attempts[index].withdraw(),
+                    }
+                }
             }
         }
         let is_right = expected.contains(count);

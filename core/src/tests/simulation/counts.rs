@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::failure::{Checked, ensure};
 use super::found::label_of;
-use super::model::{Attempt, Between, Source, State, Wait};
+use super::model::{Attempt, Between, Source, State};
 use super::plan::{GROUPS, SUBSCRIPTIONS, groups_of};
 use super::plan::{KEYS, TOPICS};
 use super::run::Run;
@@ -42,10 +42,6 @@ impl Run {
             |it: &Attempt| it.source == Source::Topic && it.is_before(self.dropped_before);
         if !model.attempts_of(index).any(is_kept) || model.attempts_of(index).any(is_dropped) {
             return Ok(());
-        }
-        if model.attempts_of(index).any(|it| it.source == Source::Topic && it.wait != Wait::Nothing)
-        {
-            self.save_table_for_look_up(id)?;
         }
         let found = store.find_by_message_id(TOPICS[job.topic], id)?;
         // The id of a job that was scheduled names its record in the timer.
