@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io::ErrorKind;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -105,8 +106,14 @@ impl Image {
                 if kind.is_dir() {
                     unread.push(entry.path());
                 } else if kind.is_file() {
-                    let content = Content::of(&File::open(entry.path()).unwrap());
-                    image.files.insert(entry.path(), content);
+                    let file = match File::open(entry.path()) {
+                        // A thread of the store is saving the job table, because it has grown.
+                        Err(error) if error.kind() == ErrorKind::NotFound => {
+                            return Self::read(root);
+                        }
+                        file => file.unwrap(),
+                    };
+                    image.files.insert(entry.path(), Content::of(&file));
                 }
             }
             image.directories.insert(directory);

@@ -4,8 +4,10 @@
 //! The comparison ends where the manual lets the two differ, because all later answers can then
 //! differ, too.
 
+use std::collections::BTreeSet;
+
 use super::failure::{Checked, Failure};
-use super::model::{Source, State};
+use super::model::{Attempt, Source, State};
 use super::plan::{GROUPS, How, Op, Rule, SUBSCRIPTIONS, Setup, Stop, TOPICS};
 use super::run::Run;
 
@@ -30,6 +32,8 @@ pub(super) struct Transcript {
     pub(super) is_open: bool,
     /// Whether the store has freed a file while the transcript was open.
     has_freed: bool,
+    /// The attempts that can have changed their place in their queue.
+    unordered: BTreeSet<usize>,
 }
 
 impl Transcript {
@@ -62,6 +66,21 @@ impl Op {
 }
 
 impl Run {
+    /// A copy in a topic without a group follows newer jobs. So does the copy of a scheduled job,
+    /// if it is overdue or they are due at the same time.
+    pub(super) fn doubt_order(&mut self) {
+        let (model, time) = (&self.model, &self.model.time);
+        let has_twin = |own: &Attempt| {
+            let (own_job, due) = (own.job, time.window(own.due));
+            model.waiting().any(|it| it.job != own_job && time.window(it.due) == due)
+        };
+        self.transcript.unordered.extend(model.select(|it, job| match it.state {
+            State::Ready => !model.has_group(job.topic),
+            State::Scheduled => time.may_have_come(it.due) || has_twin(it),
+            _ => false,
+        }));
+    }
+
     /// Notes what the store says about its unfinished jobs after an operation.
     pub(super) fn note_answers(&mut self, op: Op) -> Checked {
         let has_freed = self.start() > 0;
@@ -100,6 +119,9 @@ pub(super) fn compare(setup: Setup, ops: &[Op], first: &Transcript, step: &mut u
             _ if one == other => continue,
             // Different queues have no order, and a poll need not read more than one.
             (Seen::Delivery(_, queue), Seen::Delivery(_, other)) if queue != other => break,
+            (Seen::Delivery(..), Seen::Delivery(passed, _)) if first.unordered.contains(passed) => {
+                break;
+            }
             (Seen::Delivery(..), Seen::EndOfPoll) | (Seen::EndOfPoll, Seen::Delivery(..)) => break,
             // The model has checked that retention may delete these.
             (Seen::States(one), Seen::States(other))

@@ -16,7 +16,12 @@ impl Run {
         self.store().dispatch_all()?;
         let range = self.store().queue_range(TOPICS[topic], queue)?;
         let range = range.filter(|it| it.start < it.end && SUBSCRIPTIONS[group].contains(&topic));
-        let Some(range) = range else { return Ok(()) };
+        let next = self.store().consumer_offset(GROUPS[group], TOPICS[topic], queue)?;
+        // A commit of the present offset skips no moved jobs.
+        let Some(range) = range.filter(|it| self.start() == 0 || next != Some(it.end)) else {
+            self.transcript.is_open &= self.start() == 0;
+            return Ok(());
+        };
         if self.setup.keeps_jobs() {
             // Otherwise the jobs of the group could not move.
             self.join(group)?;
@@ -25,6 +30,7 @@ impl Run {
         self.caller().commit_offset(GROUPS[group], TOPICS[topic], queue, range.end)?;
         self.store().persist_offsets()?;
         let (start, model) = (self.start(), &mut self.model);
+        model.doubt_starts(|other| other == group);
         let is_partial = model.committed.iter().any(|it| (it.0, it.1) == (group, topic));
         if model.begun.insert((group, topic)) || is_partial {
             model.committed.insert((group, topic, queue));

@@ -216,7 +216,11 @@ impl Run {
             for index in self.model.select(|it, job| {
                 it.group == group && it.may_be_expired && setup.wants(worker, job)
             }) {
-                self.model.attempts[index].finish();
+                let attempt = &mut self.model.attempts[index];
+                attempt.finish();
+                if attempt.is_withdrawn {
+                    attempt.state = State::Gone;
+                }
             }
             return Ok(());
         };

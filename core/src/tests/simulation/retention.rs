@@ -85,6 +85,7 @@ impl Run {
         }
         if self.setup.keeps_jobs() {
             self.model.doubt_first_deliveries();
+            self.doubt_order();
         }
     }
 

@@ -221,3 +221,12 @@ fn copied_properties_make_no_redelivery_after_a_power_failure() {
     let copy = [Append(Job { copies: true, ..JOB }), Poll(0, 1)];
     check(SETUP, &[&first[..], &delivery, &[Restart(POWER_FAILURE)], &delivery, &copy].concat());
 }
+
+#[test]
+fn a_shared_store_finds_a_delivered_job_whose_first_record_is_deleted() {
+    let job = Append(Job { when: After(Secs(600)), ..JOB });
+    check(
+        Setup { is_shared: true, ..SETUP },
+        &[Fill(2), job, Fill(1), Wait(Secs(600)), Fill(1), Retain(Before(90)), Compare],
+    );
+}
