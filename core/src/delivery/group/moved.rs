@@ -104,8 +104,7 @@ impl MovedJobs<'_> {
     pub(crate) fn go_to(&self, queue_id: i32, offset: QueueOffset) -> Result<()> {
         let Self { writer, groups, group, topic, .. } = *self;
         let first = groups.queues.find(topic, queue_id).map_or(0, |queue| queue.range().start);
-        if first == 0
-            || writer.options.retention_rule != RetentionRule::Jobs
+        if writer.options.retention_rule != RetentionRule::Jobs
             || writer.log.is_copy()
             || group_of_failed(topic).is_some()
         {
@@ -113,7 +112,8 @@ impl MovedJobs<'_> {
         }
         let (offset, next) = (offset.get(), groups.offset(group, topic, queue_id));
         let next = next.map(QueueOffset::get);
-        if offset < first || offset == first && next.is_none_or(|next| offset < next) {
+        let goes_back = offset < first || offset == first && next.is_none_or(|next| offset < next);
+        if goes_back && first > 0 {
             self.adopt(i64::MIN, Some(queue_id))
         } else if offset > first && next.is_none_or(|next| offset > next) {
             self.skip(queue_id)

@@ -1,5 +1,6 @@
 //! The faults of the store that the simulation steps around. Each function goes with its fault.
 
+use super::model::{Done, Model};
 use super::plan::{Job, Op, Series};
 use super::seeds::Plan;
 
@@ -14,4 +15,14 @@ pub(super) fn without_ttls_behind_filters(mut plan: Plan) -> Plan {
         }
     }
     plan
+}
+
+impl Model {
+    /// The copy of a job that was taken in time has no TTL. A new group that adopts it gets it also
+    /// after the TTL.
+    pub(super) fn forget_ttl_of_adopted(&mut self, index: usize) {
+        if self.attempts_of(self.attempts[index].job).any(|it| it.taken != Done::No) {
+            self.attempts[index].taken = Done::Maybe;
+        }
+    }
 }

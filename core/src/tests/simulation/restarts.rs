@@ -172,7 +172,8 @@ impl Run {
     fn check_kept(&self, before: &Model, after: &Model, in_retention: bool) -> Checked {
         let is_owed = |it: &&Attempt| {
             let may_go = it.is_before(self.dropped_before) || in_retention && self.may_delete(it);
-            it.audited().is_some() && !it.is_adoptable && !may_go
+            let may_be_cancelled = it.is_withdrawn && it.may_be_expired;
+            it.audited().is_some() && !it.is_adoptable && !may_go && !may_be_cancelled
         };
         for attempt @ Attempt { job, group, .. } in before.attempts.iter().filter(is_owed) {
             let has = |model: &Model| {

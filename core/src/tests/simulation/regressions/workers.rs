@@ -230,3 +230,9 @@ fn a_shared_store_finds_a_delivered_job_whose_first_record_is_deleted() {
         &[Fill(2), job, Fill(1), Wait(Secs(600)), Fill(1), Retain(Before(90)), Compare],
     );
 }
+
+#[test]
+fn a_reset_skips_a_moved_job_whose_file_is_still_there() {
+    let kill = Restart(Stop { how: KillInRetention(Expired, 37), ..STOP });
+    check(SETUP, &[Append(JOB), Poll(0, 1), Tidy, Fill(3), Fill(4), kill, Skip(0)]);
+}
