@@ -10,7 +10,7 @@ use cairnlog::{
 
 use crate::common::LONG;
 use crate::groups::Offsets;
-use crate::model::{HALF, Model, NEVER, Record, empty};
+use crate::model::{HALF, Model, NEVER, Record, SCHEDULE, empty};
 use crate::operations::{BATCHES, Content, End, GROUPS, How, Operation, Queue, TOPICS};
 use crate::progress::GroupModel;
 
@@ -97,6 +97,10 @@ impl Pair {
     /// The end of the records that queues have when all work is done.
     pub(crate) fn limit(&self) -> u64 {
         self.store.committed_offset().get()
+    }
+
+    fn has_levels(&self) -> bool {
+        self.model.records.iter().any(|record| record.queue.0 == SCHEDULE)
     }
 
     fn is_pool(&self) -> bool {
@@ -333,7 +337,7 @@ impl Pair {
             }
             if self.is_sync() {
                 self.store.wait_durable(self.store.max_offset(), LONG).unwrap();
-            } else if self.is_pool() && self.may_have_job_table {
+            } else if self.is_pool() && (self.may_have_job_table || self.has_levels()) {
                 // Threads of the store commit the buffer at any time, to read it for the table.
                 self.flush();
             }

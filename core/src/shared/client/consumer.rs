@@ -452,12 +452,15 @@ impl ClientConsumer {
             Ok(call(ask, member, vec![receipt])?
                 .inspect(|_| drop(self.messages.lock().forget(key, number))))
         });
-        let finished = finished.unwrap_or_else(|_| self.finish_alone((key, number), is_done));
+        // A call that has given up on a stalled leader can be repeated.
+        let finished = finished.unwrap_or_else(|error| {
+            error.status() != Status::WaitTimeout && self.finish_alone((key, number), is_done)
+        });
         self.note_finished();
         finished
     }
 
-    /// Ends the work on one message while no leader answers. The next one learns it from the
+    /// Ends the work on one message while no process can lead. The next one learns it from the
     /// claims. Returns whether the consumer still had the message.
     fn finish_alone(&self, (key, number): (&MessageKey, u64), is_done: bool) -> bool {
         let (mut messages, now) = (self.messages.lock(), self.election().now());

@@ -67,7 +67,7 @@ impl Op {
 
 impl Run {
     /// A copy in a topic without a group follows newer jobs. So does the copy of a scheduled job,
-    /// if it is overdue or they are due at the same time.
+    /// if it is overdue or they are due at the same time. Running jobs have left the order.
     pub(super) fn doubt_order(&mut self) {
         let (model, time) = (&self.model, &self.model.time);
         let has_twin = |own: &Attempt| {
@@ -77,6 +77,7 @@ impl Run {
         self.transcript.unordered.extend(model.select(|it, job| match it.state {
             State::Ready => !model.has_group(job.topic),
             State::Scheduled => time.may_have_come(it.due) || has_twin(it),
+            State::Running { .. } => true,
             _ => false,
         }));
     }

@@ -1,8 +1,10 @@
 //! The faults of the store that the simulation steps around. Each function goes with its fault.
 
 use super::model::{Done, Model};
-use super::plan::{Job, Op, Series};
+use super::plan::{Job, Op, Series, Stop};
+use super::run::Run;
 use super::seeds::Plan;
+use crate::decode_offset_message_id;
 
 /// A group saves how far it has delivered, and not which jobs a filter has passed. After a restart
 /// such a job counts as taken, and never expires. So plans with filters have no TTLs.
@@ -23,6 +25,29 @@ impl Model {
     pub(super) fn forget_ttl_of_adopted(&mut self, index: usize) {
         if self.attempts_of(self.attempts[index].job).any(|it| it.taken != Done::No) {
             self.attempts[index].taken = Done::Maybe;
+        }
+    }
+}
+
+impl Run {
+    /// A suspect that was cancelled while it ran lets less urgent jobs overtake once.
+    pub(super) fn has_withdrawn_suspect(&self, group: usize) -> bool {
+        let all = self.model.attempts.iter().filter(|it| it.group == group && it.is_withdrawn);
+        all.map(|it| it.after_timeout(self.model.time.elapsed_ms))
+            .any(|it| self.setup.is_suspect(it.crashes.most))
+    }
+
+    /// If the queues and the job table of a plain log are both rebuilt, and the log has no record
+    /// of the timer any more, a delivered job is not found by the id of a deleted record.
+    pub(super) fn forget_ids_of_deleted_records(&mut self, stop: Stop) {
+        if self.setup.keeps_jobs() || !(stop.deletes_queues && stop.deletes_jobs) {
+            return;
+        }
+        for job in 0..self.model.jobs.len() {
+            let first = self.model.jobs[job].id.as_deref().and_then(decode_offset_message_id);
+            if first.is_some_and(|it| it.1.get() < self.start()) && !self.model.is_scheduled(job) {
+                self.model.jobs[job].id = None;
+            }
         }
     }
 }

@@ -82,7 +82,7 @@ impl Setup {
     }
 
     /// Whether a job with so many crashes runs alone.
-    fn is_suspect(self, crashes: usize) -> bool {
+    pub(super) fn is_suspect(self, crashes: usize) -> bool {
         self.max_crashes > 0 && crashes >= 2.min(self.max_crashes - 1)
     }
 
@@ -292,7 +292,8 @@ impl Run {
             ensure!(!(other.is_running() && has_suspect), "a suspect is not alone", "{}", both());
             let overtakes = self.is_for(worker, &other)
                 && model.jobs[other.job].priority > job.priority
-                && !setup.is_suspect(other.crashes.most.max(attempt.crashes.most));
+                && !setup.is_suspect(other.crashes.most.max(attempt.crashes.most))
+                && !self.has_withdrawn_suspect(group);
             ensure!(!overtakes, "a job overtakes a more urgent one", "{}", both());
         }
         Ok(())

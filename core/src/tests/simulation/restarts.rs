@@ -76,6 +76,7 @@ impl Run {
         if !self.setup.keeps_jobs() {
             self.forget_dropped();
         }
+        self.forget_ids_of_deleted_records(stop);
         // The window of a rate is saved with a queue, which a rebuild leaves out if it is empty.
         let loses_queues = stop.deletes_queues && self.start() > 0;
         if stop.cuts_power() || stop.how == How::Restore || loses_queues {

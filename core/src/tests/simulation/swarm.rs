@@ -110,7 +110,7 @@ impl Generator {
         one_of(&mut self.random, from)
     }
 
-    /// Chooses the operations of a seed from weights and percentages. The first one is always there.
+    /// Chooses a seed's operations from weights and percentages. The first one is always there.
     pub(super) fn some_ops<T: Copy>(&mut self, table: &[(usize, u64, T)]) -> Vec<T> {
         let mut chosen = vec![table[0].2];
         for &(weight, percent, make) in table {
