@@ -1,12 +1,11 @@
 //! Removes old files on request, and makes a slave the master.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use super::Engine;
 use crate::backend::{Consuming, Maintaining, check_within};
 use crate::delivery::read::ReadRequest;
-use crate::files::state::DelayOffsets;
+use crate::opening::StateFiles;
 use crate::options::{Preset, Role};
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
@@ -136,9 +135,10 @@ impl Engine {
 
     /// Starts to deliver the delayed messages that the old master has left.
     fn deliver_copied(&self) -> Result<()> {
-        if let Some(delays) = self.delays.as_ref().filter(|_| self.writer.options.schedule_enable) {
-            let (disk, path) = self.dispatching()?.queues().place();
-            delays.take_over(&DelayOffsets::load(Arc::clone(disk), path)?)?;
+        let (disk, path) = self.dispatching()?.queues().place();
+        let offsets = StateFiles::delay_offsets(disk, path, &self.writer.options)?;
+        if let Some((delays, offsets)) = self.delays.as_ref().zip(offsets) {
+            delays.take_over(&offsets)?;
             self.deliver_delayed();
         }
         Ok(())

@@ -31,7 +31,7 @@ pub(crate) use dispatched::schedule_of;
 pub(crate) use dispatching::Dispatching;
 pub(crate) use queue_services::QueueServices;
 use queues::{DerivedFiles, FoundQueues, raise_next_offsets};
-use recovered::StateFiles;
+pub(crate) use recovered::StateFiles;
 pub(crate) use recovered::{Buffers, Environment, Opening, Recovered};
 
 use crate::files::ballast::Ballast;

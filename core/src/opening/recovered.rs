@@ -151,7 +151,6 @@ impl Buffers {
 pub(crate) struct StateFiles {
     /// `None` if `consume_queue_enable` is off.
     pub(crate) groups: Option<(ConsumerOffsets, Topics)>,
-    /// `None` if the store does not deliver delayed messages.
     pub(crate) delays: Option<DelayOffsets>,
 }
 
@@ -162,11 +161,17 @@ impl StateFiles {
         }
         let offsets = ConsumerOffsets::load(Arc::clone(disk), path)?;
         let groups = Some((offsets, Topics::load(Arc::clone(disk), path)?));
-        let delays = match options.schedule_enable {
-            true => Some(DelayOffsets::load(Arc::clone(disk), path)?),
-            false => None,
-        };
-        Ok(Self { groups, delays })
+        Ok(Self { groups, delays: Self::delay_offsets(disk, path, options)? })
+    }
+
+    /// `None` if the file is damaged, and the store does not deliver delayed messages.
+    pub(crate) fn delay_offsets(
+        disk: &Arc<dyn Disk>,
+        path: &Path,
+        options: &StoreOptions,
+    ) -> Result<Option<DelayOffsets>> {
+        let offsets = DelayOffsets::load(Arc::clone(disk), path);
+        if options.schedule_enable { offsets.map(Some) } else { Ok(offsets.ok()) }
     }
 }
 

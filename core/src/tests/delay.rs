@@ -4,12 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::fault_disk::{Call, Hits};
+use super::retention::THIRD;
 use super::scene::{Scene, wait_for_queues};
 use crate::types::names::SCHEDULE_TOPIC;
 use crate::types::offset::AppendResult;
 use crate::{
-    FlushMode, Message, PROPERTY_DELAY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PropertyIter,
-    ReadRequest, RecordView, Store,
+    ConsumerOptions, FlushMode, Message, PROPERTY_DELAY, PROPERTY_REAL_QUEUE_ID,
+    PROPERTY_REAL_TOPIC, PropertyIter, ReadRequest, RecordView, Store,
 };
 
 const STORED: &str = "config/delayOffset.json";
@@ -459,10 +460,56 @@ fn offsets_of_a_later_copy_skip_nothing() {
     // RocketMQ does not store to which log the offsets belong.
     let of_rocketmq = copy.copy();
     set_stored(&of_rocketmq, Some(r#"{"offsetTable":{1:1,2:2}}"#));
-    for copy in [copy, of_rocketmq] {
+    // The offsets would seem to fit when the log has grown.
+    let mut grown = copy.copy();
+    grown.options.schedule_enable = false;
+    let store = grown.open().unwrap();
+    store.append(&Message::new("other", &[0; 1000])).unwrap();
+    store.close().unwrap();
+    grown.options.schedule_enable = true;
+    for copy in [copy, of_rocketmq, grown] {
         let store = copy.open().unwrap();
         store.deliver_due();
         assert_eq!(arrived(&store), [&b"before"[..], b"one", b"two"]);
+    }
+}
+
+#[test]
+fn the_id_and_the_unique_key_of_a_job_outlive_copies_and_rebuilds() {
+    for (level, copies) in [(1, 0), (17, 3)] {
+        let mut scene = Scene::new(FlushMode::Async);
+        scene.options.dedup_window_ms = if copies == 0 { 1000 } else { 3_600_000 };
+        let mut store = scene.open().unwrap();
+        let _consumer = store.consumer("senders", ConsumerOptions::of_topic("orders")).unwrap();
+        let job = Message::new("orders", b"job").delay_level(level);
+        let id = store.append(&job).unwrap().offset_message_id();
+        for round in 0..=copies {
+            wait_for_queues(&store);
+            scene.clock.advance_wall_and_steady(2000);
+            store.deliver_due();
+            scene.clock.advance_wall_and_steady(2000);
+            (0..7).for_each(|_| drop(store.append(&Message::new("other", &[0; THIRD])).unwrap()));
+            store.flush().unwrap();
+            wait_for_queues(&store);
+            if round < copies {
+                assert!(store.remove_before(store.max_offset()).unwrap().bytes > 0);
+            }
+            store.close().unwrap();
+            std::fs::remove_dir_all(scene.path().join("jobtable")).unwrap();
+            store = scene.open().unwrap();
+        }
+        assert_eq!(store.cancel_ready("orders", &id).unwrap(), 1, "level {level}");
+        let unique = Message { unique_key: Some("invoice"), ..job.keys(&["ada"]) };
+        scene.options.dedup_window_ms = 3_600_000;
+        store.close().unwrap();
+        let store = scene.open().unwrap();
+        store.append(&unique).unwrap();
+        wait_for_queues(&store);
+        scene.clock.advance_wall_and_steady(1000);
+        store.deliver_due();
+        wait_for_queues(&store);
+        assert_eq!(store.cancel_ready("orders", "ada").unwrap(), 1);
+        assert!(!store.append(&unique).unwrap().is_repeated, "level {level}");
     }
 }
 

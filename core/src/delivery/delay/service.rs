@@ -44,8 +44,8 @@ impl ScheduleMessageService {
         }
     }
 
-    /// Lets the store deliver from now on. `offsets` are those of its file, which may be from a
-    /// later copy of the store. Call this when everything in the log is dispatched.
+    /// Lets the store deliver from now on, with `schedule_enable`. `offsets` are those of its file,
+    /// which may be from a later copy of the store. Call this when the whole log is dispatched.
     pub(crate) fn take_over(&self, offsets: &DelayOffsets) -> Result<()> {
         let (log, newest_ms) = (self.writer.log.queue(), self.writer.log.last_timestamp_ms());
         if self.jobs.levels().fit(offsets, log, newest_ms)? {
@@ -57,7 +57,7 @@ impl ScheduleMessageService {
             tracing::error!(%error, "cannot write which delayed messages were delivered");
         }
         self.jobs.take_delay_offsets()?;
-        self.delivers.store(true, Ordering::Release);
+        self.delivers.store(self.writer.options.schedule_enable, Ordering::Release);
         Ok(())
     }
 

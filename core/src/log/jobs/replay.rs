@@ -96,9 +96,15 @@ impl JobsParts {
             queues.push((queue, 0));
         }
         if let Some(offsets) = offsets {
+            // A broker's deliveries do not name their jobs, so they lead from no id.
+            let tracks_ids = self.tracks_retries && offsets.log_end().is_some();
             for queue in self.levels.used() {
                 let first = Levels::first_to_apply(&queue, offsets, &self.log)?;
-                start = start.min(offset_of(&queue, first)?.max(offsets.log_end().unwrap_or(0)));
+                start = start.min(match (tracks_ids, queue.range().start) {
+                    (true, 0) => offset_of(&queue, 0)?,
+                    (true, _) => self.log.min_offset(),
+                    (false, _) => offset_of(&queue, first)?.max(offsets.log_end().unwrap_or(0)),
+                });
                 queues.push((queue, first));
             }
         }

@@ -160,7 +160,10 @@ impl Table {
 
     /// Lets the key of a cancelled job be used again, unless another job has it by now.
     pub(super) fn free_key(&mut self, hash: u64, id: u64) -> Result<()> {
-        if self.item(hash)?.is_some_and(|(.., first)| first.0 == id) {
+        let Some((.., (first, ..))) = self.item(hash)? else { return Ok(()) };
+        // The delivery of a delay level can be an id of its own.
+        if first == id || self.records_of(first)?.iter().any(|it| it.physical_offset().get() == id)
+        {
             self.release(hash)?;
         }
         Ok(())

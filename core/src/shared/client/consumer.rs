@@ -1,5 +1,6 @@
 //! A consumer of a shared store. Its group is in the [leader](crate::shared::leader::members).
 
+mod heirs;
 mod running;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -47,12 +48,15 @@ pub(crate) struct Surroundings {
     /// Moves when a consumer leaves or releases a message. While the store is being closed, it
     /// moves with every finished message.
     pub(super) released: Arc<Watermark>,
+    /// The consumers that only keep acknowledgements for the next leader.
+    pub(super) heirs: Mutex<Vec<Arc<ClientConsumer>>>,
 }
 
 impl Surroundings {
     pub(crate) fn new(view: &Arc<LogView>, attachment: &Arc<Attachment>) -> Self {
         let (view, attachment) = (Arc::clone(view), Arc::clone(attachment));
-        Self { view, attachment, is_ending: AtomicBool::new(false), released: Arc::default() }
+        let (is_ending, released, heirs) = Default::default();
+        Self { view, attachment, is_ending, released, heirs }
     }
 }
 
@@ -574,7 +578,10 @@ impl ClientConsumer {
         self.messages.lock().held.clear();
         self.note_finished();
         // A stalled leader finds the acknowledgements on the keepalive connection.
-        let _ = self.confirm_acknowledgements(Limit::now());
+        let confirmed = self.confirm_acknowledgements(Limit::now());
+        if confirmed.is_err_and(|error| error.status() != Status::WaitTimeout) {
+            self.bequeath();
+        }
         if self.left.swap(true, Ordering::AcqRel) {
             return;
         }

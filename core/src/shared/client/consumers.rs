@@ -53,7 +53,13 @@ impl ClientConsumers {
     pub(super) fn join_again(&self) -> Result<bool> {
         let joined: Vec<_> =
             self.all().iter().map(|consumer| consumer.try_to_join_again()).collect();
-        joined.into_iter().try_fold(true, |all, one| Ok(all & one?))
+        let heirs = self.surroundings.settle_heirs();
+        joined.into_iter().chain([heirs]).try_fold(true, |all, one| Ok(all & one?))
+    }
+
+    /// Whether consumers have left before a leader knew their acknowledgements.
+    pub(super) fn has_heirs(&self) -> bool {
+        !self.surroundings.heirs.lock().is_empty()
     }
 
     /// Returns when the leader knows all acknowledgements of this process.
@@ -80,6 +86,8 @@ impl ClientConsumers {
 
     /// Lets all consumers leave their groups.
     pub(crate) fn close(&self) {
-        self.all().iter().for_each(|consumer| consumer.leave());
+        self.surroundings.is_ending.store(true, Ordering::SeqCst);
+        let heirs = std::mem::take(&mut *self.surroundings.heirs.lock());
+        self.all().iter().chain(&heirs).for_each(|consumer| consumer.leave());
     }
 }

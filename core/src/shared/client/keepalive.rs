@@ -69,7 +69,8 @@ impl Keepalive {
             election.connect_or_lead(Limit::NONE)?;
             return self.attachment.attach(election, Limit::NONE).map(drop);
         }
-        let joined = if *has_joined { Ok(true) } else { self.consumers.join_again() };
+        let is_done = *has_joined && !self.consumers.has_heirs();
+        let joined = if is_done { Ok(true) } else { self.consumers.join_again() };
         *has_joined = matches!(joined, Ok(true));
         let timeout = if *has_joined { LOOK_EVERY } else { FIRST_PAUSE };
         match link {

@@ -219,21 +219,25 @@ fn removed_files_are_counted() {
 
 #[test]
 fn answers_count_that_were_given_while_no_process_could_lead() {
-    let directory = tempfile::tempdir().unwrap();
-    let [leader, client] = [(); 2].map(|()| open(directory.path(), &[]));
-    let consumer = strict_consumer(&client);
-    client.append_many(&[job("done"), job("given back")], &mut Vec::new()).unwrap();
-    let [done, given_back] = [(); 2].map(|()| consumer.poll(1, PATIENCE).unwrap().remove(0));
-    // After this, only the leader knows whether an acknowledgement is in time.
-    assert!(done.extend(HOUR));
-    let damaged = directory.path().join("commitlog").join(format!("{:020}", 5 << 20));
-    std::fs::write(&damaged, "no log file").unwrap();
-    leader.close().unwrap();
-    assert!(client.flush().is_err());
-    assert!(consumer.acknowledge(&done) && given_back.give_back());
-    std::fs::remove_file(damaged).unwrap();
-    eventually("a process leads", || client.flush().is_ok());
-    let again = consumer.poll(9, PATIENCE).unwrap();
-    assert!(again.iter().map(|it| it.message().body()).eq([b"given back"]));
-    assert_eq!(client.backlog("workers", "jobs").unwrap().running, 1);
+    for closes in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        let [leader, client] = [(); 2].map(|()| open(directory.path(), &[]));
+        let consumer = strict_consumer(&client);
+        client.append_many(&[job("done"), job("given back")], &mut Vec::new()).unwrap();
+        let [done, given_back] = [(); 2].map(|()| consumer.poll(1, PATIENCE).unwrap().remove(0));
+        // After this, only the leader knows whether an acknowledgement is in time.
+        assert!(done.extend(HOUR));
+        let damaged = directory.path().join("commitlog").join(format!("{:020}", 5 << 20));
+        std::fs::write(&damaged, "no log file").unwrap();
+        leader.close().unwrap();
+        assert!(client.flush().is_err());
+        assert!(consumer.acknowledge(&done) && given_back.give_back());
+        let consumer = Some(consumer).filter(|_| !closes);
+        std::fs::remove_file(damaged).unwrap();
+        eventually("a process leads", || client.flush().is_ok());
+        let consumer = consumer.unwrap_or_else(|| strict_consumer(&client));
+        let again = consumer.poll(9, PATIENCE).unwrap();
+        assert!(again.iter().map(|it| it.message().body()).eq([b"given back"]));
+        assert_eq!(client.backlog("workers", "jobs").unwrap().running, 1);
+    }
 }

@@ -137,7 +137,7 @@ impl Run {
         let end = Window { earliest_ms: now_ms, latest_ms }.plus(self.setup.dedup_window.ms());
         let claim = (placed, self.model.time.deadline(end, Keeps::Either));
         let added = model::Job {
-            id: wait.keeps_id().then(|| placed.offset_message_id()),
+            id: wait.keeps_id(self.setup).then(|| placed.offset_message_id()),
             queue: (!has_priorities).then_some(job.queue),
             key: job.key,
             kind: job.kind,

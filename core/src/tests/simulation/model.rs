@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::plan::{Kind, Repeat, Span, groups_of};
+use super::plan::{Kind, Repeat, Setup, Span, groups_of};
 use super::time::{Deadline, Keeps, Time, Window};
 use crate::AppendResult;
 
@@ -88,8 +88,8 @@ impl Wait {
     }
 
     /// Whether a job keeps the id that its append has returned.
-    pub(super) fn keeps_id(self) -> bool {
-        !matches!(self, Self::Level(_))
+    pub(super) fn keeps_id(self, setup: Setup) -> bool {
+        setup.keeps_jobs() || !matches!(self, Self::Level(_))
     }
 
     pub(super) fn repeat(self) -> Option<Repeat> {

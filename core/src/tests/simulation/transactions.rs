@@ -44,7 +44,7 @@ impl Run {
         let wait =
             level.checked_sub(1).map_or(Wait::Nothing, |it| Wait::Level(LEVELS[it as usize]));
         let job = Job {
-            id: wait.keeps_id().then(|| placed.offset_message_id()),
+            id: wait.keeps_id(self.setup).then(|| placed.offset_message_id()),
             queue: (TOPICS[topic] != PRIORITY_TOPIC).then_some(0),
             ..Job::new(label, topic)
         };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{JOBS_PER_TURN, gets_id, is_too_long, moved_times, with_room};
+use super::{JOBS_PER_TURN, is_too_long, moved_times, with_room};
 use crate::delivery::delay::LiveBytes;
 use crate::delivery::delay::append::append_again;
 use crate::files::codec::properties::{
@@ -73,8 +73,7 @@ fn copy(writer: &Writer, table: &Table, job: Job, now_ms: i64) -> Result<()> {
     let times = moved_times(table, &record, &properties, job.due_ms)?;
     let mut changes: Vec<_> = times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))).collect();
     let id = table.id_of(job, &record, &properties)?;
-    changes.push((PROPERTY_ENDS, None));
-    changes.extend(gets_id(job, &properties).then_some((PROPERTY_JOB, Some(id.as_bytes()))));
+    changes.extend([(PROPERTY_ENDS, None), (PROPERTY_JOB, Some(id.as_bytes()))]);
     if job.is_level {
         // The copy waits for the rest of the delay. These properties are the first ones.
         let begin_ms = now_ms.min(job.due_ms);

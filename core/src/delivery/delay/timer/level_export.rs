@@ -1,5 +1,5 @@
 //! Tells a broker which messages wait for a delay level, in `config/delayOffset.json`. The file
-//! also spares a rebuild of the job table the log before it.
+//! also spares a reader without a job table the log before it.
 
 use std::sync::Arc;
 

@@ -36,6 +36,7 @@ use crate::files::codec::properties::{
 use crate::log::commit_log::read_at;
 use crate::log::jobs::{Job, JobProperties, Table};
 use crate::log::writer::Writer;
+use crate::options::RetentionRule;
 use crate::options::delay_levels::timer_interval;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::SCHEDULE_TOPIC;
@@ -166,17 +167,19 @@ fn deliver_job(writer: &Writer, table: &mut Table, job: Job, now_ms: i64) -> Res
         [PROPERTY_OWN_DELAY, PROPERTY_BEGIN, PROPERTY_SENDER, PROPERTY_ENDS, PROPERTY_CALLER_KEY];
     changes.extend(dropped.map(|name| (name, None)));
     changes.extend(properties.caller_key.map(|key| (PROPERTY_UNIQUE_KEY, Some(key))));
-    changes.extend(gets_id(job, &properties).then_some((PROPERTY_JOB, Some(id.as_bytes()))));
+    let id = gets_id(writer, job, &properties).then_some(id.as_bytes());
+    changes.extend(id.map(|id| (PROPERTY_JOB, Some(id))));
     with_room(&record, &changes, |properties| {
         writer.for_jobs(|| deliver(writer, &message, properties))
     })?;
     writer.after_async_append().map(|()| true)
 }
 
-/// Whether the later records of a job get its id. Those of a delay level have the bytes that
-/// RocketMQ gives them, unless a rule needs the id.
-fn gets_id(job: Job, properties: &JobProperties<'_>) -> bool {
-    !job.is_level || properties.rule.is_some()
+/// Whether the delivery of a job gets its id. In a plain log, that of a delay level has the bytes
+/// that RocketMQ gives it, unless a rule needs the id.
+fn gets_id(writer: &Writer, job: Job, properties: &JobProperties<'_>) -> bool {
+    let is_job_queue = writer.options.retention_rule == RetentionRule::Jobs;
+    !job.is_level || is_job_queue || properties.rule.is_some()
 }
 
 /// Calls `append` with the changed properties of a record. If they leave no room for the last
