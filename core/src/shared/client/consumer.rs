@@ -452,7 +452,7 @@ impl ClientConsumer {
             let Some(receipt) = self.receipt(key, number) else {
                 return Ok(Some(was_held && is_done));
             };
-            was_held = true;
+            was_held |= self.is_in_time(key, number);
             Ok(call(ask, member, vec![receipt])?
                 .inspect(|_| drop(self.messages.lock().forget(key, number))))
         });
@@ -480,6 +480,13 @@ impl ClientConsumer {
         self.messages.lock().find(key, number).map(|held| held.receipt.clone())
     }
 
+    /// Whether a delivery has neither ended nor timed out. If a leader's answer is lost, only such
+    /// a one has surely been its consumer's.
+    fn is_in_time(&self, key: &MessageKey, number: u64) -> bool {
+        let now = self.election().now();
+        self.messages.lock().find(key, number).is_some_and(|held| !self.has_timed_out(held, now))
+    }
+
     /// Sends messages back that failed. Returns whether the consumer still had the first.
     /// `failure` is `None` for the result of a listener.
     fn retry(&self, deliveries: &[Delivery], failure: Option<Failure>) -> Result<bool> {
@@ -491,7 +498,7 @@ impl ClientConsumer {
         let retried = self.call(Limit::NONE, |ask, member| {
             loop {
                 if let Some(since) = lost_since.take() {
-                    self.find_retries(since, &all)?;
+                    was_held |= self.find_retries(since, &all)?;
                 }
                 let with_error = |(key, one): &(MessageKey, &Delivery)| {
                     Some((self.receipt(key, one.lease())?, one.error()))
@@ -500,7 +507,7 @@ impl ClientConsumer {
                 if failed.is_empty() {
                     return Ok(self.confirm(ask, member)?.map(|()| was_held));
                 }
-                was_held = true;
+                was_held |= all.iter().any(|(key, one)| self.is_in_time(key, one.lease()));
                 let since = view.end_before(Limit::NONE)?;
                 match ask.retry(member, failed, failure)? {
                     Outcome::Answered(answer) => {
@@ -541,15 +548,16 @@ impl ClientConsumer {
         })
     }
 
-    /// Takes those messages for done whose retries the last leader has appended.
-    fn find_retries(&self, since: u64, failed: &[(MessageKey, &Delivery)]) -> Result<()> {
+    /// Takes those messages for done whose retries the last leader has appended. Returns whether
+    /// it has appended any.
+    fn find_retries(&self, since: u64, failed: &[(MessageKey, &Delivery)]) -> Result<bool> {
         let mut counts = vec![0; failed.len()];
         self.around.view.look_up(since, Limit::NONE, |record| {
             for ((key, one), count) in failed.iter().zip(&mut counts) {
                 *count += u32::from(is_made_of(record, (self.group(), &key.0), one.message()));
             }
         })?;
-        let mut messages = self.messages.lock();
+        let (mut messages, has_any) = (self.messages.lock(), counts.iter().any(|it| *it > 0));
         for ((key, one), count) in failed.iter().zip(counts) {
             if count >= one.message().record().message_count_in(&key.0)
                 && let Some(held) = messages.forget(key, one.lease())
@@ -557,7 +565,7 @@ impl ClientConsumer {
                 messages.done.insert(key.clone(), held.receipt);
             }
         }
-        Ok(())
+        Ok(has_any)
     }
 
     /// Ends a poll that waits in the leader.

@@ -55,7 +55,8 @@ impl Run {
         let attempt = &mut self.model.attempts[index];
         if !is_taken {
             if has_job {
-                attempt.crash(true);
+                // A leader can have taken this before its answer was lost.
+                attempt.crash(answer != Answer::SetStarted(false));
             }
             return Ok(());
         }

@@ -143,16 +143,13 @@ impl Run {
             // A group that begins later gets a job that the others have finished.
             if left.count() > 0 {
                 let is_scheduled = model.is_scheduled(job);
-                let own = model.select(|it, _| it.job == job && it.state != State::Dead);
-                // The others can have finished it by skipping it.
-                let may_stay = |it: &Attempt| it.may_be_expired && !model.counts(it);
-                let own: Vec<_> =
-                    own.into_iter().map(|it| (it, may_stay(&model.attempts[it]))).collect();
                 self.model.free_key(job, is_scheduled);
-                for (index, may_stay) in own {
-                    match may_stay {
-                        true => self.model.attempts[index].is_withdrawn = true,
-                        false => self.model.attempts[index].withdraw(),
+                let own = self.model.attempts.iter_mut().filter(|it| it.job == job);
+                for attempt in own.filter(|it| it.state != State::Dead) {
+                    // The groups can have finished it by skipping it.
+                    match attempt.may_be_expired {
+                        true => attempt.is_withdrawn = true,
+                        false => attempt.withdraw(),
                     }
                 }
             }

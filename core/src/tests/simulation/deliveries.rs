@@ -153,6 +153,9 @@ impl Run {
         });
         ensure!(!killers.is_empty(), "a job is a dead letter without a cause", "{}", text());
         ensure!(error.is_some(), "a dead letter has no reason", "{}", text());
-        Ok(self.model.dead_letter(killers[0]))
+        // After a power failure, an attempt can be ready beside its retry.
+        let is_other = |it: &&usize| model.attempts[**it].failures + 1 != message.reconsume_times();
+        let killer = *killers.iter().min_by_key(is_other).expect("there is one");
+        Ok(self.model.dead_letter(killer))
     }
 }

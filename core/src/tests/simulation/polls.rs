@@ -187,7 +187,8 @@ impl Run {
     /// Whether a job may have to wait until it can run alone, or for one that runs alone.
     fn may_wait_for_suspect(&self) -> bool {
         let all = || (0..GROUPS.len()).flat_map(|group| self.polled(group));
-        let may_come = |it: &Attempt| it.is_unfinished() || it.is_withdrawn;
+        let may_come =
+            |it: &Attempt| it.is_unfinished() || it.is_withdrawn || it.state == State::Gone;
         all().any(|(_, it)| may_come(&it) && self.setup.is_suspect(it.crashes.most))
             && all().any(|(_, it)| it.is_running())
     }

@@ -159,7 +159,7 @@ impl Run {
                 && attempt.taken != Done::Yes
                 && self.model.has_ttl_passed(attempt);
             let attempt = &mut self.model.attempts[index];
-            if may_be_expired && !attempt.is_withdrawn {
+            if may_be_expired && (!attempt.is_withdrawn || attempt.may_be_expired) {
                 attempt.state = State::Ready;
             } else if attempt.is_withdrawn || attempt.is_live() || index >= before.attempts.len() {
                 attempt.state = State::Gone;
@@ -225,7 +225,7 @@ impl Run {
             attempt.deliveries.add(false);
             attempt.crashes.add(false);
             attempt.crashes.least = 0;
-            attempt.is_withdrawn &= !attempt.is_live();
+            attempt.is_withdrawn &= !attempt.is_live() || attempt.may_be_expired;
         }
         model.transactions.iter_mut().for_each(|open| open.may_be_delivered = true);
         model.save();

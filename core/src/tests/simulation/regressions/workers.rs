@@ -236,3 +236,12 @@ fn a_reset_skips_a_moved_job_whose_file_is_still_there() {
     let kill = Restart(Stop { how: KillInRetention(Expired, 37), ..STOP });
     check(SETUP, &[Append(JOB), Poll(0, 1), Tidy, Fill(3), Fill(4), kill, Skip(0)]);
 }
+
+#[test]
+fn a_retry_that_is_too_late_does_not_count_when_its_answer_is_lost() {
+    let late = [Freeze(Secs(60)), Poll(0, 1), LoseAnswer, Reply(1, RetryLater), Compare];
+    check(
+        Setup { is_shared: true, timeout: Secs(1), ..SETUP },
+        &[&[Burst(2, JOB), Poll(0, 1), Poll(0, 1)][..], &late].concat(),
+    );
+}
