@@ -213,11 +213,11 @@ impl Table {
         if self.at(record.physical_offset().get())?.is_some() {
             return Ok(JobState::Scheduled);
         }
-        if record.topic() == SCHEDULE_TOPIC {
+        let properties = JobProperties::of(record);
+        if record.topic() == SCHEDULE_TOPIC && properties.rule != Some(Rule::Debounce) {
             // It has no markers. A withdrawal cancels it.
             return Ok(JobState::Unknown);
         }
-        let properties = JobProperties::of(record);
         let hash =
             hash_in(properties.topic().as_bytes(), properties.broker_key.unwrap_or_default());
         // A crash can lose the markers of a job that was replaced.

@@ -134,9 +134,11 @@ impl Run {
         {
             let last = attempts.clone().last().expect("a job has an attempt in each group");
             allowed.extend(self.shown(last));
+            let is_open =
+                |it: &Attempt| it.state != State::Finished || self.model.has_ttl_passed(it);
             if attempts
                 .into_iter()
-                .any(|it| it.state == State::Gone || it.is_withdrawn && it.state != State::Finished)
+                .any(|it| it.state == State::Gone || it.is_withdrawn && is_open(it))
             {
                 allowed.extend([JobState::Finished, JobState::Cancelled]);
             }

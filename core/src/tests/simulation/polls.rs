@@ -217,11 +217,7 @@ impl Run {
             for index in self.model.select(|it, job| {
                 it.group == group && it.may_be_expired && setup.wants(worker, job)
             }) {
-                let attempt = &mut self.model.attempts[index];
-                attempt.finish();
-                if attempt.is_withdrawn {
-                    attempt.state = State::Gone;
-                }
+                self.model.attempts[index].finish();
             }
             return Ok(());
         };
