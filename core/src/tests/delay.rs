@@ -495,6 +495,8 @@ fn the_id_and_the_unique_key_of_a_job_outlive_copies_and_rebuilds() {
                 assert!(store.remove_before(store.max_offset()).unwrap().bytes > 0);
             }
             store.close().unwrap();
+            // A rebuild need not read the log for unique keys.
+            scene.clock.advance_wall_and_steady(5000);
             std::fs::remove_dir_all(scene.path().join("jobtable")).unwrap();
             store = scene.open().unwrap();
         }

@@ -190,7 +190,8 @@ impl Run {
         let may_come =
             |it: &Attempt| it.is_unfinished() || it.is_withdrawn || it.state == State::Gone;
         all().any(|(_, it)| may_come(&it) && self.setup.is_suspect(it.crashes.most))
-            && all().any(|(_, it)| it.is_running())
+            // The poll can meet the suspect before it notices the timeout of another job.
+            && self.model.attempts.iter().any(Attempt::is_running)
     }
 
     /// Whether each worker of a group reads all its queues.
@@ -246,7 +247,8 @@ impl Run {
         let until_ms = self.setup.deadline_ms(worker, elapsed_ms, self.setup.timeout);
         (attempt.state, attempt.is_started) = (State::Running { worker, until_ms }, true);
         attempt.deliveries.add(true);
-        attempt.may_be_expired = false;
+        // If it was skipped when it was cancelled, it has not been withdrawn.
+        attempt.is_withdrawn &= !std::mem::take(&mut attempt.may_be_expired);
         if attempt.taken != Done::Yes {
             attempt.taken = Done::Unsaved;
         }

@@ -224,10 +224,21 @@ fn copied_properties_make_no_redelivery_after_a_power_failure() {
 
 #[test]
 fn a_shared_store_finds_a_delivered_job_whose_first_record_is_deleted() {
-    let job = Append(Job { when: After(Secs(600)), ..JOB });
     check(
-        Setup { is_shared: true, ..SETUP },
-        &[Fill(2), job, Fill(1), Wait(Secs(600)), Fill(1), Retain(Before(90)), Compare],
+        Setup { is_shared: true, always_compares: true, ..SETUP },
+        &[
+            Append(Job { when: After(Millis(2500)), ..JOB }),
+            Append(JOB),
+            Append(Job { topic: 2, key: Some(0), ..JOB }),
+            Append(Job { when: After(Days(5)), ..JOB }),
+            CancelReady(2, 0),
+            Fill(3),
+            Failover,
+            Append(Job { when: After(Days(5)), key: Some(0), ..JOB }),
+            Append(Job { topic: 2, key: Some(0), priority: 1, ..JOB }),
+            Wait(Days(5)),
+            Retain(Before(100)),
+        ],
     );
 }
 
@@ -244,4 +255,11 @@ fn a_retry_that_is_too_late_does_not_count_when_its_answer_is_lost() {
         Setup { is_shared: true, timeout: Secs(1), ..SETUP },
         &[&[Burst(2, JOB), Poll(0, 1), Poll(0, 1)][..], &late].concat(),
     );
+}
+
+#[test]
+fn a_suspect_runs_after_it_has_moved_and_timed_out_beside_another_job() {
+    let first = [Append(JOB), Poll(0, 1), Restart(KILL), Append(Job { topic: 2, ..JOB })];
+    let again = [Work(0, Extend(Millis(2500))), Tidy, Poll(0, 1), Wait(Secs(2)), Poll(0, 1)];
+    check(SETUP, &[&first[..], &again, &[Work(0, Acknowledge), Compare]].concat());
 }
