@@ -488,7 +488,9 @@ fn the_id_and_the_unique_key_of_a_job_outlive_copies_and_rebuilds() {
             scene.clock.advance_wall_and_steady(2000);
             store.deliver_due();
             scene.clock.advance_wall_and_steady(2000);
-            (0..7).for_each(|_| drop(store.append(&Message::new("other", &[0; THIRD])).unwrap()));
+            for _ in 0..7 {
+                store.append(&Message::new("other", &[0; THIRD])).unwrap();
+            }
             store.flush().unwrap();
             wait_for_queues(&store);
             if round < copies {
