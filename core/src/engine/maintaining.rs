@@ -6,11 +6,11 @@ use super::Engine;
 use crate::backend::{Consuming, Maintaining, check_within};
 use crate::delivery::read::ReadRequest;
 use crate::opening::StateFiles;
-use crate::options::{Preset, Role};
+use crate::options::{Preset, RetentionRule, Role};
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::Result;
-use crate::types::names::{SYSTEM_GROUP_PREFIX, is_store_topic};
+use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, SYSTEM_GROUP_PREFIX, is_store_topic};
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 
 impl Maintaining for Engine {
@@ -86,6 +86,13 @@ impl Engine {
             for progress in self.group_progress(group)? {
                 let offsets = topics.entry(progress.topic).or_default().entry(group).or_default();
                 offsets.insert(progress.queue_id, progress.committed);
+            }
+        }
+        if self.writer.options.retention_rule == RetentionRule::Jobs {
+            // A dead letter waits for its own group, also if another one has consumed it.
+            for group in &groups {
+                let letters = topics.get_mut(&format!("{DEAD_LETTER_TOPIC_PREFIX}{group}"));
+                letters.into_iter().for_each(|readers| _ = readers.entry(group).or_default());
             }
         }
         let mut needed = Vec::new();

@@ -263,3 +263,8 @@ fn a_suspect_runs_after_it_has_moved_and_timed_out_beside_another_job() {
     let again = [Work(0, Extend(Millis(2500))), Tidy, Poll(0, 1), Wait(Secs(2)), Poll(0, 1)];
     check(SETUP, &[&first[..], &again, &[Work(0, Acknowledge), Compare]].concat());
 }
+
+#[test]
+fn remove_consumed_keeps_a_dead_letter_that_another_group_has_consumed() {
+    check(SETUP, &[Append(JOB), Work(0, GiveUp), Fill(4), Alert, Retain(Consumed), Compare]);
+}
