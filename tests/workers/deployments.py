@@ -46,7 +46,7 @@ def wait_until_done(store: cairnlog.Store, group: str) -> None:
     """Waits until a group has acknowledged all messages."""
     end = time.monotonic() + PATIENCE_SECONDS
     while (queues := store.group_progress(group)) == [] or any(queue.lag for queue in queues):
-        assert time.monotonic() < end, f"{group} does not go on: {queues}"
+        assert time.monotonic() < end, f"{group} does not continue: {queues}"
         time.sleep(0.01)
 
 

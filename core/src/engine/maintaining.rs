@@ -91,8 +91,10 @@ impl Engine {
         if self.writer.options.retention_rule == RetentionRule::Jobs {
             // A dead letter waits for its own group, also if another one has consumed it.
             for group in &groups {
-                let letters = topics.get_mut(&format!("{DEAD_LETTER_TOPIC_PREFIX}{group}"));
-                letters.into_iter().for_each(|readers| _ = readers.entry(group).or_default());
+                let letters = format!("{DEAD_LETTER_TOPIC_PREFIX}{group}");
+                if let Some(readers) = topics.get_mut(&letters) {
+                    readers.entry(group).or_default();
+                }
             }
         }
         let mut needed = Vec::new();

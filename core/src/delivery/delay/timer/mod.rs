@@ -22,8 +22,6 @@ use parking_lot::Mutex;
 pub(crate) use series::every;
 pub(crate) use timer_export::{take_timer_state, timer_state};
 
-const FORMATS: [Format; 2] = [timer_export::FORMAT, level_export::FORMAT];
-
 use super::ScheduleCounts;
 use super::append::deliver;
 use super::query::{DelayQuery, DelayedList};
@@ -48,6 +46,7 @@ const JOBS_PER_TURN: usize = 256;
 /// The time to wait after the first failure. Each further failure doubles it.
 const FIRST_PAUSE_MS: u64 = 1000;
 const MAX_PAUSE_MS: u64 = 60_000;
+const FORMATS: [Format; 2] = [timer_export::FORMAT, level_export::FORMAT];
 
 /// Delivers the jobs of a store.
 #[derive(Debug, Default)]
