@@ -121,9 +121,11 @@ rust-slow: programs
 # Checks formatting and lints of all languages except Java. A warning is an error.
 lint:
 	supply/lint.sh
+	$(PYTHON) bindings/generate.py --check
 	$(CARGO) fmt --all --check
 	$(CARGO) fmt --manifest-path bench/peers/Cargo.toml --check
 	$(CARGO) fmt --manifest-path tests/loom/Cargo.toml --check
+	$(CARGO) fmt --manifest-path core/examples/outbox/Cargo.toml --check
 	$(CARGO) fmt --manifest-path fuzz/Cargo.toml --all --check
 	$(CARGO) clippy $(all) --all-targets --test cluster -- -D warnings
 	$(CARGO) clippy --manifest-path fuzz/Cargo.toml -p cairnlog-fuzz-bodies --all-targets \
@@ -148,7 +150,8 @@ crash-short: python-package
 c-variants: programs
 	BUILD_DIR=$(debug) tests/c/run.sh variants
 
-# Tests `cairnlog web` in Chromium, which must be installed. CHROMIUM=... names the program.
+# Tests `cairnlog web` and Django's admin in Chromium, which must be installed. CHROMIUM=... names
+# the program.
 in_browser = PYTHONPATH=python:tests $(PYTHON) tests/loopback.py target/browser-venv/bin/python
 browser: python-package
 	supply/venv.sh browser-venv requirements-browser.txt
@@ -156,6 +159,12 @@ browser: python-package
 
 # Runs the tasks of Django and Celery in real workers, and kills them.
 frameworks: python-package
+	$(pytest)
+
+# Tests the starter on Spring Boot 3, and kills and stops its example application. Needs Java 17.
+spring: in_network = $(PYTHON) tests/loopback.py
+spring: python-package
+	tests/spring/run.sh 3 -DexcludedGroups=slow
 	$(pytest)
 
 # Lets stock RocketMQ read the stores of every language, and hands one store to a broker and back.
@@ -226,10 +235,19 @@ compat: python-package stock-judge
 	$(pytest)
 
 # Runs programs of all languages on clusters of stock RocketMQ, and kills their brokers. NAME=...
-# runs only the tests whose name contains it.
+# runs only the tests whose name contains it. MINUTES=60 lets the test with bad days take so long.
 cluster: in_network = $(PYTHON) tests/loopback.py
 cluster: python-package stock-judge
 	$(CARGO) build-tested --test cluster
+	$(pytest) $(if $(NAME),-k "$(NAME)")
+
+# Runs the outbox with PostgreSQL and MariaDB, which must be installed, and its examples in C and
+# Rust. NAME=... runs only the tests whose name contains it.
+databases: in_network = $(PYTHON) tests/loopback.py
+databases: python-package
+	$(CARGO) build --locked --manifest-path core/examples/outbox/Cargo.toml \
+		--target-dir target/outbox-example
+	java/run-tests.sh -Dtest=OutboxTest
 	$(pytest) $(if $(NAME),-k "$(NAME)")
 
 # Runs Celery's own integration tests with cairnlog and with Redis, which must be installed.
@@ -238,6 +256,20 @@ celery-suite: python-package
 	supply/celery-source.sh
 	$(PYTHON) tests/loopback.py target/celery-venv/bin/python tests/frameworks/celery_suite.py \
 		$(if $(NAME),-k "$(NAME)")
+
+# Runs the tests of the backends for Celery with its oldest supported version.
+celery-oldest: python-package
+	supply/venv.sh celery-oldest-venv requirements-celery-oldest.txt
+	PYTHONPATH=$(CURDIR)/python target/celery-oldest-venv/bin/python -m pytest -q \
+		tests/frameworks/test_celery.py
+
+# Like `spring`, with the same starter on Boot 4. Also runs it without its optional dependencies,
+# and gives the example a full disk and a stopped leader.
+spring-long: in_network = $(PYTHON) tests/loopback.py
+spring-long: python-package
+	tests/spring/run.sh 3 -Dgroups=slow
+	tests/spring/run.sh 4
+	$(pytest)
 
 # Opens STORES=100 randomly damaged stores with stock RocketMQ and with cairnlog, which must never
 # keep less. 5000 stores take half an hour. ONLY=... is one store of a seed. Writes
@@ -382,16 +414,19 @@ fmt:
 	$(CARGO) fmt --all
 	$(CARGO) fmt --manifest-path bench/peers/Cargo.toml
 	$(CARGO) fmt --manifest-path tests/loom/Cargo.toml
+	$(CARGO) fmt --manifest-path core/examples/outbox/Cargo.toml
 	$(CARGO) fmt --manifest-path fuzz/Cargo.toml --all
 
 # Writes the lists of options, statuses and read outcomes in all languages, and Native.java. They
 # come from core/src/options/mod.rs, core/src/delivery/group/options.rs, core/src/types/status.rs
 # and java/native/src/natives.rs.
-generated: header
+generated:
+	$(PYTHON) bindings/generate.py
+	$(MAKE) header
 	BLESS=1 $(CARGO) test $(all) --test library -- generated:: abi::
 	BLESS=1 $(CARGO) test $(all) --lib natives::generated
 	python/run-tests.sh build debug
-	target/venv/bin/python python/stub.py
+	target/venv/bin/python bindings/stub.py
 
 # Writes include/cairnlog.h from the sources of the C ABI.
 header:
@@ -458,6 +493,13 @@ bench-cluster: stock-judge
 bench-steady:
 	python/run-tests.sh build
 	$(venv)/bin/python bench/programs/steady.py
+
+# Measures the outbox beside queues in SQLite and in PostgreSQL, which must be installed.
+bench-outbox:
+	python/run-tests.sh build
+	supply/venv.sh outbox-venv requirements-outbox.txt
+	PYTHONPATH=python:tests/outbox $(PYTHON) tests/loopback.py \
+		target/outbox-venv/bin/python bench/outbox.py
 
 # Measures how evenly eight workers share jobs of uneven length, with and without the preset.
 bench-workers:

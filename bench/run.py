@@ -72,7 +72,7 @@ def parse() -> argparse.Namespace:
         "--work",
         default="",
         metavar="REGEX",
-        help="in the part `appends`, measure only the rows whose names match",
+        help="in the parts `appends` and `streams`, measure only the rows whose names match",
     )
     parser.add_argument("--rounds", type=positive, help="default: 7, or 3 with --quick")
     parser.add_argument(

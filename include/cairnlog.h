@@ -58,6 +58,9 @@
 //   also when it opens one for writing. It can open every store for reading.
 // * A callback gets the user_data that you passed with it. Its other arguments are valid only
 //   until it returns. It must return normally: not by a C++ exception or longjmp.
+// * No function is a cancellation point. After pthread_cancel, a call runs to its end, and the
+//   thread ends at its next cancellation point. So wait with a limit, and call pthread_testcancel.
+//   Do not call the library with PTHREAD_CANCEL_ASYNCHRONOUS, and do not cancel its own threads.
 //
 // Signal handlers
 //
@@ -102,7 +105,8 @@
 
 // The initial value of a struct with struct_size: the size, and 0 in all other fields.
 #ifdef __cplusplus
-template <typename Struct> inline Struct cairn_init() {
+// The header can be included inside `extern "C"`, where no template may be.
+extern "C++" template <typename Struct> inline Struct cairn_init() {
     Struct value = Struct();
     value.struct_size = static_cast<uint32_t>(sizeof(Struct));
     return value;
@@ -117,17 +121,24 @@ template <typename Struct> inline Struct cairn_init() {
 #define CAIRN_READ_REQUEST_INIT CAIRN_INIT(cairn_read_request)
 #define CAIRN_MESSAGE_VIEW_INIT CAIRN_INIT(cairn_message_view)
 #define CAIRN_ASSIGNED_QUEUE_INIT CAIRN_INIT(cairn_assigned_queue)
-#define CAIRN_QUEUE_PROGRESS_INIT CAIRN_INIT(cairn_queue_progress)
-#define CAIRN_BACKLOG_INIT CAIRN_INIT(cairn_backlog)
 #define CAIRN_DELAY_INIT CAIRN_INIT(cairn_delay)
 #define CAIRN_RECOVERY_PROGRESS_INIT CAIRN_INIT(cairn_recovery_progress)
-#define CAIRN_RECOVERY_REPORT_INIT CAIRN_INIT(cairn_recovery_report)
-#define CAIRN_STORE_STATS_INIT CAIRN_INIT(cairn_store_stats)
-#define CAIRN_TOPIC_STATS_INIT CAIRN_INIT(cairn_topic_stats)
 #define CAIRN_REPLICATION_STATUS_INIT CAIRN_INIT(cairn_replication_status)
 #define CAIRN_REPLICATION_PEER_INIT CAIRN_INIT(cairn_replication_peer)
 #define CAIRN_DISTRIBUTION_INIT CAIRN_INIT(cairn_distribution)
 #define CAIRN_TRANSACTION_CHECK_INIT CAIRN_INIT(cairn_transaction_check)
+// `make generated` writes from here on, from bindings/table.py.
+#define CAIRN_BACKLOG_INIT CAIRN_INIT(cairn_backlog)
+#define CAIRN_JOB_ERROR_INIT CAIRN_INIT(cairn_job_error)
+#define CAIRN_JOB_INIT CAIRN_INIT(cairn_job)
+#define CAIRN_SERIES_INIT CAIRN_INIT(cairn_series)
+#define CAIRN_WORKER_INIT CAIRN_INIT(cairn_worker)
+#define CAIRN_QUEUE_PROGRESS_INIT CAIRN_INIT(cairn_queue_progress)
+#define CAIRN_LISTENER_STATE_INIT CAIRN_INIT(cairn_listener_state)
+#define CAIRN_RECOVERY_REPORT_INIT CAIRN_INIT(cairn_recovery_report)
+#define CAIRN_TOPIC_STATS_INIT CAIRN_INIT(cairn_topic_stats)
+#define CAIRN_STORE_STATS_INIT CAIRN_INIT(cairn_store_stats)
+// `make generated` writes up to here.
 
 // Makes a cairn_str from a string literal.
 #ifdef __cplusplus
@@ -155,6 +166,9 @@ template <typename Struct> inline Struct cairn_init() {
 
 // The number of elements in `append_latency_counts`.
 #define CAIRN_LATENCY_CLASSES 13
+
+// The size of the id of a row, with its final zero.
+#define CAIRN_OUTBOX_ID_SIZE 37
 
 // The version of the ABI in this header. The upper 16 bits change only together with the soname.
 // The lower 16 bits change with every added function, number or field.
@@ -247,7 +261,7 @@ enum cairn_status
     CAIRN_STATUS_NOT_ENOUGH_REPLICAS = 113,
     // The program has interrupted the poll. The consumer can poll again.
     CAIRN_STATUS_INTERRUPTED = 114,
-    // A cluster does not have this call or option. Nothing was changed.
+    // A cluster, or a leader of an earlier version, lacks this call. Nothing was changed.
     CAIRN_STATUS_UNSUPPORTED = 115,
     // The answer of a broker was lost. The message may or may not be stored.
     CAIRN_STATUS_OUTCOME_UNKNOWN = 116,
@@ -411,6 +425,31 @@ enum cairn_flush_mode
 typedef enum cairn_flush_mode cairn_flush_mode;
 #else
 typedef int32_t cairn_flush_mode;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
+// Some of the jobs that a group has in a topic. Those with the name of a state have its number.
+enum cairn_job_set
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+    // Those that wait for their time or for a retry.
+    CAIRN_JOB_SET_SCHEDULED = 1,
+    // Those that a consumer can get now.
+    CAIRN_JOB_SET_READY = 2,
+    // Those that consumers have not acknowledged yet.
+    CAIRN_JOB_SET_RUNNING = 3,
+    // The dead letters.
+    CAIRN_JOB_SET_DEAD = 5,
+    // Those that have failed, and are scheduled or ready for another attempt.
+    CAIRN_JOB_SET_RETRYING = 100,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum cairn_job_set cairn_job_set;
+#else
+typedef int32_t cairn_job_set;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
@@ -698,6 +737,10 @@ typedef struct cairn_group_progress cairn_group_progress;
 // A list of consumer groups. Later changes of the store do not change it.
 typedef struct cairn_groups cairn_groups;
 
+// A list of `cairn_job`. Later changes of the store do not change it. It keeps the log files of
+// its messages mapped until you free it.
+typedef struct cairn_job_list cairn_job_list;
+
 // The metrics of a store since it was opened. Later changes of the store do not change it.
 typedef struct cairn_metrics cairn_metrics;
 
@@ -707,6 +750,10 @@ typedef struct cairn_open_transactions cairn_open_transactions;
 // The options of a store. Opening a store copies them, so you can free them afterwards or open
 // more stores with them.
 typedef struct cairn_options cairn_options;
+
+// A table in your database, whose rows become jobs. A job is appended if and only if its
+// transaction commits, and once. cairnlog makes the statements, and your callback runs them.
+typedef struct cairn_outbox cairn_outbox;
 
 // A member of a consumer group that calls a function for its messages, on its own threads.
 typedef struct cairn_push_consumer cairn_push_consumer;
@@ -727,6 +774,12 @@ typedef struct cairn_recovery cairn_recovery;
 // The state of a store's replication. Later changes do not change this object.
 typedef struct cairn_replication cairn_replication;
 
+// A list of `cairn_series`. Later changes of the store do not change it.
+typedef struct cairn_series_list cairn_series_list;
+
+// A statement with its parameters. It exists only during a `cairn_sql_callback`.
+typedef struct cairn_statement cairn_statement;
+
 // The statistics of a store. Later changes of the store do not change them.
 typedef struct cairn_stats cairn_stats;
 
@@ -740,6 +793,9 @@ typedef struct cairn_tail cairn_tail;
 
 // A list of topics. Later changes of the store do not change it.
 typedef struct cairn_topics cairn_topics;
+
+// A list of `cairn_worker`. Later changes of the store do not change it.
+typedef struct cairn_worker_list cairn_worker_list;
 
 // Text in UTF-8, without a terminator. `CAIRN_STR` and `cairn_str_from` make one.
 typedef struct cairn_str {
@@ -1052,13 +1108,27 @@ typedef struct cairn_assigned_queue {
 // The callback can append and wait. It must not close or free a store or a push consumer.
 typedef int32_t (*cairn_consume_callback)(const struct cairn_batch *batch, void *user_data);
 
-// The progress of a group in one queue.
+// What the threads of a listener are doing.
+typedef struct cairn_listener_state {
+    // Set by `CAIRN_LISTENER_STATE_INIT`.
+    uint32_t struct_size;
+    // Whether the listener gets no more messages. 1 or 0.
+    uint32_t stopped;
+    // The number of threads that have not ended.
+    uint64_t threads;
+    // The number of threads that are in a call of the listener.
+    uint64_t busy_threads;
+    // The age of the oldest running call, or zero. In microseconds.
+    uint64_t oldest_call_us;
+} cairn_listener_state;
+
+// The progress of a consumer group in one queue.
 typedef struct cairn_queue_progress {
     // Set by `CAIRN_QUEUE_PROGRESS_INIT`.
     uint32_t struct_size;
     // The queue of the topic.
     int32_t queue_id;
-    // The topic. Valid until you free the `cairn_group_progress`.
+    // The topic. Valid until you free the object from which you have the struct.
     struct cairn_str topic;
     // The queue offset at which the group resumes.
     int64_t committed;
@@ -1071,22 +1141,114 @@ typedef struct cairn_queue_progress {
     uint64_t lag;
 } cairn_queue_progress;
 
-// How many jobs of one topic a group has in each state.
+// How many jobs of one topic a group has in each state. Two are equal if these counts are.
 typedef struct cairn_backlog {
     // Set by `CAIRN_BACKLOG_INIT`.
     uint32_t struct_size;
     // Always 0.
     uint32_t reserved;
-    // The jobs that a consumer can get now. Jobs that the group's filters or a TTL will skip
-    // count, too.
+    // The number of jobs that a consumer can get now. Jobs that the group's filters or a TTL will
+    // skip count, too.
     uint64_t ready;
-    // The jobs that a consumer has, and has not acknowledged.
+    // The number of jobs that consumers have not acknowledged yet.
     uint64_t running;
-    // The jobs that wait for their time or for a retry. A series counts as one.
+    // The number of jobs that wait for their time or for a retry. A series counts as one.
     uint64_t scheduled;
-    // The dead letters that were neither retried nor deleted.
+    // The number of dead letters that were neither retried nor deleted.
     uint64_t dead;
+    // The time for which the oldest ready job has been ready, or zero without one. In
+    // microseconds.
+    uint64_t oldest_ready_age_us;
+    // Whether the group is paused, or this topic of it. 1 or 0.
+    uint32_t paused;
+    // Always 0.
+    uint32_t reserved_2;
 } cairn_backlog;
+
+// A job in one group.
+typedef struct cairn_job {
+    // Set by `CAIRN_JOB_INIT`.
+    uint32_t struct_size;
+    // The state. A `cairn_job_state`.
+    int32_t state;
+    // The id, which is the same for each attempt. Valid until you free the object from which you
+    // have the struct.
+    struct cairn_str id;
+    // The topic to which the job was first appended. Valid until you free the object from which
+    // you have the struct.
+    struct cairn_str topic;
+    // The number of attempts that have failed.
+    uint32_t attempts;
+    // The number of times that its worker has died, or has let it time out, if consumers have
+    // `max_crashes`.
+    uint32_t crashes;
+    // The time at which a scheduled job is due. For others, that at which they became ready, or a
+    // dead letter. In milliseconds since the Unix epoch.
+    int64_t due_ms;
+    // The error of the last attempt, or empty. Valid until you free the object from which you have
+    // the struct.
+    struct cairn_str error;
+    // The number of elements that `cairn_job_list_errors` has.
+    uint64_t errors_count;
+    // The schedule for the next run of a series, or empty. Valid until you free the object from
+    // which you have the struct.
+    struct cairn_str schedule;
+    // The time at which its process got it, or that of the last failover, or -1. In milliseconds
+    // since the Unix epoch.
+    int64_t running_since_ms;
+    // The id of the process that runs the job, or 0. A reader does not know it.
+    uint32_t process;
+    // Whether it was cancelled or purged. It can still be running. 1 or 0.
+    uint32_t cancelled;
+} cairn_job;
+
+// Why one attempt of a job has failed.
+typedef struct cairn_job_error {
+    // Set by `CAIRN_JOB_ERROR_INIT`.
+    uint32_t struct_size;
+    // The number of the attempt, from 1. It begins again when a dead letter is retried.
+    uint32_t attempt;
+    // The time of the failure. In milliseconds since the Unix epoch.
+    int64_t time_ms;
+    // The exception with its causes, or the text that the program noted. Valid until you free the
+    // object from which you have the struct.
+    struct cairn_str text;
+    // The traceback of the exception, or empty. Only the newest error of a job keeps it. Valid
+    // until you free the object from which you have the struct.
+    struct cairn_str traceback;
+} cairn_job_error;
+
+// A recurring job.
+typedef struct cairn_series {
+    // Set by `CAIRN_SERIES_INIT`.
+    uint32_t struct_size;
+    // Whether a run is delivered although the last one is unfinished. 1 or 0.
+    uint32_t overlap;
+    // The topic of its runs. Valid until you free the object from which you have the struct.
+    struct cairn_str topic;
+    // The key that names it in this topic. Valid until you free the object from which you have the
+    // struct.
+    struct cairn_str key;
+    // The schedule, with its time zone. Valid until you free the object from which you have the
+    // struct.
+    struct cairn_str schedule;
+    // The time of the next run. In milliseconds since the Unix epoch.
+    int64_t next_run_ms;
+    // The id of the next run. Valid until you free the object from which you have the struct.
+    struct cairn_str id;
+} cairn_series;
+
+// A present consumer or listener of a group.
+typedef struct cairn_worker {
+    // Set by `CAIRN_WORKER_INIT`.
+    uint32_t struct_size;
+    // The id of its process.
+    uint32_t process;
+    // The number of elements that `cairn_worker_list_topics` has.
+    uint64_t topics_count;
+    // The number of elements that `cairn_worker_list_running` has.
+    uint64_t running_count;
+} cairn_worker;
 
 // An open transaction about which the store asks. A newer library can add fields at the end.
 typedef struct cairn_transaction_check {
@@ -1116,6 +1278,11 @@ typedef struct cairn_transaction_check {
 // append, wait, and end this or other transactions. It must not close or free a store.
 typedef int32_t (*cairn_transaction_callback)(const struct cairn_transaction_check *check,
                                               void *user_data);
+
+// Runs a statement in your database, and gives each row that it returns to
+// `cairn_statement_add_row`. Returns false if that has failed. The call of cairnlog then gives
+// `CAIRN_STATUS_IO`.
+typedef bool (*cairn_sql_callback)(struct cairn_statement *statement, void *user_data);
 
 // The role of a store, and the end of its log.
 typedef struct cairn_replication_status {
@@ -1151,13 +1318,13 @@ typedef struct cairn_replication_peer {
     uint64_t lag_ms;
 } cairn_replication_peer;
 
-// The result of recovery, in numbers.
+// What opening a store has found and done, or would do.
 typedef struct cairn_recovery_report {
     // Set by `CAIRN_RECOVERY_REPORT_INIT`.
     uint32_t struct_size;
-    // 1 if there was no store before, otherwise 0.
+    // Whether there was no store before. 1 or 0.
     uint32_t created;
-    // 1 if the last use of the store ended with a clean shutdown, otherwise 0.
+    // Whether the last use of the store ended with a clean shutdown. 1 or 0.
     uint32_t clean_stop;
     // Always 0.
     uint32_t reserved;
@@ -1174,13 +1341,13 @@ typedef struct cairn_recovery_report {
     uint64_t bytes_set_aside;
     // The number of log files that recovery deleted after the end of the log.
     uint64_t files_removed;
-    // The duration in microseconds.
+    // The duration of the recovery. In microseconds.
     uint64_t duration_us;
-    // The file in `lost+found/` with these bytes. Empty if there is none. Valid until you free the
-    // `cairn_recovery`.
+    // The file in `lost+found/` with the removed bytes, or empty if there are none. Valid until
+    // you free the object from which you have the struct.
     struct cairn_str set_aside;
-    // What was wrong at the end of the log. Empty if nothing was. Valid until you free the
-    // `cairn_recovery`.
+    // What was wrong at the end of the log, or empty. Valid until you free the object from which
+    // you have the struct.
     struct cairn_str damage;
 } cairn_recovery_report;
 
@@ -1190,41 +1357,41 @@ typedef struct cairn_store_stats {
     uint32_t struct_size;
     // Always 0.
     uint32_t reserved;
-    // Appended messages.
+    // The number of appended messages.
     uint64_t messages;
-    // The size of their records in bytes.
+    // The size of their records, in bytes.
     uint64_t bytes;
-    // Calls that appended nothing, because they failed.
+    // The number of calls that appended nothing, because they failed.
     uint64_t refused;
-    // Syncs of log files.
+    // The number of syncs of log files.
     uint64_t syncs;
     // The duration of the longest append, in milliseconds. If a message has only a body and waits
     // for nothing, one append in 16 is measured.
     uint64_t append_latency_max_ms;
-    // The number of appends by duration, including the wait for the sync. The elements stand for
-    // RocketMQ's classes: up to 0, 10, 50, 100, 200, 500 ms, 1, 2, 3, 4, 5, 10 s, and longer.
+    // The number of appends by duration, including the wait for the sync. The buckets are
+    // RocketMQ's: up to 0, 10, 50, 100, 200, 500 ms, 1, 2, 3, 4, 5, 10 s, and longer.
     uint64_t append_latency_counts[CAIRN_LATENCY_CLASSES];
-    // Delayed messages that the store has put into their queues.
+    // The number of delayed messages that the store has put into their queues.
     uint64_t delayed_delivered;
-    // Delayed messages that the store has given up when they were due: they are damaged, retention
-    // has deleted them, or their topic or queue cannot exist.
+    // The number of delayed messages that the store has given up when they were due: they are
+    // damaged, retention has deleted them, or their topic or queue cannot exist.
     uint64_t delayed_undeliverable;
-    // Messages that consumers skipped, because their TTL (`expires_ms`) had passed. Each group
+    // The number of messages that consumers skipped, because their TTL had passed. Each group
     // counts.
     uint64_t expired;
 } cairn_store_stats;
 
-// Statistics of a topic since the store was opened.
+// Statistics of one topic since the store was opened.
 typedef struct cairn_topic_stats {
     // Set by `CAIRN_TOPIC_STATS_INIT`.
     uint32_t struct_size;
     // Always 0.
     uint32_t reserved;
-    // The topic. Valid until you free the `cairn_stats`.
+    // The topic. Valid until you free the object from which you have the struct.
     struct cairn_str topic;
-    // Appended messages.
+    // The number of appended messages.
     uint64_t messages;
-    // The size of their records in bytes.
+    // The size of their records, in bytes.
     uint64_t bytes;
 } cairn_topic_stats;
 
@@ -1386,7 +1553,7 @@ cairn_status cairn_consumer_open(const struct cairn_store *store,
 //
 // `threads` is the number of threads, at most 1024; 0 for 4. `max_batch` is the largest number of
 // messages in a call; 0 for 1. With `CAIRN_CONSUME_ORDER_ORDERLY`, there is only one call at a
-// time for each queue.
+// time for each queue. Each thread has a stack of the size that `ulimit -s` says, at least 2 MiB.
 //
 // It fails like `cairn_consumer_open`, or with `CAIRN_STATUS_OUT_OF_MEMORY` if a thread cannot be
 // started.
@@ -1465,32 +1632,6 @@ CAIRN_MUST_CHECK
 cairn_status cairn_store_positions(const struct cairn_store *store,
                                    struct cairn_positions *out_positions,
                                    struct cairn_error **out_error);
-
-// Gives a topic a fixed number of queues, from 1 to 1024, so that all members of a group get
-// messages. From now on, messages with the queue `CAIRN_ANY_QUEUE` go to all these queues. The
-// number stays when the store is opened again, and a second call can change it.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_create_topic(struct cairn_store *store,
-                                      struct cairn_str topic,
-                                      uint32_t queue_count,
-                                      struct cairn_error **out_error);
-
-// Gives a topic priorities from 0 to `priorities` - 1, at most 1024, each with its own queue. All
-// members of a group then read all these queues, the highest one first. The priorities stay when
-// the store is opened again, and a second call can change their number.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_create_priority_topic(struct cairn_store *store,
-                                               struct cairn_str topic,
-                                               uint32_t priorities,
-                                               struct cairn_error **out_error);
-
-// Gives the queue offset of the next message that is appended to a queue.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_next_queue_offset(const struct cairn_store *store,
-                                           struct cairn_str topic,
-                                           int32_t queue_id,
-                                           int64_t *out_offset,
-                                           struct cairn_error **out_error);
 
 // Waits until everything before a physical offset is durable. Pass the `end_offset` of a
 // `cairn_append_result`. With the role `sync_master`, also waits until enough slaves have it.
@@ -1961,14 +2102,6 @@ cairn_status cairn_store_wait_dispatched(const struct cairn_store *store,
                                          uint64_t timeout_ms,
                                          struct cairn_error **out_error);
 
-// Checks whether new messages get into the queues and the key index.
-//
-// Gives `CAIRN_STATUS_DISPATCH_BLOCKED` while one of their files cannot be written. The error
-// names the file and the cause. No message is lost: the store tries again every second.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_check_dispatch(const struct cairn_store *store,
-                                        struct cairn_error **out_error);
-
 // Gives the queue offset of the first message of a queue, and the queue offset after its last
 // message. Both are 0 if the queue has never had a message.
 CAIRN_MUST_CHECK
@@ -2082,18 +2215,6 @@ cairn_status cairn_delays_get(const struct cairn_delays *delays,
 
 // Frees a list of scheduled messages.
 void cairn_delays_free(struct cairn_delays *delays);
-
-// Cancels the scheduled messages of a topic that have this key. It can also be their unique key,
-// or the id that `cairn_append_result_message_id` writes. Consumers never get these messages.
-// `*out_count` is their number, and can be NULL.
-//
-// To cancel none is no error: the message was delivered before, or there was none.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_cancel(struct cairn_store *store,
-                                struct cairn_str topic,
-                                struct cairn_str key,
-                                uint64_t *out_count,
-                                struct cairn_error **out_error);
 
 // ---- Consumer groups ----
 
@@ -2292,6 +2413,15 @@ cairn_status cairn_delivery_set_started(const struct cairn_batch *batch,
                                         bool *out_done,
                                         struct cairn_error **out_error);
 
+// Tells whether a job was cancelled or purged since its delivery. Ask between the steps of long
+// work, and stop if it was. The job is not retried, however the attempt ends. `batch` and `index`
+// are those of `cairn_delivery_extend`.
+CAIRN_MUST_CHECK
+cairn_status cairn_delivery_is_cancelled(const struct cairn_batch *batch,
+                                         size_t index,
+                                         bool *out_cancelled,
+                                         struct cairn_error **out_error);
+
 // Notes why this attempt of a message fails. Call it before you ask for a retry. The retry or the
 // dead letter then has the first 1024 bytes of `text`, as the property `CAIRN_ERROR`. `batch` and
 // `index` are those of `cairn_delivery_extend`.
@@ -2391,6 +2521,27 @@ CAIRN_MUST_CHECK
 cairn_status cairn_push_consumer_close(const struct cairn_push_consumer *push,
                                        struct cairn_error **out_error);
 
+// Like `cairn_push_consumer_close`, but waits at most `timeout_ms`.
+//
+// Gives `CAIRN_STATUS_WAIT_TIMEOUT` if calls of the callback still run. The consumer has left the
+// group then, too, so their messages are redelivered. `cairn_push_consumer_free` waits for them.
+CAIRN_MUST_CHECK
+cairn_status cairn_push_consumer_close_within(const struct cairn_push_consumer *push,
+                                              uint64_t timeout_ms,
+                                              struct cairn_error **out_error);
+
+// Begins no further call of the callback, and returns at once. The consumer leaves the group after
+// the last running call. The callback itself can call this.
+CAIRN_MUST_CHECK
+cairn_status cairn_push_consumer_stop(const struct cairn_push_consumer *push,
+                                      struct cairn_error **out_error);
+
+// Gives what the threads of a push consumer are doing.
+CAIRN_MUST_CHECK
+cairn_status cairn_push_consumer_state(const struct cairn_push_consumer *push,
+                                       struct cairn_listener_state *out_state,
+                                       struct cairn_error **out_error);
+
 // Frees a push consumer. Closes it first if necessary. Do not call it from a callback.
 void cairn_push_consumer_free(struct cairn_push_consumer *push);
 
@@ -2434,24 +2585,293 @@ cairn_status cairn_group_progress_get(const struct cairn_group_progress *progres
 // Frees the progress of a group.
 void cairn_group_progress_free(struct cairn_group_progress *progress);
 
-// Redelivers the dead letters of a group, each with all its retries. Other groups do not get them.
-// `*out_count` is their number since the last call, and can be NULL.
+// ---- Control of topics, jobs, groups and old files ----
+
+// Gives a topic a fixed number of queues, so that all consumers of a group get messages.
+//
+// From now on, a message without a queue of its own goes to one of these: messages with the same
+// first key to the same queue, and all others in turn. The number stays when the store is opened
+// again, and a second call can change it.
+//
+// `queue_count` is from 1 to 1024. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the number is outside
+// its limits.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_create_topic(struct cairn_store *store,
+                                      struct cairn_str topic,
+                                      uint32_t queue_count,
+                                      struct cairn_error **out_error);
+
+// Gives a topic priorities, each with its own queue. All consumers of a group then read all these
+// queues, the highest one first.
+//
+// The priorities stay when the store is opened again, and a second call can change their number.
+//
+// `priorities` is how many priorities messages can have, from 1 to 1024. Gives
+// `CAIRN_STATUS_INVALID_ARGUMENT` if the number is outside its limits.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_create_priority_topic(struct cairn_store *store,
+                                               struct cairn_str topic,
+                                               uint32_t priorities,
+                                               struct cairn_error **out_error);
+
+// Looks up the end of a queue.
+//
+// `*out_offset` is the queue offset of the next message that is appended to it; 0 for an unknown
+// queue.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_next_queue_offset(const struct cairn_store *store,
+                                           struct cairn_str topic,
+                                           int32_t queue_id,
+                                           int64_t *out_offset,
+                                           struct cairn_error **out_error);
+
+// Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries and
+// dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_purge_topic(struct cairn_store *store,
+                                     struct cairn_str topic,
+                                     struct cairn_error **out_error);
+
+// Purges a topic, and forgets it with its settings and the progress of its groups. A later append
+// creates it again.
+//
+// `*out_found` says whether there was such a topic. The pointer can be NULL.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_delete_topic(struct cairn_store *store,
+                                      struct cairn_str topic,
+                                      bool *out_found,
+                                      struct cairn_error **out_error);
+
+// Counts the jobs of a topic that a group has in each state. A retry counts for the topic to which
+// the job was first appended. A group that has had no consumer yet counts from the first message,
+// and this call does not create it.
+//
+// The store can be open for reading only.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_backlog(const struct cairn_store *store,
+                                 struct cairn_str group,
+                                 struct cairn_str topic,
+                                 struct cairn_backlog *out_backlog,
+                                 struct cairn_error **out_error);
+
+// Looks up the state of a job in a group.
+//
+// `id` is the id of the job, from the result of its append or from a delivery. `*out_state` is a
+// `cairn_job_state`. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the id is malformed.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_job_state(const struct cairn_store *store,
+                                   struct cairn_str group,
+                                   struct cairn_str id,
+                                   int32_t *out_state,
+                                   struct cairn_error **out_error);
+
+// Lists jobs that a group has in a topic. Scheduled jobs are in the order of their times, and
+// others in the order of the log. Retrying ones have failed, and are scheduled or ready. A job
+// that changes meanwhile can be in two pages.
+//
+// The time of the call does not depend on the number of jobs. So a page ends early, and can be
+// empty, when it has passed 10,000 jobs of other topics. It also ends after 8 MiB.
+//
+// `state` is ready, running, scheduled, retrying or dead. `cursor` is that of the page before, or
+// empty for the first page. `limit` is how many jobs to return at most, from 1 to 10,000. The
+// state is a `cairn_job_set`. Free the list with `cairn_job_list_free`. The store can be open for
+// reading only. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the limit is outside its limits, or the
+// cursor is none.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_job_page(const struct cairn_store *store,
+                                  struct cairn_str group,
+                                  struct cairn_str topic,
+                                  int32_t state,
+                                  struct cairn_str cursor,
+                                  uint32_t limit,
+                                  struct cairn_job_list **out_list,
+                                  struct cairn_error **out_error);
+
+// Looks up a job in a group, with its errors, and with the process that runs it.
+//
+// `id` is the id of the job, from the result of its append or from a delivery. `*out_list` is the
+// job, or an empty list if its state is unknown. Free the list with `cairn_job_list_free`. The
+// store can be open for reading only. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the id is
+// malformed.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_job(const struct cairn_store *store,
+                             struct cairn_str group,
+                             struct cairn_str id,
+                             struct cairn_job_list **out_list,
+                             struct cairn_error **out_error);
+
+// Lists the recurring jobs, sorted by topic and key.
+//
+// `topic` is one topic, or empty for all. Free the list with `cairn_series_list_free`. The store
+// can be open for reading only.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_series(const struct cairn_store *store,
+                                struct cairn_str topic,
+                                struct cairn_series_list **out_list,
+                                struct cairn_error **out_error);
+
+// Lists the present consumers and listeners of a group in all processes, sorted by process.
+//
+// Free the list with `cairn_worker_list_free`. The store can be open for reading only.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_workers(const struct cairn_store *store,
+                                 struct cairn_str group,
+                                 struct cairn_worker_list **out_list,
+                                 struct cairn_error **out_error);
+
+// Lets a group get no more jobs, until `cairn_store_resume`. Its consumers stay, and their running
+// jobs finish. The pause holds in all processes, and is durable when this returns.
+//
+// Scheduled jobs, retries and the runs of series still become ready, and TTLs still pass.
+//
+// `topic` is one topic, or empty for all.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_pause(struct cairn_store *store,
+                               struct cairn_str group,
+                               struct cairn_str topic,
+                               struct cairn_error **out_error);
+
+// Ends the pause of one topic, or all pauses of a group. Without one, does nothing.
+//
+// `topic` is one topic, or empty for all. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if a topic is
+// named, but the whole group is paused.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_resume(struct cairn_store *store,
+                                struct cairn_str group,
+                                struct cairn_str topic,
+                                struct cairn_error **out_error);
+
+// Makes a scheduled job or a waiting retry ready now. A job that has not run yet becomes ready in
+// all groups of its topic. For the next run of a series, this is `cairn_store_run_series_now`.
+//
+// `id` is the id of the job, from the result of its append or from a delivery. `*out_found` says
+// whether the job was waiting in this group. The pointer can be NULL.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_run_now(struct cairn_store *store,
+                                 struct cairn_str group,
+                                 struct cairn_str id,
+                                 bool *out_found,
+                                 struct cairn_error **out_error);
+
+// Delivers one extra run of a series now. Its next run keeps its time.
+//
+// `key` is the key of the series. `*out_found` says whether there is such a series. The pointer
+// can be NULL. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the runs must not overlap, and the last
+// one is unfinished.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_run_series_now(struct cairn_store *store,
+                                        struct cairn_str topic,
+                                        struct cairn_str key,
+                                        bool *out_found,
+                                        struct cairn_error **out_error);
+
+// Makes jobs ready that a group has waiting in a topic. The next poll finds them.
+//
+// Dead letters get their full number of retries. Retrying jobs skip the rest of their backoff.
+// Scheduled jobs are these, and also those with a delay or a time, which become ready in all
+// groups. Series keep their times.
+//
+// `state` is dead, retrying or scheduled. The state is a `cairn_job_set`. `*out_count` is how many
+// there were. The pointer can be NULL. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if jobs in this state
+// do not wait.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_retry_jobs(struct cairn_store *store,
+                                    struct cairn_str group,
+                                    struct cairn_str topic,
+                                    int32_t state,
+                                    uint64_t *out_count,
+                                    struct cairn_error **out_error);
+
+// Deletes some of the jobs that a group has in a topic, durably. Series stay, and other groups
+// keep their jobs.
+//
+// A scheduled job is cancelled. Any other one counts as finished, so a unique key with a time
+// limit still counts.
+//
+// `state` is ready, scheduled, retrying or dead. The state is a `cairn_job_set`. `*out_count` is
+// how many there were. The pointer can be NULL. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the state
+// is running; or it is ready, and the group has never consumed the topic; or it is scheduled, and
+// another group has.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_delete_jobs(struct cairn_store *store,
+                                     struct cairn_str group,
+                                     struct cairn_str topic,
+                                     int32_t state,
+                                     uint64_t *out_count,
+                                     struct cairn_error **out_error);
+
+// Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which can ask
+// its delivery whether it is cancelled. The job is neither retried nor redelivered.
+//
+// `id` is the id of the job, from the result of its append or from a delivery. `*out_found` says
+// whether the job was unfinished. The pointer can be NULL. Gives `CAIRN_STATUS_INVALID_ARGUMENT`
+// if the id is malformed.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_cancel_job(struct cairn_store *store,
+                                    struct cairn_str id,
+                                    bool *out_found,
+                                    struct cairn_error **out_error);
+
+// Cancels the scheduled jobs of a topic that have a key. Consumers never get them.
+//
+// `key` is one of the job's keys, its unique key, or its id. `*out_count` is how many there were.
+// The pointer can be NULL.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_cancel(struct cairn_store *store,
+                                struct cairn_str topic,
+                                struct cairn_str key,
+                                uint64_t *out_count,
+                                struct cairn_error **out_error);
+
+// Like `cairn_store_cancel`, also for jobs that are ready or wait for a retry, in all groups.
+//
+// A running job is not counted. It finishes, but is not retried. Dead letters stay.
+//
+// `key` is one of the job's keys, its unique key, or its id. `*out_count` is how many there were.
+// The pointer can be NULL.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_cancel_ready(struct cairn_store *store,
+                                      struct cairn_str topic,
+                                      struct cairn_str key,
+                                      uint64_t *out_count,
+                                      struct cairn_error **out_error);
+
+// Retries the dead letters of a group, each with its full number of retries. Other groups do not
+// get them.
+//
+// `*out_count` is how many there were since the last call. The pointer can be NULL.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_retry_dead_letters(struct cairn_store *store,
                                             struct cairn_str group,
                                             uint64_t *out_count,
                                             struct cairn_error **out_error);
 
-// Forgets a group with its positions, retries and moved jobs. If a group with this name joins
-// later, it is new. An unknown group is no error.
+// Retries one dead letter of a group, with its full number of retries.
 //
-// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the group has consumers: close them first.
+// `id` is the id of the job, from the result of its append or from a delivery. `*out_found` says
+// whether the group had such a dead letter. The pointer can be NULL. Gives
+// `CAIRN_STATUS_INVALID_ARGUMENT` if an unfinished job has its unique key.
 CAIRN_MUST_CHECK
-cairn_status cairn_store_delete_group(struct cairn_store *store,
-                                      struct cairn_str group,
-                                      struct cairn_error **out_error);
+cairn_status cairn_store_retry_dead_letter(struct cairn_store *store,
+                                           struct cairn_str group,
+                                           struct cairn_str id,
+                                           bool *out_found,
+                                           struct cairn_error **out_error);
 
-// Gives the queue offset at which a group resumes, or -1 if it has none.
+// Deletes one dead letter of a group.
+//
+// `id` is the id of the job, from the result of its append or from a delivery. `*out_found` says
+// whether the group had such a dead letter. The pointer can be NULL.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_delete_dead_letter(struct cairn_store *store,
+                                            struct cairn_str group,
+                                            struct cairn_str id,
+                                            bool *out_found,
+                                            struct cairn_error **out_error);
+
+// Looks up where a group resumes in a queue.
+//
+// `*out_offset` is the queue offset, or -1 if the group has none.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_consumer_offset(const struct cairn_store *store,
                                          struct cairn_str group,
@@ -2461,11 +2881,14 @@ cairn_status cairn_store_consumer_offset(const struct cairn_store *store,
                                          struct cairn_error **out_error);
 
 // Sets the queue offset at which a group resumes. Use it if your program reads queues itself. If
-// the offset is before that of the group, the group redelivers the messages from there on.
+// the offset is before that of the group, the messages from there on are redelivered to its
+// consumers.
 //
-// The offset is on disk within `flush_consumer_offset_interval_ms`, or after
-// `cairn_store_persist_offsets`. Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` for an offset after the
-// end of the queue.
+// The offset is durable within `flush_consumer_offset_interval_ms`, or after
+// `cairn_store_persist_offsets`.
+//
+// `offset` is the queue offset, at least 0. Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if the offset
+// is after the end of the queue.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_commit_offset(struct cairn_store *store,
                                        struct cairn_str group,
@@ -2474,90 +2897,175 @@ cairn_status cairn_store_commit_offset(struct cairn_store *store,
                                        int64_t offset,
                                        struct cairn_error **out_error);
 
-// Writes the offsets of all groups and the list of topics to disk at once.
+// Makes the offsets of all groups and the list of topics durable now.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_persist_offsets(struct cairn_store *store,
                                          struct cairn_error **out_error);
 
-// ---- Counts, states and control of jobs ----
-
-// Gives how many jobs of a topic a group has in each state. A retry counts for the topic to which
-// the job was first appended. A group that has had no consumer yet counts from the first message,
-// and this call does not create it. The store can be open for reading only.
+// Forgets a group with its positions, retries and moved jobs. If a group with this name joins
+// later, it is new. An unknown group is no error.
+//
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the group has consumers.
 CAIRN_MUST_CHECK
-cairn_status cairn_store_backlog(const struct cairn_store *store,
-                                 struct cairn_str group,
-                                 struct cairn_str topic,
-                                 struct cairn_backlog *out_backlog,
-                                 struct cairn_error **out_error);
+cairn_status cairn_store_delete_group(struct cairn_store *store,
+                                      struct cairn_str group,
+                                      struct cairn_error **out_error);
 
-// Gives the counts of `cairn_store_backlog` for all groups and topics in the text format of
-// Prometheus, as the gauge `cairnlog_jobs`. You can add the text to that of `cairn_metrics_text`.
-// `name` becomes the label `store`. Free the text with `cairn_bytes_free`.
+// Takes a topic away from a group. The group forgets its positions, filters and pause there, and
+// loses its retries and dead letters of the topic. So it keeps no job of it from being deleted.
+// For a later consumer of the group, the topic is new.
+//
+// `*out_found` says whether the group had the topic. The pointer can be NULL. Gives
+// `CAIRN_STATUS_INVALID_ARGUMENT` if a consumer of the group subscribes to the topic.
 CAIRN_MUST_CHECK
-cairn_status cairn_store_backlogs_text(const struct cairn_store *store,
-                                       struct cairn_str name,
-                                       struct cairn_bytes *out_lines,
+cairn_status cairn_store_unsubscribe(struct cairn_store *store,
+                                     struct cairn_str group,
+                                     struct cairn_str topic,
+                                     bool *out_found,
+                                     struct cairn_error **out_error);
+
+// Rolls a transaction back: consumers never get its message.
+//
+// `half_offset` is the physical offset of its half message. Gives
+// `CAIRN_STATUS_NO_SUCH_TRANSACTION` if no open transaction has its half message there.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_rollback_transaction(struct cairn_store *store,
+                                              int64_t half_offset,
+                                              struct cairn_error **out_error);
+
+// Deletes log files that are older than `file_reserved_time_hours`, and the oldest ones while the
+// log is larger than `max_total_bytes`. It does this at any hour, also without `retention_enable`.
+// The queues then begin later.
+//
+// First syncs the log. Only whole files are deleted, the oldest first. The newest file stays, and
+// so do files with messages that are not yet dispatched. Messages that you have read stay valid.
+// If a file cannot be deleted, the call fails, and this file and all after it stay.
+//
+// `*out_files` is the number of deleted log files. `*out_bytes` is the size of the deleted log
+// files, in bytes. The pointers can be NULL.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_remove_expired(struct cairn_store *store,
+                                        uint64_t *out_files,
+                                        uint64_t *out_bytes,
+                                        struct cairn_error **out_error);
+
+// Deletes the log files whose messages all groups have consumed. A file stays if it has a message
+// of a topic that no group consumes. Otherwise like `cairn_store_remove_expired`.
+//
+// `*out_files` is the number of deleted log files. `*out_bytes` is the size of the deleted log
+// files, in bytes. The pointers can be NULL.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_remove_consumed(struct cairn_store *store,
+                                         uint64_t *out_files,
+                                         uint64_t *out_bytes,
+                                         struct cairn_error **out_error);
+
+// Deletes the log files that end at or before a physical offset. Otherwise like
+// `cairn_store_remove_expired`.
+//
+// `offset` is a physical offset. `*out_files` is the number of deleted log files. `*out_bytes` is
+// the size of the deleted log files, in bytes. The pointers can be NULL. Gives
+// `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if the offset is after the end of the log.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_remove_before(struct cairn_store *store,
+                                       int64_t offset,
+                                       uint64_t *out_files,
+                                       uint64_t *out_bytes,
                                        struct cairn_error **out_error);
 
-// Gives the state of a job in a group, a `cairn_job_state`. `id` comes from
-// `cairn_append_result_message_id` or `cairn_delivery_id`.
+// Tells why new messages do not get into the queues or the key index. No message is lost: the
+// store tries again every second.
 //
-// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a malformed id.
+// Gives an error with the status `DISPATCH_BLOCKED`, or `CAIRN_STATUS_OK` if they do.
 CAIRN_MUST_CHECK
-cairn_status cairn_store_job_state(const struct cairn_store *store,
-                                   struct cairn_str group,
-                                   struct cairn_str id,
-                                   int32_t *out_state,
-                                   struct cairn_error **out_error);
+cairn_status cairn_store_check_dispatch(const struct cairn_store *store,
+                                        struct cairn_error **out_error);
+
+// Tells why the store is fenced: it then refuses writes until it is opened again. A shared store
+// opens itself again, so it is fenced only for a moment.
+//
+// Gives the failure of a write or a sync, or `CAIRN_STATUS_OK` if the store is not fenced.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_failure(const struct cairn_store *store,
+                                 struct cairn_error **out_error);
 
 // Returns the name of a `cairn_job_state`, for example `"READY"`, or `"UNKNOWN"`. The text is
 // never freed.
 const char *cairn_job_state_name(int32_t state);
 
-// Cancels the jobs of a topic with this key or id that are scheduled, are ready or wait for a
-// retry, for all groups. The arguments are those of `cairn_store_cancel`.
-//
-// A running job is not counted. It finishes, but is not retried if it fails. Dead letters stay.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_cancel_ready(struct cairn_store *store,
-                                      struct cairn_str topic,
-                                      struct cairn_str key,
-                                      uint64_t *out_count,
-                                      struct cairn_error **out_error);
+// Returns the number of elements in the list.
+size_t cairn_job_list_len(const struct cairn_job_list *list);
 
-// Redelivers one dead letter to its group, with all its retries. `id` is that of
-// `cairn_store_job_state`. `*out_found` is false if the group has no such dead letter. `out_found`
-// can be NULL.
+// Gives an element of the list. `index` counts from 0. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if
+// there is none.
 CAIRN_MUST_CHECK
-cairn_status cairn_store_retry_dead_letter(struct cairn_store *store,
-                                           struct cairn_str group,
-                                           struct cairn_str id,
-                                           bool *out_found,
-                                           struct cairn_error **out_error);
+cairn_status cairn_job_list_get(const struct cairn_job_list *list,
+                                size_t index,
+                                struct cairn_job *out_value);
 
-// Deletes one dead letter. The arguments are those of `cairn_store_retry_dead_letter`.
+// Gives this part of the element at `index`: the last five errors, the oldest first. All but the
+// newest have at most 256 bytes. `part` says which one, from 0. Gives
+// `CAIRN_STATUS_INVALID_ARGUMENT` if there is none.
 CAIRN_MUST_CHECK
-cairn_status cairn_store_delete_dead_letter(struct cairn_store *store,
-                                            struct cairn_str group,
-                                            struct cairn_str id,
-                                            bool *out_found,
-                                            struct cairn_error **out_error);
+cairn_status cairn_job_list_errors(const struct cairn_job_list *list,
+                                   size_t index,
+                                   size_t part,
+                                   struct cairn_job_error *out_value);
 
-// Withdraws all jobs of a topic, for all groups: scheduled and ready ones, series, retries and
-// dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
+// Gives this part of the element at `index`: the message. Its own topic can be one of the store.
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if there is none.
 CAIRN_MUST_CHECK
-cairn_status cairn_store_purge_topic(struct cairn_store *store,
-                                     struct cairn_str topic,
-                                     struct cairn_error **out_error);
+cairn_status cairn_job_list_message(const struct cairn_job_list *list,
+                                    size_t index,
+                                    struct cairn_message_view *out_value);
 
-// Purges a topic, and forgets it with its settings and the progress of its groups. A later append
-// creates it again. `*out_found` is false if there was no such topic. `out_found` can be NULL.
+// Returns the cursor of the next page. It is empty after the last page.
+struct cairn_str cairn_job_list_cursor(const struct cairn_job_list *list);
+
+// Frees the list.
+void cairn_job_list_free(struct cairn_job_list *list);
+
+// Returns the number of elements in the list.
+size_t cairn_series_list_len(const struct cairn_series_list *list);
+
+// Gives an element of the list. `index` counts from 0. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if
+// there is none.
 CAIRN_MUST_CHECK
-cairn_status cairn_store_delete_topic(struct cairn_store *store,
-                                      struct cairn_str topic,
-                                      bool *out_found,
-                                      struct cairn_error **out_error);
+cairn_status cairn_series_list_get(const struct cairn_series_list *list,
+                                   size_t index,
+                                   struct cairn_series *out_value);
+
+// Frees the list.
+void cairn_series_list_free(struct cairn_series_list *list);
+
+// Returns the number of elements in the list.
+size_t cairn_worker_list_len(const struct cairn_worker_list *list);
+
+// Gives an element of the list. `index` counts from 0. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if
+// there is none.
+CAIRN_MUST_CHECK
+cairn_status cairn_worker_list_get(const struct cairn_worker_list *list,
+                                   size_t index,
+                                   struct cairn_worker *out_value);
+
+// Gives this part of the element at `index`: the topics, sorted by name. `part` says which one,
+// from 0. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if there is none.
+CAIRN_MUST_CHECK
+cairn_status cairn_worker_list_topics(const struct cairn_worker_list *list,
+                                      size_t index,
+                                      size_t part,
+                                      struct cairn_str *out_value);
+
+// Gives this part of the element at `index`: the ids of its running jobs. `part` says which one,
+// from 0. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if there is none.
+CAIRN_MUST_CHECK
+cairn_status cairn_worker_list_running(const struct cairn_worker_list *list,
+                                       size_t index,
+                                       size_t part,
+                                       struct cairn_str *out_value);
+
+// Frees the list.
+void cairn_worker_list_free(struct cairn_worker_list *list);
 
 // ---- Transactions ----
 
@@ -2587,15 +3095,6 @@ cairn_status cairn_store_commit_transaction(struct cairn_store *store,
                                             int64_t half_offset,
                                             struct cairn_append_result *out_result,
                                             struct cairn_error **out_error);
-
-// Rolls a transaction back: consumers never get its message.
-//
-// Gives `CAIRN_STATUS_NO_SUCH_TRANSACTION` if no open transaction has its half message at this
-// physical offset.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_rollback_transaction(struct cairn_store *store,
-                                              int64_t half_offset,
-                                              struct cairn_error **out_error);
 
 // Lists the open transactions, the oldest first, by the physical offsets of their half messages.
 // `cairn_store_read_at` reads a half message.
@@ -2634,7 +3133,92 @@ cairn_status cairn_store_set_transaction_checker(struct cairn_store *store,
                                                  void *user_data,
                                                  struct cairn_error **out_error);
 
-// ---- Copies of a store, and its old files ----
+// ---- Jobs that commit with the rows of a database ----
+
+// Describes an outbox. `dialect` is `sqlite`, `postgresql` or `mariadb`. An empty `table` means
+// `cairnlog_outbox`. Free it with `cairn_outbox_free`.
+CAIRN_MUST_CHECK
+cairn_status cairn_outbox_new(struct cairn_str dialect,
+                              struct cairn_str table,
+                              struct cairn_outbox **out_outbox,
+                              struct cairn_error **out_error);
+
+// Calls `run` with the statements that create the tables if they are missing.
+CAIRN_MUST_CHECK
+cairn_status cairn_outbox_create_tables(const struct cairn_outbox *outbox,
+                                        cairn_sql_callback run,
+                                        void *user_data,
+                                        struct cairn_error **out_error);
+
+// Checks a job, and calls `run` with the statement that inserts it. Run that inside your
+// transaction. The delay and the TTL of the job begin now.
+//
+// `out_id` can be NULL. Otherwise it has room for `CAIRN_OUTBOX_ID_SIZE` bytes, and gets the id
+// that names the job once it is relayed. Fails like `cairn_store_append` for a wrong message.
+CAIRN_MUST_CHECK
+cairn_status cairn_outbox_append(const struct cairn_outbox *outbox,
+                                 struct cairn_store *store,
+                                 const struct cairn_message *message,
+                                 cairn_sql_callback run,
+                                 void *user_data,
+                                 char *out_id,
+                                 struct cairn_error **out_error);
+
+// Moves the committed rows to the store. `out_count` gets their number, and can be NULL. A row
+// that the store refuses stays, with its error. After a failure, the rows wait for the next call.
+//
+// `run` must commit each statement, on a connection of its own. In PostgreSQL and MariaDB, give
+// that the isolation level `READ COMMITTED`. `run` must not close or free the store. Any number of
+// processes may do this at the same time, but with one `outbox` only one thread.
+//
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the table belongs to another store.
+CAIRN_MUST_CHECK
+cairn_status cairn_outbox_relay(const struct cairn_outbox *outbox,
+                                struct cairn_store *store,
+                                cairn_sql_callback run,
+                                void *user_data,
+                                uint64_t *out_count,
+                                struct cairn_error **out_error);
+
+// Returns how long to wait before the next `cairn_outbox_relay`: from 5 ms after a job, to 1000 in
+// a quiet time.
+uint64_t cairn_outbox_pause_ms(const struct cairn_outbox *outbox);
+
+// Counts the rows that wait and those that are refused, and gives the age of the oldest waiting
+// one. This reads the whole table.
+CAIRN_MUST_CHECK
+cairn_status cairn_outbox_metrics(const struct cairn_outbox *outbox,
+                                  cairn_sql_callback run,
+                                  void *user_data,
+                                  uint64_t *out_waiting,
+                                  uint64_t *out_refused,
+                                  uint64_t *out_oldest_age_ms,
+                                  struct cairn_error **out_error);
+
+// Frees an outbox.
+void cairn_outbox_free(struct cairn_outbox *outbox);
+
+// Returns the SQL, which has a `?` for each parameter and no other one.
+const char *cairn_statement_sql(const struct cairn_statement *statement);
+
+// Returns the number of parameters.
+size_t cairn_statement_parameter_count(const struct cairn_statement *statement);
+
+// Returns a parameter. `index` counts from 0. Numbers are decimal text.
+struct cairn_bytes cairn_statement_parameter(const struct cairn_statement *statement, size_t index);
+
+// Returns whether to bind a parameter as a blob. Otherwise it is text in UTF-8.
+bool cairn_statement_is_binary(const struct cairn_statement *statement, size_t index);
+
+// Adds a row that the statement has returned, and copies its columns. Give numbers as decimal
+// text, and NULL as no bytes.
+CAIRN_MUST_CHECK
+cairn_status cairn_statement_add_row(struct cairn_statement *statement,
+                                     const struct cairn_bytes *columns,
+                                     size_t count,
+                                     struct cairn_error **out_error);
+
+// ---- Copies of a store ----
 
 // Takes the state of the replication. Free it with `cairn_replication_free`.
 //
@@ -2700,42 +3284,6 @@ cairn_status cairn_backup(struct cairn_str path,
                           int64_t *out_end_offset,
                           uint64_t *out_bytes_copied,
                           struct cairn_error **out_error);
-
-// Deletes log files that are older than `file_reserved_time_hours`, and the oldest ones while the
-// log is larger than `max_total_bytes`. It does this at any hour, also without `retention_enable`.
-// The queues then begin later.
-//
-// First syncs the log. Only whole files are deleted, the oldest first. The newest file stays, and
-// so do files with messages that are not yet dispatched. Batches with messages of a deleted file
-// stay valid, and keep its disk space in use.
-//
-// `*out_files` and `*out_bytes` are the number of deleted files and their size. Both can be NULL,
-// and do not change after a failure. If a file cannot be deleted, the call fails, and this file
-// and all after it stay.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_remove_expired(struct cairn_store *store,
-                                        uint64_t *out_files,
-                                        uint64_t *out_bytes,
-                                        struct cairn_error **out_error);
-
-// Deletes the log files whose messages all groups have had. A file stays if it has a message of a
-// topic that no group consumes. Otherwise like `cairn_store_remove_expired`.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_remove_consumed(struct cairn_store *store,
-                                         uint64_t *out_files,
-                                         uint64_t *out_bytes,
-                                         struct cairn_error **out_error);
-
-// Deletes the log files that end at or before a physical offset. Otherwise like
-// `cairn_store_remove_expired`.
-//
-// Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` for an offset after the end of the log.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_remove_before(struct cairn_store *store,
-                                       int64_t physical_offset,
-                                       uint64_t *out_files,
-                                       uint64_t *out_bytes,
-                                       struct cairn_error **out_error);
 
 // ---- Recovery, statistics and diagnostics ----
 
@@ -2805,6 +3353,16 @@ struct cairn_str cairn_metrics_text(const struct cairn_metrics *metrics);
 
 // Frees metrics.
 void cairn_metrics_free(struct cairn_metrics *metrics);
+
+// Gives the counts of `cairn_store_backlog` for all groups and topics in the text format of
+// Prometheus, as the gauges `cairnlog_jobs`, `cairnlog_oldest_ready_job_seconds` and
+// `cairnlog_paused`. You can add the text to that of `cairn_metrics_text`. `name` becomes the
+// label `store`. Free the text with `cairn_bytes_free`.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_backlogs_text(const struct cairn_store *store,
+                                       struct cairn_str name,
+                                       struct cairn_bytes *out_lines,
+                                       struct cairn_error **out_error);
 
 // Sets the function that gets the diagnostic messages of all stores in the process. It replaces an
 // earlier one. NULL for none. Without a function there are no messages: the library never prints.

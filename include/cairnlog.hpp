@@ -11,8 +11,12 @@
 #ifndef CAIRNLOG_HPP
 #define CAIRNLOG_HPP
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <cstring>
+#include <exception>
+#include <future>
 #include <initializer_list>
 #include <iterator>
 #include <memory>
@@ -20,6 +24,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -31,12 +36,30 @@ namespace cairnlog {
 class Error : public std::runtime_error {
 public:
     Error(cairn_status status, const cairn_error *error)
-        : std::runtime_error(cairn_error_message(error)), status_(status) {}
+        : std::runtime_error(cairn_error_message(error)), status_(status) {
+        cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
+        if (cairn_error_appended(error, &result) == CAIRN_STATUS_OK) {
+            appended_ = std::make_shared<const Results>(1, result);
+        }
+    }
+
+    Error(cairn_status status, const cairn_error *error, std::vector<cairn_append_result> appended)
+        : Error(status, error) {
+        appended_ = std::make_shared<const Results>(std::move(appended));
+    }
 
     cairn_status status() const noexcept { return status_; }
 
+    // The positions of the messages that are in the log although the call failed. Do not append
+    // them again. After CAIRN_STATUS_FLUSH_TIMEOUT they may not be durable yet.
+    std::vector<cairn_append_result> appended() const { return appended_ ? *appended_ : Results(); }
+
 private:
+    using Results = std::vector<cairn_append_result>;
+
     cairn_status status_;
+    // Shared, so that copying an exception cannot throw.
+    std::shared_ptr<const Results> appended_;
 };
 
 // The end of a poll by Consumer::interrupt. The consumer stays usable.
@@ -45,8 +68,11 @@ public:
     using Error::Error;
 };
 
-// Names and values of options, as in docs/options.md.
+// Names and values of options, as in docs/options.md. Where a function takes them, it also takes a
+// container of pairs of texts, such as a std::map.
 using Options = std::initializer_list<std::pair<std::string_view, std::string_view>>;
+
+using Time = std::chrono::time_point<std::chrono::system_clock, std::chrono::milliseconds>;
 
 namespace detail {
 
@@ -60,11 +86,35 @@ inline std::string_view view(cairn_bytes bytes) {
     return view(cairn_str{reinterpret_cast<const char *>(bytes.data), bytes.length});
 }
 
+inline std::string copy(cairn_str text) { return std::string(view(text)); }
+
+inline Time time(std::int64_t time_ms) { return Time(std::chrono::milliseconds(time_ms)); }
+
+template <typename Value> std::optional<Value> unless(bool is_none, Value value) {
+    return is_none ? std::nullopt : std::optional(std::move(value));
+}
+
+inline auto unless_empty(cairn_str text) { return unless(text.length == 0, copy(text)); }
+
+template <typename Value> std::optional<Value> first(std::vector<Value> values) {
+    return values.empty() ? std::nullopt : std::optional(std::move(values.front()));
+}
+
+using OwnedError = std::unique_ptr<cairn_error, void (*)(cairn_error *)>;
+
+// Lets a template take containers of pairs, or of texts.
+template <typename Range>
+using if_pairs =
+    decltype(std::string_view(std::get<1>(*std::begin(std::declval<const Range &>()))));
+template <typename Range>
+using if_texts = std::enable_if_t<
+    std::is_convertible_v<decltype(*std::begin(std::declval<const Range &>())), std::string_view>>;
+
 // Calls a C function with the address of its error object, and throws that error.
 template <typename Call> void check(Call call) {
     cairn_error *error = nullptr;
     const cairn_status status = call(&error);
-    const std::unique_ptr<cairn_error, void (*)(cairn_error *)> owner(error, cairn_error_free);
+    const OwnedError owner(error, cairn_error_free);
     if (status == CAIRN_STATUS_INTERRUPTED) {
         throw Interrupted(status, error);
     }
@@ -79,6 +129,15 @@ void run(Function function, Arguments... arguments) {
     check([&](cairn_error **error) { return function(arguments..., error); });
 }
 
+// Like run, but returns the error.
+template <typename Function>
+std::optional<Error> failure_of(Function function, cairn_store *store) {
+    cairn_error *error = nullptr;
+    const cairn_status status = function(store, &error);
+    const OwnedError owner(error, cairn_error_free);
+    return status == CAIRN_STATUS_OK ? std::nullopt : std::optional(Error(status, error));
+}
+
 // Like run, for a function whose last argument before the error is its result.
 template <typename Value, typename Function, typename... Arguments>
 Value ask(Function function, Arguments... arguments) {
@@ -87,8 +146,16 @@ Value ask(Function function, Arguments... arguments) {
     return value;
 }
 
-// Like check, for a function that gives an object.
-template <typename Object, typename Call> Object *make(Call call) { return ask<Object *>(call); }
+// Calls a function that gives an element of a list.
+template <typename Value, typename Function, typename... Arguments>
+Value element(Function function, Arguments... arguments) {
+    Value value = {};
+    if constexpr (!std::is_same_v<Value, cairn_str>) {
+        value.struct_size = sizeof value;
+    }
+    check([&](cairn_error **) { return function(arguments..., &value); });
+    return value;
+}
 
 inline std::uint64_t milliseconds(std::chrono::milliseconds time) {
     return time.count() < 0 ? 0 : static_cast<std::uint64_t>(time.count());
@@ -101,7 +168,7 @@ inline std::int64_t since_epoch(std::chrono::system_clock::time_point time) {
 
 using OwnedOptions = std::unique_ptr<cairn_options, void (*)(cairn_options *)>;
 
-inline OwnedOptions store_options(Options options) {
+template <typename Pairs> OwnedOptions store_options(const Pairs &options) {
     OwnedOptions given(cairn_options_new(), cairn_options_free);
     for (const auto &[name, value] : options) {
         run(cairn_options_set, given.get(), text(name), text(value));
@@ -143,6 +210,67 @@ struct Message {
     bool no_overlap = false;
 };
 
+namespace detail {
+
+// A message in the form of the C API.
+struct GivenMessage {
+    explicit GivenMessage(const Message &message) {
+        for (const auto key : message.keys) {
+            keys.push_back(text(key));
+        }
+        for (const auto &[name, value] : message.properties) {
+            properties.push_back({text(name), text(value)});
+        }
+        given.topic = text(message.topic);
+        given.body = {reinterpret_cast<const std::uint8_t *>(message.body.data()),
+                      message.body.size()};
+        given.tag = text(message.tag);
+        given.keys = keys.data();
+        given.key_count = keys.size();
+        given.properties = properties.data();
+        given.property_count = properties.size();
+        given.queue_id = message.queue_id;
+        // The append refuses a negative level or time.
+        given.delay_level = static_cast<std::uint32_t>(message.delay_level);
+        given.delay_ms = static_cast<std::uint64_t>(message.delay.count());
+        if (message.deliver_at) {
+            given.deliver_at_ms = since_epoch(*message.deliver_at);
+        }
+        given.unique_key = text(message.unique_key);
+        given.expires_ms = static_cast<std::uint64_t>(message.expires.count());
+        given.priority = message.priority;
+        given.debounce_key = text(message.debounce_key);
+        given.unique_until_finished = message.unique_until_finished;
+        given.no_overlap = message.no_overlap;
+        given.wait_mode = message.wait ? CAIRN_WAIT_MODE_STORE_OK : CAIRN_WAIT_MODE_NONE;
+    }
+
+    // `given` points into the vectors, so it survives a move and no copy.
+    GivenMessage(GivenMessage &&) = default;
+
+    std::vector<cairn_str> keys;
+    std::vector<cairn_property> properties;
+    cairn_message given = CAIRN_MESSAGE_INIT;
+};
+
+// The callback of Store::append_async. It owns the promise.
+inline void complete(cairn_status status, const cairn_append_result *result,
+                     const cairn_error *error, void *user_data) noexcept {
+    const std::unique_ptr<std::promise<cairn_append_result>> promise(
+        static_cast<std::promise<cairn_append_result> *>(user_data));
+    if (status == CAIRN_STATUS_OK) {
+        // The library can have a shorter or a longer struct than this program.
+        cairn_append_result own = CAIRN_APPEND_RESULT_INIT;
+        std::memcpy(&own, result, std::min<std::size_t>(sizeof own, result->struct_size));
+        own.struct_size = sizeof own;
+        promise->set_value(own);
+    } else {
+        promise->set_exception(std::make_exception_ptr(Error(status, error)));
+    }
+}
+
+} // namespace detail
+
 // The id of an appended job, for Store::job_state and the other calls that take one.
 inline std::string id_of(const cairn_append_result &result) {
     char id[64] = {};
@@ -162,9 +290,9 @@ public:
         }
     }
 
-    // A message of a list of scheduled jobs.
-    MessageView(std::shared_ptr<cairn_delays> delays, const cairn_message_view &view)
-        : index_(0), delays_(std::move(delays)), view_(view) {}
+    // A message of a list of jobs.
+    MessageView(std::shared_ptr<void> list, const cairn_message_view &view)
+        : index_(0), list_(std::move(list)), view_(view) {}
 
     std::string_view topic() const { return detail::view(view_.topic); }
     std::string_view body() const { return detail::view(view_.body); }
@@ -176,9 +304,7 @@ public:
     // The body without the compression of RocketMQ's clients.
     std::string content() const {
         cairn_bytes content = {nullptr, 0};
-        detail::check([&](cairn_error **error) {
-            return cairn_message_view_content(&view_, &content, error);
-        });
+        detail::run(cairn_message_view_content, &view_, &content);
         std::string copy(detail::view(content));
         cairn_bytes_free(content);
         return copy;
@@ -201,7 +327,7 @@ protected:
     std::size_t index_;
 
 private:
-    std::shared_ptr<cairn_delays> delays_;
+    std::shared_ptr<void> list_;
     cairn_message_view view_;
 };
 
@@ -209,7 +335,7 @@ private:
 struct DelayedMessage {
     std::string_view topic;
     std::int32_t queue_id;
-    std::chrono::time_point<std::chrono::system_clock, std::chrono::milliseconds> deliver_at;
+    Time deliver_at;
     // The schedule of a job from Store::every. Otherwise empty.
     std::string_view every;
     MessageView message;
@@ -262,6 +388,11 @@ public:
         return detail::ask<bool>(cairn_delivery_set_started, batch_.get(), index_, is_started);
     }
 
+    // Whether the job was cancelled or purged since its delivery. Ask between steps of long work.
+    bool is_cancelled() const {
+        return detail::ask<bool>(cairn_delivery_is_cancelled, batch_.get(), index_);
+    }
+
     // Notes why this attempt fails. The retry or dead letter has it as the property CAIRN_ERROR.
     void note_error(std::string_view text) const {
         detail::run(cairn_delivery_note_error, batch_.get(), index_, detail::text(text));
@@ -308,10 +439,9 @@ public:
 
     // Returns the next message, and waits for it. Nothing if the time runs out.
     std::optional<MessageView> next(std::chrono::milliseconds timeout) {
-        auto found = messages_of(detail::make<cairn_batch>([&](auto **batch, auto **error) {
-            return cairn_tail_next(tail_.get(), 1, detail::milliseconds(timeout), batch, error);
-        }));
-        return found.empty() ? std::nullopt : std::optional(std::move(found.front()));
+        const auto limit = detail::milliseconds(timeout);
+        return detail::first(
+            messages_of(detail::ask<cairn_batch *>(cairn_tail_next, get(), 1u, limit)));
     }
 
     cairn_tail *get() const { return tail_.get(); }
@@ -329,10 +459,8 @@ public:
     // out. Throws Interrupted after interrupt.
     std::vector<Delivery> poll(std::size_t most, std::chrono::milliseconds timeout) {
         const std::shared_ptr<cairn_batch> batch(
-            detail::make<cairn_batch>([&](auto **made, auto **error) {
-                return cairn_consumer_poll(consumer_.get(), most, detail::milliseconds(timeout),
-                                           made, error);
-            }),
+            detail::ask<cairn_batch *>(cairn_consumer_poll, get(), most,
+                                       detail::milliseconds(timeout)),
             cairn_batch_free);
         std::vector<Delivery> deliveries;
         for (std::size_t index = 0; index < cairn_batch_len(batch.get()); index++) {
@@ -392,9 +520,8 @@ public:
 
     private:
         void read() {
-            auto *batch = detail::make<cairn_batch>([&](auto **made, auto **error) {
-                return cairn_store_read_log(store_, next_, 256, 1 << 20, 0, made, error);
-            });
+            auto *batch = detail::ask<cairn_batch *>(cairn_store_read_log, store_, next_, 256u,
+                                                     1u << 20, 0u);
             next_ = cairn_batch_next_offset(batch);
             batch_ = messages_of(batch);
             index_ = 0;
@@ -414,19 +541,177 @@ private:
     std::int64_t from_;
 };
 
+// `make generated` writes from here on, from bindings/table.py.
+
+// Why one attempt of a job has failed.
+struct JobError {
+    // The number of the attempt, from 1. It begins again when a dead letter is retried.
+    std::uint32_t attempt;
+    // The time of the failure.
+    Time time;
+    // The exception with its causes, or the text that the program noted.
+    std::string text;
+    // The traceback of the exception, or nothing. Only the newest error of a job keeps it.
+    std::optional<std::string> traceback;
+};
+
+// A job in one group.
+struct JobInfo {
+    // The state.
+    cairn_job_state state;
+    // The id, which is the same for each attempt.
+    std::string id;
+    // The topic to which the job was first appended.
+    std::string topic;
+    // The number of attempts that have failed.
+    std::uint32_t attempts;
+    // The number of times that its worker has died, or has let it time out, if consumers have
+    // max_crashes.
+    std::uint32_t crashes;
+    // The time at which a scheduled job is due. For others, that at which they became ready, or a
+    // dead letter.
+    Time due;
+    // The error of the last attempt, or nothing.
+    std::optional<std::string> error;
+    // The last five errors, the oldest first. All but the newest have at most 256 bytes.
+    std::vector<JobError> errors;
+    // The schedule for the next run of a series, or nothing.
+    std::optional<std::string> schedule;
+    // The time at which its process got it, or that of the last failover, or nothing.
+    std::optional<Time> running_since;
+    // The id of the process that runs the job, or nothing. A reader does not know it.
+    std::optional<std::uint32_t> process;
+    // Whether it was cancelled or purged. It can still be running.
+    bool cancelled;
+    // The message. Its own topic can be one of the store.
+    MessageView message;
+};
+
+// A recurring job.
+struct SeriesInfo {
+    // Whether a run is delivered although the last one is unfinished.
+    bool overlap;
+    // The topic of its runs.
+    std::string topic;
+    // The key that names it in this topic.
+    std::string key;
+    // The schedule, with its time zone.
+    std::string schedule;
+    // The time of the next run.
+    Time next_run;
+    // The id of the next run.
+    std::string id;
+};
+
+// A present consumer or listener of a group.
+struct WorkerInfo {
+    // The id of its process.
+    std::uint32_t process;
+    // The topics, sorted by name.
+    std::vector<std::string> topics;
+    // The ids of its running jobs.
+    std::vector<std::string> running;
+};
+
+// A part of a list of jobs.
+struct JobPage {
+    // The jobs. There can be none, although more follow.
+    std::vector<JobInfo> jobs;
+    // The cursor of the next page, or nothing after the last.
+    std::optional<std::string> cursor;
+};
+
+namespace detail {
+
+inline JobError copy(const cairn_job_error &it) {
+    return {
+        it.attempt,
+        time(it.time_ms),
+        copy(it.text),
+        unless_empty(it.traceback),
+    };
+}
+
+// Copies a list that is a part of an element.
+template <typename Part, typename Function, typename List>
+auto parts(Function function, const List *list, std::size_t index, std::uint64_t count) {
+    std::vector<decltype(copy(Part()))> all;
+    for (std::size_t part = 0; part < count; part++) {
+        all.push_back(copy(element<Part>(function, list, index, part)));
+    }
+    return all;
+}
+
+inline std::vector<JobInfo> copy(const std::shared_ptr<cairn_job_list> &list) {
+    std::vector<JobInfo> all;
+    for (std::size_t index = 0; index < cairn_job_list_len(list.get()); index++) {
+        const auto it = element<cairn_job>(cairn_job_list_get, list.get(), index);
+        all.push_back({
+            static_cast<cairn_job_state>(it.state),
+            copy(it.id),
+            copy(it.topic),
+            it.attempts,
+            it.crashes,
+            time(it.due_ms),
+            unless_empty(it.error),
+            parts<cairn_job_error>(cairn_job_list_errors, list.get(), index, it.errors_count),
+            unless_empty(it.schedule),
+            unless(it.running_since_ms < 0, time(it.running_since_ms)),
+            unless(it.process == 0, it.process),
+            it.cancelled != 0,
+            MessageView(list, element<cairn_message_view>(cairn_job_list_message, list.get(),
+                index)),
+        });
+    }
+    return all;
+}
+
+inline std::vector<SeriesInfo> copy(const std::shared_ptr<cairn_series_list> &list) {
+    std::vector<SeriesInfo> all;
+    for (std::size_t index = 0; index < cairn_series_list_len(list.get()); index++) {
+        const auto it = element<cairn_series>(cairn_series_list_get, list.get(), index);
+        all.push_back({
+            it.overlap != 0,
+            copy(it.topic),
+            copy(it.key),
+            copy(it.schedule),
+            time(it.next_run_ms),
+            copy(it.id),
+        });
+    }
+    return all;
+}
+
+inline std::vector<WorkerInfo> copy(const std::shared_ptr<cairn_worker_list> &list) {
+    std::vector<WorkerInfo> all;
+    for (std::size_t index = 0; index < cairn_worker_list_len(list.get()); index++) {
+        const auto it = element<cairn_worker>(cairn_worker_list_get, list.get(), index);
+        all.push_back({
+            it.process,
+            parts<cairn_str>(cairn_worker_list_topics, list.get(), index, it.topics_count),
+            parts<cairn_str>(cairn_worker_list_running, list.get(), index, it.running_count),
+        });
+    }
+    return all;
+}
+
+} // namespace detail
+
+// `make generated` writes up to here.
+
 // A store. Its destructor closes it, but only close reports a failure.
 class Store {
 public:
     using Options = cairnlog::Options;
 
     // Opens a store, or creates it.
-    explicit Store(const std::string &path, Options options = {})
-        : store_(nullptr, cairn_store_free) {
-        const auto given = detail::store_options(options);
-        store_.reset(detail::make<cairn_store>([&](auto **store, auto **error) {
-            return cairn_store_open(detail::text(path), given.get(), store, error);
-        }));
-    }
+    explicit Store(const std::string &path, Options options = {}) : Store(open(path, options)) {}
+
+    template <typename Pairs, typename = detail::if_pairs<Pairs>>
+    Store(const std::string &path, const Pairs &options) : Store(open(path, options)) {}
+
+    // Takes over a store from the C functions, and frees it in the end.
+    explicit Store(cairn_store *store) : store_(store, cairn_store_free) {}
 
     // Appends a message, and returns its position. With flush_mode=sync it is then on disk.
     cairn_append_result append(const Message &message) {
@@ -450,24 +735,70 @@ public:
         return append(Message{topic, body});
     }
 
+    // Appends the messages of a container in their order, and waits once for all of them. Stops at
+    // the first one that it refuses. Error::appended then has the positions of those before it.
+    template <typename Range = std::initializer_list<Message>>
+    std::vector<cairn_append_result> append_many(const Range &messages) {
+        std::vector<detail::GivenMessage> lent;
+        std::vector<cairn_message> given;
+        for (const Message &message : messages) {
+            given.push_back(lent.emplace_back(message).given);
+        }
+        std::vector<cairn_append_result> results(given.size(), CAIRN_APPEND_RESULT_INIT);
+        std::size_t count = 0;
+        cairn_error *error = nullptr;
+        const cairn_status status = cairn_store_append_many(get(), given.data(), given.size(),
+                                                            results.data(), &count, &error);
+        const detail::OwnedError owner(error, cairn_error_free);
+        if (status != CAIRN_STATUS_OK) {
+            results.resize(count);
+            throw Error(status, error, std::move(results));
+        }
+        return results;
+    }
+
+    // Appends a message, and does not wait for its sync. The future has its position when it is as
+    // safe as after append, or an Error. If the store refuses the message, this call throws.
+    std::future<cairn_append_result> append_async(const Message &message) {
+        auto promise = std::make_unique<std::promise<cairn_append_result>>();
+        auto future = promise->get_future();
+        const detail::GivenMessage lent(message);
+        detail::run(cairn_store_append_async, get(), &lent.given, detail::complete, promise.get());
+        static_cast<void>(promise.release());
+        return future;
+    }
+
+    // Waits until everything before the `end_offset` of an append is durable. Returns false if the
+    // time runs out.
+    bool wait_durable(
+        std::int64_t end_offset,
+        std::chrono::milliseconds timeout = (std::chrono::milliseconds::max)()) const {
+        cairn_status status = CAIRN_STATUS_OK;
+        detail::check([&](cairn_error **error) {
+            const auto limit = detail::milliseconds(timeout);
+            status = cairn_store_wait_durable(get(), end_offset, limit, error);
+            return status == CAIRN_STATUS_WAIT_TIMEOUT ? CAIRN_STATUS_OK : status;
+        });
+        return status == CAIRN_STATUS_OK;
+    }
+
+    // The beginning and the end of the log, and how far it is durable.
+    cairn_positions positions() const {
+        cairn_positions positions = CAIRN_POSITIONS_INIT;
+        detail::run(cairn_store_positions, get(), &positions);
+        return positions;
+    }
+
     // Makes all messages durable that were appended before the call.
     void flush() { detail::run(cairn_store_flush, get()); }
 
     // All messages, from the oldest one on.
-    Messages messages() const {
-        cairn_positions positions = CAIRN_POSITIONS_INIT;
-        detail::check([&](cairn_error **error) {
-            return cairn_store_positions(store_.get(), &positions, error);
-        });
-        return {store_.get(), positions.min_offset};
-    }
+    Messages messages() const { return {get(), positions().min_offset}; }
 
     // Follows all queues of a topic, from the oldest message on, or from a physical offset.
     Tail follow(std::string_view topic, std::int64_t from = 0) const {
-        return Tail(detail::make<cairn_tail>([&](auto **tail, auto **error) {
-            return cairn_tail_open_topic(store_.get(), detail::text(topic), from, nullptr, tail,
-                                         error);
-        }));
+        return Tail(detail::ask<cairn_tail *>(cairn_tail_open_topic, get(), detail::text(topic),
+                                              from, nullptr));
     }
 
     // Joins a group. A new group gets only new messages, or all in a store with the preset `jobs`.
@@ -478,31 +809,35 @@ public:
     // Joins a group with several topics. Delivery::first_topic tells them apart.
     Consumer consumer(std::string_view group, std::initializer_list<std::string_view> topics,
                       Options options = {}) {
-        return join(group, topics, [&](cairn_consumer_options *given) {
-            for (const auto &[name, value] : options) {
-                detail::run(cairn_consumer_options_set, given, detail::text(name),
-                            detail::text(value));
-            }
-        });
+        return join_with(group, topics, options);
+    }
+
+    // The same with containers of topics, of options, or of both.
+    template <typename Texts, typename Pairs = Options, typename = detail::if_texts<Texts>,
+              typename = detail::if_pairs<Pairs>>
+    Consumer consumer(std::string_view group, const Texts &topics, const Pairs &options = {}) {
+        return join_with(group, topics, options);
+    }
+
+    template <typename Pairs, typename = detail::if_pairs<Pairs>>
+    Consumer consumer(std::string_view group, std::initializer_list<std::string_view> topics,
+                      const Pairs &options) {
+        return join_with(group, topics, options);
+    }
+
+    template <typename Pairs, typename = detail::if_pairs<Pairs>>
+    Consumer consumer(std::string_view group, std::string_view topic, const Pairs &options) {
+        return consumer(group, {topic}, options);
     }
 
     // Joins a group, and says where a new one begins.
     Consumer consumer(std::string_view group, std::string_view topic, cairn_start_from from) {
-        return join(group, {topic}, [&](cairn_consumer_options *given) {
+        const std::initializer_list<std::string_view> topics = {topic};
+        return join(group, topics, [&](cairn_consumer_options *given) {
             detail::check([&](cairn_error **) {
                 return cairn_consumer_options_set_start_from(given, from, 0);
             });
         });
-    }
-
-    // Gives a topic a fixed number of queues.
-    void create_topic(std::string_view topic, std::uint32_t queues) {
-        detail::run(cairn_store_create_topic, get(), detail::text(topic), queues);
-    }
-
-    // Gives a topic this number of priorities. Consumers get jobs with a higher one first.
-    void create_priority_topic(std::string_view topic, std::uint32_t priorities) {
-        detail::run(cairn_store_create_priority_topic, get(), detail::text(topic), priorities);
     }
 
     // Lists the scheduled jobs of a topic that have a key. An empty topic or key means all of them.
@@ -519,86 +854,381 @@ public:
             detail::check([&](cairn_error **) {
                 return cairn_delays_get(found.get(), index, &delay, &view);
             });
-            const std::chrono::milliseconds due(delay.deliver_at_ms);
             listed.first.push_back({detail::view(delay.topic), delay.queue_id,
-                                    decltype(DelayedMessage::deliver_at)(due),
-                                    detail::view(delay.every), MessageView(found, view)});
+                                    detail::time(delay.deliver_at_ms), detail::view(delay.every),
+                                    MessageView(found, view)});
         }
         return listed;
     }
 
-    // Cancels the scheduled jobs of a topic with this key or id, and returns their number.
-    std::uint64_t cancel(std::string_view topic, std::string_view key) {
-        return ask<std::uint64_t>(cairn_store_cancel, topic, key);
+    // `make generated` writes from here on, from bindings/table.py.
+
+    // The log files that a call has deleted. Their disk space is free when no message from them is
+    // in use.
+    struct RemovedFiles {
+        // The number of deleted log files.
+        std::uint64_t files;
+        // The size of the deleted log files, in bytes.
+        std::uint64_t bytes;
+    };
+
+    // Gives a topic a fixed number of queues, so that all consumers of a group get messages.
+    //
+    // From now on, a message without a queue of its own goes to one of these: messages with the
+    // same first key to the same queue, and all others in turn. The number stays when the store is
+    // opened again, and a second call can change it.
+    //
+    // queue_count is from 1 to 1024. Fails with CAIRN_STATUS_INVALID_ARGUMENT if the number is
+    // outside its limits.
+    void create_topic(std::string_view topic, std::uint32_t queue_count) {
+        detail::run(cairn_store_create_topic, get(), detail::text(topic), queue_count);
     }
 
-    // Like cancel, also for jobs that are ready or wait for a retry.
-    std::uint64_t cancel_ready(std::string_view topic, std::string_view key) {
-        return ask<std::uint64_t>(cairn_store_cancel_ready, topic, key);
+    // Gives a topic priorities, each with its own queue. All consumers of a group then read all
+    // these queues, the highest one first.
+    //
+    // The priorities stay when the store is opened again, and a second call can change their
+    // number.
+    //
+    // priorities is how many priorities messages can have, from 1 to 1024. Fails with
+    // CAIRN_STATUS_INVALID_ARGUMENT if the number is outside its limits.
+    void create_priority_topic(std::string_view topic, std::uint32_t priorities) {
+        detail::run(cairn_store_create_priority_topic, get(), detail::text(topic), priorities);
     }
 
-    // How many jobs of a topic a group has in each state.
-    cairn_backlog backlog(std::string_view group, std::string_view topic) const {
-        cairn_backlog counts = CAIRN_BACKLOG_INIT;
-        detail::run(cairn_store_backlog, get(), detail::text(group), detail::text(topic), &counts);
-        return counts;
+    // Looks up the end of a queue.
+    //
+    // Returns the queue offset of the next message that is appended to it; 0 for an unknown queue.
+    std::int64_t next_queue_offset(std::string_view topic, std::int32_t queue_id) const {
+        return detail::ask<std::int64_t>(cairn_store_next_queue_offset, get(), detail::text(topic),
+                                         queue_id);
     }
 
-    // The state of a job in a group. The id comes from id_of or Delivery::id.
-    cairn_job_state job_state(std::string_view group, std::string_view id) const {
-        return static_cast<cairn_job_state>(ask<std::int32_t>(cairn_store_job_state, group, id));
-    }
-
-    // Redelivers all dead letters of a group, and returns their number.
-    std::uint64_t retry_dead_letters(std::string_view group) {
-        return ask<std::uint64_t>(cairn_store_retry_dead_letters, group);
-    }
-
-    // Redelivers one dead letter to its group. Returns false if the group has none with this id.
-    bool retry_dead_letter(std::string_view group, std::string_view id) {
-        return ask<bool>(cairn_store_retry_dead_letter, group, id);
-    }
-
-    // Deletes one dead letter. Returns false if the group has none with this id.
-    bool delete_dead_letter(std::string_view group, std::string_view id) {
-        return ask<bool>(cairn_store_delete_dead_letter, group, id);
-    }
-
-    // Withdraws all jobs of a topic. Running ones finish, but are not retried.
+    // Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries and
+    // dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
     void purge_topic(std::string_view topic) {
         detail::run(cairn_store_purge_topic, get(), detail::text(topic));
     }
 
-    // Purges a topic and forgets it. Returns false if there was none.
-    bool delete_topic(std::string_view topic) { return ask<bool>(cairn_store_delete_topic, topic); }
+    // Purges a topic, and forgets it with its settings and the progress of its groups. A later
+    // append creates it again.
+    //
+    // Returns whether there was such a topic.
+    bool delete_topic(std::string_view topic) {
+        return detail::ask<bool>(cairn_store_delete_topic, get(), detail::text(topic));
+    }
 
-    // Forgets a group that has no consumers.
+    // Counts the jobs of a topic that a group has in each state. A retry counts for the topic to
+    // which the job was first appended. A group that has had no consumer yet counts from the first
+    // message, and this call does not create it.
+    cairn_backlog backlog(std::string_view group, std::string_view topic) const {
+        cairn_backlog result = CAIRN_BACKLOG_INIT;
+        detail::run(cairn_store_backlog, get(), detail::text(group), detail::text(topic), &result);
+        return result;
+    }
+
+    // Looks up the state of a job in a group.
+    //
+    // id is the id of the job, from the result of its append or from a delivery. Fails with
+    // CAIRN_STATUS_INVALID_ARGUMENT if the id is malformed.
+    cairn_job_state job_state(std::string_view group, std::string_view id) const {
+        const auto number = detail::ask<std::int32_t>(cairn_store_job_state, get(),
+                                                      detail::text(group), detail::text(id));
+        return static_cast<cairn_job_state>(number);
+    }
+
+    // Lists jobs that a group has in a topic. Scheduled jobs are in the order of their times, and
+    // others in the order of the log. Retrying ones have failed, and are scheduled or ready. A job
+    // that changes meanwhile can be in two pages.
+    //
+    // The time of the call does not depend on the number of jobs. So a page ends early, and can be
+    // empty, when it has passed 10,000 jobs of other topics. It also ends after 8 MiB.
+    //
+    // state is ready, running, scheduled, retrying or dead. cursor is that of the page before, or
+    // empty for the first page. limit is how many jobs to return at most, from 1 to 10,000. Fails
+    // with CAIRN_STATUS_INVALID_ARGUMENT if the limit is outside its limits, or the cursor is none.
+    JobPage job_page(std::string_view group, std::string_view topic, cairn_job_set state,
+                     std::string_view cursor = {}, std::uint32_t limit = 100) const {
+        const std::shared_ptr<cairn_job_list> list(
+            detail::ask<cairn_job_list *>(cairn_store_job_page, get(), detail::text(group),
+                                          detail::text(topic), state, detail::text(cursor), limit),
+            cairn_job_list_free);
+        return {detail::copy(list), detail::unless_empty(cairn_job_list_cursor(list.get()))};
+    }
+
+    // Looks up a job in a group, with its errors, and with the process that runs it.
+    //
+    // id is the id of the job, from the result of its append or from a delivery. Returns the job,
+    // or nothing if its state is unknown. Fails with CAIRN_STATUS_INVALID_ARGUMENT if the id is
+    // malformed.
+    std::optional<JobInfo> job(std::string_view group, std::string_view id) const {
+        const std::shared_ptr<cairn_job_list> list(
+            detail::ask<cairn_job_list *>(cairn_store_job, get(), detail::text(group),
+                                          detail::text(id)),
+            cairn_job_list_free);
+        return detail::first(detail::copy(list));
+    }
+
+    // Lists the recurring jobs, sorted by topic and key.
+    //
+    // topic is one topic, or empty for all.
+    std::vector<SeriesInfo> series(std::string_view topic = {}) const {
+        const std::shared_ptr<cairn_series_list> list(
+            detail::ask<cairn_series_list *>(cairn_store_series, get(), detail::text(topic)),
+            cairn_series_list_free);
+        return detail::copy(list);
+    }
+
+    // Lists the present consumers and listeners of a group in all processes, sorted by process.
+    std::vector<WorkerInfo> workers(std::string_view group) const {
+        const std::shared_ptr<cairn_worker_list> list(
+            detail::ask<cairn_worker_list *>(cairn_store_workers, get(), detail::text(group)),
+            cairn_worker_list_free);
+        return detail::copy(list);
+    }
+
+    // Lets a group get no more jobs, until resume. Its consumers stay, and their running jobs
+    // finish. The pause holds in all processes, and is durable when this returns.
+    //
+    // Scheduled jobs, retries and the runs of series still become ready, and TTLs still pass.
+    //
+    // topic is one topic, or empty for all.
+    void pause(std::string_view group, std::string_view topic = {}) {
+        detail::run(cairn_store_pause, get(), detail::text(group), detail::text(topic));
+    }
+
+    // Ends the pause of one topic, or all pauses of a group. Without one, does nothing.
+    //
+    // topic is one topic, or empty for all. Fails with CAIRN_STATUS_INVALID_ARGUMENT if a topic is
+    // named, but the whole group is paused.
+    void resume(std::string_view group, std::string_view topic = {}) {
+        detail::run(cairn_store_resume, get(), detail::text(group), detail::text(topic));
+    }
+
+    // Makes a scheduled job or a waiting retry ready now. A job that has not run yet becomes ready
+    // in all groups of its topic. For the next run of a series, this is run_series_now.
+    //
+    // id is the id of the job, from the result of its append or from a delivery. Returns whether
+    // the job was waiting in this group.
+    bool run_now(std::string_view group, std::string_view id) {
+        return detail::ask<bool>(cairn_store_run_now, get(), detail::text(group), detail::text(id));
+    }
+
+    // Delivers one extra run of a series now. Its next run keeps its time.
+    //
+    // key is the key of the series. Returns whether there is such a series. Fails with
+    // CAIRN_STATUS_INVALID_ARGUMENT if the runs must not overlap, and the last one is unfinished.
+    bool run_series_now(std::string_view topic, std::string_view key) {
+        return detail::ask<bool>(cairn_store_run_series_now, get(), detail::text(topic),
+                                 detail::text(key));
+    }
+
+    // Makes jobs ready that a group has waiting in a topic. The next poll finds them.
+    //
+    // Dead letters get their full number of retries. Retrying jobs skip the rest of their backoff.
+    // Scheduled jobs are these, and also those with a delay or a time, which become ready in all
+    // groups. Series keep their times.
+    //
+    // state is dead, retrying or scheduled. Returns how many there were. Fails with
+    // CAIRN_STATUS_INVALID_ARGUMENT if jobs in this state do not wait.
+    std::uint64_t retry_jobs(std::string_view group, std::string_view topic, cairn_job_set state) {
+        return detail::ask<std::uint64_t>(cairn_store_retry_jobs, get(), detail::text(group),
+                                          detail::text(topic), state);
+    }
+
+    // Deletes some of the jobs that a group has in a topic, durably. Series stay, and other groups
+    // keep their jobs.
+    //
+    // A scheduled job is cancelled. Any other one counts as finished, so a unique key with a time
+    // limit still counts.
+    //
+    // state is ready, scheduled, retrying or dead. Returns how many there were. Fails with
+    // CAIRN_STATUS_INVALID_ARGUMENT if the state is running; or it is ready, and the group has
+    // never consumed the topic; or it is scheduled, and another group has.
+    std::uint64_t delete_jobs(std::string_view group, std::string_view topic, cairn_job_set state) {
+        return detail::ask<std::uint64_t>(cairn_store_delete_jobs, get(), detail::text(group),
+                                          detail::text(topic), state);
+    }
+
+    // Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which can
+    // ask its delivery whether it is cancelled. The job is neither retried nor redelivered.
+    //
+    // id is the id of the job, from the result of its append or from a delivery. Returns whether
+    // the job was unfinished. Fails with CAIRN_STATUS_INVALID_ARGUMENT if the id is malformed.
+    bool cancel_job(std::string_view id) {
+        return detail::ask<bool>(cairn_store_cancel_job, get(), detail::text(id));
+    }
+
+    // Cancels the scheduled jobs of a topic that have a key. Consumers never get them.
+    //
+    // key is one of the job's keys, its unique key, or its id. Returns how many there were.
+    std::uint64_t cancel(std::string_view topic, std::string_view key) {
+        return detail::ask<std::uint64_t>(cairn_store_cancel, get(), detail::text(topic),
+                                          detail::text(key));
+    }
+
+    // Like cancel, also for jobs that are ready or wait for a retry, in all groups.
+    //
+    // A running job is not counted. It finishes, but is not retried. Dead letters stay.
+    //
+    // key is one of the job's keys, its unique key, or its id. Returns how many there were.
+    std::uint64_t cancel_ready(std::string_view topic, std::string_view key) {
+        return detail::ask<std::uint64_t>(cairn_store_cancel_ready, get(), detail::text(topic),
+                                          detail::text(key));
+    }
+
+    // Retries the dead letters of a group, each with its full number of retries. Other groups do
+    // not get them.
+    //
+    // Returns how many there were since the last call.
+    std::uint64_t retry_dead_letters(std::string_view group) {
+        return detail::ask<std::uint64_t>(cairn_store_retry_dead_letters, get(),
+                                          detail::text(group));
+    }
+
+    // Retries one dead letter of a group, with its full number of retries.
+    //
+    // id is the id of the job, from the result of its append or from a delivery. Returns whether
+    // the group had such a dead letter. Fails with CAIRN_STATUS_INVALID_ARGUMENT if an unfinished
+    // job has its unique key.
+    bool retry_dead_letter(std::string_view group, std::string_view id) {
+        return detail::ask<bool>(cairn_store_retry_dead_letter, get(), detail::text(group),
+                                 detail::text(id));
+    }
+
+    // Deletes one dead letter of a group.
+    //
+    // id is the id of the job, from the result of its append or from a delivery. Returns whether
+    // the group had such a dead letter.
+    bool delete_dead_letter(std::string_view group, std::string_view id) {
+        return detail::ask<bool>(cairn_store_delete_dead_letter, get(), detail::text(group),
+                                 detail::text(id));
+    }
+
+    // Looks up where a group resumes in a queue.
+    //
+    // Returns the queue offset, or -1 if the group has none.
+    std::int64_t consumer_offset(std::string_view group, std::string_view topic,
+                                 std::int32_t queue_id) const {
+        return detail::ask<std::int64_t>(cairn_store_consumer_offset, get(), detail::text(group),
+                                         detail::text(topic), queue_id);
+    }
+
+    // Sets the queue offset at which a group resumes. Use it if your program reads queues itself.
+    // If the offset is before that of the group, the messages from there on are redelivered to its
+    // consumers.
+    //
+    // The offset is durable within flush_consumer_offset_interval_ms, or after persist_offsets.
+    //
+    // offset is the queue offset, at least 0. Fails with CAIRN_STATUS_OFFSET_OUT_OF_RANGE if the
+    // offset is after the end of the queue.
+    void commit_offset(std::string_view group, std::string_view topic, std::int32_t queue_id,
+                       std::int64_t offset) {
+        detail::run(cairn_store_commit_offset, get(), detail::text(group), detail::text(topic),
+                    queue_id, offset);
+    }
+
+    // Makes the offsets of all groups and the list of topics durable now.
+    void persist_offsets() {
+        detail::run(cairn_store_persist_offsets, get());
+    }
+
+    // Forgets a group with its positions, retries and moved jobs. If a group with this name joins
+    // later, it is new. An unknown group is no error.
+    //
+    // Fails with CAIRN_STATUS_INVALID_ARGUMENT if the group has consumers.
     void delete_group(std::string_view group) {
         detail::run(cairn_store_delete_group, get(), detail::text(group));
     }
 
-    // Makes all messages durable and closes the store.
-    void close() {
-        detail::check(
-            [&](cairn_error **error) { return cairn_store_close(store_.get(), error); });
+    // Takes a topic away from a group. The group forgets its positions, filters and pause there,
+    // and loses its retries and dead letters of the topic. So it keeps no job of it from being
+    // deleted. For a later consumer of the group, the topic is new.
+    //
+    // Returns whether the group had the topic. Fails with CAIRN_STATUS_INVALID_ARGUMENT if a
+    // consumer of the group subscribes to the topic.
+    bool unsubscribe(std::string_view group, std::string_view topic) {
+        return detail::ask<bool>(cairn_store_unsubscribe, get(), detail::text(group),
+                                 detail::text(topic));
     }
+
+    // Deletes log files that are older than file_reserved_time_hours, and the oldest ones while the
+    // log is larger than max_total_bytes. It does this at any hour, also without retention_enable.
+    // The queues then begin later.
+    //
+    // First syncs the log. Only whole files are deleted, the oldest first. The newest file stays,
+    // and so do files with messages that are not yet dispatched. Messages that you have read stay
+    // valid. If a file cannot be deleted, the call fails, and this file and all after it stay.
+    RemovedFiles remove_expired() {
+        RemovedFiles result = {};
+        detail::run(cairn_store_remove_expired, get(), &result.files, &result.bytes);
+        return result;
+    }
+
+    // Deletes the log files whose messages all groups have consumed. A file stays if it has a
+    // message of a topic that no group consumes. Otherwise like remove_expired.
+    RemovedFiles remove_consumed() {
+        RemovedFiles result = {};
+        detail::run(cairn_store_remove_consumed, get(), &result.files, &result.bytes);
+        return result;
+    }
+
+    // Deletes the log files that end at or before a physical offset. Otherwise like remove_expired.
+    //
+    // offset is a physical offset. Fails with CAIRN_STATUS_OFFSET_OUT_OF_RANGE if the offset is
+    // after the end of the log.
+    RemovedFiles remove_before(std::int64_t offset) {
+        RemovedFiles result = {};
+        detail::run(cairn_store_remove_before, get(), offset, &result.files, &result.bytes);
+        return result;
+    }
+
+    // Tells why new messages do not get into the queues or the key index. No message is lost: the
+    // store tries again every second.
+    //
+    // Returns an error with the status DISPATCH_BLOCKED, or nothing if they do.
+    std::optional<Error> dispatch_error() const {
+        return detail::failure_of(cairn_store_check_dispatch, get());
+    }
+
+    // Tells why the store is fenced: it then refuses writes until it is opened again. A shared
+    // store opens itself again, so it is fenced only for a moment.
+    //
+    // Returns the failure of a write or a sync, or nothing if the store is not fenced.
+    std::optional<Error> failure() const {
+        return detail::failure_of(cairn_store_failure, get());
+    }
+
+    // `make generated` writes up to here.
+
+    // Makes all messages durable and closes the store.
+    void close() { detail::run(cairn_store_close, get()); }
 
     cairn_store *get() const { return store_.get(); }
 
 private:
-    // Makes a call of the store that takes texts and gives a value.
-    template <typename Value, typename Function, typename... Texts>
-    Value ask(Function function, Texts... texts) const {
-        return detail::ask<Value>(function, get(), detail::text(texts)...);
+    template <typename Pairs>
+    static cairn_store *open(const std::string &path, const Pairs &options) {
+        return detail::ask<cairn_store *>(cairn_store_open, detail::text(path),
+                                          detail::store_options(options).get());
+    }
+
+    template <typename Texts, typename Pairs>
+    Consumer join_with(std::string_view group, const Texts &topics, const Pairs &options) {
+        return join(group, topics, [&](cairn_consumer_options *given) {
+            for (const auto &[name, value] : options) {
+                detail::run(cairn_consumer_options_set, given, detail::text(name),
+                            detail::text(value));
+            }
+        });
     }
 
     // Joins a group with the options that `choose` sets.
-    template <typename Choose>
-    Consumer join(std::string_view group, std::initializer_list<std::string_view> topics,
-                  Choose choose) {
+    template <typename Texts, typename Choose>
+    Consumer join(std::string_view group, const Texts &topics, Choose choose) {
         const std::unique_ptr<cairn_consumer_options, void (*)(cairn_consumer_options *)> options(
             cairn_consumer_options_new(), cairn_consumer_options_free);
-        for (const auto topic : topics) {
+        for (const auto &topic : topics) {
             detail::run(cairn_consumer_options_subscribe, options.get(), detail::text(topic),
                         nullptr);
         }
@@ -609,41 +1239,9 @@ private:
 
     // Makes a call with the message in the form of the C API.
     template <typename Call> cairn_append_result give(const Message &message, Call call) {
-        std::vector<cairn_str> keys;
-        for (const auto key : message.keys) {
-            keys.push_back(detail::text(key));
-        }
-        std::vector<cairn_property> properties;
-        for (const auto &[name, value] : message.properties) {
-            properties.push_back({detail::text(name), detail::text(value)});
-        }
-        cairn_message given = CAIRN_MESSAGE_INIT;
-        given.topic = detail::text(message.topic);
-        given.body = {reinterpret_cast<const std::uint8_t *>(message.body.data()),
-                      message.body.size()};
-        given.tag = detail::text(message.tag);
-        given.keys = keys.data();
-        given.key_count = keys.size();
-        given.properties = properties.data();
-        given.property_count = properties.size();
-        given.queue_id = message.queue_id;
-        // The append refuses a negative level or time.
-        given.delay_level = static_cast<std::uint32_t>(message.delay_level);
-        given.delay_ms = static_cast<std::uint64_t>(message.delay.count());
-        if (message.deliver_at) {
-            given.deliver_at_ms = detail::since_epoch(*message.deliver_at);
-        }
-        given.unique_key = detail::text(message.unique_key);
-        given.expires_ms = static_cast<std::uint64_t>(message.expires.count());
-        given.priority = message.priority;
-        given.debounce_key = detail::text(message.debounce_key);
-        given.unique_until_finished = message.unique_until_finished;
-        given.no_overlap = message.no_overlap;
-        given.wait_mode = message.wait ? CAIRN_WAIT_MODE_STORE_OK : CAIRN_WAIT_MODE_NONE;
+        const detail::GivenMessage lent(message);
         cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
-        detail::check([&](cairn_error **error) {
-            return call(given, &result, error);
-        });
+        detail::check([&](cairn_error **error) { return call(lent.given, &result, error); });
         return result;
     }
 
@@ -661,11 +1259,16 @@ struct BackupReport {
 // Copies the store in directory `from` to directory `to`, also while a process writes to it. If
 // `to` has an older copy, it copies only the new data. Pass the options of the store if its log has
 // directories of its own. The comment of cairn_backup has the guarantees and the errors.
-inline BackupReport backup(const std::string &from, const std::string &to, Options options = {}) {
+template <typename Pairs, typename = detail::if_pairs<Pairs>>
+BackupReport backup(const std::string &from, const std::string &to, const Pairs &options) {
     BackupReport report = {};
     detail::run(cairn_backup, detail::text(from), detail::text(to),
                 detail::store_options(options).get(), &report.end_offset, &report.bytes_copied);
     return report;
+}
+
+inline BackupReport backup(const std::string &from, const std::string &to, Options options = {}) {
+    return backup<Options>(from, to, options);
 }
 
 } // namespace cairnlog

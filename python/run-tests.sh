@@ -70,7 +70,7 @@ VIRTUAL_ENV=$venv PATH=$venv/bin:$PATH
 export VIRTUAL_ENV PATH
 unset PYTHONHOME CONDA_PREFIX
 python -m pytest "$@"
-python stub.py --check
+python ../bindings/stub.py --check
 python -m mypy
 DJANGO_SETTINGS_MODULE=django.conf.global_settings python -m mypy.stubtest \
     --mypy-config-file pyproject.toml --allowlist tests/stubtest-allowlist.txt cairnlog

@@ -66,6 +66,7 @@ class Platform:
         return WORK / ("static" if static else "shared") / self.target / "release"
 
 
+STARTER = "cairnlog-spring-boot-starter"
 DEPLOY = "org.apache.maven.plugins:maven-deploy-plugin:3.1.3:deploy-file"
 JAVA_GOALS = (
     "package",
@@ -225,7 +226,7 @@ def libraries(platform: Platform, texts: dict[str, str]) -> Path:
 
 
 def jars(natives: dict[str, Path], texts: dict[str, str]) -> None:
-    """Builds the jar, and puts the libraries of all platforms into it."""
+    """Builds the jar, and puts the libraries of all platforms into it. Adds the starter."""
     first = next(iter(natives.values()))
     output = WORK / "java"
     native = (f"-Dcairnlog.native.dir={first.parent}", f"-Dnative.library={first.name}")
@@ -244,6 +245,17 @@ def jars(natives: dict[str, Path], texts: dict[str, str]) -> None:
             packed.writestr(f"META-INF/{name}", text, zipfile.ZIP_DEFLATED)
     kinds = [f"-D{kind}={output}/cairnlog-{VERSION}-{kind}.jar" for kind in ("sources", "javadoc")]
     files = (f"-Dfile={jar}", "-DpomFile=java/pom.xml", *kinds)
+    run(*maven, DEPLOY, f"-Durl=file://{MAVEN}", *files)
+
+    # This pom builds the starter together with the package that it depends on.
+    modules = ("-f", "tests/spring/pom.xml", "-pl", f":{STARTER}", "--also-make")
+    places = (*places, f"-Dcairnlog.spring.output={output}")
+    run(*maven, *modules, *places, "-Dmaven.test.skip", *JAVA_GOALS)
+    stem = output / "starter" / f"{STARTER}-{VERSION}"
+    with zipfile.ZipFile(f"{stem}.jar", "a") as packed:
+        packed.write(ROOT / "LICENSE", "META-INF/LICENSE", zipfile.ZIP_DEFLATED)
+    kinds = [f"-D{kind}={stem}-{kind}.jar" for kind in ("sources", "javadoc")]
+    files = (f"-Dfile={stem}.jar", "-DpomFile=java/spring-boot-starter/pom.xml", *kinds)
     run(*maven, DEPLOY, f"-Durl=file://{MAVEN}", *files)
 
 

@@ -53,7 +53,7 @@ else
     ruff check --quiet
     ruff format --quiet --check
     c_files | xargs -0 clang-format --dry-run -Werror
-    git grep -lzE '^#!.*sh$' | xargs -0 shellcheck
+    git grep -lzE '^#!.*sh$' -- ':!*.md' | xargs -0 shellcheck
     biome_check
     if has_go; then go_check; fi
     tsc --noEmit --allowJs --checkJs --strict --target es2022 --moduleDetection force \

@@ -48,7 +48,12 @@ REQUIREMENTS = (
     "supply/requirements-browser.txt",
     "supply/requirements-lint.txt",
 )
-POMS = ("java/pom.xml", "tests/stock/pom.xml", "bench/java-peers/pom.xml")
+POMS = (
+    "java/pom.xml",
+    "java/spring-boot-starter/pom.xml",
+    "tests/stock/pom.xml",
+    "bench/java-peers/pom.xml",
+)
 _POM = "{http://maven.apache.org/POM/4.0.0}"
 _LICENSES = LicenseFactory()
 
@@ -69,6 +74,7 @@ def main(output: Path) -> None:
     packages = [
         _package("pypi", "cairnlog", version),
         _package("maven", "io.cairnlog/cairnlog", version),
+        _package("maven", "io.cairnlog/cairnlog-spring-boot-starter", version),
     ]
     for package in packages:
         bom.components.add(package)
@@ -212,6 +218,9 @@ def _add_java(bom: Bom) -> None:
                     one.findtext(f"{_POM}{field}", "")
                     for field in ("groupId", "artifactId", "version")
                 )
+                # The application's Spring Boot chooses the versions that a pom leaves out.
+                if not version or group == "io.cairnlog":
+                    continue
                 for values in versions:
                     filled = _filled(version, values)
                     url = PackageURL("maven", group, name, filled)

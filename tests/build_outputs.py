@@ -37,7 +37,7 @@ def calls_library(library: Path) -> Path:
     return library
 
 
-def c_program(source: Path, folder: Path) -> list[str]:
+def c_program(source: Path, folder: Path, *flags: str) -> list[str]:
     """Compiles a program in C or C++ that uses the library. Returns the command that runs it."""
     library = built(shared_library("cairnlog"))
     for name in (library.name, SONAME):
@@ -48,7 +48,7 @@ def c_program(source: Path, folder: Path) -> list[str]:
     compiler = ["c++", "-std=c++17"] if source.suffix == ".cc" else ["cc", "-std=c11"]
     command = [*compiler, "-O2", "-Wall", "-Wextra", "-Werror", f"-I{CHECKOUT / 'include'}"]
     command += ["-o", str(program), str(source), f"-L{folder}", "-lcairnlog", "-pthread"]
-    subprocess.run([*command, f"-Wl,-rpath,{folder}"], check=True)
+    subprocess.run([*command, *flags, f"-Wl,-rpath,{folder}"], check=True)
     return [str(program)]
 
 

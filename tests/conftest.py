@@ -27,6 +27,7 @@ PARTS_OF_FILES = {
     "cluster/*.py": "cluster",
     "mixed/*.py": "mixed-versions",
     "frameworks/*.py": "frameworks",
+    "spring/*.py": "spring-long",
     "*": "project",
 }
 collect_ignore_glob = [*WITH_STOCK, "cluster"] if why_not() else []

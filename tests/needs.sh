@@ -25,6 +25,9 @@ valgrind|check|-|valgrind|valgrind|valgrind|the counts of instructions
 chromium|check|-|chromium|chromium|chromium|the tests of the web page; CHROMIUM=... names another
 go|check|go|golang-go|golang|go|the example in Go and its lints, with Go 1.21 or later
 redis-server|test-long|redis|redis-server|redis|redis|the comparison in the tests of Celery
+postgres|test-long|databases|postgresql|postgresql-server|postgresql|the outbox with PostgreSQL
+mariadbd|test-long|databases|mariadb-server-core|mariadb-server|mariadb|the outbox with MariaDB
+sqlite3.h|test-long|databases|libsqlite3-dev|sqlite-devel|sqlite|the outbox in C and Rust
 javac|all|java|default-jdk|java-latest-openjdk-devel|openjdk|Java, with a JDK 11 or later
 mvn|tiers|java|maven|maven|maven|the tests in Java and with stock RocketMQ'
 
@@ -37,6 +40,9 @@ works() {
     chromium) command -v "${CHROMIUM:-chromium}" ;;
     # "javac 17.0.15"; Java 8 says "javac 1.8.0".
     javac) [ "$(javac -version 2>&1 | sed 's/^javac \([0-9]*\).*/\1/')" -ge 11 ] ;;
+    postgres) command -v postgres || ls /usr/lib/postgresql/*/bin/postgres ;;
+    mariadbd) command -v mariadbd || ls /usr/sbin/mariadbd ;;
+    sqlite3.h) pkg-config --exists sqlite3 ;;
     go) go version | grep -E 'go1\.(2[1-9]|[3-9][0-9])' ;;
     *) command -v "$1" ;;
     esac >/dev/null 2>&1

@@ -89,6 +89,8 @@ PAST_THE_DISK = {
     "options/properties_file.rs",
     # Removes new directories by their names, because an open directory cannot remove itself.
     "opening/created.rs",
+    # The certificates that the address of a cluster names.
+    "cluster/client/tls.rs",
     # The link `/etc/localtime`.
     "delivery/delay/every/zone.rs",
 }

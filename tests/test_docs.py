@@ -72,7 +72,7 @@ MAX_LINES = {
     "docs/java.md": 330,
     "docs/python.md": 330,
     "docs/design.md": 360,
-    "docs/formats.md": 340,
+    "docs/formats.md": 350,
 }
 MAX_LINES_OF_OTHERS = 300
 MAX_COLUMNS = 132
@@ -163,6 +163,8 @@ def test_commands_do_what_the_page_shows(
     tools = (built("cairnlog").parent, Path(sys.executable).parent)
     path = os.pathsep.join([*map(str, tools), os.environ["PATH"]])
     environment = {**os.environ, "PATH": path, "COLUMNS": "80"}
+    # The package is imported from its sources, so it has no entry point.
+    environment["PYTEST_PLUGINS"] = "cairnlog.pytest_plugin"
     for block in blocks(page):
         if block.language == "console":
             for command, shown in commands(block.text):

@@ -15,9 +15,19 @@ ROOT = Path(__file__).resolve().parents[1]
 VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 
 
-def test_the_pom_has_the_version_of_the_crates() -> None:
-    pom = ElementTree.parse(ROOT / "java" / "pom.xml").getroot()
-    assert pom.findtext("{http://maven.apache.org/POM/4.0.0}version") == VERSION
+def test_the_poms_have_the_version_of_the_crates() -> None:
+    for module in (
+        "java",
+        "java/spring-boot-starter",
+        "java/examples/shop",
+        "tests/spring/starter",
+    ):
+        ours = [
+            one.findtext("{*}version")
+            for one in ElementTree.parse(ROOT / module / "pom.xml").iter()
+            if one.findtext("{*}groupId") == "io.cairnlog"
+        ]
+        assert set(ours) == {VERSION}, module
 
 
 def test_pages_name_packages_of_this_version() -> None:
@@ -29,7 +39,8 @@ def test_pages_name_packages_of_this_version() -> None:
         for name in listed.split("\0")
         if name.endswith(".md")
         for version in re.findall(
-            r"cairnlog(?:-c-|-|:|</artifactId>\s*<version>)(\d+\.\d+\.\d+)",
+            r"cairnlog(?:-spring-boot-starter)?(?:-c-|-|:|</artifactId>\s*<version>)"
+            r"(\d+\.\d+\.\d+)",
             (ROOT / name).read_text(),
         )
     }

@@ -22,6 +22,10 @@ POM = "{http://maven.apache.org/POM/4.0.0}"
 # no version, Maven takes its own.
 RUN_BY_ITSELF = {
     "java/pom.xml": {"resources", "compiler", "surefire", "jar"},
+    "java/spring-boot-starter/pom.xml": {"resources", "compiler", "surefire", "jar"},
+    "java/examples/shop/pom.xml": {"resources", "compiler", "surefire", "jar"},
+    "tests/spring/pom.xml": set(),
+    "tests/spring/starter/pom.xml": {"resources", "compiler", "surefire", "jar"},
     "tests/stock/pom.xml": {"resources", "compiler"},
     "bench/java-peers/pom.xml": {"resources", "compiler"},
 }
@@ -79,7 +83,10 @@ def test_pip_is_only_given_files_of_hashes() -> None:
 def test_maven_is_told_every_version(name: str) -> None:
     pom = ElementTree.parse(ROOT / name).getroot()
     found = [*pom.iterfind(f".//{POM}plugin"), *pom.iterfind(f".//{POM}dependency")]
-    assert found
+    assert found or not RUN_BY_ITSELF[name]
+    if pom.find(f".//{POM}dependency[{POM}scope='import']") is not None:
+        # The imported bill of materials has the other versions. Maven fails if it lacks one.
+        found = [one for one in found if one.findtext(f"{POM}version") or "plugin" in one.tag]
     properties = {one.tag: one.text or "" for one in pom.iterfind(f".//{POM}properties/*")}
     for one in found:
         version = one.findtext(f"{POM}version", "")
@@ -138,6 +145,7 @@ def test_the_bill_tells_what_is_linked_from_what_only_builds(bill: dict[str, Any
         "cargo/memmap2",
         "pypi/cairnlog",
         "maven/io.cairnlog/cairnlog",
+        "maven/io.cairnlog/cairnlog-spring-boot-starter",
     ):
         assert scopes[f"pkg:{linked}"] == "required"
     for other in ("cargo/pyo3-build-config", "cargo/serde_derive", "pypi/pytest"):

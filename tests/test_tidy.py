@@ -12,6 +12,11 @@ import pytest
 ROOT = Path(__file__).resolve().parents[1]
 CODE = {".rs", ".py", ".pyi", ".java", ".c", ".h", ".sh", ".js", ".css", ".html", ".go"}
 MAX_LINES = 800
+GENERATED_PART = re.compile(
+    r"writes from here on.*?writes up to here|The rest is written by `make generated`.*"
+    r"|`make generated` writes this file.*",
+    re.DOTALL,
+)
 MAX_COLUMNS = 100
 LEFTOVER = re.compile(r"\b(TODO|FIXME|todo!|unimplemented!)|#\[ignore|@Disabled|mark\.skip")
 
@@ -30,7 +35,8 @@ def test_a_file_is_tidy(path: Path) -> None:
     lines = text.splitlines()
     # A stub file describes one module, so it cannot be split.
     generated = path == ROOT / "include" / "cairnlog.h" or path.suffix == ".pyi"
-    assert generated or len(lines) <= MAX_LINES, f"{len(lines)} lines"
+    own = GENERATED_PART.sub("", text).count("\n")
+    assert generated or own <= MAX_LINES, f"{own} lines"
     for number, line in enumerate(lines, start=1):
         assert len(line) <= MAX_COLUMNS, f"line {number} has {len(line)} columns"
         assert line.isascii(), f"line {number} is not ASCII"
@@ -39,7 +45,9 @@ def test_a_file_is_tidy(path: Path) -> None:
 
 
 def test_each_public_part_of_the_java_package_has_a_comment() -> None:
-    for path in (ROOT / "java" / "src" / "main").rglob("*.java"):
+    for path in (ROOT / "java").glob("**/src/main/java/**/*.java"):
+        if "examples" in path.relative_to(ROOT).parts:
+            continue
         lines = [line.strip() for line in path.read_text(encoding="utf-8").splitlines()]
         for above, line in itertools.pairwise(lines):
             if line.startswith("public "):

@@ -5,13 +5,15 @@ A module in `PARTS` has two functions. `cases(context)` lists the cases that are
 name. A module that compares cairnlog with other stores lists them in `PEERS`.
 """
 
-from . import appends, behind, jobs, languages, processes, states
+from . import appends, behind, jobs, languages, processes, states, streams, tasks
 
 PARTS = {
     "appends": appends,
     "jobs": jobs,
+    "celery": tasks,
     "processes": processes,
     "behind": behind,
     "languages": languages,
+    "streams": streams,
     "states": states,
 }

@@ -46,7 +46,7 @@ class Context:
     counter: Counter | None
     # The processor for a thread that appends alone. None if it is not pinned.
     processor: int | None
-    # A regular expression that chooses rows of `appends` by their names.
+    # A regular expression that chooses rows of `appends` and `streams` by their names.
     work: str = ""
     # Whether each sync is made longer, as on another disk.
     has_slow_syncs: bool = False

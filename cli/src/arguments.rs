@@ -7,6 +7,7 @@
 mod brokers;
 mod doctor;
 mod groups;
+mod jobs;
 mod later;
 mod usage;
 mod values;
@@ -23,6 +24,7 @@ pub(crate) use self::brokers::{
 };
 pub(crate) use self::doctor::Doctor;
 pub(crate) use self::groups::{Consume, Groups, TopicList};
+pub(crate) use self::jobs::{Jobs, Pause, Work};
 pub(crate) use self::later::{Cancel, Delays, parse_delay, parse_deliver_at, parse_expires};
 pub(crate) use self::usage::parse;
 pub(crate) use self::values::ResetTo;
@@ -100,6 +102,39 @@ pub(crate) enum Command {
     /// Other programs can use the store at the same time if they open it with `shared`.
     /// Delayed messages that are due are delivered meanwhile.
     Consume(Consume),
+    /// Run a command for each job
+    ///
+    /// The command gets the body as its input, and CAIRNLOG_JOB_ID, CAIRNLOG_TOPIC,
+    /// CAIRNLOG_GROUP and CAIRNLOG_ATTEMPT in its environment. No shell interprets them. Exit
+    /// status 0 acknowledges the job. Otherwise the job is retried, and the end of the command's
+    /// error output is its error.
+    ///
+    /// Each command has a process group of its own, which ends with it, and with this worker. To
+    /// end a command, the worker sends SIGTERM to that group, and SIGKILL after 5 seconds. It does
+    /// so after --time-limit, after --grace, and when the job is cancelled.
+    ///
+    /// After Ctrl-C or SIGTERM, the worker takes no more jobs, and waits for running commands. A
+    /// second signal kills them. With --preset, it creates the store if that does not exist.
+    Work(Work),
+    /// Count, list, retry, delete and cancel jobs
+    ///
+    /// Prints one line per group and topic: the number of jobs in each state, the age of the
+    /// oldest ready job, and whether it is paused. With --state, one line per job: id, topic,
+    /// state, failed attempts, since when it is ready or when it is due, process, and last error.
+    /// Retrying jobs have failed, and are scheduled or ready. Unknown values are "-", in JSON null.
+    ///
+    /// With the options that change something, programs can use the store at the same time only if
+    /// they open it with `shared`. Without them the command changes nothing.
+    Jobs(Jobs),
+    /// Let a group get no more jobs, of one topic or of any
+    ///
+    /// Its workers stay, and running jobs finish. The pause holds for all processes, and after
+    /// restarts, until `cairnlog resume`.
+    Pause(Pause),
+    /// End the pause of one topic, or all pauses of a group
+    ///
+    /// Workers that wait get jobs at once, in all processes.
+    Resume(Pause),
     /// Keep a store open for other programs
     ///
     /// The first process that opens a store with `shared` is its leader, and the others are its
@@ -155,8 +190,8 @@ pub(crate) enum Command {
     Stats(Stats),
     /// Show a store in the browser
     ///
-    /// Prints an address, and serves a page there until Ctrl-C: throughput, latency, problems,
-    /// groups, topics and messages. The address gives access to all messages.
+    /// Prints an address, and serves a page there until Ctrl-C: jobs, problems, throughput,
+    /// latency, groups, topics and messages. The address gives access to all messages.
     ///
     /// Without --allow-changes the command changes nothing. The store may be in use or
     /// damaged.
@@ -290,6 +325,10 @@ pub(crate) struct PresetArgument {
 }
 
 impl PresetArgument {
+    pub(crate) fn is_given(&self) -> bool {
+        self.preset.is_some()
+    }
+
     /// The options with this preset. Without one, that of `--conf` or of the store stays.
     pub(crate) fn add_to(&self, mut options: StoreOptions) -> Result<StoreOptions, Failure> {
         self.preset.iter().try_for_each(|preset| options.set("preset", preset))?;

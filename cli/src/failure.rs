@@ -76,10 +76,14 @@ pub(crate) fn cannot_read(path: &Path) -> impl Fn(io::Error) -> Failure + '_ {
 
 /// Writes one line to stderr. Ignores errors, because there is no other place to report them.
 pub(crate) fn report(text: &str) {
-    let line = printable::name(&text.replace(['\n', '\t'], " "));
     progress::without(|| {
-        let _ = writeln!(io::stderr().lock(), "cairnlog: {line}");
+        let _ = io::stderr().write_all(line_of(text).as_bytes());
     });
+}
+
+/// What [`report`] writes.
+pub(crate) fn line_of(text: &str) -> String {
+    format!("cairnlog: {}\n", printable::name(&text.replace(['\n', '\t'], " ")))
 }
 
 /// Reports a failure and returns the exit status.

@@ -47,8 +47,12 @@ fn run(arguments: &Arguments) -> Outcome {
         Command::Groups(command) if command.writes() || command.job.is_some() => Interruption::Wait,
         Command::Topics(command) if command.changed().is_some() => Interruption::Wait,
         Command::Retain(command) if !command.dry_run => Interruption::Wait,
+        Command::Jobs(command) if command.writes() => Interruption::Wait,
         Command::Append(_)
         | Command::Consume(_)
+        | Command::Work(_)
+        | Command::Pause(_)
+        | Command::Resume(_)
         | Command::Cancel(_)
         | Command::Serve(_)
         | Command::FollowBroker(_)
@@ -61,6 +65,7 @@ fn run(arguments: &Arguments) -> Outcome {
         | Command::Query(_)
         | Command::Topics(_)
         | Command::Groups(_)
+        | Command::Jobs(_)
         | Command::Delays(_)
         | Command::Stats(_)
         | Command::Replication(_)
@@ -95,7 +100,18 @@ fn run(arguments: &Arguments) -> Outcome {
         Command::Cat(command) => commands::cat::run(command, &options(&command.dir)?),
         Command::Query(command) => commands::query::run(command, &options(&command.dir)?),
         Command::Consume(command) => {
-            commands::consume::run(command, &anywhere(&command.dir, command.lock)?)
+            commands::consume::run(command, &anywhere(&command.member.dir, command.lock)?)
+        }
+        Command::Work(command) => {
+            let options = command.preset.add_to(anywhere(&command.member.dir, command.lock)?)?;
+            commands::work::run(command, &options)
+        }
+        Command::Jobs(command) => {
+            commands::jobs::run(command, &anywhere(&command.dir, command.lock)?)
+        }
+        Command::Pause(command) | Command::Resume(command) => {
+            let pauses = matches!(arguments.command, Command::Pause(_));
+            commands::jobs::pause(command, &anywhere(&command.dir, command.lock)?, pauses)
         }
         Command::Serve(command) => {
             let options = command.preset.add_to(writing(&command.dir, command.lock)?)?;
@@ -148,6 +164,7 @@ fn run(arguments: &Arguments) -> Outcome {
 fn is_only_for_output(command: &Command) -> bool {
     match command {
         Command::Groups(command) => !command.writes(),
+        Command::Jobs(command) => !command.writes(),
         Command::Topics(command) => command.changed().is_none(),
         Command::Retain(command) => command.dry_run,
         Command::Recover(command) => command.dry_run,
@@ -163,6 +180,9 @@ fn is_only_for_output(command: &Command) -> bool {
         | Command::Completions { .. }
         | Command::Man { .. } => true,
         Command::Append(_)
+        | Command::Work(_)
+        | Command::Pause(_)
+        | Command::Resume(_)
         | Command::Cancel(_)
         | Command::Serve(_)
         | Command::FollowBroker(_)

@@ -63,6 +63,18 @@ pub(crate) fn maintained(path: &Path, options: &StoreOptions) -> Result<Store, F
     existing(path, &options)
 }
 
+/// Opens a store for maintenance, calls `work`, and closes the store.
+pub(crate) fn with_store<T, E: Into<Failure>>(
+    dir: &Path,
+    options: &StoreOptions,
+    work: impl FnOnce(&Store) -> Result<T, E>,
+) -> Result<T, Failure> {
+    let store = maintained(dir, options)?;
+    let done = work(&store).map_err(Into::into);
+    let closed = store.close();
+    done.and_then(|done| Ok(closed.map(|()| done)?))
+}
+
 /// Opens an existing store for work that needs the files alone. It deletes no old files.
 pub(crate) fn alone(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
     let mut options = Store::options_in_effect(path, options)?;

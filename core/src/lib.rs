@@ -58,6 +58,7 @@ mod indexes;
 mod log;
 mod opening;
 mod options;
+mod outbox;
 mod readable;
 mod replication;
 mod retention;
@@ -76,22 +77,27 @@ pub use delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages, Schedule}
 pub use delivery::filter::Filter;
 pub use delivery::group::{
     ConsumeMode, ConsumeOrder, ConsumeStatus, Consumer, ConsumerOptions, ConsumerWait, Delivery,
-    GroupProgress, MessageListener, Polled, PushConsumer, PushOptions, Rate, StartFrom,
+    GroupProgress, JobInfo, JobPage, ListenerState, MessageListener, Polled, PushConsumer,
+    PushOptions, Rate, StartFrom,
 };
+#[doc(hidden)]
+pub use delivery::group::{ListenerLoop, OverdueCall};
 pub use delivery::read::{AsyncTail, QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture};
 pub use delivery::transaction::{
     Transaction, TransactionAnswer, TransactionCheck, TransactionChecker,
 };
-#[doc(hidden)]
-pub use files::codec::CopiedRecord;
 pub use files::codec::batch::{encode_batch, encode_batch_item};
 pub use files::codec::properties::{
     PROPERTY_CHECK_IMMUNITY_TIME, PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_FINISHES,
-    PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_REAL_QUEUE_ID,
-    PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_TAGS, PROPERTY_TRANSACTION_CHECK_TIMES,
-    PROPERTY_UNIQUE_KEY, PROPERTY_WAIT,
+    PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_OUTBOX_ID,
+    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_RESULT,
+    PROPERTY_TAGS, PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_UNIQUE_KEY, PROPERTY_WAIT,
 };
+#[doc(hidden)]
+pub use files::codec::{CopiedRecord, content_of};
 pub use files::codec::{PropertyIter, QueueKind, RecordView};
+#[doc(hidden)]
+pub use files::mapped::Place;
 pub use files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 pub use files::state::{ConsumerOffsets, DelayOffsets, TopicConfig, Topics};
 pub use log::checkpoint::StoreCheckpoint;
@@ -106,20 +112,21 @@ pub use options::{
 };
 #[doc(hidden)]
 pub use options::{OptionInfo, PropertiesFile, parse_duration};
+pub use outbox::{Dialect, Outbox, Relay, Row, SqlValue, Statement};
 pub use readable::{ReadableStore, StoreReader};
 #[doc(hidden)]
 pub use replication::{BrokerSettings, HiddenProgress, attach_slave, broker_settings};
 pub use replication::{ReplicationPeer, ReplicationStatus};
 pub use retention::RemovedFiles;
 pub use runtime::error::{Error, Result};
-pub use runtime::metrics::{Histogram, Metrics};
+pub use runtime::metrics::{Histogram, Metrics, OutboxMetrics};
 pub use runtime::progress::RecoveryProgress;
 #[doc(hidden)]
 pub use store::{Following, MessageCheck, StoreHandle, StoreHandle as Opened};
 pub use store::{QueueAppender, Store};
 #[doc(hidden)]
 pub use sys::{Event, Origin, path_from_bytes};
-pub use types::jobs::{Backlog, GroupBacklog, JobState};
+pub use types::jobs::{Backlog, GroupBacklog, JobError, JobSet, JobState, SeriesInfo, WorkerInfo};
 pub use types::message::{Due, EncodedBatch, Message};
 pub use types::offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};
 pub use types::stats::{APPEND_LATENCY_BOUNDS_MS, StoreStats, TopicStats};

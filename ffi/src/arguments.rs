@@ -24,6 +24,11 @@ pub(crate) fn refusal(error: impl FnOnce() -> Error) -> Error {
     error()
 }
 
+/// The element of a list that the caller asks for.
+pub(crate) fn element<T>(list: &[T], index: usize) -> Result<&T> {
+    list.get(index).ok_or_else(|| invalid(format!("the list has no element {index}")))
+}
+
 /// The longest wait that the engine gets. A longer one counts as a wait without limit.
 const MAX_WAIT: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 

@@ -26,6 +26,7 @@ use std::sync::Once;
 use engine::{Error, Result, Status};
 
 use crate::arguments::null_argument;
+use crate::cancellation::Postponed;
 use crate::status::cairn_status;
 
 /// Runs the body of an exported function, and returns its status and error object.
@@ -108,6 +109,9 @@ macro_rules! bytes {
 
 /// The text of a `cairn_str` argument. If it is not UTF-8, the call ends with this status.
 macro_rules! text {
+    (optional $text:ident, $illegal:ident) => {
+        Some(text!($text, $illegal)).filter(|text| !text.is_empty())
+    };
     ($text:ident, $illegal:ident) => {
         // SAFETY: the exported function's contract says that this is readable for its length.
         unsafe { $text.text(stringify!($text), engine::Status::$illegal) }?
@@ -192,6 +196,7 @@ pub(crate) unsafe fn free<T>(pointer: *mut T) {
     // `Box::into_raw`, and that it is freed only once.
     let owned = unsafe { Box::from_raw(pointer) };
     // The panic hook has reported the panic. This call cannot return an error.
+    let _postponed = Postponed::begin();
     let _ = catch(|| drop(owned));
 }
 
@@ -204,6 +209,7 @@ pub(crate) unsafe fn run<E: From<Error>>(
     out_error: *mut *mut E,
     body: impl FnOnce() -> Result<()>,
 ) -> cairn_status {
+    let _postponed = Postponed::begin();
     let out_error = NonNull::new(out_error).map(Out);
     if let Some(out_error) = out_error {
         out_error.clear();
@@ -222,6 +228,7 @@ pub(crate) unsafe fn run<E: From<Error>>(
 
 /// Runs the body of a function without an error object, and returns the status.
 pub(crate) fn run_without_error(body: impl FnOnce() -> Result<()>) -> cairn_status {
+    let _postponed = Postponed::begin();
     match catch(body) {
         Some(Ok(())) => cairn_status::Ok,
         Some(Err(error)) => error.status(),
@@ -231,6 +238,7 @@ pub(crate) fn run_without_error(body: impl FnOnce() -> Result<()>) -> cairn_stat
 
 /// Runs the body of a function that returns a value. `None` if there is no value.
 pub(crate) fn run_for_value<T>(body: impl FnOnce() -> Option<T>) -> Option<T> {
+    let _postponed = Postponed::begin();
     catch(body).flatten()
 }
 

@@ -326,6 +326,27 @@ pub unsafe extern "C" fn cairn_delivery_set_started(
     })
 }
 
+/// Tells whether a job was cancelled or purged since its delivery. Ask between the steps of long
+/// work, and stop if it was. The job is not retried, however the attempt ends. `batch` and `index`
+/// are those of `cairn_delivery_extend`.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_delivery_is_cancelled(
+    batch: *const cairn_batch,
+    index: usize,
+    out_cancelled: *mut bool,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_cancelled = require!(out out_cancelled);
+        let batch = require!(batch);
+        let (delivery, fence) = delivery_of(batch, index)?;
+        let _inside = fence.enter();
+        out_cancelled.set(delivery.is_cancelled());
+        Ok(())
+    })
+}
+
 /// Notes why this attempt of a message fails. Call it before you ask for a retry. The retry or the
 /// dead letter then has the first 1024 bytes of `text`, as the property `CAIRN_ERROR`. `batch` and
 /// `index` are those of `cairn_delivery_extend`.

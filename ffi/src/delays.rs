@@ -116,29 +116,3 @@ pub unsafe extern "C" fn cairn_delays_free(delays: *mut cairn_delays) {
     // SAFETY: the caller gives the same guarantee.
     unsafe { boundary::free(delays) }
 }
-
-/// Cancels the scheduled messages of a topic that have this key. It can also be their unique key,
-/// or the id that `cairn_append_result_message_id` writes. Consumers never get these messages.
-/// `*out_count` is their number, and can be NULL.
-///
-/// To cancel none is no error: the message was delivered before, or there was none.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_cancel(
-    store: *mut cairn_store,
-    topic: cairn_str,
-    key: cairn_str,
-    out_count: *mut u64,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let out_count = optional!(out out_count);
-        let store = require!(store);
-        let topic = text!(topic, TopicIllegal);
-        let key = text!(key, InvalidArgument);
-        let _inside = store.fence.enter_write()?;
-        let count = store.writer()?.cancel(topic, key)?;
-        out_count.inspect(|out| out.set(count));
-        Ok(())
-    })
-}

@@ -1,38 +1,10 @@
-//! Counts jobs, finds their states, and withdraws them.
+//! The states of jobs.
 
 use std::ffi::c_char;
 
-use engine::JobState;
+use engine::{JobSet, JobState, Result};
 
-use crate::error::cairn_error;
-use crate::open_struct::OpenStruct;
-use crate::status::cairn_status;
-use crate::store::cairn_store;
-use crate::text::{cairn_bytes, cairn_str};
-
-/// How many jobs of one topic a group has in each state.
-#[derive(Debug, Clone, Copy)]
-#[repr(C)]
-pub struct cairn_backlog {
-    /// Set by `CAIRN_BACKLOG_INIT`.
-    pub struct_size: u32,
-    /// Always 0.
-    pub reserved: u32,
-    /// The jobs that a consumer can get now. Jobs that the group's filters or a TTL will skip
-    /// count, too.
-    pub ready: u64,
-    /// The jobs that a consumer has, and has not acknowledged.
-    pub running: u64,
-    /// The jobs that wait for their time or for a retry. A series counts as one.
-    pub scheduled: u64,
-    /// The dead letters that were neither retried nor deleted.
-    pub dead: u64,
-}
-
-// SAFETY: the struct has only numbers, without padding.
-unsafe impl OpenStruct for cairn_backlog {
-    const MIN_SIZE: usize = size_of::<cairn_backlog>();
-}
+use crate::arguments::invalid;
 
 /// The state of one job in one group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,83 +40,33 @@ impl From<JobState> for cairn_job_state {
     }
 }
 
-/// Gives how many jobs of a topic a group has in each state. A retry counts for the topic to which
-/// the job was first appended. A group that has had no consumer yet counts from the first message,
-/// and this call does not create it. The store can be open for reading only.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_backlog(
-    store: *const cairn_store,
-    group: cairn_str,
-    topic: cairn_str,
-    out_backlog: *mut cairn_backlog,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let out_backlog = require!(struct out_backlog);
-        let store = require!(store);
-        let group = text!(group, GroupIllegal);
-        let topic = text!(topic, TopicIllegal);
-        let _inside = store.fence.enter();
-        let backlog = store.opened.backlog(group, topic)?;
-        out_backlog.write(cairn_backlog {
-            struct_size: size_of::<cairn_backlog>() as u32,
-            reserved: 0,
-            ready: backlog.ready,
-            running: backlog.running,
-            scheduled: backlog.scheduled,
-            dead: backlog.dead,
-        });
-        Ok(())
-    })
+/// Some of the jobs that a group has in a topic. Those with the name of a state have its number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(i32)]
+pub enum cairn_job_set {
+    /// Those that wait for their time or for a retry.
+    Scheduled = 1,
+    /// Those that a consumer can get now.
+    Ready = 2,
+    /// Those that consumers have not acknowledged yet.
+    Running = 3,
+    /// The dead letters.
+    Dead = 5,
+    /// Those that have failed, and are scheduled or ready for another attempt.
+    Retrying = 100,
 }
 
-/// Gives the counts of `cairn_store_backlog` for all groups and topics in the text format of
-/// Prometheus, as the gauge `cairnlog_jobs`. You can add the text to that of `cairn_metrics_text`.
-/// `name` becomes the label `store`. Free the text with `cairn_bytes_free`.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_backlogs_text(
-    store: *const cairn_store,
-    name: cairn_str,
-    out_lines: *mut cairn_bytes,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let out_lines = require!(out out_lines);
-        out_lines.set(cairn_bytes { data: std::ptr::null(), length: 0 });
-        let store = require!(store);
-        let name = text!(name, InvalidArgument);
-        let _inside = store.fence.enter();
-        let lines = store.opened.backlogs_to_prometheus(name)?.into_bytes().into_boxed_slice();
-        out_lines.set(cairn_bytes::of(Box::leak(lines)));
-        Ok(())
-    })
-}
-
-/// Gives the state of a job in a group, a `cairn_job_state`. `id` comes from
-/// `cairn_append_result_message_id` or `cairn_delivery_id`.
-///
-/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a malformed id.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_job_state(
-    store: *const cairn_store,
-    group: cairn_str,
-    id: cairn_str,
-    out_state: *mut i32,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let out_state = require!(out out_state);
-        let store = require!(store);
-        let group = text!(group, GroupIllegal);
-        let id = text!(id, InvalidArgument);
-        let _inside = store.fence.enter();
-        let state = store.writer()?.job_state(group, id)?;
-        out_state.set(cairn_job_state::from(state) as i32);
-        Ok(())
-    })
+pub(crate) fn job_set(number: i32) -> Result<JobSet> {
+    let sets = [
+        (cairn_job_set::Scheduled, JobSet::Scheduled),
+        (cairn_job_set::Ready, JobSet::Ready),
+        (cairn_job_set::Running, JobSet::Running),
+        (cairn_job_set::Dead, JobSet::Dead),
+        (cairn_job_set::Retrying, JobSet::Retrying),
+    ];
+    let found = sets.into_iter().find(|(known, _)| *known as i32 == number);
+    let wrong = || invalid("state is wrong").expected("a cairn_job_set", number);
+    found.map(|(_, set)| set).ok_or_else(wrong)
 }
 
 /// Returns the name of a `cairn_job_state`, for example `"READY"`, or `"UNKNOWN"`. The text is
@@ -154,113 +76,4 @@ pub extern "C" fn cairn_job_state_name(state: i32) -> *const c_char {
     let names = [c"SCHEDULED", c"READY", c"RUNNING", c"FINISHED", c"DEAD", c"CANCELLED"];
     let known = (cairn_job_state::Scheduled as i32..).zip(names).find(|(code, _)| *code == state);
     known.map_or(c"UNKNOWN", |(_, name)| name).as_ptr()
-}
-
-/// Cancels the jobs of a topic with this key or id that are scheduled, are ready or wait for a
-/// retry, for all groups. The arguments are those of `cairn_store_cancel`.
-///
-/// A running job is not counted. It finishes, but is not retried if it fails. Dead letters stay.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_cancel_ready(
-    store: *mut cairn_store,
-    topic: cairn_str,
-    key: cairn_str,
-    out_count: *mut u64,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let out_count = optional!(out out_count);
-        let store = require!(store);
-        let topic = text!(topic, TopicIllegal);
-        let key = text!(key, InvalidArgument);
-        let _inside = store.fence.enter_write()?;
-        let count = store.writer()?.cancel_ready(topic, key)?;
-        out_count.inspect(|out| out.set(count));
-        Ok(())
-    })
-}
-
-/// Redelivers one dead letter to its group, with all its retries. `id` is that of
-/// `cairn_store_job_state`. `*out_found` is false if the group has no such dead letter. `out_found`
-/// can be NULL.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_retry_dead_letter(
-    store: *mut cairn_store,
-    group: cairn_str,
-    id: cairn_str,
-    out_found: *mut bool,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let out_found = optional!(out out_found);
-        let store = require!(store);
-        let group = text!(group, GroupIllegal);
-        let id = text!(id, InvalidArgument);
-        let _inside = store.fence.enter_write()?;
-        let found = store.writer()?.retry_dead_letter(group, id)?;
-        out_found.inspect(|out| out.set(found));
-        Ok(())
-    })
-}
-
-/// Deletes one dead letter. The arguments are those of `cairn_store_retry_dead_letter`.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_delete_dead_letter(
-    store: *mut cairn_store,
-    group: cairn_str,
-    id: cairn_str,
-    out_found: *mut bool,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let out_found = optional!(out out_found);
-        let store = require!(store);
-        let group = text!(group, GroupIllegal);
-        let id = text!(id, InvalidArgument);
-        let _inside = store.fence.enter_write()?;
-        let found = store.writer()?.delete_dead_letter(group, id)?;
-        out_found.inspect(|out| out.set(found));
-        Ok(())
-    })
-}
-
-/// Withdraws all jobs of a topic, for all groups: scheduled and ready ones, series, retries and
-/// dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_purge_topic(
-    store: *mut cairn_store,
-    topic: cairn_str,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let store = require!(store);
-        let topic = text!(topic, TopicIllegal);
-        let _inside = store.fence.enter_write()?;
-        store.writer()?.purge_topic(topic)
-    })
-}
-
-/// Purges a topic, and forgets it with its settings and the progress of its groups. A later append
-/// creates it again. `*out_found` is false if there was no such topic. `out_found` can be NULL.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_delete_topic(
-    store: *mut cairn_store,
-    topic: cairn_str,
-    out_found: *mut bool,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let out_found = optional!(out out_found);
-        let store = require!(store);
-        let topic = text!(topic, TopicIllegal);
-        let _inside = store.fence.enter_write()?;
-        let found = store.writer()?.delete_topic(topic)?;
-        out_found.inspect(|out| out.set(found));
-        Ok(())
-    })
 }

@@ -62,9 +62,15 @@ pub mod push;
 
 pub mod groups;
 
-// Counts, states and control of jobs
+// Control of topics, jobs, groups and old files
+
+pub mod calls;
 
 pub mod jobs;
+
+pub mod lists;
+
+pub mod results;
 
 // Transactions
 
@@ -72,13 +78,17 @@ pub mod transactions;
 
 pub mod transaction_checker;
 
-// Copies of a store, and its old files
+// Jobs that commit with the rows of a database
+
+pub mod outbox;
+
+pub mod statement;
+
+// Copies of a store
 
 pub mod replication;
 
 pub mod backup;
-
-pub mod retention;
 
 // Recovery, statistics and diagnostics
 
@@ -107,6 +117,7 @@ pub mod version;
 pub mod callbacks;
 
 mod arguments;
+mod cancellation;
 mod fence;
 mod open_struct;
 

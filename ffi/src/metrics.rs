@@ -8,7 +8,7 @@ use crate::error::cairn_error;
 use crate::open_struct::OpenStruct;
 use crate::status::cairn_status;
 use crate::store::cairn_store;
-use crate::text::cairn_str;
+use crate::text::{cairn_bytes, cairn_str};
 
 /// The kinds of values that a store measures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -138,4 +138,28 @@ pub unsafe extern "C" fn cairn_metrics_text(metrics: *const cairn_metrics) -> ca
 pub unsafe extern "C" fn cairn_metrics_free(metrics: *mut cairn_metrics) {
     // SAFETY: the caller gives the same guarantee.
     unsafe { boundary::free(metrics) }
+}
+
+/// Gives the counts of `cairn_store_backlog` for all groups and topics in the text format of
+/// Prometheus, as the gauges `cairnlog_jobs`, `cairnlog_oldest_ready_job_seconds` and
+/// `cairnlog_paused`. You can add the text to that of `cairn_metrics_text`. `name` becomes the
+/// label `store`. Free the text with `cairn_bytes_free`.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_store_backlogs_text(
+    store: *const cairn_store,
+    name: cairn_str,
+    out_lines: *mut cairn_bytes,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_lines = require!(out out_lines);
+        out_lines.set(cairn_bytes { data: std::ptr::null(), length: 0 });
+        let store = require!(store);
+        let name = text!(name, InvalidArgument);
+        let _inside = store.fence.enter();
+        let lines = store.opened.backlogs_to_prometheus(name)?.into_bytes().into_boxed_slice();
+        out_lines.set(cairn_bytes::of(Box::leak(lines)));
+        Ok(())
+    })
 }

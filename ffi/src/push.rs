@@ -4,15 +4,18 @@ use std::cell::Cell;
 use std::ffi::c_void;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use engine::{ConsumeStatus, Delivery, MessageListener, PushConsumer, PushOptions};
+use engine::{
+    ConsumeStatus, Delivery, Error, MessageListener, PushConsumer, PushOptions, Result, Status,
+};
 
-use crate::arguments::{invalid, null_argument};
+use crate::arguments::{invalid, null_argument, wait_limit};
 use crate::boundary;
 use crate::consumer::forked;
 use crate::consumer_options::cairn_consumer_options;
 use crate::error::cairn_error;
 use crate::fence::Fence;
 use crate::read::{Recipient, cairn_batch};
+use crate::results::cairn_listener_state;
 use crate::status::cairn_status;
 use crate::store::cairn_store;
 use crate::text::cairn_str;
@@ -94,6 +97,17 @@ pub struct cairn_push_consumer {
     process: u32,
 }
 
+impl cairn_push_consumer {
+    fn consumer(&self) -> Result<&PushConsumer> {
+        self.push.as_ref().filter(|_| self.process == std::process::id()).ok_or_else(forked)
+    }
+
+    fn to_close(&self) -> Result<&PushConsumer> {
+        let what = "a callback cannot close a push consumer: it would wait for itself";
+        self.consumer().and_then(|push| if INSIDE.get() { Err(invalid(what)) } else { Ok(push) })
+    }
+}
+
 impl Drop for cairn_push_consumer {
     /// In a child made by `fork()`, the consumer's threads do not exist, so nothing can wait for
     /// them.
@@ -101,6 +115,8 @@ impl Drop for cairn_push_consumer {
         if self.process != std::process::id() {
             std::mem::forget(self.push.take());
         }
+        // The program frees its `user_data` next, so this waits also after a close with a limit.
+        self.push.iter().for_each(PushConsumer::close);
     }
 }
 
@@ -108,7 +124,7 @@ impl Drop for cairn_push_consumer {
 ///
 /// `threads` is the number of threads, at most 1024; 0 for 4. `max_batch` is the largest number of
 /// messages in a call; 0 for 1. With `CAIRN_CONSUME_ORDER_ORDERLY`, there is only one call at a
-/// time for each queue.
+/// time for each queue. Each thread has a stack of the size that `ulimit -s` says, at least 2 MiB.
 ///
 /// It fails like `cairn_consumer_open`, or with `CAIRN_STATUS_OUT_OF_MEMORY` if a thread cannot be
 /// started.
@@ -165,19 +181,58 @@ pub unsafe extern "C" fn cairn_push_consumer_close(
 ) -> cairn_status {
     boundary!(out_error, {
         let push = require!(push);
-        if push.process != std::process::id() {
-            return Err(forked());
-        }
-        if INSIDE.get() {
-            return Err(invalid(
-                "a callback cannot close a push consumer: it would wait for itself",
-            ));
-        }
+        let consumer = push.to_close()?;
         let _inside = push.fence.enter();
         let _closing = push.closing.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(push) = &push.push {
-            push.close();
+        consumer.close();
+        Ok(())
+    })
+}
+
+/// Like `cairn_push_consumer_close`, but waits at most `timeout_ms`.
+///
+/// Gives `CAIRN_STATUS_WAIT_TIMEOUT` if calls of the callback still run. The consumer has left the
+/// group then, too, so their messages are redelivered. `cairn_push_consumer_free` waits for them.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_push_consumer_close_within(
+    push: *const cairn_push_consumer,
+    timeout_ms: u64,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let push = require!(push);
+        let consumer = push.to_close()?;
+        let _inside = push.fence.enter();
+        match consumer.close_within(wait_limit(timeout_ms)) {
+            true => Ok(()),
+            false => Err(Error::new(Status::WaitTimeout, "calls of the callback still run")),
         }
+    })
+}
+
+/// Begins no further call of the callback, and returns at once. The consumer leaves the group after
+/// the last running call. The callback itself can call this.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_push_consumer_stop(
+    push: *const cairn_push_consumer,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, { require!(push).consumer().map(PushConsumer::stop) })
+}
+
+/// Gives what the threads of a push consumer are doing.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_push_consumer_state(
+    push: *const cairn_push_consumer,
+    out_state: *mut cairn_listener_state,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_state = require!(struct out_state);
+        out_state.write((&require!(push).consumer()?.state()).into());
         Ok(())
     })
 }

@@ -216,20 +216,3 @@ pub unsafe extern "C" fn cairn_store_wait_dispatched(
         waited(store, store.writer()?.wait_dispatched(end, wait_limit(timeout_ms))?)
     })
 }
-
-/// Checks whether new messages get into the queues and the key index.
-///
-/// Gives `CAIRN_STATUS_DISPATCH_BLOCKED` while one of their files cannot be written. The error
-/// names the file and the cause. No message is lost: the store tries again every second.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_check_dispatch(
-    store: *const cairn_store,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let store = require!(store);
-        let _inside = store.fence.enter();
-        store.writer()?.dispatch_error().map_or(Ok(()), Err)
-    })
-}

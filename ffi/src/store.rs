@@ -243,64 +243,6 @@ fn positions_of(store: &Store) -> cairn_positions {
     }
 }
 
-/// Gives a topic a fixed number of queues, from 1 to 1024, so that all members of a group get
-/// messages. From now on, messages with the queue `CAIRN_ANY_QUEUE` go to all these queues. The
-/// number stays when the store is opened again, and a second call can change it.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_create_topic(
-    store: *mut cairn_store,
-    topic: cairn_str,
-    queue_count: u32,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let store = require!(store);
-        let topic = text!(topic, TopicIllegal);
-        let _inside = store.fence.enter_write()?;
-        store.writer()?.create_topic(topic, queue_count)
-    })
-}
-
-/// Gives a topic priorities from 0 to `priorities` - 1, at most 1024, each with its own queue. All
-/// members of a group then read all these queues, the highest one first. The priorities stay when
-/// the store is opened again, and a second call can change their number.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_create_priority_topic(
-    store: *mut cairn_store,
-    topic: cairn_str,
-    priorities: u32,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let store = require!(store);
-        let topic = text!(topic, TopicIllegal);
-        let _inside = store.fence.enter_write()?;
-        store.writer()?.create_priority_topic(topic, priorities)
-    })
-}
-
-/// Gives the queue offset of the next message that is appended to a queue.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_next_queue_offset(
-    store: *const cairn_store,
-    topic: cairn_str,
-    queue_id: i32,
-    out_offset: *mut i64,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let store = require!(store);
-        let out_offset = require!(out out_offset);
-        let topic = text!(topic, TopicIllegal);
-        let _inside = store.fence.enter();
-        out_offset.set(store.writer()?.next_queue_offset(topic, queue_id).to_i64());
-        Ok(())
-    })
-}
-
 /// Waits until everything before a physical offset is durable. Pass the `end_offset` of a
 /// `cairn_append_result`. With the role `sync_master`, also waits until enough slaves have it.
 ///

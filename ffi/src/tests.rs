@@ -23,9 +23,8 @@ use crate::message::{cairn_append_result, cairn_message};
 use crate::open_struct::{self, OpenStruct, OutStruct, StructArray};
 use crate::queue_read::cairn_read_request;
 use crate::read::{cairn_message_view, cairn_read_outcome_name};
-use crate::recovery::cairn_recovery_report;
 use crate::recovery_progress::{cairn_recovery_phase, cairn_recovery_progress};
-use crate::stats::{cairn_store_stats, cairn_topic_stats};
+use crate::results::{cairn_recovery_report, cairn_store_stats, cairn_topic_stats};
 use crate::status::{cairn_status, cairn_status_name};
 use crate::store::cairn_positions;
 use crate::text::{cairn_bytes, cairn_host, cairn_property, cairn_str};
@@ -150,8 +149,13 @@ fn structs_are_as_long_as_the_header_says() {
         ("cairn_read_request", size_of::<cairn_read_request>()),
         ("cairn_message_view", size_of::<cairn_message_view>()),
         ("cairn_assigned_queue", size_of::<crate::consumer::cairn_assigned_queue>()),
-        ("cairn_queue_progress", size_of::<crate::groups::cairn_queue_progress>()),
-        ("cairn_backlog", size_of::<crate::jobs::cairn_backlog>()),
+        ("cairn_queue_progress", size_of::<crate::results::cairn_queue_progress>()),
+        ("cairn_backlog", size_of::<crate::results::cairn_backlog>()),
+        ("cairn_job_error", size_of::<crate::results::cairn_job_error>()),
+        ("cairn_job", size_of::<crate::results::cairn_job>()),
+        ("cairn_series", size_of::<crate::results::cairn_series>()),
+        ("cairn_worker", size_of::<crate::results::cairn_worker>()),
+        ("cairn_listener_state", size_of::<crate::results::cairn_listener_state>()),
         ("cairn_delay", size_of::<crate::delays::cairn_delay>()),
         ("cairn_recovery_report", size_of::<cairn_recovery_report>()),
         ("cairn_recovery_progress", size_of::<cairn_recovery_progress>()),

@@ -63,6 +63,11 @@ impl cairn_str {
         Self { data: address_of(text).cast(), length: text.len() }
     }
 
+    /// A view of a text or a path, if there is one.
+    pub(crate) fn of_optional(text: Option<&(impl AsRef<std::ffi::OsStr> + ?Sized)>) -> Self {
+        text.map_or(Self::ABSENT, |text| Self::of(text.as_ref().as_encoded_bytes()))
+    }
+
     /// No text.
     pub(crate) const ABSENT: Self = Self { data: std::ptr::null(), length: 0 };
 

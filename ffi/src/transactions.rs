@@ -75,25 +75,6 @@ pub unsafe extern "C" fn cairn_store_commit_transaction(
     })
 }
 
-/// Rolls a transaction back: consumers never get its message.
-///
-/// Gives `CAIRN_STATUS_NO_SUCH_TRANSACTION` if no open transaction has its half message at this
-/// physical offset.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_rollback_transaction(
-    store: *mut cairn_store,
-    half_offset: i64,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let store = require!(store);
-        let half = physical_offset(half_offset, "half_offset")?;
-        let _inside = store.fence.enter_write()?;
-        store.writer()?.rollback_transaction(half)
-    })
-}
-
 /// Lists the open transactions, the oldest first, by the physical offsets of their half messages.
 /// `cairn_store_read_at` reads a half message.
 #[unsafe(no_mangle)]

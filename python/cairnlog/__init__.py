@@ -33,7 +33,9 @@ once. They get a message with a ``delay`` or ``deliver_at`` later, and the messa
 (:meth:`Store.begin_transaction`) after its commit.
 
 Jobs. With ``preset="jobs"`` the store is a job queue for any number of processes.
-:meth:`Store.backlog` counts its jobs.
+:meth:`Store.backlog` counts its jobs, :meth:`Store.jobs` lists them, and :meth:`Store.pause` holds
+them back. :mod:`cairnlog.testing` works them off in your tests. With an :class:`Outbox`, a job
+commits together with the rows of your database.
 
 Other processes. They can read the store at the same time (:meth:`Store.open_reader`).
 :func:`backup` copies it while it is in use.
@@ -62,10 +64,15 @@ from ._native import (
     Filter,
     GroupProgress,
     Histogram,
+    JobError,
+    JobInfo,
+    JobPage,
+    ListenerState,
     MappedBytes,
     Message,
     MessageView,
     Metrics,
+    OutboxMetrics,
     Positions,
     QueueAppender,
     QueueRange,
@@ -76,6 +83,7 @@ from ._native import (
     ReplicationPeer,
     ReplicationStatus,
     Scan,
+    SeriesInfo,
     Store,
     StoreReader,
     StoreStats,
@@ -83,6 +91,7 @@ from ._native import (
     TopicStats,
     Transaction,
     TransactionCheck,
+    WorkerInfo,
     backup,
     encode_batch,
 )
@@ -111,6 +120,7 @@ from .errors import (
     WaitTimeoutError,
 )
 from .job_state import JobState
+from .outbox import Outbox
 from .outcome import ReadOutcome
 from .progress import RecoveryPhase
 from .push import PushConsumer
@@ -142,13 +152,19 @@ __all__ = [
     "InternalError",
     "InvalidArgumentError",
     "InvalidMessageError",
+    "JobError",
+    "JobInfo",
+    "JobPage",
     "JobState",
+    "ListenerState",
     "LockedError",
     "MappedBytes",
     "Message",
     "MessageView",
     "Metrics",
     "OffsetError",
+    "Outbox",
+    "OutboxMetrics",
     "OutcomeUnknownError",
     "Positions",
     "PushConsumer",
@@ -163,6 +179,7 @@ __all__ = [
     "ReplicationPeer",
     "ReplicationStatus",
     "Scan",
+    "SeriesInfo",
     "StateError",
     "Status",
     "StorageError",
@@ -178,6 +195,7 @@ __all__ = [
     "TransactionError",
     "UnsupportedError",
     "WaitTimeoutError",
+    "WorkerInfo",
     "backup",
     "encode_batch",
 ]

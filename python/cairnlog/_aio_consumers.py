@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Self
 
 from ._delegation import in_thread
-from ._native import Consumer, Delivery, Wait
+from ._native import Consumer, Delivery, ListenerState, Wait
 from ._waits import end_of, woken
 from .push import PushConsumer
 
@@ -42,6 +42,7 @@ class AsyncPushConsumer:
     def __init__(self, consumer: PushConsumer) -> None:
         """Wraps a consumer. Use :meth:`AsyncStore.subscribe` instead."""
         self._consumer = consumer
+        consumer.consumer._defer_endings()
 
     @property
     def consumer(self) -> PushConsumer:
@@ -58,9 +59,18 @@ class AsyncPushConsumer:
         """Whether this consumer or its store was closed."""
         return self._consumer.closed
 
-    async def close(self) -> None:
-        """Waits for running calls of your function, then leaves the group."""
-        await asyncio.to_thread(self._consumer.close)
+    def state(self) -> ListenerState:
+        """How many calls are running, and the age of the oldest one."""
+        return self._consumer.state()
+
+    async def stop(self) -> None:
+        """Begins no further call of your function, and does not wait for the running ones."""
+        await asyncio.to_thread(self._consumer.stop)
+
+    async def close(self, timeout: Seconds | None = None) -> bool:
+        """Waits for running calls of your function, then leaves the group. Returns False if calls
+        still run after ``timeout`` seconds. The group then redelivers their messages."""
+        return await asyncio.to_thread(self._consumer.close, timeout)
 
     async def __aenter__(self) -> Self:
         return self
@@ -91,6 +101,7 @@ class AsyncConsumer:
     def __init__(self, consumer: Consumer, timeout: Seconds | None = None) -> None:
         """Wraps a consumer. Call this inside the running loop."""
         self._native = consumer
+        consumer._defer_endings()
         self._timeout = timeout
         self._loop = asyncio.get_running_loop()
         self._turn = asyncio.Lock()
@@ -202,7 +213,7 @@ class AsyncConsumer:
         return self
 
     async def __aexit__(self, *exception: object) -> None:
-        self._native.__exit__(*exception)  # type: ignore[arg-type]
+        await asyncio.to_thread(self._native.__exit__, *exception)  # type: ignore[arg-type]
 
 
 def _look_at_outcome(done: asyncio.Future[Any]) -> None:

@@ -41,6 +41,15 @@ class RareFields(TypedDict, total=False):
     priority: int
 
 
+class MessageFields(RareFields, total=False):
+    """The fields of a message, besides its topic and its body."""
+
+    queue_id: int | None
+    tag: str | None
+    keys: Iterable[str] | None
+    properties: Mapping[str, str] | None
+
+
 class ConsumerOptions(TypedDict, total=False):
     """The options of a consumer, besides its topics."""
 
@@ -49,6 +58,7 @@ class ConsumerOptions(TypedDict, total=False):
     order: Literal["concurrent", "orderly"]
     start_from: Literal["last", "first"] | Moment
     competing: bool
+    forget_filter: str
     max_per_poll: int
     prefetch: int
     max_in_hand: int

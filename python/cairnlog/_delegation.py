@@ -21,6 +21,12 @@ def like(
     return update_wrapper(own, method)
 
 
+async def ask(is_here: bool, call: Callable[..., _R], *arguments: Any) -> _R:
+    """Makes a call that takes microseconds if the store is written in this process. Otherwise it
+    waits for another process, so it runs in the loop's default executor."""
+    return call(*arguments) if is_here else await asyncio.to_thread(call, *arguments)
+
+
 def in_thread(
     method: Callable[Concatenate[Any, _P], _R],
 ) -> Callable[Concatenate[Any, _P], Coroutine[Any, Any, _R]]:

@@ -4,18 +4,106 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 import selectors
-from collections.abc import Awaitable
+import threading
+import time
+from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
+from functools import partial
+from typing import Any
 
 from ._threads import new_thread, unpatched
 
+# How often a thread that waits for a task looks whether the loop is closed.
+_LOOK_SECONDS = 0.5
 
-class Stopped(BaseException):
-    """The listener was stopped while it worked on a message. This is not a failed attempt."""
 
-    def __repr__(self) -> str:
-        return str(self)
+class TaskOutcome(Future[object]):
+    """The outcome of a coroutine in an event loop of another thread. It is there when the task has
+    really ended, also after a cancellation."""
+
+    def __init__(
+        self, loop: asyncio.AbstractEventLoop, call: Callable[[], object], *, may_exit: bool
+    ) -> None:
+        """With `may_exit`, KeyboardInterrupt and SystemExit also end the loop."""
+        super().__init__()
+        #: Whether the task was cancelled together with all others, as when its loop ends.
+        self.has_ended_with_loop = False
+        self._loop = loop
+        self._is_interrupted = False
+        loop.call_soon_threadsafe(self._begin, call, may_exit)
+
+    def _begin(self, call: Callable[[], object], may_exit: bool) -> None:
+        self._task = self._loop.create_task(self._run(call, may_exit))
+        self._task.add_done_callback(self._end)
+
+    async def _run(self, call: Callable[[], object], may_exit: bool) -> None:
+        try:
+            answer = call()
+            self.set_result(await answer if inspect.isawaitable(answer) else answer)
+        except (Exception, asyncio.CancelledError, KeyboardInterrupt, SystemExit) as error:
+            self._fail(error)
+            if may_exit and isinstance(error, KeyboardInterrupt | SystemExit):
+                raise
+        finally:
+            # The exception refers to this frame. That cycle would keep the log file mapped.
+            self = answer = None  # type: ignore[assignment]
+
+    def _end(self, task: asyncio.Task[None]) -> None:
+        # A task that is cancelled before its first step runs none of its code.
+        error = asyncio.CancelledError() if task.cancelled() else task.exception()
+        if error is not None and not self.done():
+            self._fail(error)
+
+    def _fail(self, error: BaseException) -> None:
+        if self._task.cancelling() and not self._is_interrupted:
+            self.has_ended_with_loop = all(it.cancelling() for it in asyncio.all_tasks(self._loop))
+        self.set_exception(error)
+
+    def result(self, timeout: float | None = None) -> object:
+        """A task that begins while its loop ends is neither run to its end nor cancelled."""
+        try:
+            while timeout is None and not self.done():
+                if self._loop.is_closed() and not self.done():
+                    raise asyncio.CancelledError
+                with contextlib.suppress(TimeoutError):
+                    self.exception(_LOOK_SECONDS)
+            return super().result(timeout)
+        finally:
+            # As in `_run`.
+            self = None  # type: ignore[assignment]
+
+    def cancel(self) -> bool:
+        """Asks the task to end."""
+        self._is_interrupted = True
+        with contextlib.suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(lambda: self._task.cancel())
+        return False
+
+
+class ListenerInLoop:
+    """A listener whose calls run in an event loop of the program."""
+
+    def __init__(self, listener: Callable[[Any], object], loop: asyncio.AbstractEventLoop) -> None:
+        self._listener, self._loop = listener, loop
+        self._is_ending = False
+
+    def __call__(self, given: object) -> Future[object]:
+        outcome = TaskOutcome(self._loop, partial(self._listener, given), may_exit=True)
+        outcome.add_done_callback(self._note_end)
+        return outcome
+
+    def _note_end(self, outcome: Future[object]) -> None:
+        self._is_ending |= isinstance(outcome, TaskOutcome) and outcome.has_ended_with_loop
+
+    def has_ended(self, seconds: float, stopping: threading.Event) -> bool:
+        """Whether the loop has cancelled all its tasks, or is closed within this time."""
+        end = time.monotonic() + seconds
+        while not (self._is_ending or self._loop.is_closed()):
+            if time.monotonic() >= end or stopping.wait(0.01):
+                return False
+        return True
 
 
 class EventLoop:
@@ -34,7 +122,7 @@ class EventLoop:
 
     def begin(self, awaitable: Awaitable[object]) -> Future[object]:
         """Starts a coroutine. The calling thread can wait for the result."""
-        return asyncio.run_coroutine_threadsafe(_outcome(awaitable), self._loop)
+        return TaskOutcome(self._loop, lambda: awaitable, may_exit=False)
 
     def stop(self) -> None:
         """Ends the loop. Tasks that the listener left behind are cancelled."""
@@ -57,14 +145,6 @@ def is_in_event_loop() -> bool:
     except RuntimeError:
         return False
     return True
-
-
-async def _outcome(awaitable: Awaitable[object]) -> object:
-    try:
-        return await awaitable
-    except (KeyboardInterrupt, SystemExit) as error:
-        # asyncio would end the event loop, and with it the calls for other messages.
-        raise Stopped(repr(error)) from error
 
 
 async def _cancel_others() -> None:

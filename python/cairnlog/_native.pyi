@@ -2,6 +2,7 @@ import builtins
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
+from datetime import datetime, timedelta
 from pathlib import Path
 from types import TracebackType
 from typing import Any, ClassVar, Literal, Self, TypeAlias, Unpack, final, overload
@@ -30,6 +31,7 @@ from .progress import RecoveryPhase
 from .push import PushConsumer
 
 _Body: TypeAlias = ReadableBuffer | str | dict[str, Any] | list[Any]
+_Sql: TypeAlias = tuple[str, tuple[int | str | bytes, ...]]
 _Type: TypeAlias = type[BaseException] | None
 _Raised: TypeAlias = BaseException | None
 _Trace: TypeAlias = TracebackType | None
@@ -38,7 +40,9 @@ __all__ = [
     "OPTION_NAMES", "READ_OUTCOMES", "RECOVERY_PHASES", "RESTORED", "STATUSES", "VERSION",
     "_restore", "AppendResult", "Backlog", "BackupReport", "Batch", "CompletionGroup", "Consumer",
     "DelayedMessage", "DelayedMessages", "Delivery", "Filter", "GroupProgress", "Histogram",
-    "MappedBytes", "Message", "MessageView",
+    "JobError", "JobInfo", "JobPage", "SeriesInfo", "WorkerInfo",
+    "OutboxMetrics", "OutboxTable", "RelayPass",
+    "ListenerLoop", "ListenerState", "MappedBytes", "Message", "MessageView",
     "Metrics", "Positions", "QueueAppender", "QueueRange", "ReadableStore", "RecoveryProgress",
     "RecoveryReport", "RemovedFiles", "ReplicationPeer", "ReplicationStatus", "Scan", "Store",
     "StoreReader", "StoreStats", "Tail", "TopicStats", "Transaction", "TransactionCheck",
@@ -483,15 +487,21 @@ class Delivery:
 
         Returns False if the attempt has already ended.
         """
-    def note_error(self, text: str) -> None:
+    def note_error(self, text: str | BaseException) -> None:
         """Records why this attempt failed. Call it before you ask for a retry. An exception in a
         `with` statement or in a listener is recorded without this call.
 
-          text: the retry or the dead letter has its first 1024 bytes, as the property
-              `CAIRN_ERROR`
+          text: a text, or an exception, whose traceback is recorded, too. The retry or the
+              dead letter has the first 1024 bytes, as the property `CAIRN_ERROR`
         """
-    def _note_exception(self, exception: BaseException) -> None:
-        """Notes the type and the text of an exception."""
+    @property
+    def cancelled(self) -> bool:
+        """Whether the job was cancelled or purged since its delivery. Ask between the steps of
+        long work, and stop if it was. The job is not retried, however the attempt ends.
+
+        In a client of a shared store, this asks the leader each time. On a cluster it is
+        False.
+        """
     def acknowledge(self) -> bool:
         """Calls `Consumer.acknowledge` with this delivery."""
     def retry_later(self, *, delay: _Seconds | None = None) -> bool:
@@ -499,10 +509,11 @@ class Delivery:
 
         delay: the delay of this retry, in seconds, or a timedelta; default None: the backoff
         """
-    def give_up(self, reason: str | None = None) -> bool:
+    def give_up(self, reason: str | BaseException | None = None) -> bool:
         """Makes the message a dead letter at once, without further attempts.
 
-          reason: a text, as for `note_error`; default None: the recorded error
+          reason: a text or an exception, as for `note_error`; default None: the recorded
+              error
 
         Returns False if the attempt has already ended.
         """
@@ -606,16 +617,10 @@ class Consumer:
         """Leaves the group. Its unacknowledged messages are redelivered to other members, and
         waiting polls end with ClosedError. A second call does nothing.
         """
-    def _retry_all_later(self, deliveries: list[Delivery]) -> None:
-        """Sends back messages of one call of a listener, which failed together."""
-    def _give_back(self, deliveries: list[Delivery]) -> None:
-        """Gives messages back that the program did not finish because it was stopped. This does
-        not count as a failed attempt.
-        """
     def _closing_seconds(self) -> float:
         """How long ago the store began to close, in seconds; 0 if it has not."""
-    def _stop(self) -> None:
-        """Ends polls within 100 ms. Delivered messages can still be acknowledged."""
+    def _defer_endings(self) -> None:
+        """Keeps a failed job from blocking an event loop."""
     def _poll_async(self, max_messages: int) -> tuple[list[Delivery], Wait | None, float | None]:
         """Returns messages, or else a wait for them and the seconds after which to look again
         without it. Blocks only while other threads read.
@@ -653,30 +658,6 @@ class DelayedMessage:
     @property
     def message(self) -> MessageView:
         """The message as it is stored until delivery. Its own topic is one of RocketMQ's."""
-
-@final
-class GroupProgress:
-    """The position of a consumer group in one queue."""
-    @property
-    def topic(self) -> str:
-        """The topic."""
-    @property
-    def queue_id(self) -> int:
-        """The number of the queue inside the topic."""
-    @property
-    def committed(self) -> int:
-        """The queue offset of the next message for the group."""
-    @property
-    def min_offset(self) -> int:
-        """The queue offset of the first message in the queue."""
-    @property
-    def max_offset(self) -> int:
-        """The queue offset after the last message in the queue."""
-    @property
-    def lag(self) -> int:
-        """The number of messages in the queue that the group has not consumed."""
-    def __eq__(self, other: object, /) -> bool: ...
-    def __hash__(self) -> int: ...
 
 @final
 class ReplicationPeer:
@@ -717,30 +698,6 @@ class ReplicationStatus:
     def __eq__(self, other: object, /) -> bool: ...
     __hash__: ClassVar[None]  # type: ignore[assignment]
 
-@final
-class BackupReport:
-    """What `backup` did."""
-    @property
-    def min_offset(self) -> int:
-        """The physical offset at which the log of the copy begins."""
-    @property
-    def end_offset(self) -> int:
-        """The physical offset at which the log of the copy ends. The copy has all messages
-        before it.
-        """
-    @property
-    def bytes_copied(self) -> int:
-        """The number of bytes that were copied. An older copy needs only what is new."""
-    @property
-    def files_removed(self) -> int:
-        """The number of log files that were removed from an older copy, because the store has
-        removed them.
-        """
-    @property
-    def duration_seconds(self) -> float:
-        """How long the backup took, in seconds."""
-    def __eq__(self, other: object, /) -> bool: ...
-
 def backup(
     path: _Path,
     destination: _Path,
@@ -766,40 +723,6 @@ def backup(
     Raises InvalidArgumentError if `destination` has other files, another store, or messages
     that the store does not have, and LockedError if the copy is open.
     """
-
-@final
-class Backlog:
-    """How many jobs of one topic a group has in each state, from `Store.backlog`."""
-    @property
-    def ready(self) -> int:
-        """The jobs that a consumer can get now. Jobs that the group's filters or an expiry will
-        skip count, too.
-        """
-    @property
-    def running(self) -> int:
-        """The jobs that a consumer has, and has not acknowledged."""
-    @property
-    def scheduled(self) -> int:
-        """The jobs that are not due yet: delayed jobs, and retries in their backoff."""
-    @property
-    def dead(self) -> int:
-        """The dead letters that were neither retried nor deleted."""
-    def __eq__(self, other: object, /) -> bool: ...
-    def __hash__(self) -> int: ...
-
-@final
-class RemovedFiles:
-    """The log files that a call removed. Their disk space is free once you keep no message that
-    was read from them.
-    """
-    @property
-    def files(self) -> int:
-        """The number of log files."""
-    @property
-    def bytes(self) -> int:
-        """Their size, in bytes."""
-    def __eq__(self, other: object, /) -> bool: ...
-    def __hash__(self) -> int: ...
 
 @final
 class Transaction:
@@ -888,6 +811,403 @@ class QueueRange:
     def __eq__(self, other: object, /) -> bool: ...
     def __hash__(self) -> int: ...
 
+# `make generated` writes from here on, from bindings/table.py.
+
+@final
+class Backlog:
+    """How many jobs of one topic a group has in each state. Two are equal if these counts are."""
+    @property
+    def ready(self) -> int:
+        """The number of jobs that a consumer can get now. Jobs that the group's filters or a TTL
+        will skip count, too.
+        """
+    @property
+    def running(self) -> int:
+        """The number of jobs that consumers have not acknowledged yet."""
+    @property
+    def scheduled(self) -> int:
+        """The number of jobs that wait for their time or for a retry. A series counts as one."""
+    @property
+    def dead(self) -> int:
+        """The number of dead letters that were neither retried nor deleted."""
+    @property
+    def oldest_ready_age_seconds(self) -> float:
+        """The time for which the oldest ready job has been ready, or zero without one. In
+        seconds.
+        """
+    @property
+    def paused(self) -> bool:
+        """Whether the group is paused, or this topic of it."""
+    def __eq__(self, other: object, /) -> bool: ...
+    def __hash__(self) -> int: ...
+
+@final
+class JobError:
+    """Why one attempt of a job has failed."""
+    @property
+    def attempt(self) -> int:
+        """The number of the attempt, from 1. It begins again when a dead letter is retried."""
+    @property
+    def time(self) -> datetime:
+        """The time of the failure."""
+    @property
+    def text(self) -> str:
+        """The exception with its causes, or the text that the program noted."""
+    @property
+    def traceback(self) -> str | None:
+        """The traceback of the exception, or None. Only the newest error of a job keeps it."""
+    def __eq__(self, other: object, /) -> bool: ...
+    __hash__: ClassVar[None]  # type: ignore[assignment]
+
+@final
+class JobInfo:
+    """A job in one group."""
+    @property
+    def state(self) -> JobState:
+        """The state."""
+    @property
+    def id(self) -> str:
+        """The id, which is the same for each attempt."""
+    @property
+    def topic(self) -> str:
+        """The topic to which the job was first appended."""
+    @property
+    def attempts(self) -> int:
+        """The number of attempts that have failed."""
+    @property
+    def crashes(self) -> int:
+        """The number of times that its worker has died, or has let it time out, if consumers
+        have `max_crashes`.
+        """
+    @property
+    def due(self) -> datetime:
+        """The time at which a scheduled job is due. For others, that at which they became ready,
+        or a dead letter.
+        """
+    @property
+    def error(self) -> str | None:
+        """The error of the last attempt, or None."""
+    @property
+    def errors(self) -> list[JobError]:
+        """The last five errors, the oldest first. All but the newest have at most 256 bytes."""
+    @property
+    def schedule(self) -> str | None:
+        """The schedule for the next run of a series, or None."""
+    @property
+    def running_since(self) -> datetime | None:
+        """The time at which its process got it, or that of the last failover, or None."""
+    @property
+    def process(self) -> int | None:
+        """The id of the process that runs the job, or None. A reader does not know it."""
+    @property
+    def cancelled(self) -> bool:
+        """Whether it was cancelled or purged. It can still be running."""
+    @property
+    def message(self) -> MessageView:
+        """The message. Its own topic can be one of the store."""
+    def __eq__(self, other: object, /) -> bool: ...
+    __hash__: ClassVar[None]  # type: ignore[assignment]
+
+@final
+class JobPage:
+    """A part of a list of jobs."""
+    @property
+    def jobs(self) -> list[JobInfo]:
+        """The jobs. There can be none, although more follow."""
+    @property
+    def cursor(self) -> str | None:
+        """The cursor of the next page, or None after the last."""
+    def __eq__(self, other: object, /) -> bool: ...
+    __hash__: ClassVar[None]  # type: ignore[assignment]
+
+@final
+class SeriesInfo:
+    """A recurring job."""
+    @property
+    def overlap(self) -> bool:
+        """Whether a run is delivered although the last one is unfinished."""
+    @property
+    def topic(self) -> str:
+        """The topic of its runs."""
+    @property
+    def key(self) -> str:
+        """The key that names it in this topic."""
+    @property
+    def schedule(self) -> str:
+        """The schedule, with its time zone."""
+    @property
+    def next_run(self) -> datetime:
+        """The time of the next run."""
+    @property
+    def id(self) -> str:
+        """The id of the next run."""
+    def __eq__(self, other: object, /) -> bool: ...
+    __hash__: ClassVar[None]  # type: ignore[assignment]
+
+@final
+class WorkerInfo:
+    """A present consumer or listener of a group."""
+    @property
+    def process(self) -> int:
+        """The id of its process."""
+    @property
+    def topics(self) -> list[str]:
+        """The topics, sorted by name."""
+    @property
+    def running(self) -> list[str]:
+        """The ids of its running jobs."""
+    def __eq__(self, other: object, /) -> bool: ...
+    __hash__: ClassVar[None]  # type: ignore[assignment]
+
+@final
+class GroupProgress:
+    """The progress of a consumer group in one queue."""
+    @property
+    def queue_id(self) -> int:
+        """The queue of the topic."""
+    @property
+    def topic(self) -> str:
+        """The topic."""
+    @property
+    def committed(self) -> int:
+        """The queue offset at which the group resumes."""
+    @property
+    def min_offset(self) -> int:
+        """The queue offset of the queue's first message."""
+    @property
+    def max_offset(self) -> int:
+        """The queue offset after the queue's last message."""
+    @property
+    def lag(self) -> int:
+        """The number of messages that the group has not consumed. Messages that retention has
+        deleted do not count.
+        """
+    def __eq__(self, other: object, /) -> bool: ...
+    def __hash__(self) -> int: ...
+
+@final
+class ListenerState:
+    """What the threads of a listener are doing."""
+    @property
+    def stopped(self) -> bool:
+        """Whether the listener gets no more messages."""
+    @property
+    def threads(self) -> int:
+        """The number of threads that have not ended."""
+    @property
+    def busy_threads(self) -> int:
+        """The number of threads that are in a call of the listener."""
+    @property
+    def oldest_call_seconds(self) -> float:
+        """The age of the oldest running call, or zero. In seconds."""
+    def __eq__(self, other: object, /) -> bool: ...
+    __hash__: ClassVar[None]  # type: ignore[assignment]
+
+@final
+class RemovedFiles:
+    """The log files that a call has deleted. Their disk space is free when no message from them
+    is in use.
+    """
+    @property
+    def files(self) -> int:
+        """The number of deleted log files."""
+    @property
+    def bytes(self) -> int:
+        """The size of the deleted log files, in bytes."""
+    def __eq__(self, other: object, /) -> bool: ...
+    def __hash__(self) -> int: ...
+
+@final
+class BackupReport:
+    """What a backup has done."""
+    @property
+    def min_offset(self) -> int:
+        """The physical offset at which the log of the copy begins."""
+    @property
+    def end_offset(self) -> int:
+        """The physical offset at which the log of the copy ends. The copy has all messages
+        before it.
+        """
+    @property
+    def bytes_copied(self) -> int:
+        """The number of bytes that were copied. An older copy needs only what is new."""
+    @property
+    def files_removed(self) -> int:
+        """The number of log files that were removed from an older copy, because the store has
+        removed them.
+        """
+    @property
+    def duration_seconds(self) -> float:
+        """The duration of the backup. In seconds."""
+    def __eq__(self, other: object, /) -> bool: ...
+    __hash__: ClassVar[None]  # type: ignore[assignment]
+
+@final
+class RecoveryReport:
+    """What opening a store has found and done, or would do."""
+    @property
+    def created(self) -> bool:
+        """Whether there was no store before."""
+    @property
+    def clean_stop(self) -> bool:
+        """Whether the last use of the store ended with a clean shutdown."""
+    @property
+    def files(self) -> int:
+        """The number of log files."""
+    @property
+    def records(self) -> int:
+        """The number of records that recovery read."""
+    @property
+    def min_offset(self) -> int:
+        """The physical offset at which the log begins."""
+    @property
+    def end_offset(self) -> int:
+        """The physical offset after the last good record."""
+    @property
+    def bytes_set_aside(self) -> int:
+        """The number of bytes that recovery removed from the end of the log, after copying them
+        to `lost+found/`.
+        """
+    @property
+    def files_removed(self) -> int:
+        """The number of log files that recovery deleted after the end of the log."""
+    @property
+    def duration_seconds(self) -> float:
+        """The duration of the recovery. In seconds."""
+    @property
+    def set_aside(self) -> Path | None:
+        """The file in `lost+found/` with the removed bytes, or None if there are none."""
+    @property
+    def damage(self) -> str | None:
+        """What was wrong at the end of the log, or None."""
+    def __eq__(self, other: object, /) -> bool: ...
+    __hash__: ClassVar[None]  # type: ignore[assignment]
+
+@final
+class TopicStats:
+    """Statistics of one topic since the store was opened."""
+    @property
+    def messages(self) -> int:
+        """The number of appended messages."""
+    @property
+    def bytes(self) -> int:
+        """The size of their records, in bytes."""
+    def __eq__(self, other: object, /) -> bool: ...
+    __hash__: ClassVar[None]  # type: ignore[assignment]
+
+@final
+class StoreStats:
+    """Statistics of a store since it was opened."""
+    @property
+    def messages(self) -> int:
+        """The number of appended messages."""
+    @property
+    def bytes(self) -> int:
+        """The size of their records, in bytes."""
+    @property
+    def refused(self) -> int:
+        """The number of calls that appended nothing, because they failed."""
+    @property
+    def syncs(self) -> int:
+        """The number of syncs of log files."""
+    @property
+    def append_latency_max_ms(self) -> int:
+        """The duration of the longest append, in milliseconds. If a message has only a body and
+        waits for nothing, one append in 16 is measured.
+        """
+    @property
+    def append_latency_counts(self) -> list[int]:
+        """The number of appends by duration, including the wait for the sync. The buckets are
+        RocketMQ's: up to 0, 10, 50, 100, 200, 500 ms, 1, 2, 3, 4, 5, 10 s, and longer.
+        """
+    @property
+    def delayed_delivered(self) -> int:
+        """The number of delayed messages that the store has put into their queues."""
+    @property
+    def delayed_undeliverable(self) -> int:
+        """The number of delayed messages that the store has given up when they were due: they
+        are damaged, retention has deleted them, or their topic or queue cannot exist.
+        """
+    @property
+    def expired(self) -> int:
+        """The number of messages that consumers skipped, because their TTL had passed. Each
+        group counts.
+        """
+    @property
+    def topics(self) -> dict[str, TopicStats]:
+        """The statistics of each topic."""
+    def __eq__(self, other: object, /) -> bool: ...
+    __hash__: ClassVar[None]  # type: ignore[assignment]
+
+# `make generated` writes up to here.
+
+@final
+class ListenerLoop:
+    """Decides what the threads of a subscription do next. They have the numbers from 0 on."""
+    def __new__(cls, consumer: Consumer) -> Self: ...
+    def next(self, thread: int) -> list[Delivery] | None:
+        """Waits for the messages of a thread's next call. None if the thread must end."""
+    def is_stop(self, thread: int, exception: BaseException, may_be_stop: bool) -> bool:
+        """Returns whether an exception of a thread's call counts as a stop. Otherwise notes it."""
+    def finish(self, thread: int, is_done: bool | None) -> None:
+        """Ends the call of a thread. `is_done` is None if the call was stopped."""
+    def next_overdue(self) -> tuple[int, int] | None:
+        """Waits until a call outlasts its visibility timeout. Returns the number of its thread,
+        and how many calls that had before. None when all threads have ended.
+        """
+    def has_timeout(self) -> bool:
+        """Whether calls have a visibility timeout."""
+    def stop(self) -> None:
+        """Lets each thread end after its running call."""
+    def end_thread(self, thread: int) -> None:
+        """Notes that a thread makes no more calls."""
+    def state(self) -> ListenerState:
+        """What the threads are doing."""
+
+@final
+class OutboxTable:
+    """The statements of an outbox, for one kind of database."""
+    def __new__(cls, dialect: str, table: str) -> Self: ...
+    def schema(self) -> list[str]:
+        """The statements that create the tables."""
+    def insert(self, store: Store, message: Message) -> tuple[str, _Sql]:
+        """Checks a job. Returns its id, and the statement that inserts it."""
+    def begin_relay(self, store: Store) -> RelayPass:
+        """Begins a pass of the relay."""
+    def pause(self) -> float:
+        """The seconds to wait before the next pass."""
+    def metrics_query(self) -> _Sql:
+        """The query for `metrics`."""
+    @staticmethod
+    def metrics(rows: Iterable[Iterable[object]]) -> OutboxMetrics:
+        """Reads the rows of `metrics_query`."""
+
+@final
+class RelayPass:
+    """One pass of a relay."""
+    def statement(self) -> _Sql | None:
+        """The statement to run and commit next. None if the pass has ended."""
+    def advance(self, rows: Iterable[Iterable[object]]) -> None:
+        """Takes the rows of the statement. Can wait for a sync."""
+    def count(self) -> int:
+        """The number of rows that this pass has relayed."""
+
+@final
+class OutboxMetrics:
+    """The rows in the table of an outbox."""
+    @property
+    def waiting(self) -> int:
+        """The number of rows that wait for a relay."""
+    @property
+    def refused(self) -> int:
+        """The number of rows that the store has refused. Their column `error` says why."""
+    @property
+    def oldest_age(self) -> timedelta:
+        """For how long the oldest row has waited. Zero if none waits."""
+    def to_prometheus(self, store: str) -> str:
+        """The metrics in the text format of Prometheus, with the label `store`."""
+    def __eq__(self, other: object, /) -> bool: ...
+
 @final
 class Positions:
     """Four physical offsets of the log. Each of them only grows."""
@@ -926,103 +1246,6 @@ class RecoveryProgress:
         """Whether this is the last report of its phase."""
     def __eq__(self, other: object, /) -> bool: ...
     def __hash__(self) -> int: ...
-
-@final
-class RecoveryReport:
-    """What `Store.open` found and did, or what it would do."""
-    @property
-    def created(self) -> bool:
-        """Whether there was no store before."""
-    @property
-    def clean_stop(self) -> bool:
-        """Whether the last close was a clean shutdown."""
-    @property
-    def files(self) -> int:
-        """The number of log files."""
-    @property
-    def records(self) -> int:
-        """The number of records that recovery checked."""
-    @property
-    def min_offset(self) -> int:
-        """The physical offset at which the log begins."""
-    @property
-    def end_offset(self) -> int:
-        """The physical offset at which the log ends, after recovery removed damaged records."""
-    @property
-    def damage(self) -> str | None:
-        """What is wrong at the end of the log, if there are bytes after it; else None."""
-    @property
-    def bytes_set_aside(self) -> int:
-        """The number of bytes that recovery copied to `lost+found/` and then set to zero in the
-        log.
-        """
-    @property
-    def set_aside(self) -> Path | None:
-        """The file in `lost+found/` that has these bytes, or None."""
-    @property
-    def files_removed(self) -> int:
-        """The number of log files after the end of the log that recovery removed."""
-    @property
-    def duration_seconds(self) -> float:
-        """How long recovery took, in seconds."""
-    def __eq__(self, other: object, /) -> bool: ...
-    __hash__: ClassVar[None]  # type: ignore[assignment]
-
-@final
-class TopicStats:
-    """What was appended to one topic since the store was opened."""
-    @property
-    def messages(self) -> int:
-        """The number of messages."""
-    @property
-    def bytes(self) -> int:
-        """The size of their records, in bytes."""
-    def __eq__(self, other: object, /) -> bool: ...
-    __hash__: ClassVar[None]  # type: ignore[assignment]
-
-@final
-class StoreStats:
-    """Counters of a store, from the time it was opened."""
-    @property
-    def messages(self) -> int:
-        """The number of appended messages."""
-    @property
-    def bytes(self) -> int:
-        """The size of their records, in bytes."""
-    @property
-    def refused(self) -> int:
-        """The number of appends that failed."""
-    @property
-    def syncs(self) -> int:
-        """The number of syncs of the log."""
-    @property
-    def append_latency_counts(self) -> list[int]:
-        """The number of appends by how long they took, in the 13 buckets of RocketMQ's store
-        statistics.
-        """
-    @property
-    def append_latency_max_ms(self) -> int:
-        """The duration of the slowest append, in milliseconds. If a message has only a body and
-        waits for nothing, one append in 16 is measured.
-        """
-    @property
-    def delayed_delivered(self) -> int:
-        """The number of delayed messages that reached their queues."""
-    @property
-    def delayed_undeliverable(self) -> int:
-        """The number of delayed messages that were skipped when they were due, because they can
-        never be appended to a queue.
-        """
-    @property
-    def expired(self) -> int:
-        """The number of messages that consumers skipped, because their TTL (`expires`) had
-        expired. Each group counts.
-        """
-    @property
-    def topics(self) -> dict[str, TopicStats]:
-        """`TopicStats` by topic."""
-    def __eq__(self, other: object, /) -> bool: ...
-    __hash__: ClassVar[None]  # type: ignore[assignment]
 
 @final
 class Histogram:
@@ -1081,6 +1304,9 @@ class Metrics:
     @property
     def bytes(self) -> int:
         """The size of their records, in bytes."""
+    @property
+    def fenced(self) -> bool:
+        """Whether the store refuses writes after a failure. `Store.failure` says why."""
     @property
     def refused(self) -> int:
         """The number of appends that failed."""
@@ -1311,10 +1537,6 @@ class ReadableStore:
 
         Returns None if the queue never had a message.
         """
-    def topics(self) -> list[str]:
-        """The topics that have had messages, sorted."""
-    def queues_of(self, topic: str) -> list[int]:
-        """The numbers of the topic's queues that have had messages, sorted."""
     def query_key(
         self,
         topic: str,
@@ -1335,6 +1557,12 @@ class ReadableStore:
         """Returns the message with this id, or None if the topic has no such message. The id is
         RocketMQ's `offsetMsgId`, or the unique key that a RocketMQ client gave the message.
         """
+    def jobs(self, group: str, topic: str, state: str = "ready") -> Iterator[JobInfo]:
+        """Returns an iterator over the jobs that a group has in a topic, from all pages of
+        `job_page`.
+
+        state: ready, running, scheduled, retrying or dead; default "ready"
+        """
     def delays(
         self, topic: str | None = None, *, key: str | None = None, limit: int = 100
     ) -> DelayedMessages:
@@ -1344,13 +1572,57 @@ class ReadableStore:
         this key or unique key; default None: all limit: how many messages to return at most;
         the `count` has them all; default 100
         """
-    def backlog(self, group: str, topic: str) -> Backlog:
-        """Counts the jobs of a topic that a group has in each state. Returns a Backlog.
+    # `make generated` writes from here on, from bindings/table.py.
+    def topics(self) -> list[str]:
+        """Lists the topics that have had messages, sorted by name.
 
-        A group that has had no consumer counts from the first message. The call does not
-        create it. A job that changes its state during the call can count twice, but is never
-        missed.
+        Raises InvalidArgumentError if the store has no queues.
         """
+    def queues_of(self, topic: str) -> list[int]:
+        """Lists the queues of a topic that have had messages, in ascending order.
+
+        Raises InvalidArgumentError if the store has no queues.
+        """
+    def backlog(self, group: str, topic: str) -> Backlog:
+        """Counts the jobs of a topic that a group has in each state. A retry counts for the
+        topic to which the job was first appended. A group that has had no consumer yet counts
+        from the first message, and this call does not create it.
+        """
+    def job_page(
+        self, group: str, topic: str, state: str, cursor: str | None = None, limit: int = 100
+    ) -> JobPage:
+        """Lists jobs that a group has in a topic. Scheduled jobs are in the order of their
+        times, and others in the order of the log. Retrying ones have failed, and are
+        scheduled or ready. A job that changes meanwhile can be in two pages.
+
+        The time of the call does not depend on the number of jobs. So a page ends early, and
+        can be empty, when it has passed 10,000 jobs of other topics. It also ends after 8
+        MiB.
+
+          state: ready, running, scheduled, retrying or dead
+          cursor: that of the page before, or None for the first page; default None
+          limit: how many jobs to return at most, from 1 to 10,000; default 100
+
+        Raises InvalidArgumentError if the limit is outside its limits, or the cursor is none.
+        """
+    def job(self, group: str, id: str) -> JobInfo | None:
+        """Looks up a job in a group, with its errors, and with the process that runs it.
+
+          id: the id of the job, from the result of its append or from a delivery
+
+        Returns the job, or None if its state is unknown. Raises InvalidArgumentError if the
+        id is malformed.
+        """
+    def series(self, topic: str | None = None) -> list[SeriesInfo]:
+        """Lists the recurring jobs, sorted by topic and key.
+
+        topic: one topic, or None for all; default None
+        """
+    def workers(self, group: str) -> list[WorkerInfo]:
+        """Lists the present consumers and listeners of a group in all processes, sorted by
+        process.
+        """
+    # `make generated` writes up to here.
     def _backlogs_to_prometheus(self, store: str) -> str:
         """The counts of all groups in the text format of Prometheus, with the label `store`."""
     def wait_message(
@@ -1467,6 +1739,7 @@ class Store(ReadableStore):
         append_record_crc: bool | None = ...,
         check_crc_on_recover: bool | None = ...,
         check_crc_on_read: bool | None = ...,
+        reader_spin_us: _Size | None = ...,
         damage_policy: Literal["refuse", "truncate"] | None = ...,
         consume_queue_enable: bool | None = ...,
         consume_queue_file_size_bytes: _Size | None = ...,
@@ -1599,6 +1872,8 @@ class Store(ReadableStore):
               True
           check_crc_on_read: Verifies the CRC of each message that the store returns; default
               True
+          reader_spin_us: How many microseconds a scan spins before it sleeps, while it waits
+              for another process; at most 60000000; default 0
           sigbus_guard_enable: Installs a handler for `SIGBUS`, so that a call fails, and the
               process lives, if another program shortens a log file; default True
 
@@ -1964,6 +2239,221 @@ class Store(ReadableStore):
 
         Returns False if the time runs out.
         """
+    # `make generated` writes from here on, from bindings/table.py.
+    def next_queue_offset(self, topic: str, queue_id: int) -> int:
+        """Looks up the end of a queue.
+
+        Returns the queue offset of the next message that is appended to it; 0 for an unknown
+        queue.
+        """
+    def purge_topic(self, topic: str) -> None:
+        """Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones,
+        retries and dead letters. Their unique keys are free again. Running jobs finish, but
+        are not retried.
+        """
+    def delete_topic(self, topic: str) -> bool:
+        """Purges a topic, and forgets it with its settings and the progress of its groups. A
+        later append creates it again.
+
+        Returns whether there was such a topic.
+        """
+    def job_state(self, group: str, id: str) -> JobState:
+        """Looks up the state of a job in a group.
+
+          id: the id of the job, from the result of its append or from a delivery
+
+        Raises InvalidArgumentError if the id is malformed.
+        """
+    def pause(self, group: str, topic: str | None = None) -> None:
+        """Lets a group get no more jobs, until `resume`. Its consumers stay, and their running
+        jobs finish. The pause holds in all processes, and is durable when this returns.
+
+        Scheduled jobs, retries and the runs of series still become ready, and TTLs still
+        pass.
+
+          topic: one topic, or None for all; default None
+        """
+    def resume(self, group: str, topic: str | None = None) -> None:
+        """Ends the pause of one topic, or all pauses of a group. Without one, does nothing.
+
+          topic: one topic, or None for all; default None
+
+        Raises InvalidArgumentError if a topic is named, but the whole group is paused.
+        """
+    def run_now(self, group: str, id: str) -> bool:
+        """Makes a scheduled job or a waiting retry ready now. A job that has not run yet becomes
+        ready in all groups of its topic. For the next run of a series, this is
+        `run_series_now`.
+
+          id: the id of the job, from the result of its append or from a delivery
+
+        Returns whether the job was waiting in this group.
+        """
+    def run_series_now(self, topic: str, key: str) -> bool:
+        """Delivers one extra run of a series now. Its next run keeps its time.
+
+          key: the key of the series
+
+        Returns whether there is such a series. Raises InvalidArgumentError if the runs must
+        not overlap, and the last one is unfinished.
+        """
+    def retry_jobs(self, group: str, topic: str, state: str) -> int:
+        """Makes jobs ready that a group has waiting in a topic. The next poll finds them.
+
+        Dead letters get their full number of retries. Retrying jobs skip the rest of their
+        backoff. Scheduled jobs are these, and also those with a delay or a time, which become
+        ready in all groups. Series keep their times.
+
+          state: dead, retrying or scheduled
+
+        Returns how many there were. Raises InvalidArgumentError if jobs in this state do not
+        wait.
+        """
+    def delete_jobs(self, group: str, topic: str, state: str) -> int:
+        """Deletes some of the jobs that a group has in a topic, durably. Series stay, and other
+        groups keep their jobs.
+
+        A scheduled job is cancelled. Any other one counts as finished, so a unique key with a
+        time limit still counts.
+
+          state: ready, scheduled, retrying or dead
+
+        Returns how many there were. Raises InvalidArgumentError if the state is running; or
+        it is ready, and the group has never consumed the topic; or it is scheduled, and
+        another group has.
+        """
+    def cancel_job(self, id: str) -> bool:
+        """Cancels a job in all groups, also if it is running. Nothing interrupts its worker,
+        which can ask its delivery whether it is cancelled. The job is neither retried nor
+        redelivered.
+
+          id: the id of the job, from the result of its append or from a delivery
+
+        Returns whether the job was unfinished. Raises InvalidArgumentError if the id is
+        malformed.
+        """
+    def retry_dead_letters(self, group: str) -> int:
+        """Retries the dead letters of a group, each with its full number of retries. Other
+        groups do not get them.
+
+        Returns how many there were since the last call.
+        """
+    def retry_dead_letter(self, group: str, id: str) -> bool:
+        """Retries one dead letter of a group, with its full number of retries.
+
+          id: the id of the job, from the result of its append or from a delivery
+
+        Returns whether the group had such a dead letter. Raises InvalidArgumentError if an
+        unfinished job has its unique key.
+        """
+    def delete_dead_letter(self, group: str, id: str) -> bool:
+        """Deletes one dead letter of a group.
+
+          id: the id of the job, from the result of its append or from a delivery
+
+        Returns whether the group had such a dead letter.
+        """
+    def groups(self) -> list[str]:
+        """Lists the groups that have an offset, sorted by name.
+
+        Raises InvalidArgumentError if the store has no queues.
+        """
+    def group_progress(self, group: str) -> list[GroupProgress]:
+        """Lists the progress of a group in each queue for which it has an offset. An unknown
+        group has none.
+        """
+    def consumer_offset(self, group: str, topic: str, queue_id: int) -> int | None:
+        """Looks up where a group resumes in a queue.
+
+        Returns the queue offset, or None if the group has none.
+        """
+    def commit_offset(self, group: str, topic: str, queue_id: int, offset: int) -> None:
+        """Sets the queue offset at which a group resumes. Use it if your program reads queues
+        itself. If the offset is before that of the group, the messages from there on are
+        redelivered to its consumers.
+
+        The offset is durable within `flush_consumer_offset_interval_ms`, or after
+        `persist_offsets`.
+
+          offset: the queue offset, at least 0
+
+        Raises OffsetError if the offset is after the end of the queue.
+        """
+    def persist_offsets(self) -> None:
+        """Makes the offsets of all groups and the list of topics durable now."""
+    def delete_group(self, group: str) -> bool:
+        """Forgets a group with its positions, retries and moved jobs. If a group with this name
+        joins later, it is new. An unknown group is no error.
+
+        Returns whether there was such a group. Raises InvalidArgumentError if the group has
+        consumers.
+        """
+    def unsubscribe(self, group: str, topic: str) -> bool:
+        """Takes a topic away from a group. The group forgets its positions, filters and pause
+        there, and loses its retries and dead letters of the topic. So it keeps no job of it
+        from being deleted. For a later consumer of the group, the topic is new.
+
+        Returns whether the group had the topic. Raises InvalidArgumentError if a consumer of
+        the group subscribes to the topic.
+        """
+    def rollback_transaction(self, half_offset: int) -> None:
+        """Rolls a transaction back: consumers never get its message.
+
+          half_offset: the physical offset of its half message
+
+        Raises TransactionError if no open transaction has its half message there.
+        """
+    def open_transactions(self) -> list[int]:
+        """Lists the physical offsets of the half messages of all open transactions, oldest
+        first.
+        """
+    def remove_expired(self) -> RemovedFiles:
+        """Deletes log files that are older than `file_reserved_time_hours`, and the oldest ones
+        while the log is larger than `max_total_bytes`. It does this at any hour, also without
+        `retention_enable`. The queues then begin later.
+
+        First syncs the log. Only whole files are deleted, the oldest first. The newest file
+        stays, and so do files with messages that are not yet dispatched. Messages that you
+        have read stay valid. If a file cannot be deleted, the call fails, and this file and
+        all after it stay.
+        """
+    def remove_consumed(self) -> RemovedFiles:
+        """Deletes the log files whose messages all groups have consumed. A file stays if it has
+        a message of a topic that no group consumes. Otherwise like `remove_expired`.
+        """
+    def remove_before(self, offset: int) -> RemovedFiles:
+        """Deletes the log files that end at or before a physical offset. Otherwise like
+        `remove_expired`.
+
+          offset: a physical offset
+
+        Raises OffsetError if the offset is after the end of the log.
+        """
+    def stats(self) -> StoreStats:
+        """Takes the statistics of the store since it was opened."""
+    @property
+    def dispatched_offset(self) -> int:
+        """Tells how far the log is dispatched, so that consumers and look-ups by key find it.
+
+        Returns a physical offset; in a store without queues, the beginning of the log.
+        """
+    @property
+    def dispatch_error(self) -> Error | None:
+        """Tells why new messages do not get into the queues or the key index. No message is
+        lost: the store tries again every second.
+
+        Returns an error with the status `DISPATCH_BLOCKED`, or None if they do.
+        """
+    @property
+    def failure(self) -> Error | None:
+        """Tells why the store is fenced: it then refuses writes until it is opened again. A
+        shared store opens itself again, so it is fenced only for a moment.
+
+        Returns the failure of a write or a sync, or None if the store is not fenced.
+        """
+    # `make generated` writes up to here.
+    def _is_written_here(self) -> bool:
+        """Whether calls need no answer from another process."""
     def _flushed(self) -> Wait:
         """Returns a wait for what `flush` waits for."""
     def _durable(self, offset: int) -> Wait:
@@ -2006,6 +2496,12 @@ class Store(ReadableStore):
           competing: Lets the consumer read all queues of its topics, so that it never idles
               while a message is ready. Otherwise the consumers of a group divide the queues.
               The preset `jobs` turns it on; default False
+          forget_filter: In a job queue, jobs wait for each filter that their group has had.
+              The group forgets the one with this text, as the log names it, for the
+              consumer's topics; default none
+          replace_filters: In a job queue, jobs wait for each filter that their group has had.
+              With this, the group forgets its earlier filters for the consumer's topics, and
+              skips what no consumer wants; default False
           max_per_poll: How many messages one poll returns at most, whatever the program asks
               for. 0 means no limit. The preset `jobs` chooses 1, except for listeners;
               default 0
@@ -2063,6 +2559,7 @@ class Store(ReadableStore):
         threads: int = 4,
         max_batch: None = None,
         filter: _Filter = None,
+        interrupt_on_timeout: bool = False,
         **options: Unpack[_ConsumerOptions],
     ) -> PushConsumer:
         """Joins a consumer group and calls a function for its messages, on threads of its own.
@@ -2070,6 +2567,8 @@ class Store(ReadableStore):
           listener: gets a Delivery, or with max_batch a list of them, all from one queue
           threads: number of threads that call it; 1 to 1024; default 4
           max_batch: longest list; at least 1; default None: one Delivery without a list
+          interrupt_on_timeout: cancel a coroutine that outlasts its visibility timeout, and
+              raise TimeoutError in a function as soon as it runs Python code; default False
 
         The other arguments are those of `Store.consumer`. If a call takes longer than the
         visibility timeout (`consume_timeout_ms`), its messages count as failed. With
@@ -2091,63 +2590,9 @@ class Store(ReadableStore):
         threads: int = 4,
         max_batch: int,
         filter: _Filter = None,
+        interrupt_on_timeout: bool = False,
         **options: Unpack[_ConsumerOptions],
     ) -> PushConsumer: ...
-    def retry_dead_letters(self, group: str) -> int:
-        """Retries the dead letters of a group, each with its full number of retries. Other
-        groups do not get them. Returns how many there were since the last call.
-        """
-    def retry_dead_letter(self, group: str, id: str) -> bool:
-        """Retries one dead letter of a group, with its full number of retries. Returns False if
-        the group has no dead letter with this id.
-
-          id: the id of the job, as for `job_state`
-        """
-    def delete_dead_letter(self, group: str, id: str) -> bool:
-        """Deletes one dead letter. Returns False if the group has no dead letter with this id.
-
-        id: the id of the job, as for `job_state`
-        """
-    def job_state(self, group: str, id: str) -> JobState:
-        """The JobState of one job in a group.
-
-          id: the `offset_message_id` of the append's result, or the `id` of a Delivery
-
-        Raises InvalidArgumentError if the id is malformed.
-        """
-    def purge_topic(self, topic: str) -> None:
-        """Removes all jobs of a topic, in all groups: scheduled and recurring ones, ready ones,
-        retries and dead letters. Frees their unique keys. Running jobs continue, but get no
-        retry.
-        """
-    def delete_topic(self, topic: str) -> bool:
-        """Purges a topic, and forgets it with its settings. A later append creates it again.
-        Returns False if there was no such topic.
-        """
-    def delete_group(self, group: str) -> bool:
-        """Forgets a group with its positions, retries and moved jobs. If a group with this name
-        joins later, it is new. Returns False if there was no such group. Raises
-        InvalidArgumentError if the group has consumers.
-        """
-    def groups(self) -> list[str]:
-        """The groups that have a position in a queue, sorted."""
-    def group_progress(self, group: str) -> list[GroupProgress]:
-        """The position of a group in each queue where it has one."""
-    def consumer_offset(self, group: str, topic: str, queue_id: int) -> int | None:
-        """The queue offset of the next message for a group, or None if the group has no position
-        in this queue.
-        """
-    def commit_offset(self, group: str, topic: str, queue_id: int, offset: int) -> None:
-        """Sets the queue offset of the next message for a group. This is for programs that read
-        queues themselves. If the offset is before that of the group, the messages from there
-        on are redelivered to its members.
-
-        The position is durable after `flush_consumer_offset_interval_ms`, or when
-        `persist_offsets` returns. Raises OffsetError if the offset is after the end of the
-        queue.
-        """
-    def persist_offsets(self) -> None:
-        """Makes the positions of all groups and the list of topics durable now."""
     def begin_transaction(self, message: Message) -> Transaction:
         """Stores a message that consumers see only after you commit the transaction. If the
         message has a `delay_level`, its delay begins with the commit.
@@ -2155,10 +2600,6 @@ class Store(ReadableStore):
     def commit_transaction(self, half_offset: int) -> AppendResult:
         """Commits the open transaction whose half message is at this physical offset. Returns
         the position of the message. Raises TransactionError if there is no such transaction.
-        """
-    def rollback_transaction(self, half_offset: int) -> None:
-        """Ends the open transaction whose half message is at this physical offset. Consumers
-        never see its message. Raises TransactionError if there is no such transaction.
         """
     def set_transaction_checker(self, checker: _TransactionChecker) -> None:
         """Sets the function that decides about transactions that stay open. It replaces an
@@ -2181,44 +2622,10 @@ class Store(ReadableStore):
         its own. If the function refers to the store, the store closes only by `close` or at
         exit.
         """
-    def open_transactions(self) -> list[int]:
-        """The physical offsets of the half messages of all open transactions, oldest first."""
-    def remove_expired(self) -> RemovedFiles:
-        """Deletes log files that are older than `file_reserved_time_hours`, and the oldest ones
-        above `max_total_bytes`, at any hour. Then deletes their parts of the queues.
-
-        It syncs the log first. Then it deletes whole files, the oldest first, and never the
-        newest one. Files that are not yet dispatched stay, too. Messages that you already
-        have stay valid.
-        """
-    def remove_consumed(self) -> RemovedFiles:
-        """Deletes log files whose messages all groups have consumed, in the same way as
-        `remove_expired`. A file stays if it has a message of a topic that no group consumes.
-        """
-    def remove_before(self, offset: int) -> RemovedFiles:
-        """Deletes log files that end at or before a physical offset, in the same way as
-        `remove_expired`. Raises OffsetError if the offset is after the end of the log.
-        """
-    @property
-    def dispatched_offset(self) -> int:
-        """Everything before this physical offset is dispatched: consumers and `query_key` find
-        it.
-        """
-    @property
-    def dispatch_error(self) -> Error | None:
-        """The error that keeps the store from dispatching new messages to consumers, or None. It
-        is not raised. The store tries again every second.
-        """
     def positions(self) -> Positions:
         """The physical offsets of the log at this moment: its beginning, its end, and what
         survives.
         """
-    def next_queue_offset(self, topic: str, queue_id: int) -> int:
-        """The queue offset that the next message of a queue gets; 0 for a queue that does not
-        exist.
-        """
-    def stats(self) -> StoreStats:
-        """Counters of the store, from the time it was opened."""
     def metrics(self) -> Metrics:
         """The metrics since the store was opened: append and sync latency, messages per sync,
         dispatch lag and consumer lag.

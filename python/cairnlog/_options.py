@@ -100,6 +100,7 @@ class StoreOptions(RocketMqOptions, total=False):
     append_record_crc: bool | None
     check_crc_on_recover: bool | None
     check_crc_on_read: bool | None
+    reader_spin_us: Size | None
     damage_policy: Literal["refuse", "truncate"] | None
     consume_queue_enable: bool | None
     consume_queue_file_size_bytes: Size | None

@@ -2,23 +2,49 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import re
 import threading
 import time
-from collections.abc import Mapping
-from typing import Any
+import uuid
+from collections.abc import Callable, Mapping
+from datetime import timedelta
+from typing import Any, TypeVar
 from urllib.parse import unquote
 
 from ._native import Consumer, Message, MessageView, Store
-from .errors import UnsupportedError
-from .status import Status
+from .errors import (
+    BusyError,
+    Error,
+    FencedError,
+    FlushTimeoutError,
+    OutcomeUnknownError,
+    StorageError,
+    WaitTimeoutError,
+)
 
 # The properties with which a message may use the reserve of a disk that is too full for new jobs.
 FINISHES = {"CAIRN_FINISHES": "true"}
+NEVER = timedelta(days=36_500)
+"""The delay of a record that must outlast retention, which deletes no scheduled job."""
+_RESULT = {"CAIRN_RESULT": "true"}
 _VERSION = "VERSION"
+_UNIQUE_KEY = "UNIQ_KEY"
+_SPECIAL = re.compile(r"[^A-Za-z0-9_-]")
 _DELETED = 1
 _MAX_CHANGES = 256
+_TRANSIENT = (
+    BusyError,
+    FencedError,
+    FlushTimeoutError,
+    OutcomeUnknownError,
+    StorageError,
+    WaitTimeoutError,
+)
+_MAX_BACKOFF_SECONDS = 1.0
+_Value = TypeVar("_Value")
+_log = logging.getLogger("cairnlog")
 _stores: dict[str, Store] = {}
 _lock = threading.Lock()
 
@@ -32,12 +58,12 @@ def _new_lock() -> None:
 os.register_at_fork(after_in_child=_new_lock)
 
 
+def is_cluster(path: object) -> bool:
+    return str(path).strip().lower().startswith("rocketmq:/")
+
+
 def open_store(path: str | os.PathLike[str], options: Mapping[str, Any]) -> Store:
     """Returns this process's store for a path and options. It stays open until the exit."""
-    if os.fspath(path).strip().lower().startswith("rocketmq:/"):
-        # Results and routes need the order of a single log.
-        why = "the backends for Django and Celery need a directory, and not a cluster"
-        raise UnsupportedError(why, status=Status.UNSUPPORTED)
     name = f"{os.path.abspath(path)} {sorted(options.items())}"
     with _lock:
         if name not in _stores or _stores[name].closed:
@@ -45,11 +71,61 @@ def open_store(path: str | os.PathLike[str], options: Mapping[str, Any]) -> Stor
         return _stores[name]
 
 
+def with_retries(call: Callable[[], _Value], gives_up: Callable[[], bool] = bool) -> _Value:
+    """Repeats a call while the store refuses it for a reason that can pass, such as a full disk.
+
+    Raises the last error as soon as `gives_up` returns True.
+    """
+    backoff = first = 0.02
+    while True:
+        try:
+            return call()
+        except _TRANSIENT as error:
+            if gives_up():
+                raise
+            if backoff == first:
+                _log.warning("The worker waits, and continues by itself: %s", error)
+        time.sleep(backoff)
+        backoff = min(2 * backoff, _MAX_BACKOFF_SECONDS)
+
+
+class ClusterAppend:
+    """A call that a worker can repeat. The message needs the properties of `new_identity`."""
+
+    def __init__(self, store: Store, message: Message) -> None:
+        self._store, self._message = store, message
+        self._may_be_stored = False
+
+    @staticmethod
+    def new_identity() -> dict[str, str]:
+        return {_UNIQUE_KEY: uuid.uuid4().hex}
+
+    def __call__(self) -> None:
+        if self._may_be_stored and self._is_found():
+            return
+        try:
+            self._store.append_many([self._message])
+        except Error as error:
+            self._may_be_stored |= isinstance(error, OutcomeUnknownError)
+            # A late slave is no failure, because a framework would repeat the append for it.
+            if error.appended is None:
+                raise
+            _log.warning("A task is stored, but not as safely as its broker wants: %s", error)
+
+    def _is_found(self) -> bool:
+        topic, key = self._message.topic, self._message.properties[_UNIQUE_KEY]
+        try:
+            return bool(
+                self._store.delays(topic, key=key).count or self._store.query_key(topic, key)
+            )
+        except Error:
+            # A master stays away. A duplicate does less harm than a worker that waits for it.
+            return False
+
+
 def escape(name: str) -> str:
     """Writes the characters that a topic or a key cannot have as in a URL, such as a dot."""
-    return re.sub(
-        r"[^A-Za-z0-9_-]", lambda found: "".join(f"%{byte:02X}" for byte in found[0].encode()), name
-    )
+    return _SPECIAL.sub(lambda found: "".join(f"%{byte:02X}" for byte in found[0].encode()), name)
 
 
 def declare_queue(store: Store, topic: str, priorities: int) -> None:
@@ -58,7 +134,7 @@ def declare_queue(store: Store, topic: str, priorities: int) -> None:
     Without a group, retention would treat the tasks like results, and delete them after a time.
     """
     store.create_topic(topic, priorities=priorities)
-    if topic not in store.groups():
+    if not is_cluster(store.path) and topic not in store.groups():
         join_queue(store, topic).close()
 
 
@@ -78,18 +154,25 @@ class Results:
         self.store, self.topic = store, topic
 
     def change(
-        self, key: str, value: bytes | str | None, *more: str, is_new: bool = False, **fields: Any
+        self,
+        key: str,
+        value: bytes | str | None,
+        *more: str,
+        is_new: bool = False,
+        version: int | None = None,
+        **fields: Any,
     ) -> Message:
         """Returns the message that sets one key or more, or with None deletes them.
 
         Unless the change is for a job that is new, it is a part of finishing one.
         """
+        version = self.store.max_offset if version is None else version
         return Message(
             self.topic,
             "-" if value is None else value,
             queue_id=0,
             keys=[escape(one) for one in (key, *more)],
-            properties={_VERSION: str(self.store.max_offset), **({} if is_new else FINISHES)},
+            properties={_VERSION: str(version), **_RESULT, **({} if is_new else FINISHES)},
             flag=_DELETED if value is None else 0,
             **fields,
         )
@@ -108,15 +191,17 @@ class Results:
 
     def count(self, key: str, member: str) -> int:
         """Adds one to a counter, once for each member. Returns the count after this member."""
-        while not (counted := self.get(member)):
+        while True:
+            # In this order, a caller that counts the same member meanwhile takes the turn.
             old = self._newest(key)
+            if counted := self.get(member):
+                return int(counted)
             count = 1 + (int(old.content()) if old and old.flag != _DELETED else 0)
             # Compare and set: of all callers that have read this version, one gets the unique key.
             turn = f"{escape(key)}-{_version(old) if old else 'first'}"
             change = self.change(key, str(count), member, unique_key=turn)
             if not self.store.append_many([change])[0].repeated:
                 return count
-        return int(counted)
 
     def _newest(self, key: str) -> MessageView | None:
         self.store.wait_dispatched(self.store.max_offset)

@@ -39,10 +39,11 @@ _LOOPS: WeakKeyDictionary[asyncio.AbstractEventLoop, _Loop] = WeakKeyDictionary(
 
 def end_of(loop: asyncio.AbstractEventLoop, timeout: Seconds | None) -> float | None:
     """Returns when a wait that begins now must end, on the clock of the loop."""
-    if timeout is None:
-        return None
-    seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
-    return loop.time() + max(0.0, seconds)
+    return None if timeout is None else loop.time() + seconds_of(timeout)
+
+
+def seconds_of(timeout: Seconds) -> float:
+    return max(0.0, timeout.total_seconds() if isinstance(timeout, timedelta) else timeout)
 
 
 async def woken(wait: Wait, end: float | None) -> bool:

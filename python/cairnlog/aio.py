@@ -11,21 +11,23 @@ b'20 pears'
 from __future__ import annotations
 
 import asyncio
-import inspect
 import os
-from collections.abc import Callable, Coroutine, Generator, Iterable, Mapping
-from concurrent.futures import Future
+from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Iterable, Mapping
+from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, Unpack
 from weakref import WeakSet
 
 from ._aio_consumers import AsyncConsumer, AsyncPushConsumer
-from ._delegation import in_thread, like
+from ._aio_outbox import AsyncOutbox
+from ._delegation import ask, in_thread, like
+from ._event_loop import ListenerInLoop
 from ._native import (
     AppendResult,
     CompletionGroup,
     Filter,
+    JobInfo,
     Message,
     MessageView,
     Metrics,
@@ -40,6 +42,7 @@ from ._native import (
     Tail,
     Wait,
 )
+from ._pages import all_jobs_in_loop
 from ._waits import end_of, woken
 from .errors import InvalidArgumentError
 
@@ -51,6 +54,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "AsyncConsumer",
+    "AsyncOutbox",
     "AsyncPushConsumer",
     "AsyncReadableStore",
     "AsyncStore",
@@ -70,7 +74,12 @@ def _iterator(
 
     def call(self: Any, /, *arguments: Any, **named: Any) -> AsyncTail:
         timeout = named.pop("timeout", None) if waits else 0
-        return AsyncTail(getattr(self._native, method.__name__)(*arguments, **named), timeout)
+        begin = partial(getattr(self._native, method.__name__), *arguments, **named)
+        # On a cluster, this asks the brokers.
+        is_remote = method.__name__ == "tail" and str(self.path).startswith("rocketmq:")
+        tail = _RemoteTail(begin, timeout) if is_remote else AsyncTail(begin(), timeout)
+        tail._is_here = self._is_here
+        return tail
 
     return like(method, call)
 
@@ -81,6 +90,10 @@ class AsyncReadableStore:
     def __init__(self, readable: Store | StoreReader) -> None:
         self._native = readable
         self._loop = asyncio.get_running_loop()
+
+    def _is_here(self) -> bool:
+        """Whether calls need no answer from another process."""
+        return not isinstance(self._native, Store) or self._native._is_written_here()
 
     @property
     def closed(self) -> bool:
@@ -116,12 +129,22 @@ class AsyncReadableStore:
     tail = _iterator(ReadableStore.tail)
     queue_range = in_thread(ReadableStore.queue_range)
     offset_at_time = in_thread(ReadableStore.offset_at_time)
-    topics = in_thread(ReadableStore.topics)
-    queues_of = in_thread(ReadableStore.queues_of)
     query_key = in_thread(ReadableStore.query_key)
     find_by_message_id = in_thread(ReadableStore.find_by_message_id)
     delays = in_thread(ReadableStore.delays)
+    # `make generated` writes from here on, from bindings/table.py.
+    topics = in_thread(ReadableStore.topics)
+    queues_of = in_thread(ReadableStore.queues_of)
     backlog = in_thread(ReadableStore.backlog)
+    job_page = in_thread(ReadableStore.job_page)
+    job = in_thread(ReadableStore.job)
+    series = in_thread(ReadableStore.series)
+    workers = in_thread(ReadableStore.workers)
+    # `make generated` writes up to here.
+
+    def jobs(self, group: str, topic: str, state: str = "ready") -> AsyncIterator[JobInfo]:
+        """The jobs that a group has in a topic, from all pages of :meth:`job_page`."""
+        return all_jobs_in_loop(self._native, group, topic, state)
 
     async def wait_message(
         self, topic: str, queue_id: int, offset: int, timeout: Seconds | None = None
@@ -139,9 +162,9 @@ class AsyncReadableStore:
         self, timeout: Seconds | None, begin: Callable[[], Wait], is_there: Callable[[], bool]
     ) -> bool:
         end = end_of(self._loop, timeout)
-        while await woken(begin(), end):
+        while await woken(await ask(self._is_here(), begin), end):
             # Raises if the store was closed.
-            if is_there():
+            if await ask(self._is_here(), is_there):
                 return True
         return False
 
@@ -201,6 +224,10 @@ class AsyncStore(AsyncReadableStore):
     An append copies the message on the loop's own thread, which takes microseconds. Then it waits
     without a thread. One sync covers many appends and wakes the loop only once. Reads and all other
     calls that can wait run in the loop's default executor.
+
+    In a shared store, :meth:`append` needs the answer of the leader before it returns, so it blocks
+    the loop while the leader is stopped. :meth:`send` does not, and neither does any ``async``
+    method.
     """
 
     def __init__(self, store: Store) -> None:
@@ -209,6 +236,10 @@ class AsyncStore(AsyncReadableStore):
         self._store = store
         self._waiting: dict[int, asyncio.Future[AppendResult]] = {}
         self._next_token = 0
+        # One thread keeps the order of appends that wait for a leader, and leaves the loop's
+        # executor to the program. It starts with its first append.
+        self._sender = ThreadPoolExecutor(1, "cairnlog-send")
+        self._sent: set[Future[None]] = set()
         self._group = CompletionGroup(_forward(self._loop, self._waiting))
 
     @classmethod
@@ -282,11 +313,14 @@ class AsyncStore(AsyncReadableStore):
         """Appends a :class:`cairnlog.Message`, as :meth:`append` does."""
         return _Appended(self._begin_append(message))
 
-    def _begin_append(self, message: Message) -> asyncio.Future[AppendResult]:
-        token = self._next_token
+    def _expect(self) -> tuple[int, asyncio.Future[AppendResult]]:
+        """Returns the token of a new append, and the future for its result."""
         self._next_token += 1
-        future: asyncio.Future[AppendResult] = self._loop.create_future()
-        self._waiting[token] = future
+        future = self._waiting[self._next_token] = self._loop.create_future()
+        return self._next_token, future
+
+    def _begin_append(self, message: Message) -> asyncio.Future[AppendResult]:
+        token, future = self._expect()
         try:
             self._store._append_to_group(self._group, token, message)
         except BaseException:
@@ -294,17 +328,53 @@ class AsyncStore(AsyncReadableStore):
             raise
         return future
 
+    async def send(self, topic: str, body: _Body, **fields: Any) -> AppendResult:
+        """Appends one message like :meth:`append`, but never blocks the loop.
+
+        Nothing is appended before you await it. Messages get to the log in the order in which their
+        calls begin. If the call is cancelled, the message may or may not be in the log.
+        """
+        return (await self.append_many([Message(topic, body, **fields)]))[0]
+
     async def append_many(self, messages: Iterable[Message]) -> list[AppendResult]:
-        """Appends messages in order and awaits all of them.
+        """Appends messages in order and awaits all of them. It never blocks the loop.
 
         Stops at the first message that is refused. Awaits those before it, then raises."""
         futures: list[asyncio.Future[AppendResult]] = []
         try:
-            for message in messages:
-                futures.append(self._begin_append(message))
-        finally:
-            results = await asyncio.gather(*futures)
-        return list(results)
+            if self._is_here() and not self._sent:
+                futures.extend(map(self._begin_append, messages))
+            else:
+                await self._begin_in_thread(list(messages), futures)
+        except asyncio.CancelledError:
+            raise
+        except BaseException:
+            await asyncio.gather(*futures)
+            raise
+        return [await futures[0]] if len(futures) == 1 else list(await asyncio.gather(*futures))
+
+    async def _begin_in_thread(
+        self, messages: list[Message], futures: list[asyncio.Future[AppendResult]]
+    ) -> None:
+        """Adds a future for each message that is appended."""
+        expected = [self._expect() for _ in messages]
+
+        def begin() -> None:
+            for message, (token, future) in zip(messages, expected, strict=True):
+                self._store._append_to_group(self._group, token, message)
+                futures.append(future)
+
+        def forget_others(sent: Future[None]) -> None:
+            self._sent.discard(sent)
+            for token, _ in expected[len(futures) :]:
+                self._waiting.pop(token, None)
+
+        if self.closed:
+            return begin()
+        sent = self._sender.submit(begin)
+        self._sent.add(sent)
+        sent.add_done_callback(forget_others)
+        return await asyncio.wrap_future(sent)
 
     append_batch = in_thread(Store.append_batch)
     append_inner_batch = in_thread(Store.append_inner_batch)
@@ -314,15 +384,16 @@ class AsyncStore(AsyncReadableStore):
 
     async def flush(self) -> None:
         """Makes everything durable that was appended before this call."""
-        await woken(self._store._flushed(), None)
+        await woken(await ask(self._is_here(), self._store._flushed), None)
 
     async def wait_durable(self, offset: int, timeout: Seconds | None = None) -> None:
         """Waits until everything before a physical offset is durable.
 
         Raises WaitTimeoutError if ``timeout`` seconds pass. None means no limit."""
-        if not await woken(self._store._durable(offset), end_of(self._loop, timeout)):
+        end = end_of(self._loop, timeout)
+        if not await woken(await ask(self._is_here(), self._store._durable, offset), end):
             # Raises the error.
-            self._store.wait_durable(offset, 0)
+            await ask(self._is_here(), self._store.wait_durable, offset, 0)
 
     async def consumer(
         self,
@@ -361,35 +432,41 @@ class AsyncStore(AsyncReadableStore):
         """
         if not callable(listener):
             raise TypeError(f"listener must be callable: found {listener!r}")
-        loop = self._loop
-
-        def call(given: object) -> Future[object]:
-            return asyncio.run_coroutine_threadsafe(_called(listener, given), loop)
-
+        call = ListenerInLoop(listener, self._loop)
         options |= {"threads": concurrency, "max_batch": max_batch, "filter": filter}
         subscribe: Any = partial(self._store.subscribe, **options)
         return AsyncPushConsumer(await asyncio.to_thread(subscribe, group, topics, call))
 
+    begin_transaction = in_thread(Store.begin_transaction)
+    commit_transaction = in_thread(Store.commit_transaction)
+    set_transaction_checker = in_thread(Store.set_transaction_checker)
+    # `make generated` writes from here on, from bindings/table.py.
+    purge_topic = in_thread(Store.purge_topic)
+    delete_topic = in_thread(Store.delete_topic)
     job_state = in_thread(Store.job_state)
+    pause = in_thread(Store.pause)
+    resume = in_thread(Store.resume)
+    run_now = in_thread(Store.run_now)
+    run_series_now = in_thread(Store.run_series_now)
+    retry_jobs = in_thread(Store.retry_jobs)
+    delete_jobs = in_thread(Store.delete_jobs)
+    cancel_job = in_thread(Store.cancel_job)
     retry_dead_letters = in_thread(Store.retry_dead_letters)
     retry_dead_letter = in_thread(Store.retry_dead_letter)
     delete_dead_letter = in_thread(Store.delete_dead_letter)
-    purge_topic = in_thread(Store.purge_topic)
-    delete_topic = in_thread(Store.delete_topic)
-    delete_group = in_thread(Store.delete_group)
     groups = in_thread(Store.groups)
     group_progress = in_thread(Store.group_progress)
     consumer_offset = in_thread(Store.consumer_offset)
     commit_offset = in_thread(Store.commit_offset)
     persist_offsets = in_thread(Store.persist_offsets)
-    begin_transaction = in_thread(Store.begin_transaction)
-    commit_transaction = in_thread(Store.commit_transaction)
+    delete_group = in_thread(Store.delete_group)
+    unsubscribe = in_thread(Store.unsubscribe)
     rollback_transaction = in_thread(Store.rollback_transaction)
-    set_transaction_checker = in_thread(Store.set_transaction_checker)
     open_transactions = in_thread(Store.open_transactions)
     remove_expired = in_thread(Store.remove_expired)
     remove_consumed = in_thread(Store.remove_consumed)
     remove_before = in_thread(Store.remove_before)
+    # `make generated` writes up to here.
 
     async def wait_dispatched(self, offset: int, timeout: Seconds | None = None) -> bool:
         """Waits until everything before a physical offset is dispatched, so that consumers and
@@ -412,6 +489,11 @@ class AsyncStore(AsyncReadableStore):
     def dispatch_error(self) -> Error | None:
         """The error that keeps the store from dispatching new messages to consumers, or None."""
         return self._store.dispatch_error
+
+    @property
+    def failure(self) -> Error | None:
+        """The failure after which the store refuses writes, or None."""
+        return self._store.failure
 
     @property
     def recovery_report(self) -> RecoveryReport:
@@ -442,7 +524,13 @@ class AsyncStore(AsyncReadableStore):
 
     async def close(self) -> None:
         """Makes everything durable and closes the store. Appends that still wait are completed."""
-        await asyncio.to_thread(self._store.close)
+        # Calls that wait for a stopped leader can have all threads of the loop's executor.
+        closer = ThreadPoolExecutor(1, "cairnlog-close")
+        try:
+            await self._loop.run_in_executor(closer, self._store.close)
+        finally:
+            closer.shutdown(wait=False)
+            self._sender.shutdown(wait=not self._sent)
 
 
 class AsyncTail:
@@ -464,6 +552,7 @@ class AsyncTail:
         self._offset: int | None = 0
         self._note_offset()
         self._arrivals: WeakSet[Wait] = WeakSet()
+        self._is_here: Callable[[], bool] = lambda: True
 
     @property
     def offset(self) -> int:
@@ -487,15 +576,15 @@ class AsyncTail:
         Without a timeout there is no limit."""
         end = end_of(self._loop, timeout)
         while (found := self._tail._take()) is None:
-            arrival = self._tail._arrival()
+            arrival = await ask(self._is_here(), self._tail._arrival)
             if arrival is None:
                 await asyncio.to_thread(self._tail._read_ahead)
                 continue
             self._arrivals.add(arrival)
             if not await woken(arrival, end):
                 break
-            # This needs no thread, because a new message is in memory.
-            self._tail._read_ahead()
+            # A new message is in memory.
+            await ask(self._is_here(), self._tail._read_ahead)
         self._note_offset()
         return found
 
@@ -523,6 +612,43 @@ class AsyncTail:
 
     async def __aexit__(self, *exception: object) -> None:
         self.close()
+
+
+class _RemoteTail(AsyncTail):
+    """Opens its iterator on another thread. An error of that is raised by the first wait."""
+
+    def __init__(self, begin: Callable[[], Tail], timeout: Seconds | None) -> None:
+        opener = ThreadPoolExecutor(1, "cairnlog-tail")
+        self._opened, self._timeout = opener.submit(begin), timeout
+        opener.shutdown(wait=False)
+        self._is_open = False
+
+    def _finish_opening(self) -> None:
+        if not self._is_open:
+            is_here = self._is_here
+            super().__init__(self._opened.result(), self._timeout)
+            self._is_open, self._is_here = True, is_here
+
+    @property
+    def offset(self) -> int:
+        self._finish_opening()
+        return super().offset
+
+    async def next_message(self, timeout: Seconds | None = None) -> MessageView | None:
+        if not self._is_open:
+            await asyncio.shield(asyncio.wrap_future(self._opened))
+            self._finish_opening()
+        return await super().next_message(timeout)
+
+    def close(self) -> None:
+        def close_opened(opened: Future[Tail]) -> None:
+            if opened.exception() is None:
+                opened.result().close()
+
+        if self._is_open:
+            super().close()
+        else:
+            self._opened.add_done_callback(close_opened)
 
 
 class _Appended(Coroutine[Any, Any, AppendResult]):
@@ -558,14 +684,6 @@ class _Appended(Coroutine[Any, Any, AppendResult]):
 
     def close(self) -> None:
         self._begun().close()
-
-
-async def _called(listener: Callable[[Any], object], given: object) -> object:
-    """Calls a listener, and waits for the result if it returned an awaitable or a future."""
-    answer = listener(given)
-    if isinstance(answer, Future):
-        answer = asyncio.wrap_future(answer)
-    return await answer if inspect.isawaitable(answer) else answer
 
 
 def _complete(waiting: dict[int, asyncio.Future[AppendResult]], group: _Group) -> None:

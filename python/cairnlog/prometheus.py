@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from ._log import logger
 from ._native import Store, StoreReader
 from .errors import ClosedError, Error, InvalidArgumentError
+from .outbox import Outbox
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
@@ -25,10 +26,13 @@ class StoreCollector:
     ``name`` is the label ``store`` of all metrics. A closed store has none, and neither has a
     reader whose store no process has open. A registry can have the collectors of several stores.
 
-    The gauge ``cairnlog_jobs`` has the :meth:`~cairnlog.Store.backlog` of each group in each topic.
+    The gauges ``cairnlog_jobs``, ``cairnlog_oldest_ready_job_seconds`` and ``cairnlog_paused`` have
+    the :meth:`~cairnlog.Store.backlog` of each group in each topic. With an ``outbox``,
+    ``cairnlog_outbox_rows`` and ``cairnlog_outbox_oldest_row_seconds`` have its metrics.
     """
 
-    def __init__(self, store: Store | StoreReader, name: str) -> None:
+    def __init__(self, store: Store | StoreReader, name: str, outbox: Outbox | None = None) -> None:
+        self._outbox = outbox
         self._store = store
         self._name = name
 
@@ -65,7 +69,14 @@ class StoreCollector:
 
         metrics = None if self._store.closed else self._store.metrics()
         text = metrics.to_prometheus(self._name) + self._backlogs() if metrics else ""
-        return text_string_to_metric_families(text)
+        return text_string_to_metric_families(text + self._outbox_rows())
+
+    def _outbox_rows(self) -> str:
+        try:
+            return self._outbox.metrics().to_prometheus(self._name) if self._outbox else ""
+        except Exception:
+            logger.exception("cannot count the rows of the outbox of store %s", self._name)
+            return ""
 
     def _backlogs(self) -> str:
         try:

@@ -10,19 +10,24 @@ import weakref
 from collections.abc import Callable
 from concurrent.futures import CancelledError, Future
 from contextvars import ContextVar
-from typing import Any, Self
+from functools import partial
+from typing import TYPE_CHECKING, Any, Self
 
-from ._event_loop import EventLoop, Stopped, is_in_event_loop
+from ._event_loop import EventLoop, ListenerInLoop, is_in_event_loop
+from ._interruption import Interruption
 from ._log import logger
-from ._native import Consumer, Delivery
+from ._native import Consumer, Delivery, ListenerLoop, ListenerState
 from ._threads import Thread, new_lock, new_thread
-from .errors import ClosedError, Error, ForkedError
+from ._waits import seconds_of
+from .errors import Error
+
+if TYPE_CHECKING:
+    from ._arguments import Seconds
 
 __all__ = ["PushConsumer"]
 
-# A thread waits this long after a queue could not be read, or the listener was stopped. The wait is
-# short because other queues may have messages.
-_PAUSE_SECONDS = 0.1
+# After a call was cancelled, its thread waits this long for the end of the program's event loop.
+_LOOP_SECONDS = 1.0
 # The exit of a program waits this long for running calls, in all.
 _EXIT_SECONDS = 10.0
 # The pool whose listener runs here, as its event `stopping`. Coroutines and `asyncio.to_thread`
@@ -56,10 +61,15 @@ class PushConsumer:
     """
 
     def __init__(
-        self, consumer: Consumer, listener: _Listener, threads: int, max_batch: int | None
+        self,
+        consumer: Consumer,
+        listener: _Listener,
+        threads: int,
+        max_batch: int | None,
+        interrupt_on_timeout: bool = False,
     ) -> None:
         """Starts the threads. Use :meth:`Store.subscribe` instead."""
-        self._pool = _Pool(consumer, listener, max_batch)
+        self._pool = _Pool(consumer, listener, max_batch, interrupt_on_timeout)
         # The threads refer only to the pool. So a consumer that the program drops is collected, and
         # its threads end.
         weakref.finalize(self, self._pool.drop).atexit = False
@@ -80,19 +90,27 @@ class PushConsumer:
         """Whether this consumer or its store was closed."""
         return self._pool.stopping.is_set() or self._pool.consumer.closed
 
-    def close(self) -> None:
-        """Waits for running calls of your function, then leaves the group.
+    def state(self) -> ListenerState:
+        """What the threads are doing: how many are busy, and the age of the oldest call."""
+        return self._pool.calls.state()
 
-        If your function calls this, it does not wait: the consumer leaves the group after the last
-        call has ended. A second call does nothing.
-
-        In a running event loop, it waits at most 10 seconds, because the calls may need that loop.
-        The messages of longer calls are redelivered. ``await asyncio.to_thread(push.close)`` waits
-        for all of them. The same limit holds if the program is stopped (KeyboardInterrupt,
-        SystemExit) inside a ``with`` statement.
-        """
+    def stop(self) -> None:
+        """Begins no further call of your function, and returns at once. The consumer leaves the
+        group after the last running call. You can call this in a signal handler."""
         self._pool.stop()
-        self._pool.finish(is_limited=is_in_event_loop())
+
+    def close(self, timeout: Seconds | None = None) -> bool:
+        """Stops, and waits for running calls of your function. A second call does nothing.
+
+        Returns False if calls still run after ``timeout`` seconds. The consumer has then left the
+        group, which redelivers their messages. If your function calls this, it does not wait.
+
+        In a running event loop, the default is 10 seconds, because the calls may need that loop.
+        ``await asyncio.to_thread(push.close)`` waits for all of them. The same limit holds if the
+        program is stopped (KeyboardInterrupt, SystemExit) inside a ``with`` statement.
+        """
+        self._pool.stop(None if timeout is None else seconds_of(timeout))
+        return self._pool.finish(is_limited=timeout is not None or is_in_event_loop())
 
     def __enter__(self) -> Self:
         return self
@@ -110,45 +128,63 @@ class PushConsumer:
 
 
 class _Pool:
-    """The threads of a consumer. The last one that ends leaves the group."""
+    """The threads of a consumer. The engine's loop decides what they do."""
 
-    def __init__(self, consumer: Consumer, listener: _Listener, max_batch: int | None) -> None:
+    def __init__(
+        self, consumer: Consumer, listener: _Listener, max_batch: int | None, interrupts: bool
+    ) -> None:
         self.consumer = consumer
+        self.calls = ListenerLoop(consumer)
         self.stopping = threading.Event()
         self._listener = listener
         self._max_batch = max_batch
+        self._interrupts = interrupts
+        self._interruptions: list[Interruption] = []
         self._threads: list[Thread] = []
+        self._watcher: Thread | None = None
         self._running = 0
-        self._last_error = ""
         self._dropped = False
+        self._is_abandoned = False
         self._event_loop: EventLoop | None = None
-        # When the exit of the program stops to wait for running calls, on the monotonic clock.
+        # When a wait for running calls ends that has a limit, on the monotonic clock.
         self._end: float | None = None
 
     def start(self, threads: int) -> None:
         with _lock:
             _pools.add(self)
             self._running = threads
-        for number in range(threads):
-            thread = new_thread(self._run, f"cairnlog-consume-{number}")
-            self._threads.append(thread)
-            try:
+        self._interruptions = [Interruption() for _ in range(threads)]
+        started = 0
+        try:
+            if self.calls.has_timeout():
+                watcher = new_thread(self._watch, "cairnlog-overdue")
+                watcher.start()
+                self._watcher = watcher
+            while started < threads:
+                thread = new_thread(partial(self._run, started), f"cairnlog-consume-{started}")
                 thread.start()
-            except RuntimeError:
-                self._threads.pop()
-                self._ended(threads - number)
-                self.stop()
-                self.join()
-                raise
+                self._threads.append(thread)
+                started += 1
+        except RuntimeError:
+            self.stop()
+            for number in range(started, threads):
+                self._ended(number)
+            self.join()
+            raise
 
-    def stop(self) -> None:
-        """Ends the polls. Running calls of the listener continue."""
+    def stop(self, seconds: float | None = None) -> None:
+        """Ends the polls. Running calls of the listener continue, and get so long."""
+        if seconds is not None:
+            self._end = time.monotonic() + seconds
+        self.stopping.set()
+        self.calls.stop()
+
+    def limit(self) -> float:
+        """When a wait with a limit ends. The time counts from the first such wait."""
         if self._end is None:
             # If the store was closed, it has waited for these calls, too.
-            waited = self.consumer._closing_seconds()
-            self._end = time.monotonic() + _EXIT_SECONDS - waited
-        self.stopping.set()
-        self.consumer._stop()
+            self._end = time.monotonic() + _EXIT_SECONDS - self.consumer._closing_seconds()
+        return self._end
 
     def drop(self) -> None:
         """Ends the polls of a consumer that the program dropped.
@@ -157,23 +193,32 @@ class _Pool:
         thread of the pool does that when it ends.
         """
         self._dropped = not (self.stopping.is_set() or self.consumer.closed)
-        self.consumer._stop()
+        self.calls.stop()
 
-    def finish(self, is_limited: bool) -> None:
-        """Waits for running calls after `stop`. With a limit, leaves the group when it is over."""
+    def finish(self, is_limited: bool) -> bool:
+        """Waits for running calls after `stop`. With a limit, leaves the group when it is over.
+        Returns whether all calls have ended."""
         # A listener that closes its consumer must not wait for itself. Two listeners that do this
         # must not wait for each other.
-        if _caller.get() is self.stopping or self.join(self._end):
-            return
-        if is_limited:
+        if _caller.get() is self.stopping:
+            return False
+        if self.join(self.limit()):
+            return True
+        if self._is_abandoned:
+            return False
+        if not is_limited:
+            logger.warning(
+                "closing waits for the listener of group %s, which still runs", self._group
+            )
+            return self.join()
+        self._is_abandoned = self.calls.state().busy_threads > 0
+        if self._is_abandoned:
             logger.warning(
                 "the listener of group %s still runs, so the group gets its messages again",
                 self._group,
             )
-            self.consumer.close()
-            return
-        logger.warning("closing waits for the listener of group %s, which still runs", self._group)
-        self.join()
+        self.consumer.close()
+        return not self._is_abandoned
 
     def join(self, end: float | None = None) -> bool:
         """Waits until the threads end, or until `end` on the monotonic clock. Returns whether they
@@ -182,24 +227,30 @@ class _Pool:
             thread.join(None if end is None else max(end - time.monotonic(), 0))
         return not any(thread.is_alive() for thread in self._threads)
 
-    def _run(self) -> None:
+    def _watch(self) -> None:
+        while overdue := self.calls.next_overdue():
+            thread, call = overdue
+            if self._interrupts:
+                self._interruptions[thread].interrupt(call)
+
+    def _run(self, thread: int) -> None:
         _caller.set(self.stopping)
         try:
-            while not self.stopping.is_set():
-                if not self._serve():
-                    return
+            while self._serve(thread):
+                pass
         finally:
-            self._ended(1)
+            self._ended(thread)
 
-    def _ended(self, threads: int) -> None:
+    def _ended(self, thread: int) -> None:
+        self.calls.end_thread(thread)
         with _lock:
-            self._running -= threads
-            last = self._running == 0
-            if last:
-                _pools.discard(self)
-        if not last:
-            return
+            self._running -= 1
+            if self._running > 0:
+                return
+            _pools.discard(self)
         self.consumer.close()
+        if self._watcher is not None:
+            self._watcher.join()
         if self._event_loop is not None:
             self._event_loop.stop()
         if self._dropped:
@@ -209,74 +260,65 @@ class _Pool:
                 self._group,
             )
 
-    def _serve(self) -> bool:
-        """Gets messages and calls the listener. Returns False if no more messages can come."""
+    def _serve(self, thread: int) -> bool:
+        """Gets messages and calls the listener. Returns False if the thread must end."""
         try:
-            deliveries = self.consumer.poll(self._max_batch or 1)
-        except (ClosedError, ForkedError):
-            return False
-        except Error as error:
-            # The next polls may fail in the same way. Log an error only once.
-            if str(error) != self._last_error:
-                self._last_error = str(error)
-                logger.exception("cannot read messages for group %s", self._group)
-            self.stopping.wait(_PAUSE_SECONDS)
-            return True
-        if not deliveries:
-            # The program has interrupted the poll.
-            return True
-        try:
-            processed = self._call(deliveries)
-        except BaseException as error:
-            self._give_back(deliveries, error)
-            return True
-        try:
-            if processed:
-                for delivery in deliveries:
-                    delivery.acknowledge()
-            else:
-                self.consumer._retry_all_later(deliveries)
-        except ClosedError:
-            return False
+            deliveries = self.calls.next(thread)
         except Error:
-            # These messages are redelivered.
+            logger.exception("cannot read messages for group %s", self._group)
+            return True
+        if deliveries is None:
+            return False
+        given = deliveries[0] if self._max_batch is None else deliveries
+        is_done: bool | None
+        try:
+            if self._interrupts:
+                interruption = self._interruptions[thread]
+                answer = interruption.during(lambda: self._answer(given, interruption))
+            else:
+                answer = self._answer(given, None)
+            is_done = answer is not False
+        except BaseException as error:
+            is_done = None if self._is_stop(thread, error, deliveries) else False
+        try:
+            self.calls.finish(thread, is_done)
+        except Error:
             logger.exception("cannot send back %r for group %s", deliveries, self._group)
         return True
 
-    def _call(self, deliveries: list[Delivery]) -> bool:
-        """Returns whether the messages are done. Raises only what stops a program or a task."""
-        try:
-            given = deliveries[0] if self._max_batch is None else deliveries
-            return self._result(self._listener(given)) is not False
-        except Exception as error:
-            logger.exception("the listener of group %s failed", self._group)
-            for delivery in deliveries:
-                delivery._note_exception(error)
-            return False
-
-    def _give_back(self, deliveries: list[Delivery], stop: BaseException) -> None:
-        """The listener was stopped, which is not a failed attempt. The messages are redelivered."""
-        self.consumer._give_back(deliveries)
-        if repr(stop) != self._last_error:
-            self._last_error = repr(stop)
-            logger.warning(
-                "%r stopped the listener of group %s: the group gets %r again",
-                stop,
-                self._group,
-                deliveries,
-            )
-        # The listener may be stopped again at once, for example while its event loop ends.
-        self.stopping.wait(_PAUSE_SECONDS)
-
-    def _result(self, answer: object) -> object:
-        """Waits for the result if the listener returned an awaitable or a future."""
+    def _answer(self, given: object, interruption: Interruption | None) -> object:
+        """Calls the listener. If it returns an awaitable or a future, waits for the result."""
+        answer = self._listener(given)
         if inspect.isawaitable(answer):
             answer = self._running_event_loop().begin(answer)
-        if isinstance(answer, Future):
-            answer = _result_of(answer)
+        try:
+            # A listener in the program's event loop can return the future of an executor.
+            while isinstance(answer, Future):
+                if interruption is not None:
+                    interruption.future = answer
+                answer = answer.result()
+        except BaseException:
+            # The exception refers to this frame. That cycle would keep the log file mapped.
+            del answer
+            raise
         if inspect.isgenerator(answer) or inspect.isasyncgen(answer):
             raise TypeError("the listener did not run, because it has a yield")
         return answer
+
+    def _is_stop(self, thread: int, error: BaseException, deliveries: list[Delivery]) -> bool:
+        """Logs the exception of a call. Returns whether it is a stop, and no failed attempt."""
+        may_be_stop = isinstance(error, CancelledError) or not isinstance(error, Exception)
+        if isinstance(self._listener, ListenerInLoop) and self._listener.has_ended(
+            _LOOP_SECONDS if may_be_stop else 0, self.stopping
+        ):
+            may_be_stop = True
+            self.stop()
+        if self.calls.is_stop(thread, error, may_be_stop):
+            what = "%r stopped the listener of group %s: the group gets %r again"
+            logger.warning(what, error, self._group, deliveries)
+            return True
+        logger.error("the listener of group %s failed", self._group, exc_info=error)
+        return False
 
     def _running_event_loop(self) -> EventLoop:
         with _lock:
@@ -290,16 +332,6 @@ class _Pool:
         return self.consumer.group
 
 
-def _result_of(future: Future[object]) -> object:
-    """Waits for a future. That of a cancelled task raises an Exception, unlike the task itself."""
-    try:
-        return future.result()
-    except CancelledError as error:
-        if future.cancelled():
-            raise Stopped(repr(error)) from error
-        raise
-
-
 _lock = new_lock()
 _pools: set[_Pool] = set()
 
@@ -310,8 +342,8 @@ def _close_all() -> None:
         pools = list(_pools)
     for pool in pools:
         pool.stop()
-    for pool in pools:
-        pool.join(pool._end)
+    for pool, end in [(pool, pool.limit()) for pool in pools]:
+        pool.join(end)
         pool.consumer.close()
 
 

@@ -9,39 +9,8 @@ use crate::blocking;
 use crate::diagnostics;
 use crate::errors::OrRaise;
 use crate::options::from_keywords;
+use crate::results::BackupReport;
 use crate::shutdown;
-
-/// What `backup` did.
-#[pyclass(frozen, get_all, eq, module = "cairnlog")]
-#[derive(Clone, FromPyObject, PartialEq, Debug)]
-pub(crate) struct BackupReport {
-    /// The physical offset at which the log of the copy begins.
-    pub(crate) min_offset: u64,
-    /// The physical offset at which the log of the copy ends. The copy has all messages before it.
-    pub(crate) end_offset: u64,
-    /// The number of bytes that were copied. An older copy needs only what is new.
-    pub(crate) bytes_copied: u64,
-    /// The number of log files that were removed from an older copy, because the store has removed
-    /// them.
-    pub(crate) files_removed: u64,
-    /// How long the backup took, in seconds.
-    pub(crate) duration_seconds: f64,
-}
-
-#[pymethods]
-impl BackupReport {
-    fn __repr__(&self) -> String {
-        format!(
-            "BackupReport(min_offset={}, end_offset={}, bytes_copied={}, files_removed={}, \
-             duration_seconds={:.6})",
-            self.min_offset,
-            self.end_offset,
-            self.bytes_copied,
-            self.files_removed,
-            self.duration_seconds
-        )
-    }
-}
 
 /// Copies the store in directory `path` to directory `destination`, also while this or another
 /// process writes to it.
@@ -75,11 +44,5 @@ pub(crate) fn backup(
     diagnostics::start(py)?;
     let copy = move || cairnlog::backup(path, destination, &options);
     let report = blocking::run_apart(py, copy)?.or_raise(py)?;
-    Ok(BackupReport {
-        min_offset: report.min_offset.get(),
-        end_offset: report.end_offset.get(),
-        bytes_copied: report.bytes_copied,
-        files_removed: report.files_removed,
-        duration_seconds: report.duration.as_secs_f64(),
-    })
+    Ok(BackupReport::from(&report))
 }

@@ -4,15 +4,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use cairnlog::{ConsumerOptions, Error, OptionInfo, Origin, Polled, StartFrom, Status};
-use pyo3::exceptions::PyTypeError;
+use cairnlog::{
+    ConsumerOptions, Error, ListenerLoop, OptionInfo, Origin, Polled, PushOptions, StartFrom,
+    Status,
+};
+use pyo3::exceptions::{PyBaseException, PyTypeError};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use pyo3::types::{PyDict, PyMapping, PyString, PyTuple};
 
 use crate::argument::keyword;
 use crate::blocking::{self, Limit};
-use crate::errors::{OrRaise, exception, invalid_argument, is_failure, is_stop};
+use crate::errors::{OrRaise, causes, exception, invalid_argument, is_failure, is_stop, traceback};
 use crate::read::{self, FilterArgument};
 use crate::shutdown;
 use crate::store::Store;
@@ -40,8 +43,10 @@ use crate::wait::Wait;
 pub(crate) struct Consumer {
     engine: Arc<cairnlog::Consumer>,
     timeout: Option<Duration>,
-    /// Set when no more polls are allowed. Messages that were delivered can still be acknowledged.
-    stopped: AtomicBool,
+    /// `None` if the program polls.
+    listener: Option<Arc<ListenerLoop>>,
+    /// Whether `close` was called. A listener that has only stopped can still acknowledge.
+    has_left: AtomicBool,
     interrupts: Interrupts,
     /// The process that joined the group.
     origin: Origin,
@@ -79,15 +84,6 @@ fn was_interrupted<T>(outcome: &cairnlog::Result<T>) -> bool {
     outcome.as_ref().is_err_and(|error| error.status() == Status::Interrupted)
 }
 
-/// What polls a consumer.
-#[derive(Clone, Copy)]
-pub(crate) enum Polling {
-    /// The program polls. An iteration ends after this time without a message.
-    ByProgram(Option<Duration>),
-    /// The threads of a subscription poll.
-    ForListener,
-}
-
 impl Drop for Consumer {
     fn drop(&mut self) {
         if self.is_forked() {
@@ -104,33 +100,51 @@ impl Drop for Consumer {
 }
 
 impl Consumer {
+    /// Joins for a program that polls. An iteration ends after `timeout` without a message.
     pub(crate) fn join(
         store: &Bound<'_, Store>,
         group: &str,
         options: ConsumerOptions,
-        polling: Polling,
+        timeout: Option<Duration>,
     ) -> PyResult<Self> {
         let (py, engine) = (store.py(), store.get().engine());
-        let (joined, timeout) = match polling {
-            Polling::ByProgram(timeout) => {
-                (blocking::run(py, || engine.consumer(group, options)), timeout)
-            }
-            Polling::ForListener => {
-                (blocking::run(py, || engine.consumer_for_listener(group, options)), None)
-            }
-        };
-        let joined = Arc::new(joined.or_raise(py)?);
-        if let Polling::ByProgram(_) = polling {
-            shutdown::register_consumer(engine, &joined);
-        }
-        Ok(Self {
-            engine: joined,
+        let joined = Arc::new(blocking::run(py, || engine.consumer(group, options)).or_raise(py)?);
+        shutdown::register_consumer(engine, &joined);
+        Ok(Self::new(store, joined, timeout))
+    }
+
+    pub(crate) fn join_for_listener(
+        store: &Bound<'_, Store>,
+        group: &str,
+        options: ConsumerOptions,
+        push: PushOptions,
+    ) -> PyResult<Self> {
+        let (py, engine) = (store.py(), store.get().engine());
+        let calls =
+            blocking::run(py, || engine.listener_loop(group, options, push)).or_raise(py)?;
+        let mut consumer = Self::new(store, Arc::clone(calls.consumer()), None);
+        consumer.listener = Some(Arc::new(calls));
+        Ok(consumer)
+    }
+
+    fn new(
+        store: &Bound<'_, Store>,
+        engine: Arc<cairnlog::Consumer>,
+        timeout: Option<Duration>,
+    ) -> Self {
+        Self {
+            engine,
             timeout,
-            stopped: AtomicBool::new(false),
+            listener: None,
+            has_left: AtomicBool::new(false),
             interrupts: Interrupts::default(),
             origin: Origin::here(),
             store: store.clone().unbind(),
-        })
+        }
+    }
+
+    pub(crate) fn listener(&self) -> Option<&Arc<ListenerLoop>> {
+        self.listener.as_ref()
     }
 
     fn is_forked(&self) -> bool {
@@ -148,7 +162,7 @@ impl Consumer {
 
     /// The reason why there can be no more messages. `None` if there can be.
     fn ended(&self) -> Option<Error> {
-        let what = if self.engine.is_closed() || self.stopped.load(Ordering::Acquire) {
+        let what = if self.engine.is_closed() {
             "the consumer was closed"
         } else if self.engine.is_at_end() {
             "the store was closed"
@@ -189,7 +203,7 @@ impl Consumer {
             }
         })?;
         let found = found.unwrap_or_else(|| Ok(Vec::new())).or_raise(py)?;
-        let deliver = |delivery| Delivery { delivery, consumer: slf.clone().unbind() };
+        let deliver = |delivery| Delivery::new(delivery, slf);
         Ok(found.into_iter().map(deliver).collect())
     }
 
@@ -198,17 +212,13 @@ impl Consumer {
         blocking::run(py, || self.engine.acknowledge(delivery))
     }
 
-    /// Gives messages back. If the consumer was closed, it has given them back already.
-    fn give_back(&self, py: Python<'_>, deliveries: &[cairnlog::Delivery]) {
+    /// Gives a message back. If the consumer was closed, it has given it back already.
+    fn give_back(&self, py: Python<'_>, delivery: &cairnlog::Delivery) {
         if !self.is_forked() {
             // The program is being stopped, so it does not wait for a stalled leader. Then the
-            // messages stay unacknowledged until the consumer is closed or their visibility timeout
+            // message stays unacknowledged until the consumer is closed or its visibility timeout
             // expires.
-            blocking::run_to_end(py, || {
-                for delivery in deliveries {
-                    self.engine.give_back(delivery);
-                }
-            });
+            blocking::run_to_end(py, || self.engine.give_back(delivery));
         }
     }
 
@@ -335,15 +345,25 @@ impl Consumer {
     /// Whether the consumer or its store was closed.
     #[getter]
     fn closed(&self) -> bool {
-        self.engine.is_closed() || self.store.get().engine().is_closed()
+        let has_left = match self.listener {
+            Some(_) => self.has_left.load(Ordering::Acquire),
+            None => self.engine.is_closed(),
+        };
+        has_left || self.store.get().engine().is_closed()
     }
 
     /// Leaves the group. Its unacknowledged messages are redelivered to other members, and waiting
     /// polls end with ClosedError. A second call does nothing.
     fn close(&self, py: Python<'_>) -> PyResult<()> {
         self.check_process(py)?;
+        self.has_left.store(true, Ordering::Release);
         blocking::run_to_end(py, || self.engine.close());
         Ok(())
+    }
+
+    /// Keeps a failed job from blocking an event loop.
+    fn _defer_endings(&self) {
+        self.engine.defer_endings();
     }
 
     /// Returns messages, or else a wait for them and the seconds after which to look again without
@@ -363,7 +383,7 @@ impl Consumer {
         });
         Ok(match polled.or_raise(py)? {
             Polled::Messages(found) => {
-                let deliver = |delivery| Delivery { delivery, consumer: slf.clone().unbind() };
+                let deliver = |delivery| Delivery::new(delivery, slf);
                 (found.into_iter().map(deliver).collect(), None, None)
             }
             Polled::Nothing(wait) => {
@@ -373,32 +393,9 @@ impl Consumer {
         })
     }
 
-    /// Sends back messages of one call of a listener, which failed together.
-    fn _retry_all_later(
-        &self,
-        py: Python<'_>,
-        deliveries: Vec<PyRef<'_, Delivery>>,
-    ) -> PyResult<()> {
-        self.check_member(py)?;
-        let failed: Vec<_> = deliveries.iter().map(|given| given.delivery.clone()).collect();
-        blocking::run(py, || self.engine.retry_all_later(&failed)).or_raise(py)
-    }
-
-    /// Gives messages back that the program did not finish because it was stopped. This does not
-    /// count as a failed attempt.
-    fn _give_back(&self, py: Python<'_>, deliveries: Vec<PyRef<'_, Delivery>>) {
-        let stopped: Vec<_> = deliveries.iter().map(|given| given.delivery.clone()).collect();
-        self.give_back(py, &stopped);
-    }
-
     /// How long ago the store began to close, in seconds; 0 if it has not.
     fn _closing_seconds(&self) -> f64 {
         self.store.get().closing_seconds()
-    }
-
-    /// Ends polls within 100 ms. Delivered messages can still be acknowledged.
-    fn _stop(&self) {
-        self.stopped.store(true, Ordering::Release);
     }
 
     fn __iter__(slf: Py<Self>) -> Py<Self> {
@@ -441,6 +438,34 @@ impl Consumer {
 pub(crate) struct Delivery {
     delivery: cairnlog::Delivery,
     consumer: Py<Consumer>,
+}
+
+impl Delivery {
+    pub(crate) fn new(delivery: cairnlog::Delivery, consumer: &Bound<'_, Consumer>) -> Self {
+        Self { delivery, consumer: consumer.clone().unbind() }
+    }
+
+    fn note_exception(&self, raised: Bound<'_, PyAny>) {
+        let traceback = traceback(&raised);
+        self.delivery.note_exception(&causes(raised), &traceback);
+    }
+}
+
+/// Why an attempt has failed.
+enum Reason<'py> {
+    Text(Bound<'py, PyString>),
+    Exception(Bound<'py, PyBaseException>),
+}
+
+impl<'py> FromPyObject<'_, 'py> for Reason<'py> {
+    type Error = PyErr;
+
+    fn extract(given: Borrowed<'_, 'py, PyAny>) -> PyResult<Self> {
+        match given.cast::<PyBaseException>() {
+            Ok(raised) => Ok(Self::Exception(raised.to_owned())),
+            Err(_) => Ok(Self::Text(given.cast::<PyString>()?.to_owned())),
+        }
+    }
 }
 
 #[pymethods(crate = "crate::argument")]
@@ -505,14 +530,23 @@ impl Delivery {
     /// Records why this attempt failed. Call it before you ask for a retry. An exception in a
     /// `with` statement or in a listener is recorded without this call.
     ///
-    ///   text: the retry or the dead letter has its first 1024 bytes, as the property `CAIRN_ERROR`
-    fn note_error(&self, text: &Bound<'_, PyString>) {
-        self.delivery.note_error(&text.to_string_lossy());
+    ///   text: a text, or an exception, whose traceback is recorded, too. The retry or the dead
+    ///     letter has the first 1024 bytes, as the property `CAIRN_ERROR`
+    fn note_error(&self, text: Reason<'_>) {
+        match text {
+            Reason::Text(text) => self.delivery.note_error(&text.to_string_lossy()),
+            Reason::Exception(raised) => self.note_exception(raised.into_any()),
+        }
     }
 
-    /// Notes the type and the text of an exception.
-    fn _note_exception(&self, exception: Bound<'_, PyAny>) {
-        self.delivery.note_error(&PyErr::from_value(exception).to_string());
+    /// Whether the job was cancelled or purged since its delivery. Ask between the steps of long
+    /// work, and stop if it was. The job is not retried, however the attempt ends.
+    ///
+    /// In a client of a shared store, this asks the leader each time. On a cluster it is False.
+    #[getter]
+    fn cancelled(&self, py: Python<'_>) -> PyResult<bool> {
+        self.consumer.get().check_member(py)?;
+        blocking::run(py, || self.delivery.is_cancelled())
     }
 
     /// Calls `Consumer.acknowledge` with this delivery.
@@ -530,11 +564,11 @@ impl Delivery {
 
     /// Makes the message a dead letter at once, without further attempts.
     ///
-    ///   reason: a text, as for `note_error`; default None: the recorded error
+    ///   reason: a text or an exception, as for `note_error`; default None: the recorded error
     ///
     /// Returns False if the attempt has already ended.
     #[pyo3(signature = (reason=None))]
-    fn give_up(&self, py: Python<'_>, reason: Option<&Bound<'_, PyString>>) -> PyResult<bool> {
+    fn give_up(&self, py: Python<'_>, reason: Option<Reason<'_>>) -> PyResult<bool> {
         self.consumer.get().check_member(py)?;
         if let Some(reason) = reason {
             self.note_error(reason);
@@ -559,14 +593,14 @@ impl Delivery {
     fn __exit__(&self, py: Python<'_>, exception: &Bound<'_, PyTuple>) -> PyResult<()> {
         let kind = exception.get_item(0)?;
         if is_stop(&kind)? {
-            self.consumer.get().give_back(py, std::slice::from_ref(&self.delivery));
+            self.consumer.get().give_back(py, &self.delivery);
             return Ok(());
         }
         if kind.is_none() {
             return self.acknowledge(py).map(drop);
         }
         if let Some(raised) = exception.iter().nth(1).filter(|raised| !raised.is_none()) {
-            self._note_exception(raised);
+            self.note_exception(raised);
         }
         self.retry_later(py, None).map(drop)
     }
@@ -656,7 +690,7 @@ fn text_of(option: &OptionInfo, value: &Bound<'_, PyAny>) -> PyResult<String> {
         "i32" => value.extract::<i32>()?.to_string(),
         "u64" if option.name.ends_with("_ms") => time::duration_ms(value)?.to_string(),
         "u64" | "usize" => value.extract::<u64>()?.to_string(),
-        "Option<Rate>" => value.extract::<Option<String>>()?.unwrap_or_default(),
+        "Option<Rate>" | "String" => value.extract::<Option<String>>()?.unwrap_or_default(),
         "StartFrom" => one_of(option.name, "last or first", value)?,
         _ => one_of(option.name, &option.limits, value)?,
     })

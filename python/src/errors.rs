@@ -1,15 +1,16 @@
 //! Turns the engine's errors into exceptions. The module `cairnlog.errors` chooses the class.
 
 use cairnlog::{Error, Status};
-use pyo3::exceptions::PyException;
+use pyo3::exceptions::{PyBaseExceptionGroup, PyException};
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::{PyTuple, PyType};
+use pyo3::types::{PyString, PyTuple, PyType};
 
 use crate::append_result::AppendResult;
 use crate::threads;
 
 static MAKE_ERROR: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+static FORMAT_EXCEPTION: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
 
 /// The exception for an error. If making it fails, the exception of that failure is returned.
 pub(crate) fn exception(py: Python<'_>, error: &Error) -> PyErr {
@@ -46,6 +47,34 @@ pub(crate) fn is_stop(class: &Bound<'_, PyAny>) -> PyResult<bool> {
         Ok(class) => Ok(!class.is_subclass_of::<PyException>()?),
         Err(_) => Ok(false),
     }
+}
+
+/// The type and the text of an exception and of its causes, the outermost first. The cause of a
+/// group is its first exception.
+pub(crate) fn causes(exception: Bound<'_, PyAny>) -> Vec<String> {
+    let (mut chain, mut next) = (Vec::<Bound<'_, PyAny>>::new(), Some(exception));
+    while let Some(one) = next.take().filter(|it| !chain.iter().any(|known| known.is(it))) {
+        let attribute = |name| one.getattr(name).ok().filter(|it| !it.is_none());
+        let hides_context =
+            attribute("__suppress_context__").is_some_and(|it| it.is_truthy().unwrap_or(true));
+        let members =
+            attribute("exceptions").filter(|_| one.is_instance_of::<PyBaseExceptionGroup>());
+        next = members.and_then(|members| members.get_item(0).ok());
+        next = next.or_else(|| attribute("__cause__"));
+        next = next.or_else(|| attribute("__context__").filter(|_| !hides_context));
+        chain.push(one);
+    }
+    chain.into_iter().map(|one| PyErr::from_value(one).to_string()).collect()
+}
+
+/// What Python would print for an exception. Empty if that fails.
+pub(crate) fn traceback(exception: &Bound<'_, PyAny>) -> String {
+    let lines = || {
+        let format = FORMAT_EXCEPTION.import(exception.py(), "traceback", "format_exception")?;
+        let lines = format.call1((exception,))?.extract::<Vec<Bound<'_, PyString>>>()?;
+        PyResult::Ok(lines.iter().map(|line| line.to_string_lossy()).collect())
+    };
+    lines().unwrap_or_default()
 }
 
 /// Whether the arguments of `__exit__` name an exception that is no [stop](is_stop).

@@ -23,14 +23,20 @@ mod delays;
 mod diagnostics;
 mod errors;
 mod interrupts;
+mod job_state;
+mod listener;
 mod message;
 mod metrics;
 mod options;
+mod outbox;
+mod positions;
 mod progress;
 mod queue;
 mod read;
 mod replication;
-mod reports;
+mod restore;
+mod restorer;
+mod results;
 mod scan;
 mod shutdown;
 mod store;
@@ -51,7 +57,7 @@ mod _native {
     #[pymodule_export]
     use super::append_result::AppendResult;
     #[pymodule_export]
-    use super::backup::{BackupReport, backup};
+    use super::backup::backup;
     #[pymodule_export]
     use super::batch::Batch;
     #[pymodule_export]
@@ -65,9 +71,15 @@ mod _native {
     #[pymodule_export]
     use super::diagnostics::{next_diagnostics, set_diagnostics_level, stop_diagnostics};
     #[pymodule_export]
+    use super::listener::ListenerLoop;
+    #[pymodule_export]
     use super::message::{Message, encode_batch};
     #[pymodule_export]
     use super::metrics::{Histogram, Metrics};
+    #[pymodule_export]
+    use super::outbox::{OutboxMetrics, OutboxTable, RelayPass};
+    #[pymodule_export]
+    use super::positions::Positions;
     #[pymodule_export]
     use super::progress::RecoveryProgress;
     #[pymodule_export]
@@ -77,10 +89,7 @@ mod _native {
     #[pymodule_export]
     use super::replication::{ReplicationPeer, ReplicationStatus};
     #[pymodule_export]
-    use super::reports::{
-        _restore, Backlog, GroupProgress, Positions, RecoveryReport, RemovedFiles, StoreStats,
-        TopicStats,
-    };
+    use super::restore::_restore;
     #[pymodule_export]
     use super::scan::Scan;
     #[pymodule_export]
@@ -99,6 +108,7 @@ mod _native {
     #[pymodule_init]
     fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {
         super::diagnostics::install();
+        super::results::add_classes(module)?;
         super::add_constants(module)
     }
 }
@@ -114,7 +124,7 @@ fn add_constants(module: &Bound<'_, PyModule>) -> PyResult<()> {
     let phases: Vec<(i32, &str)> =
         cairnlog::RecoveryPhase::ALL.iter().map(|phase| (phase.code(), phase.name())).collect();
     module.add("RECOVERY_PHASES", phases)?;
-    module.add("RESTORED", reports::RESTORED)?;
+    module.add("RESTORED", restore::all().map(|(name, _)| *name).collect::<Vec<_>>())?;
     module.add("OPTION_NAMES", cairnlog::StoreOptions::NAMES.to_vec())?;
     module.add("VERSION", env!("CARGO_PKG_VERSION"))
 }

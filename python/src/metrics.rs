@@ -1,5 +1,6 @@
 //! What a store has measured since it was opened.
 
+use cairnlog::Status;
 use pyo3::prelude::*;
 
 /// The distribution of measured values.
@@ -79,12 +80,15 @@ impl<'py> FromPyObject<'_, 'py> for Metrics {
         metrics.messages = number("messages")?;
         metrics.bytes = number("bytes")?;
         metrics.refused = number("refused")?;
+        metrics.fenced = object.getattr("fenced")?.extract::<bool>()?.then_some(Status::Fenced);
         Ok(Self(metrics))
     }
 }
 
 impl From<cairnlog::Metrics> for Metrics {
-    fn from(metrics: cairnlog::Metrics) -> Self {
+    fn from(mut metrics: cairnlog::Metrics) -> Self {
+        // Python shows only whether there is a status, so a copy must not differ by it.
+        metrics.fenced = metrics.fenced.and(Some(Status::Fenced));
         Self(metrics)
     }
 }
@@ -132,6 +136,12 @@ impl Metrics {
     #[getter]
     fn messages(&self) -> u64 {
         self.0.messages
+    }
+
+    /// Whether the store refuses writes after a failure. `Store.failure` says why.
+    #[getter]
+    fn fenced(&self) -> bool {
+        self.0.fenced.is_some()
     }
 
     /// The size of their records, in bytes.

@@ -12,13 +12,17 @@ use crate::blocking::{self, Limit};
 use crate::errors::{OrRaise, closed};
 use crate::read::{self, FilterArgument};
 use crate::store::ReadableStore;
-use crate::tail::{READ_AHEAD, READ_AHEAD_BYTES};
+use crate::tail::READ_AHEAD_BYTES;
 use crate::time::{self, Timeout};
 use crate::view::MessageView;
 use crate::wait::{Wait, try_lock};
 
 /// The most messages that one step looks at. Between steps, signals are checked.
 const MOST_LOOKED_AT: usize = 10_000;
+/// The same for each further message of a read. So a rare message does not wait for the next one.
+const LOOKED_AHEAD: usize = 16;
+/// The least and the most messages that a read takes. The number doubles while there are more.
+const READ_AHEAD: (usize, usize) = (32, 512);
 
 /// What an iterator does at the readable end of the log.
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +49,8 @@ struct Place {
     ahead: VecDeque<cairnlog::MessageView>,
     /// Whether the last read reached the end of the log.
     is_at_end: bool,
+    /// How many messages the next read fetches ahead.
+    wanted: usize,
 }
 
 impl Place {
@@ -54,8 +60,11 @@ impl Place {
     }
 
     fn next(&mut self) -> Step {
-        let ahead = self.ahead.pop_front().map(|message| Ok(Some(message)));
-        ahead.or_else(|| self.scan.look(MOST_LOOKED_AT))
+        if let Err(error) = self.read_ahead() {
+            return Some(Err(error));
+        }
+        let next = self.ahead.pop_front();
+        (next.is_some() || !self.is_at_end).then_some(Ok(next))
     }
 
     /// Reads more messages, if none are left.
@@ -65,11 +74,16 @@ impl Place {
         }
         self.is_at_end = false;
         let mut bytes = 0;
-        while self.ahead.len() < READ_AHEAD && bytes < READ_AHEAD_BYTES {
-            match self.scan.look(MOST_LOOKED_AT) {
+        while self.ahead.len() < self.wanted && bytes < READ_AHEAD_BYTES {
+            match self.scan.look(if bytes == 0 { MOST_LOOKED_AT } else { LOOKED_AHEAD }) {
                 Some(Ok(Some(message))) => {
                     bytes += message.size_bytes() as usize;
+                    let file = message.place().file;
                     self.ahead.push_back(message);
+                    // Messages that were read ahead keep their files.
+                    if self.ahead.front().is_some_and(|first| first.place().file != file) {
+                        break;
+                    }
                 }
                 Some(Ok(None)) => break,
                 Some(Err(error)) if self.ahead.is_empty() => return Err(error),
@@ -81,6 +95,7 @@ impl Place {
                 }
             }
         }
+        self.wanted = (2 * self.ahead.len()).clamp(READ_AHEAD.0, READ_AHEAD.1);
         Ok(())
     }
 }
@@ -103,8 +118,13 @@ impl Scan {
         if topic.is_some() || filter.is_some() {
             scan = scan.select(topic, read::filter(py, filter)?);
         }
-        let place = Place { scan, ahead: VecDeque::new(), is_at_end: false };
+        let place = Place { scan, ahead: VecDeque::new(), is_at_end: false, wanted: READ_AHEAD.0 };
         Ok(Self { place: Mutex::new(Some(place)), at_end, store: store.clone().unbind() })
+    }
+
+    /// Returns a message that was read ahead. This keeps the interpreter, and never waits.
+    fn take_read(&self) -> Option<MessageView> {
+        try_lock(&self.place)?.as_mut()?.ahead.pop_front().map(MessageView::from)
     }
 
     /// Calls `act` with the position. Detaches from the interpreter first, because another thread
@@ -124,6 +144,9 @@ impl Scan {
     /// Waits for a message in slices. The lock is free between them. The time counts only at the
     /// end of the log.
     fn follow(&self, py: Python<'_>, timeout: Option<Duration>) -> PyResult<Option<MessageView>> {
+        if let Some(message) = self.take_read() {
+            return Ok(Some(message));
+        }
         let limit = Limit::after(timeout);
         loop {
             let slice = limit.slice();
@@ -222,6 +245,9 @@ impl Scan {
         match self.at_end {
             AtEnd::Stop => loop {
                 self.store.get().check_open(py)?;
+                if let Some(message) = self.take_read() {
+                    return Ok(Some(message));
+                }
                 match self.with(py, Place::next)?.transpose().or_raise(py)? {
                     None => return Ok(None),
                     Some(Some(message)) => return Ok(Some(message.into())),

@@ -15,9 +15,9 @@ use crate::time::{self, Timeout};
 use crate::view::MessageView;
 use crate::wait::{self, Wait, try_lock};
 
-/// The largest number of messages that one read takes, and the largest size of their records. A
-/// single message can be larger.
-pub(crate) const READ_AHEAD: usize = 32;
+/// The number of messages that the first read takes, and the largest size of the records of a read.
+/// A single message can be larger.
+const READ_AHEAD: usize = 32;
 pub(crate) const READ_AHEAD_BYTES: usize = 1 << 20;
 
 /// An iterator over the messages of a queue, or of all queues of a topic, from `Store.tail`. At the
@@ -49,6 +49,8 @@ struct Place {
     ahead: VecDeque<cairnlog::MessageView>,
     /// Whether the last read reached the end of the queue.
     at_end: bool,
+    /// How many messages the next read asks for.
+    wanted: usize,
 }
 
 /// The result of one step.
@@ -118,6 +120,11 @@ impl Tail {
     /// checked often, even if a filter rejects a million messages.
     fn follow(&self, py: Python<'_>, timeout: Option<Duration>) -> PyResult<Option<MessageView>> {
         let opened = self.store.get().opened();
+        // A message that was read ahead needs no release of the interpreter.
+        let places = try_lock(&self.places).filter(|_| !opened.is_closed());
+        if let Some(message) = places.and_then(|mut places| places.as_mut()?.take()) {
+            return Ok(Some(message.into()));
+        }
         let limit = Limit::after(timeout);
         loop {
             let slice = limit.slice();
@@ -188,13 +195,14 @@ impl Tail {
     /// stays, and the queue can grow up to it.
     fn read_queue(&self, opened: &StoreHandle, place: &mut Place) -> cairnlog::Result<()> {
         let request = ReadRequest::new(&self.topic, place.queue_id, place.position)
-            .max_messages(READ_AHEAD)
+            .max_messages(place.wanted)
             .max_bytes(READ_AHEAD_BYTES)
             .filter(self.filter.clone());
         let batch = opened.read(&request)?;
         let next = batch.next_offset();
         place.at_end = next <= place.position || next >= batch.max_offset().to_i64();
         place.position = place.position.max(next);
+        place.wanted = batch.next_read_ahead();
         place.ahead.extend(batch.into_messages());
         Ok(())
     }
@@ -251,7 +259,7 @@ impl Places {
 
 impl Place {
     fn new(queue_id: i32, position: i64) -> Self {
-        Self { queue_id, position, ahead: VecDeque::new(), at_end: false }
+        Self { queue_id, position, ahead: VecDeque::new(), at_end: false, wanted: READ_AHEAD }
     }
 
     fn offset(&self) -> QueueOffset {

@@ -1,6 +1,6 @@
 //! The times and durations that Python code passes.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use cairnlog::Schedule;
 use pyo3::exceptions::{PyTypeError, PyValueError};
@@ -67,8 +67,20 @@ pub(crate) fn limit(timeout: Option<Timeout>) -> Option<Duration> {
 
 /// A point in time, in milliseconds since the Unix epoch. Python passes this number or a
 /// `datetime`. One without a time zone is local time, as for Python itself.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Moment(pub(crate) i64);
+
+/// Becomes a `datetime` in UTC. That type ends with the year 9999.
+impl<'py> IntoPyObject<'py> for Moment {
+    type Target = PyDateTime;
+    type Output = Bound<'py, PyDateTime>;
+    type Error = PyErr;
+
+    fn into_pyobject(self, py: Python<'py>) -> PyResult<Self::Output> {
+        let time_ms = self.0.clamp(0, 253_402_300_799_999).cast_unsigned();
+        (UNIX_EPOCH + Duration::from_millis(time_ms)).into_pyobject(py)
+    }
+}
 
 impl FromPyObject<'_, '_> for Moment {
     type Error = PyErr;

@@ -1,6 +1,7 @@
 //! Messages that were read from the log. They keep their log file mapped, and copy nothing.
 
 use std::ffi::c_int;
+use std::fmt;
 
 use cairnlog::{CopiedRecord, RecordView};
 use pyo3::exceptions::{PyBufferError, PyValueError};
@@ -88,8 +89,21 @@ impl MappedBytes {
 ///
 /// `copy.copy` makes a copy in memory, which keeps no log file. `pickle` does so in another
 /// process.
-#[pyclass(frozen, module = "cairnlog")]
+#[pyclass(frozen, from_py_object, module = "cairnlog")]
+#[derive(Clone)]
 pub(crate) struct MessageView(Source);
+
+impl PartialEq for MessageView {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.record().bytes() == other.0.record().bytes()
+    }
+}
+
+impl fmt::Debug for MessageView {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.record().fmt(f)
+    }
+}
 
 impl From<cairnlog::MessageView> for MessageView {
     fn from(view: cairnlog::MessageView) -> Self {

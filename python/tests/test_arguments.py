@@ -34,6 +34,7 @@ RIGHT: dict[str, Any] = {
     "schedule": "10m",
     "share": 0.5,
     "started": True,
+    "state": "ready",
     "store": "orders",
     "text": "a",
     "timeout": 0,

@@ -39,7 +39,17 @@ def every_result(store: Store) -> list[Any]:
         store.stats().topics["orders"],
     ]
     peer = _native._restore("ReplicationPeer", PEER)
-    return [*results, peer]
+    store.append("mails", b"x")
+    store.every("1d", "mails", b"x", key="daily")
+    with store.consumer("senders", "mails", start_from="first", retry_delays=["1h"]) as consumer:
+        (delivery,) = consumer.poll(1, LONG)
+        delivery.note_error("refused")
+        delivery.retry_later()
+        page = store.job_page("senders", "mails", "retrying")
+        results += [page, *page.jobs, *page.jobs[0].errors, *store.series()]
+        results += store.workers("senders")
+    with store.subscribe("billing", "orders", print) as push:
+        return [*results, peer, push.state()]
 
 
 class PEER:
@@ -75,7 +85,7 @@ def test_no_class_of_results_is_forgotten() -> None:
     for name, kind in vars(_native).items():
         if inspect.isclass(kind) and name not in others | set(_native.RESTORED):
             members = [member for name, member in vars(kind).items() if not name.startswith("_")]
-            assert any(map(inspect.ismethoddescriptor, members)), f"reports.rs does not list {name}"
+            assert any(map(inspect.ismethoddescriptor, members)), f"restore.rs does not list {name}"
 
 
 def length(message: cairnlog.MessageView) -> tuple[int, str | None]:

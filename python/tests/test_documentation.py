@@ -16,6 +16,7 @@ import pytest
 import cairnlog
 import cairnlog._aio_consumers
 import cairnlog.aio
+import cairnlog.testing
 from cairnlog import _native, errors, job_state, outcome, progress, push, status, transaction
 from conftest import LONG
 
@@ -29,6 +30,8 @@ def doctests() -> list[doctest.DocTest]:
         cairnlog,
         cairnlog.aio,
         cairnlog._aio_consumers,
+        cairnlog.outbox,
+        cairnlog.testing,
         errors,
         job_state,
         outcome,

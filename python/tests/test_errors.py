@@ -9,7 +9,7 @@ import pickle
 import pytest
 
 import cairnlog
-from cairnlog import Status, _native, _tasks, errors
+from cairnlog import Status, _native, errors
 
 
 def test_numbers_and_names_are_the_engines() -> None:
@@ -95,6 +95,5 @@ def test_exceptions_can_be_pickled() -> None:
 
 def test_what_needs_files_refuses_a_cluster() -> None:
     address = "rocketmq://127.0.0.1:1"
-    for call in (cairnlog.Store.open_reader, lambda path: _tasks.open_store(path, {})):
-        with pytest.raises(cairnlog.UnsupportedError, match="cluster"):
-            call(address)
+    with pytest.raises(cairnlog.UnsupportedError, match="cluster"):
+        cairnlog.Store.open_reader(address)

@@ -294,3 +294,14 @@ def test_a_child_can_use_a_store_that_remembers_the_preset(store: Store, start: 
     process.run("os.waitpid(child, 0)")
     settle(store)
     assert counts(store) == (2, 0, 0, 0)
+
+
+def test_a_group_forgets_a_filter(open_store: OpenStore) -> None:
+    store = open_store(preset="jobs")
+    store.consumer("senders", "notes", filter="mail || sms").close()
+    for tag in ("sms", "mail"):
+        store.append("notes", tag, tag=tag)
+    with store.consumer("senders", "notes", filter="mail", forget_filter="mail || sms") as worker:
+        (job,) = worker.poll(1, LONG)
+        assert job.message.text() == "mail" and job.acknowledge()
+        assert store.backlog("senders", "notes").ready == 0

@@ -11,7 +11,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Iterator
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +19,8 @@ import pytest
 
 import cairnlog
 from cairnlog import Delivery, Store
-from conftest import LONG, OpenStore, wait_until
+from cairnlog.aio import AsyncStore
+from conftest import LONG, OpenStore, mapped_files, wait_until
 from test_consumer import NO_DELAY, fill, lag, number
 
 FIRST: Any = {"start_from": "first"}
@@ -222,7 +223,7 @@ def test_a_hanging_call_keeps_one_thread(open_store: OpenStore) -> None:
     fill(store, 1, range(1))
     with store.subscribe("billing", "orders", listen, threads=3, **limits, **FIRST):
         assert store.wait_message("%DLQ%billing", 0, 0, LONG)
-        wait_until(lambda: sorted(tried) == [0, 1])
+        assert tried == [0]
         fill(store, 1, range(1, 9))
         # On a slow machine these messages time out, too, and are delivered twice.
         wait_until(lambda: set(done) == set(range(1, 9)))
@@ -321,10 +322,9 @@ def test_a_failed_coroutine_gets_its_messages_again(
 
     with store.subscribe("billing", "orders", listen, max_batch=5, **FIRST):
         wait_until(lambda: len(tried) == 4)
-    # The second call was stopped, which is not a failed attempt.
-    assert tried == [0, 1, 1, 2]
+    assert tried == [0, 1, 2, 3]
     logged = [record for record in caplog.records if "listener of group" in record.getMessage()]
-    assert [record.exc_info is not None for record in logged] == [True, False]
+    assert [record.exc_info[0] for record in logged] == [LookupError, SystemExit]
     del logged
     assert lag(store, "billing") == 0
     caplog.clear()
@@ -332,16 +332,16 @@ def test_a_failed_coroutine_gets_its_messages_again(
 
 @pytest.mark.parametrize("stop", [KeyboardInterrupt, SystemExit, asyncio.CancelledError])
 @pytest.mark.parametrize("kind", ["function", "coroutine", "future"])
-def test_a_stopped_call_is_no_failed_try(
+def test_an_exception_is_a_stop_only_while_the_consumer_stops(
     store: Store, caplog: pytest.LogCaptureFixture, stop: type[BaseException], kind: str
 ) -> None:
-    fill(store, 1, range(2))
     tried: list[tuple[int, int]] = []
 
     def work(delivery: Delivery) -> None:
         tried.append((number(delivery), delivery.reconsume_times))
-        if len(tried) < 3:
-            raise stop
+        if len(tried) == 2:
+            push.stop()
+        raise stop
 
     async def work_later(delivery: Delivery) -> None:
         work(delivery)
@@ -358,13 +358,13 @@ def test_a_stopped_call_is_no_failed_try(
         return future
 
     listener = {"function": work, "coroutine": work_later, "future": begin}[kind]
-    with store.subscribe(
-        "billing", "orders", listener, threads=1, order="orderly", max_reconsume_times=0, **FIRST
-    ):
-        wait_until(lambda: len(tried) == 4)
-    assert tried == [(0, 0), (0, 0), (0, 0), (1, 0)]
-    assert caplog.text.count("stopped the listener") == 1
-    assert lag(store, "billing") == 0
+    with store.subscribe("billing", "orders", listener, threads=1, max_reconsume_times=0) as push:
+        fill(store, 1, range(2))
+        wait_until(lambda: push.state().threads == 0)
+    assert tried == [(0, 0), (1, 0)]
+    assert caplog.text.count("stopped the listener") == caplog.text.count("billing failed") == 1
+    backlog = store.backlog("billing", "orders")
+    assert (backlog.dead, backlog.ready) == (1, 1)
     caplog.clear()
 
 
@@ -446,3 +446,190 @@ def test_a_dead_letter_says_why_it_failed(store: Store, caplog: pytest.LogCaptur
         delivery.note_error("caf\xe9 \ud800")
         assert delivery.retry_later()
         assert str(error_of("own")).startswith("caf\xe9 \ufffd")
+
+
+def test_the_error_has_its_causes(store: Store, caplog: pytest.LogCaptureFixture) -> None:
+    async def send() -> None:
+        raise RuntimeError("x" * 2000) from LookupError("no such mailbox")
+
+    async def listen(delivery: Delivery) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(send())
+
+    with store.subscribe("billing", "orders", listen, max_reconsume_times=0):
+        store.append("orders", b"0")
+        assert store.wait_message("%DLQ%billing", 0, 0, LONG)
+    error = store.read("%DLQ%billing", 0, 0)[0].property("CAIRN_ERROR") or ""
+    assert error.startswith("ExceptionGroup: ")
+    assert error.endswith("x...; caused by LookupError: no such mailbox")
+    caplog.clear()
+
+
+@pytest.mark.parametrize("kind", ["function", "coroutine"])
+def test_a_call_that_outlasts_its_timeout_is_interrupted(
+    store: Store, caplog: pytest.LogCaptureFixture, kind: str
+) -> None:
+    done: list[int] = []
+
+    def work(delivery: Delivery) -> None:
+        while number(delivery) == 0:
+            time.sleep(0.01)
+        done.append(number(delivery))
+
+    async def work_later(delivery: Delivery) -> None:
+        await asyncio.sleep(LONG * 10 if number(delivery) == 0 else 0)
+        done.append(number(delivery))
+
+    options: Any = {"threads": 1, "consume_timeout_ms": 200, "interrupt_on_timeout": True}
+    with store.subscribe(
+        "billing", "orders", work if kind == "function" else work_later, **options
+    ):
+        id = store.append("orders", b"0").offset_message_id
+        store.append("orders", b"1")
+        wait_until(lambda: done == [1] and id in caplog.text)
+    caplog.clear()
+
+
+@pytest.mark.parametrize("kind", ["function", "coroutine", "future"])
+def test_failed_calls_free_their_log_file_without_the_garbage_collector(
+    open_store: OpenStore, tmp_path: Path, caplog: pytest.LogCaptureFixture, kind: str
+) -> None:
+    def function(delivery: Delivery) -> None:
+        raise LookupError
+
+    async def coroutine(delivery: Delivery) -> None:
+        raise LookupError
+
+    # A record of the log would keep the exception.
+    caplog.set_level(logging.CRITICAL, "cairnlog")
+    store = open_store()
+    gc.disable()
+    try:
+        with ThreadPoolExecutor() as pool:
+            listeners: Any = {"function": function, "coroutine": coroutine}
+            listener = listeners.get(kind, lambda one: pool.submit(function, one))
+            with store.subscribe("billing", "orders", listener, max_reconsume_times=0):
+                store.append("orders", b"0")
+                wait_until(lambda: store.backlog("billing", "orders").dead == 1)
+        store.close()
+        wait_until(lambda: not mapped_files(tmp_path))
+    finally:
+        gc.enable()
+
+
+@pytest.mark.parametrize("kind", ["cleans up", "in an executor"])
+def test_an_interrupted_call_keeps_its_thread_until_it_ends(
+    store: Store, caplog: pytest.LogCaptureFixture, kind: str
+) -> None:
+    release, calls = threading.Event(), []
+
+    async def main() -> None:
+        async def clean_up(delivery: Delivery) -> None:
+            calls.append(delivery.reconsume_times)
+            try:
+                await asyncio.sleep(LONG * 10)
+            finally:
+                await asyncio.to_thread(release.wait, LONG)
+
+        def submit(delivery: Delivery) -> Future[bool]:
+            calls.append(delivery.reconsume_times)
+            return pool.submit(release.wait, LONG)
+
+        options: Any = {"consume_timeout_ms": 200, "interrupt_on_timeout": True}
+        options |= {"retry_delays": [0], "max_reconsume_times": 2}
+        listener = clean_up if kind == "cleans up" else submit
+        async with await AsyncStore(store).subscribe("billing", "orders", listener, **options):
+            store.append("orders", b"0")
+            await asyncio.to_thread(wait_until, lambda: store.backlog("billing", "orders").dead)
+            release.set()
+
+    with ThreadPoolExecutor() as pool:
+        asyncio.run(main())
+    assert len(calls) == 1
+    caplog.clear()
+
+
+def test_a_call_that_its_loop_never_runs_is_a_stop(
+    store: Store, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def subscribe() -> Any:
+        return await AsyncStore(store).subscribe("billing", "orders", asyncio.sleep, concurrency=1)
+
+    loop = asyncio.new_event_loop()
+    push = loop.run_until_complete(subscribe())
+    store.append("orders", b"0")
+    wait_until(lambda: store.backlog("billing", "orders").running == 1)
+    loop.close()
+    with store.consumer("billing", "orders") as consumer:
+        assert consumer.poll(1, LONG)[0].reconsume_times == 0 and push.state().stopped
+    caplog.clear()
+
+
+def test_the_end_of_a_loop_is_a_stop_however_long_it_takes(
+    store: Store, caplog: pytest.LogCaptureFixture
+) -> None:
+    kept: list[Any] = []
+
+    async def main() -> None:
+        called = asyncio.Event()
+
+        async def work(delivery: Delivery) -> None:
+            called.set()
+            await asyncio.sleep(LONG * 10)
+
+        async def other() -> None:
+            try:
+                await asyncio.sleep(LONG * 10)
+            finally:
+                await asyncio.to_thread(wait_until, lambda: "group billing" in caplog.text)
+
+        kept.append(await AsyncStore(store).subscribe("billing", "orders", work))
+        store.append("orders", b"0")
+        await called.wait()
+        kept.append(asyncio.create_task(other()))
+        await asyncio.sleep(0)
+
+    asyncio.run(main())
+    with store.consumer("billing", "orders") as consumer:
+        assert consumer.poll(1, LONG)[0].reconsume_times == 0
+    caplog.clear()
+
+
+def test_a_close_with_a_limit_leaves_a_hanging_call_behind(
+    store: Store, caplog: pytest.LogCaptureFixture
+) -> None:
+    release = threading.Event()
+    with store.subscribe("billing", "orders", lambda _: release.wait(LONG), threads=2) as push:
+        store.append("orders", b"0")
+        wait_until(lambda: push.state().busy_threads == 1)
+        assert not push.close(0.02)
+    state = push.state()
+    assert (state.stopped, state.busy_threads) == (True, 1) and state.oldest_call_seconds >= 0.02
+    with store.consumer("billing", "orders") as consumer:
+        assert consumer.poll(1, LONG)[0].reconsume_times == 0
+    release.set()
+    wait_until(lambda: consume_threads() == [])
+    caplog.clear()
+
+
+def test_a_cancelled_call_fails_unless_its_event_loop_ends(
+    store: Store, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def main() -> cairnlog.aio.AsyncPushConsumer:
+        async def listen(delivery: Delivery) -> None:
+            if number(delivery) == 0:
+                raise asyncio.CancelledError
+            began.set()
+            await asyncio.sleep(LONG)
+
+        began, subscribe = asyncio.Event(), cairnlog.aio.AsyncStore(store).subscribe
+        push = await subscribe("billing", "orders", listen, concurrency=1, max_reconsume_times=0)
+        fill(store, 1, range(2))
+        await began.wait()
+        return push
+
+    push = asyncio.run(main())
+    wait_until(lambda: consume_threads() == [])
+    backlog = store.backlog("billing", "orders")
+    assert (push.closed, backlog.dead, backlog.ready) == (True, 1, 1)
+    caplog.clear()

@@ -93,9 +93,10 @@ with cairnlog.Store.open("store", **options) as store, store.consumer("g", "mail
     for _ in range({finished}):
         worker.poll(1, 30)[0].acknowledge()
     end = time.monotonic() + {wait}
-    while shutil.disk_usage(".").free < 5_000_000 and time.monotonic() < end:
+    # The store takes some of the free space again, for its ballast.
+    while not (is_free := shutil.disk_usage(".").free >= 5_000_000) and time.monotonic() < end:
         time.sleep(0.1)
-print(shutil.disk_usage(".").free >= 5_000_000, os.path.exists("store/abort"))
+print(is_free, os.path.exists("store/abort"))
 print(cairnlog.Store.open_reader("store").backlog("g", "mails").scheduled)
 """
 
@@ -156,10 +157,11 @@ def on_a_small_disk(directory: Path, program: str) -> list[str]:
     done = subprocess.run(
         [*command, sys.executable, "-c", program],
         capture_output=True,
-        check=True,
+        check=False,
         text=True,
         env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
     )
+    assert done.returncode == 0, done.stderr[-2000:]
     return done.stdout.split()
 
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -179,3 +181,80 @@ def test_a_worker_that_polls_keeps_its_orderly_queue(open_store: OpenStore, star
     assert worker.answer() == []
     assert worker.ask("in_hand.acknowledge()") is True
     assert worker.ask("consumer.poll(1, LONG)[0].message.text()") == "second"
+
+
+def test_no_awaited_call_blocks_the_loop(open_store: OpenStore, start: Start) -> None:
+    leader = start().open()
+
+    async def main(store: AsyncStore) -> None:
+        end = (await store.send("jobs", "0")).end_offset
+        consumer, idle = await store.consumer("a", "jobs"), await store.consumer("b", "jobs")
+        tails = [store.tail("jobs", 0, 1), store.tail("jobs"), store.tail_log(end)]
+        await tails[1].next_message(LONG)
+        leader.stop()
+        calls = [
+            store.send("jobs", "1"),
+            store.append_many([cairnlog.Message("jobs", "2"), cairnlog.Message("jobs", "3")]),
+            store.send("jobs", "4"),
+            store.flush(),
+            store.wait_durable(end),
+            store.wait_dispatched(end + 1),
+            store.wait_message("jobs", 0, 1),
+            consumer.poll(),
+            idle.__aexit__(None, None, None),
+            *(tail.next_message() for tail in tails),
+        ]
+        tasks = [asyncio.ensure_future(call) for call in calls]
+        for _ in range(20):
+            await asyncio.sleep(0.01)
+        assert not tasks[0].done()
+        # Only a loop that runs gets here.
+        leader.resume()
+        await asyncio.wait_for(asyncio.gather(*tasks), LONG)
+        assert [message.text() for message in store.store.scan()] == list("01234")
+        consumer.close()
+
+    async def wrap() -> None:
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(16))
+        await main(AsyncStore(open_store(**SHARED)))
+
+    asyncio.run(wrap())
+
+
+def test_cancelled_sends_keep_their_order_and_leave_the_executor_alone(
+    open_store: OpenStore, start: Start
+) -> None:
+    leader = start().open()
+
+    async def main() -> None:
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
+        store = AsyncStore(open_store(**SHARED))
+        leader.stop()
+        many = [cairnlog.Message("jobs", "early")] * 50
+        for call in (store.append_many(many), store.send("jobs", "early")):
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(call, 0.05)
+        last = asyncio.ensure_future(store.send("jobs", "last"))
+        await asyncio.wait_for(asyncio.to_thread(leader.resume), LONG)
+        await last
+        assert [message.text() for message in store.store.scan()][-1] == "last"
+        await store.close()
+
+    asyncio.run(main())
+
+
+def test_auto_extend_outlasts_a_stopped_leader(open_store: OpenStore, start: Start) -> None:
+    leader = start().open()
+    store = open_store(**SHARED)
+    store.append("jobs", "long")
+    options: Any = {"start_from": "first", "consume_timeout_ms": 3000, "auto_extend": True}
+    leader.run('other = store.consumer("g", "jobs", start_from="first", competing=True)')
+    with store.consumer("g", "jobs", competing=True, **options) as worker:
+        (job,) = worker.poll(1, LONG)
+        leader.run("found = []; poll = lambda: found.extend(other.poll(1, 5))")
+        leader.run("threading.Thread(target=poll).start()")
+        leader.stop()
+        time.sleep(4)
+        leader.resume()
+        assert leader.ask("len(found + other.poll(1, 0))") == 0
+        assert job.acknowledge()

@@ -46,6 +46,8 @@ except cairnlog.FencedError:
     pass
 else:
     sys.exit("the store is not fenced")
+assert store.failure.status is cairnlog.Status.WRONG_FILE_SIZE and store.metrics().fenced
+assert 'cairnlog_fenced{store="a"} 1' in store.metrics().to_prometheus("a")
 assert bytes(store.read_at(0).body) == b"x" * 1000
 print("alive")
 """

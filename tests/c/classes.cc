@@ -2,6 +2,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <iostream>
+#include <map>
 
 #include "cairnlog.hpp"
 
@@ -28,6 +29,41 @@ template <typename Call> static cairn_status status_of(Call call) {
     return CAIRN_STATUS_OK;
 }
 
+static void append_in_every_way(const std::string &directory) {
+    const std::map<std::string, std::string> options = {{"segment_size_bytes", "64K"},
+                                                        {"flush_interval_ms", "1h"}};
+    cairnlog::Store store(directory + "/many", options);
+    const auto both = store.append_many({{"orders", "1", "new", {"a"}}, {"orders", "2"}});
+    CHECK(both.size() == 2 && both[1].queue_offset == 1);
+    CHECK(!store.wait_durable(both[1].end_offset, 0ms));
+    store.flush();
+    CHECK(store.wait_durable(both[1].end_offset));
+    CHECK(store.positions().durable_offset == both[1].end_offset);
+    CHECK(store.append_async({"orders", "3"}).get().queue_offset == 2);
+    CHECK(status_of([&] { store.append_async({"", "4"}); }) == CAIRN_STATUS_TOPIC_EMPTY);
+    try {
+        store.append_many(std::vector<cairnlog::Message>{{"orders", "4"}, {"", "5"}});
+        CHECK(false);
+    } catch (const cairnlog::Error &error) {
+        CHECK(error.appended().size() == 1 && error.appended()[0].queue_offset == 3);
+    }
+    CHECK(store.messages().begin()->keys() == "a" && !store.failure());
+
+    const std::vector<std::string> topics = {"orders", "returns"};
+    const std::vector<std::pair<std::string, std::string>> first = {{"start_from", "first"}};
+    CHECK(!store.consumer("a", topics, first).poll(9, LONG).empty());
+    CHECK(!store.consumer("b", topics, {{"start_from", "first"}}).poll(9, LONG).empty());
+    CHECK(!store.consumer("c", "orders", first).poll(9, LONG).empty());
+    CHECK(!store.consumer("d", {"orders", "returns"}, first).poll(9, LONG).empty());
+    CHECK(store.consumer("e", topics).poll(9, 0ms).empty());
+    CHECK(store.consumer_offset("e", "orders", 0) == 4 && store.remove_consumed().files == 0);
+
+    cairn_store *opened = nullptr;
+    const std::string path = directory + "/many";
+    CHECK(cairn_store_open_reader(cairn_str_from(path.c_str()), nullptr, &opened, nullptr) == 0);
+    CHECK(cairnlog::Store(opened).messages().begin()->body() == "1");
+}
+
 static void flush_and_back_up(const std::string &directory) {
     const std::string from = directory + "/from", to = directory + "/to";
     // With this interval, only flush makes the message durable.
@@ -51,6 +87,7 @@ static void flush_and_back_up(const std::string &directory) {
 int main(int argc, char **argv) {
     CHECK(argc == 2);
     flush_and_back_up(argv[1]);
+    append_in_every_way(argv[1]);
     const std::string path = std::string(argv[1]) + "/store";
     cairnlog::Store store(path, {{"flush_mode", "sync"},
                                  {"segment_size_bytes", "64K"},

@@ -2,7 +2,10 @@
 #include <cstdio>
 #include <cstring>
 
+// Many programs include a C header in this way.
+extern "C" {
 #include "cairnlog.h"
+}
 
 static_assert(sizeof(cairn_status) == 4, "statuses have 32 bits");
 static_assert(CAIRN_STATUS_INTERNAL == 900, "numbers never change");

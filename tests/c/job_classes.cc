@@ -124,6 +124,34 @@ static void two_topics(cairnlog::Store store) {
     }
 }
 
+static void steering(cairnlog::Store store) {
+    const std::string id = cairnlog::id_of(store.append("mails", "mail"));
+    store.every("1d", "daily", {"mails", "report"});
+    auto worker = store.consumer("senders", "mails");
+    const auto first = worker.poll(1, LONG).at(0);
+    CHECK(store.workers("senders").at(0).running == std::vector{id});
+    CHECK(store.job("senders", id)->running_since > cairnlog::Time());
+    first.note_error("refused");
+    CHECK(first.retry_after(1h));
+    const auto page = store.job_page("senders", "mails", CAIRN_JOB_SET_RETRYING);
+    const auto &job = page.jobs.at(0);
+    CHECK(!page.cursor && job.id == id && job.error == "refused" && !job.process);
+    CHECK(job.errors.at(0).attempt == 1 && job.message.body() == "mail");
+    CHECK(job.due > std::chrono::system_clock::now() && store.series().at(0).key == "daily");
+
+    store.pause("senders", "mails");
+    CHECK(store.run_now("senders", id) && worker.poll(1, 0s).empty());
+    store.resume("senders");
+    const auto second = worker.poll(1, LONG).at(0);
+    CHECK(!second.is_cancelled() && store.cancel_job(id) && second.is_cancelled());
+    CHECK(store.run_series_now("mails", "daily"));
+    CHECK(store.retry_jobs("senders", "mails", CAIRN_JOB_SET_DEAD) == 0);
+    CHECK(store.delete_jobs("senders", "mails", CAIRN_JOB_SET_READY) == 1);
+    worker.close();
+    CHECK(store.unsubscribe("senders", "mails"));
+    CHECK(!store.job("senders", std::string(24, '0') + "FFFFFFFF"));
+}
+
 int main(int argc, char **argv) {
     CHECK(argc == 2);
     const std::string directory = argv[1];
@@ -131,5 +159,6 @@ int main(int argc, char **argv) {
     two_topics(open_jobs(directory + "/two"));
     attempts(open_jobs(directory + "/attempts"));
     control(open_jobs(directory + "/control"));
+    steering(open_jobs(directory + "/steering"));
     return 0;
 }

@@ -28,6 +28,7 @@ OPTIONAL = {
     "out_error",
     "out_files",
     "out_found",
+    "out_id",
     "out_moved",
     "out_result",
     "out_results",
@@ -79,6 +80,11 @@ static int32_t checked(const cairn_transaction_check *check, void *user_data) {
     return CAIRN_TRANSACTION_ANSWER_UNKNOWN;
 }
 
+static bool ran(cairn_statement *statement, void *user_data) {
+    (void)statement, (void)user_data;
+    return false;
+}
+
 // Requires that the call fails because of this argument.
 #define CHECK_NULL(name, call) \\
     do { \\
@@ -107,12 +113,17 @@ int main(int argc, char **argv) {
     cairn_batch_items *batch_items = cairn_batch_items_new();
     cairn_consumer_options *consumer_options = cairn_consumer_options_new();
     cairn_consumer *consumer = NULL;
+    cairn_push_consumer *push_consumer = NULL;
     cairn_assigned_queues *assigned_queues = NULL;
     cairn_group_progress *group_progress = NULL;
     cairn_delays *delays = NULL;
     cairn_replication *replication = NULL;
     cairn_stats *stats = NULL;
     cairn_metrics *metrics = NULL;
+    cairn_outbox *outbox = NULL;
+    cairn_job_list *job_list = NULL;
+    cairn_series_list *series_list = NULL;
+    cairn_worker_list *worker_list = NULL;
     const cairn_recovery *recovery = cairn_store_recovery(store);
     CHECK_OK(cairn_store_append(store, &message, &append_result, &error));
     CHECK_OK(cairn_queue_open(store, text, 0, &queue, &error));
@@ -121,21 +132,33 @@ int main(int argc, char **argv) {
     CHECK_OK(cairn_tail_open(store, text, 0, 0, NULL, &tail, &error));
     CHECK_OK(cairn_consumer_options_subscribe(consumer_options, text, NULL, &error));
     CHECK_OK(cairn_consumer_open(store, text, consumer_options, &consumer, &error));
+    CHECK_OK(cairn_push_consumer_start(store, CAIRN_STR("pushed"), consumer_options, consumed, NULL,
+                                       1, 1, &push_consumer, &error));
     CHECK_OK(cairn_consumer_assigned(consumer, &assigned_queues, &error));
     CHECK_OK(cairn_store_group_progress(store, text, &group_progress, &error));
     CHECK_OK(cairn_store_delays(store, text, text, 1, &delays, &error));
     CHECK_OK(cairn_store_take_replication(store, &replication, &error));
     CHECK_OK(cairn_store_take_stats(store, &stats, &error));
     CHECK_OK(cairn_store_take_metrics(store, text, &metrics, &error));
+    CHECK_OK(cairn_store_job_page(store, text, text, CAIRN_JOB_SET_READY, CAIRN_STR(""), 1,
+                                  &job_list, &error));
+    CHECK_OK(cairn_outbox_new(CAIRN_STR("sqlite"), text, &outbox, &error));
+    CHECK_OK(cairn_store_series(store, text, &series_list, &error));
+    CHECK_OK(cairn_store_workers(store, text, &worker_list, &error));
 
 @CALLS@
 
+    cairn_outbox_free(outbox);
+    cairn_worker_list_free(worker_list);
+    cairn_series_list_free(series_list);
+    cairn_job_list_free(job_list);
     cairn_metrics_free(metrics);
     cairn_stats_free(stats);
     cairn_replication_free(replication);
     cairn_group_progress_free(group_progress);
     cairn_delays_free(delays);
     cairn_assigned_queues_free(assigned_queues);
+    cairn_push_consumer_free(push_consumer);
     cairn_consumer_free(consumer);
     cairn_consumer_options_free(consumer_options);
     cairn_batch_items_free(batch_items);
@@ -156,8 +179,10 @@ RIGHT = {
     "cairn_append_callback": "done",
     "cairn_consume_callback": "consumed",
     "cairn_scan_callback": "seen",
+    "cairn_sql_callback": "ran",
     "cairn_transaction_callback": "checked",
 }
+RIGHT_BY_NAME = {"state": "CAIRN_JOB_SET_READY", "columns": "&bytes", "statement": "NULL"}
 
 
 class Parameter(NamedTuple):
@@ -188,11 +213,13 @@ class Parameter(NamedTuple):
             return "sizeof buffer" if self.name == "capacity" else "buffer"
         if self.name == "size":
             return "sizeof message"
+        if self.name in RIGHT_BY_NAME:
+            return RIGHT_BY_NAME[self.name]
         if self.kind == "cairn_error":
             return "failed"
         short = self.kind.removeprefix("cairn_")
         initial = f"CAIRN_{short.upper()}_INIT"
-        if self.name.startswith("out_") or self.name == "cursor":
+        if self.name.startswith("out_") or (self.name == "cursor" and self.stars):
             return f"&({self.kind}){initial if initial in HEADER else '{0}'}"
         if self.stars:
             # Objects and structs have the name of their type.

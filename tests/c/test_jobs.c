@@ -302,6 +302,50 @@ static void interrupt_and_descriptor(const char *directory) {
     close_store(store);
 }
 
+static void lists_and_steering(const char *directory) {
+    cairn_store *store = open_jobs(directory, "steering");
+    const job_id first = append_mail(store, "first"), second = append_mail(store, "second");
+    const cairn_str none = {NULL, 0};
+    cairn_job_list *page = NULL, *next = NULL;
+    cairn_job job = CAIRN_JOB_INIT;
+    CHECK_OK(cairn_store_job_page(store, GROUP, TOPIC, CAIRN_JOB_SET_READY, none, 1, &page,
+                                  &error));
+    CHECK_OK(cairn_store_job_page(store, GROUP, TOPIC, CAIRN_JOB_SET_READY,
+                                  cairn_job_list_cursor(page), 5, &next, &error));
+    CHECK(cairn_job_list_len(next) == 1 && cairn_job_list_cursor(next).length == 0);
+    CHECK_STATUS(CAIRN_STATUS_OK, cairn_job_list_get(next, 0, &job));
+    CHECK(same_text(job.id, second.text) && job.process == 0 && job.running_since_ms == -1);
+    INVALID_STATUS(cairn_job_list_get(next, 1, &job));
+    cairn_job_list_free(page);
+    cairn_job_list_free(next);
+    INVALID(cairn_store_job_page(store, GROUP, TOPIC, CAIRN_JOB_STATE_FINISHED, none, 1, &page,
+                                 &error));
+
+    cairn_consumer *worker = join(store, GROUP, of_mails());
+    cairn_batch *batch = take(worker, "first");
+    CHECK_OK(cairn_delivery_note_error(batch, 0, CAIRN_STR("refused"), &error));
+    CHECK_OK(cairn_delivery_retry_after(batch, 0, HOUR_MS, NULL, &error));
+    cairn_batch_free(batch);
+    CHECK_OK(cairn_store_pause(store, GROUP, none, &error));
+    cairn_backlog counts = CAIRN_BACKLOG_INIT;
+    CHECK_OK(cairn_store_backlog(store, GROUP, TOPIC, &counts, &error));
+    CHECK(counts.paused == 1);
+    CHECK_OK(cairn_store_job(store, GROUP, cairn_str_from(first.text), &page, &error));
+    cairn_consumer_free(worker);
+    close_store(store);
+
+    // The list outlives its store.
+    cairn_job_error failure = CAIRN_JOB_ERROR_INIT;
+    cairn_message_view message = CAIRN_MESSAGE_VIEW_INIT;
+    CHECK_STATUS(CAIRN_STATUS_OK, cairn_job_list_get(page, 0, &job));
+    CHECK_STATUS(CAIRN_STATUS_OK, cairn_job_list_errors(page, 0, 0, &failure));
+    CHECK_STATUS(CAIRN_STATUS_OK, cairn_job_list_message(page, 0, &message));
+    CHECK(job.state == CAIRN_JOB_STATE_SCHEDULED && job.attempts == 1 && job.errors_count == 1);
+    CHECK(same_text(failure.text, "refused") && same_bytes(message.body, "first"));
+    INVALID_STATUS(cairn_job_list_errors(page, 0, 1, &failure));
+    cairn_job_list_free(page);
+}
+
 int main(int argc, char **argv) {
     const char *directory = directory_argument(argc, argv);
     the_preset_sets_only_what_is_not_named(directory);
@@ -311,5 +355,6 @@ int main(int argc, char **argv) {
     a_reader_counts(directory);
     withdrawals(directory);
     interrupt_and_descriptor(directory);
+    lists_and_steering(directory);
     return 0;
 }

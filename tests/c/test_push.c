@@ -2,6 +2,7 @@
 // library and may take long, but cannot close its own consumer. No callback runs after the end.
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "check.h"
@@ -184,11 +185,47 @@ static void a_stop_is_no_failed_try(const char *directory) {
     close_store(store);
 }
 
+// Uses more stack than a thread of Rust has, and waits until `user_data` is 2.
+static int32_t hang(const cairn_batch *batch, void *user_data) {
+    struct rlimit limit;
+    CHECK(getrlimit(RLIMIT_STACK, &limit) == 0 && cairn_batch_len(batch) == 1);
+    volatile char large[limit.rlim_cur >= (8 << 20) ? 3 << 20 : 4096];
+    for (size_t at = sizeof large; at > 0; at -= 1024) {
+        large[at - 1] = 1;
+    }
+    atomic_store((atomic_int *)user_data, large[1023]);
+    WAIT_UNTIL(atomic_load((atomic_int *)user_data) == 2);
+    return CAIRN_CONSUME_STATUS_SUCCESS;
+}
+
+static void a_server_stops_in_time(const char *directory) {
+    cairn_error *error = NULL;
+    cairn_push_consumer *push = NULL;
+    cairn_listener_state state = CAIRN_LISTENER_STATE_INIT;
+    atomic_int step = 0;
+    cairn_store *store = open_quick(directory, "server");
+    cairn_consumer_options *options = from_first("t");
+    CHECK_OK(cairn_push_consumer_start(store, CAIRN_STR("g"), options, hang, &step, 2, 1, &push,
+                                       &error));
+    cairn_consumer_options_free(options);
+    append_number(store, "t", 0, 0);
+    WAIT_UNTIL(atomic_load(&step) == 1);
+    CHECK_OK(cairn_push_consumer_stop(push, &error));
+    CHECK_FAILS(CAIRN_STATUS_WAIT_TIMEOUT, cairn_push_consumer_close_within(push, 20, &error));
+    CHECK_OK(cairn_push_consumer_state(push, &state, &error));
+    CHECK(state.stopped == 1 && state.busy_threads == 1 && state.oldest_call_us >= 20000);
+    atomic_store(&step, 2);
+    CHECK_OK(cairn_push_consumer_close_within(push, CAIRN_WAIT_FOREVER, &error));
+    cairn_push_consumer_free(push);
+    close_store(store);
+}
+
 int main(int argc, char **argv) {
     const char *directory = directory_argument(argc, argv);
     what_fails_comes_again(directory, 1);
     what_fails_comes_again(directory, 5);
     a_stop_is_no_failed_try(directory);
+    a_server_stops_in_time(directory);
     the_store_may_end_first(directory);
     a_callback_may_take_long(directory);
     return 0;

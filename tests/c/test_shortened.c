@@ -54,8 +54,10 @@ static void appends_fail(const char *directory) {
     cairn_error *error = NULL;
     cairn_message message = message_of("t", "late");
     cairn_store *store = filled(directory, "append", offsets);
+    CHECK_OK(cairn_store_failure(store, &error));
     CHECK(truncate(file, KEPT_BYTES) == 0);
     CHECK_FAILS(CAIRN_STATUS_WRONG_FILE_SIZE, cairn_store_append(store, &message, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_WRONG_FILE_SIZE, cairn_store_failure(store, &error));
     CHECK_FAILS(CAIRN_STATUS_FENCED, cairn_store_append(store, &message, NULL, &error));
     cairn_store_free(store);
 }

@@ -1,4 +1,4 @@
-"""A producer or a worker for test_kills.py. It prints what it knows, one line each.
+"""A producer or a worker for test_bad_days.py. It prints what it knows, one line each.
 
     load.py produce|work ADDRESS NAME
 
@@ -11,42 +11,66 @@ import itertools
 import os
 import sys
 import time
+from concurrent.futures import Future
+from functools import partial
+from typing import Any
 
 import cairnlog
 
-# After these, the message may or may not be stored.
-DOUBTFUL = (cairnlog.OutcomeUnknownError, cairnlog.FlushTimeoutError)
+KEYS = 6
 
 
-def say(line: str) -> None:
-    os.write(1, f"{line}\n".encode())
+def say(word: str, job: str, *details: object) -> None:
+    os.write(1, f"{word} {job} {time.time():.3f} {' '.join(map(str, details))}\n".encode())
+
+
+def report(job: str, future: Future[cairnlog.AppendResult]) -> None:
+    error = future.exception()
+    placed = getattr(error, "appended", None) if error else future.result()
+    if placed:
+        say("stored", job, placed.offset_message_id, placed.queue_id)
+    elif isinstance(error, cairnlog.OutcomeUnknownError):
+        say("unknown", job)
+    else:
+        say("refused" if isinstance(error, cairnlog.BusyError) else "failed", job, repr(error))
 
 
 def produce(store: cairnlog.Store, name: str) -> None:
+    """The name of a job is KIND/PRODUCER/KEY/NUMBER."""
+    store.create_topic("jobs", 2)
     for turn in itertools.count():
-        futures = {}
-        for number in range(12):
-            job, kind = f"{name}-{turn}-{number}", [{}, {"keys": [name]}, {"delay": 2}][number % 3]
-            futures[job] = store.append_async("jobs", job, **kind)
-        for job, future in futures.items():
-            error = future.exception()
-            if error is None:
-                say(f"acknowledged {job}")
-            elif isinstance(error, cairnlog.BusyError) and error.appended is None:
-                say(f"refused {job}")
-            else:
-                assert isinstance(error, DOUBTFUL) or error.appended, repr(error)
-        time.sleep(0.1)
+        key = f"k{turn % KEYS}"
+        kinds: dict[str, tuple[str, dict[str, Any]]] = {
+            "plain": ("jobs", {}),
+            "failing": ("jobs", {}),
+            "delayed": ("jobs", {"delay": 2}),
+            "ordered": ("ordered", {"keys": [key]}),
+            "scratch": ("scratch", {}),
+        }
+        for kind, (topic, options) in kinds.items():
+            job = f"{kind}/{name}/{key}/{turn}"
+            say("sent", job)
+            store.append_async(topic, job, **options).add_done_callback(partial(report, job))
+        time.sleep(0.4)
 
 
 def work(store: cairnlog.Store, _: str) -> None:
-    def listener(job: cairnlog.Delivery) -> None:
-        time.sleep(0.005)
-        if job.message.text().endswith("-7") and job.reconsume_times == 0:
-            raise ValueError("the first attempt fails")
-        say(f"finished {job.message.text()}")
+    def listener(delivery: cairnlog.Delivery) -> bool:
+        job = delivery.message.text()
+        if job == "run":
+            job = f"run/-/-/{delivery.message.property('UNIQ_KEY')}"
+        say("began", job, delivery.id)
+        time.sleep(0.02)
+        if job.startswith("failing") and delivery.reconsume_times == 0:
+            return False
+        say("finished", job)
+        return True
 
-    with store.subscribe("workers", "jobs", listener, retry_delays=["1s"], max_crashes=0):
+    options: dict[str, Any] = {"retry_delays": ["1s"] * 50, "max_crashes": 0, "threads": 2}
+    with (
+        store.subscribe("workers", ["jobs", "scratch", "runs"], listener, **options),
+        store.subscribe("orderly", "ordered", listener, order="orderly", **options),
+    ):
         sys.stdin.read()
 
 

@@ -7,9 +7,14 @@ SPDX-License-Identifier: Apache-2.0
 
 from __future__ import annotations
 
+import base64
+import hmac
 import itertools
+import json
 import os
+import re
 import socket
+import struct
 import subprocess
 import time
 from collections.abc import Callable, Mapping
@@ -39,9 +44,12 @@ SETTINGS = {
     "maxHashSlotNum": 10_000,
     "maxIndexNum": 400_000,
     "recallMessageEnable": "true",
+    "registerNameServerPeriod": 10_000,
     "transactionCheckInterval": 1000,
     "transactionTimeOut": 3000,
 }
+# The numbers of the requests with which an operator changes a cluster.
+ROUTE, UPDATE_GROUP, DELETE_TOPIC, DELETE_ROUTE = 105, 200, 215, 216
 # A broker also takes the next port, and the one that is lower by two.
 _PORTS = itertools.count(11_000, 10)
 
@@ -68,8 +76,8 @@ def wait_for(find: Callable[[], T]) -> T:
 class Server:
     """A name server or a broker, which can be started again."""
 
-    def __init__(self, command: list[str], work: Path, log: Path) -> None:
-        self._command, self._work, self._log = command, work, log
+    def __init__(self, command: list[str], work: Path, log: Path, port: int) -> None:
+        self._command, self._work, self._log, self.port = command, work, log, port
         self.start()
 
     def start(self) -> None:
@@ -93,6 +101,28 @@ class Server:
         self.process.kill()
         self.process.wait()
 
+    def ask(
+        self, code: int, body: object = None, user: tuple[str, str] | None = None, **given: object
+    ) -> str:
+        """Sends a request as mqadmin does. Returns the body, or an empty text after a refusal."""
+        data = b"" if body is None else json.dumps(body).encode()
+        fields = {name: str(value) for name, value in given.items()}
+        if user:
+            fields["AccessKey"] = user[0]
+            signed = "".join(value for _, value in sorted(fields.items())).encode() + data
+            signature = hmac.digest(user[1].encode(), signed, "sha1")
+            fields["Signature"] = base64.b64encode(signature).decode()
+        head = json.dumps({"code": code, "version": 479, "extFields": fields}).encode()
+        address = "127.0.0.1", self.port
+        with (
+            socket.create_connection(address, LIMIT_SECONDS) as line,
+            line.makefile("rb") as answer,
+        ):
+            line.sendall(struct.pack(">II", 4 + len(head) + len(data), len(head)) + head + data)
+            total, length = struct.unpack(">II", answer.read(8))
+            is_accepted = json.loads(answer.read(length))["code"] == 0
+            return (answer.read(total - 4 - length).decode() or "done") if is_accepted else ""
+
 
 class Cluster:
     """Name servers, and the brokers that a test adds."""
@@ -111,8 +141,9 @@ class Cluster:
         self.name_servers = ";".join(f"127.0.0.1:{port}" for port in ports)
         self.address = f"rocketmq://{self.name_servers}"
         for port in ports:
-            conf = write_settings(work / f"{port}.conf", {"listenPort": port})
-            self._start("namesrv.NamesrvStartup", conf)
+            settings = {"listenPort": port, "kvConfigPath": work / f"{port}.json"}
+            self._start("namesrv.NamesrvStartup", write_settings(work / f"{port}.conf", settings))
+        self.names = list(self.servers)
 
     def __enter__(self) -> Cluster:
         return self
@@ -122,9 +153,13 @@ class Cluster:
             server.kill()
 
     def _start(self, main: str, conf: Path) -> Server:
-        command = java(self.release, self.work, f"org.apache.rocketmq.{main}", *self._java_options)
+        main = f"org.apache.rocketmq.{main}"
+        command = java(self.release, self.work, main)
+        # The last value of an option counts.
+        command[command.index(main) : command.index(main)] = self._java_options
+        [*_, port] = re.findall(r"^listenPort=(\d+)$", conf.read_text(), re.MULTILINE)
         log = self.work / f"{len(self.servers)}.log"
-        self.servers.append(Server([*command, "-c", str(conf)], self.work, log))
+        self.servers.append(Server([*command, "-c", str(conf)], self.work, log, int(port)))
         return self.servers[-1]
 
     def add_broker(self, name: str, **settings: object) -> Server:
@@ -142,23 +177,26 @@ class Cluster:
 
     def add_configured_broker(self, conf: Path) -> Server:
         # Otherwise the broker would register only after half a minute.
-        self.wait_until_started(self.servers[: self.name_servers.count(";") + 1])
+        self.wait_until_started(self.names)
         return self._start("broker.BrokerStartup", conf)
 
     def wait_until_started(self, servers: list[Server] | None = None) -> None:
         for server in servers or self.servers:
             server.wait_until_started()
 
+    def masters_of(self, topic: str) -> int:
+        """How many masters each name server lists for a topic, at least."""
+        routes = (server.ask(ROUTE, topic=topic) for server in self.names)
+        return min(route.partition("queueDatas")[2].count("brokerName") for route in routes)
+
+    def delete_topic(self, topic: str, masters: list[Server]) -> None:
+        assert all(master.ask(DELETE_TOPIC, topic=topic) for master in masters)
+        assert all(server.ask(DELETE_ROUTE, topic=topic) for server in self.names)
+
     def wait_for_masters(self, count: int) -> None:
         """A broker that has started can need ten more seconds to register."""
-
-        def has_all(address: str) -> bool:
-            with cairnlog.Store.open(f"rocketmq://{address}", cluster_timeout_ms=60_000) as store:
-                store.create_topic("masters", 1)
-                return len({store.append("masters", "x").queue_id for _ in range(count)}) == count
-
         self.wait_until_started()
-        wait_for(lambda: all(map(has_all, self.name_servers.split(";"))))
+        wait_for(lambda: self.masters_of("SELF_TEST_TOPIC") >= count)
 
     def open(self, **options: object) -> cairnlog.Store:
         return cairnlog.Store.open(self.address, **{"cluster_timeout_ms": 60_000, **options})
@@ -173,3 +211,9 @@ class Cluster:
         assert ended.returncode == 0, ended.stderr[-3000:]
         # RocketMQ can print lines of its own.
         return [line for line in ended.stdout.splitlines() if line.isdigit() or line[:1] == "{"]
+
+
+def allow_consuming(group: str, masters: list[Server], *, is_allowed: bool) -> None:
+    """Pauses or resumes a group, as `mqadmin updateSubGroup` does."""
+    settings = {"groupName": group, "consumeEnable": is_allowed}
+    assert all(master.ask(UPDATE_GROUP, settings) for master in masters)

@@ -14,7 +14,9 @@ import pytest
 
 import cairnlog
 from build_outputs import CHECKOUT, built, c_program, java_program
+from cluster_jobs import crash, take
 from servers import FOR_TESTS, LIMIT_SECONDS, Cluster, new_port, wait_for, write_settings
+from stock_broker import BROKER_RELEASES
 
 SOURCES = {
     "python": "python/examples/mailer/{}.py",
@@ -134,6 +136,8 @@ def test_queues_retries_and_series_continue(tmp_path):
         with store.consumer("g", "jobs", retry_delays=["5s"]) as consumer:
             consumer.poll(1, LIMIT_SECONDS)[0].retry_later()
         store.every("1h", "ticks", "tick", key="hourly")
+        store.every("2s", "beats", "beat", key="often", properties={"colour": "red"})
+        store.every("2s", "ended", "last", key="often")
     with Cluster(tmp_path / "cluster", "550") as cluster:
         broker = f"127.0.0.1:{new_port()}"
         advice = tool("handover", data, "--address", broker, "--namesrv", cluster.name_servers)
@@ -148,6 +152,32 @@ def test_queues_retries_and_series_continue(tmp_path):
             assert store.delays("ticks", key="hourly").count == 1
             store.every("1h", "ticks", "tick", key="hourly")
             assert store.delays("ticks", key="hourly").count == 0
+            wait_for(lambda: store.queue_range("ended", 0))
+            assert store.cancel("ended", "often") == 1
+            with store.consumer("g", ["beats", "ended"]) as consumer:
+                runs = []
+                while len(runs) < 5:
+                    [run] = consumer.poll(1, LIMIT_SECONDS)
+                    runs.append((run.message.text(), run.message.property("colour")))
+                    run.acknowledge()
+            assert Counter(runs) == {("beat", "red"): 4, ("last", None): 1}
+
+
+@pytest.mark.parametrize("release", BROKER_RELEASES)
+def test_a_job_keeps_its_id_and_its_group_when_its_worker_dies(release, tmp_path):
+    data = tmp_path / "data"
+    with cairnlog.Store.open(data, preset="jobs") as store:
+        ids = [store.append("eu_orders", str(n)).offset_message_id for n in range(3)]
+    with Cluster(tmp_path / "cluster", release) as cluster:
+        broker = f"127.0.0.1:{new_port()}"
+        tool("handover", data, "--address", broker, "--namesrv", cluster.name_servers)
+        cluster.add_configured_broker(write_settings(data / "broker.conf", FOR_TESTS, "a"))
+        cluster.wait_for_masters(1)
+        crash(cluster, "mail", "eu_orders")
+        with cluster.open(preset="jobs") as store:
+            with store.consumer("mail", "eu_orders", max_in_flight=9) as consumer:
+                assert sorted(job.id for job in take(consumer, 3)) == ids
+            assert not store.consumer("mail_eu", "orders").poll(1, 3)
 
 
 def test_moved_jobs_and_the_retries_of_each_topic_continue(tmp_path):

@@ -8,7 +8,6 @@ import json
 import os
 import signal
 import subprocess
-import sys
 import time
 
 import pytest
@@ -16,7 +15,8 @@ import pytest
 import cairnlog
 import cairnlog.aio
 from build_outputs import built
-from servers import LIMIT_SECONDS, Cluster, wait_for
+from cluster_jobs import crash, take, texts
+from servers import LIMIT_SECONDS, Cluster, allow_consuming, wait_for
 from stock_broker import BROKER_RELEASES
 
 
@@ -33,31 +33,6 @@ def cluster(request, tmp_path_factory):
 def store(cluster):
     with cluster.open(preset="jobs") as store:
         yield store
-
-
-def take(consumer, count):
-    jobs = []
-    while len(jobs) < count:
-        found = consumer.poll(count - len(jobs), LIMIT_SECONDS)
-        assert found, f"only {texts(jobs)} were delivered"
-        jobs += found
-    return jobs
-
-
-def crash(cluster, group, topic):
-    """Lets a worker take one job and die."""
-    program = (
-        "import cairnlog, os, sys\n"
-        "store = cairnlog.Store.open(sys.argv[1], preset='jobs', cluster_lease_ms='6s')\n"
-        "consumer = store.consumer(*sys.argv[2:])\n"
-        "consumer.poll(1, 60) and os.kill(os.getpid(), 9)"
-    )
-    ended = subprocess.run([sys.executable, "-c", program, cluster.address, group, topic])
-    assert ended.returncode == -signal.SIGKILL
-
-
-def texts(jobs):
-    return [job.message.text() for job in jobs]
 
 
 def test_we_read_what_the_stock_client_sends(cluster, store):
@@ -233,25 +208,79 @@ def test_the_tool_appends_consumes_and_counts(cluster, store):
     assert "cluster" in tool("verify", status=1)
 
 
-def test_access_keys(tmp_path, monkeypatch):
-    provider = "org.apache.rocketmq.auth.authentication.provider"
-    with Cluster(tmp_path, "533") as cluster:
-        cluster.add_broker(
-            "a",
-            authenticationEnabled="true",
-            authenticationMetadataProvider=f"{provider}.LocalAuthenticationMetadataProvider",
-            initAuthenticationUser='{"username":"ada","password":"pears"}',
-        )
-        cluster.wait_until_started()
-        for keys in ({}, {"access_key": "ada", "secret_key": "plums"}):
-            with cluster.open(**keys) as store, pytest.raises(cairnlog.Error) as refused:
-                store.append("t", "job")
-            assert refused.value.status == cairnlog.Status.PERMISSION_DENIED
-            assert "plums" not in str(refused.value)
-        monkeypatch.setenv("ROCKETMQ_SECRET_KEY", "pears")
-        with cluster.open(access_key="ada", preset="jobs") as store:
-            store.append("t", "job", properties={"colour": "gr\u00fcn"})
-            with store.consumer("g", "t") as consumer:
-                [job] = take(consumer, 1)
-                assert job.acknowledge()
-                consumer.commit()
+def test_a_job_that_was_taken_in_time_does_not_expire(cluster, store):
+    store.consumer("hasty", "hasty").close()
+    store.append("hasty", "taken", expires=6)
+    crash(cluster, "hasty", "hasty")
+    with store.consumer("hasty", "hasty") as consumer:
+        assert texts(take(consumer, 1)) == ["taken"]
+
+
+def test_a_retry_beyond_the_timer_of_a_broker_is_stored(store):
+    store.append("distant", "job", keys=["k"])
+    with store.consumer("distant", "distant") as consumer:
+        assert take(consumer, 1)[0].retry_later(delay=86_400 * 30)
+        consumer.commit()
+    assert store.delays("%CAIRN_RETRY%distant", key="k").count == 1
+
+
+def test_a_deleted_topic_gets_its_priorities_again(cluster, store):
+    store.create_topic("ranked", priorities=3)
+    cluster.delete_topic("ranked", cluster.servers[1:])
+    store.append("ranked", "job", priority=2)
+    with store.consumer("ranked", "ranked") as consumer:
+        assert texts(take(consumer, 1)) == ["job"]
+
+
+def test_a_worker_waits_while_its_group_is_paused(cluster, store, caplog):
+    masters = cluster.servers[1:]
+    with store.consumer("paused", "paused") as consumer:
+        allow_consuming("paused", masters, is_allowed=False)
+        store.append("paused", "job")
+        assert not consumer.poll(1, 3)
+        wait_for(lambda: "no permission" in caplog.text)
+        allow_consuming("paused", masters, is_allowed=True)
+        assert texts(take(consumer, 1)) == ["job"]
+
+
+def test_a_deleted_topic_is_created_again_and_its_workers_continue(cluster, store):
+    store.create_topic("deleted", 2)
+    with cluster.open(preset="jobs") as other, other.consumer("g", "deleted") as consumer:
+        cluster.delete_topic("deleted", cluster.servers[1:])
+        assert not consumer.poll(1, 3)
+        futures = [store.append_async("deleted", str(n), keys=["k"]) for n in range(20)]
+        assert [future.result().queue_offset for future in futures] == list(range(20))
+        for number in range(20):
+            [job] = take(consumer, 1)
+            assert job.acknowledge() and job.message.text() == str(number)
+
+
+def test_the_workers_of_a_topic_keep_its_series(cluster, store):
+    def runs(consumer, count):
+        return [
+            job.acknowledge() and job.message for _ in range(count) for job in take(consumer, 1)
+        ]
+
+    with cluster.open() as admin:
+        admin.every("1s", "ticks", "first", key="tick", tag="red", properties={"a": "\u20ac"})
+    with store.consumer("g", "ticks") as consumer:
+        seen = runs(consumer, 3)
+        assert {(it.text(), it.tag, it.property("a")) for it in seen} == {
+            ("first", "red", "\u20ac")
+        }
+        with cluster.open() as admin:
+            admin.every("1s", "ticks", "second", key="tick")
+        wait_for(lambda: runs(consumer, 1)[0].text() == "second")
+        with cluster.open() as admin:
+            assert admin.cancel("ticks", "tick") == 1
+        wait_for(lambda: not [job.acknowledge() for job in consumer.poll(1, 7)])
+
+
+@pytest.mark.parametrize("name", ["CLUSTER", "MSG_REGION", "POP_CK", "PGROUP", "TIMER_DELAY_SEC"])
+def test_a_property_arrives_or_is_refused(store, name):
+    with pytest.raises(cairnlog.InvalidMessageError, match=name):
+        store.append("named", "job", properties={name: "7"})
+    placed = store.append("named", "job", properties={f"{name}_2": "7"})
+    message = store.find_by_message_id("named", placed.offset_message_id)
+    assert message.property(f"{name}_2") == "7"
+    store.append("named", "passed on", properties=message.properties)

@@ -1,20 +1,27 @@
 """Celery's tasks run in real workers, which are stopped and killed."""
 
 import os
+import shutil
 import signal
 import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import SimpleNamespace
+from urllib.parse import quote
 
 import pytest
 from celery import chain, chord, group
+from celery.canvas import Signature
+from celery.exceptions import ChordError
 from celery.exceptions import TimeoutError as ResultTimeoutError
 from kombu import Connection, Exchange, Queue
 
 from cairnlog import _tasks
+from cairnlog.celery import _chords
+from cairnlog.celery._chords import Chord
 from cairnlog.celery._routing import Subscription, broadcast, has_subscriptions
 from real_workers import MAX_SECONDS, Processes, notes, until
 from shop.celery_app import make_app
@@ -134,6 +141,19 @@ def test_a_distant_eta_waits_in_the_store_and_a_purge_takes_it(app, worker):
     assert (jobs.scheduled, jobs.dead) == (0, 1)
 
 
+def test_a_purge_leaves_running_tasks_and_dead_letters(app, worker):
+    app.tasks["reject"].delay()
+    app.tasks["wait_for_file"].delay("go")
+    first = worker("-c1")
+    notes(2)
+    app.tasks["write"].delay("waiting")
+    assert app.control.purge() == 1
+    os.killpg(first.pid, signal.SIGKILL)
+    worker("-c1", name="b")
+    assert notes(3)[2].endswith("True")
+    assert store_of(app).backlog("celery-celery", "celery-celery").dead == 1
+
+
 def test_commands_reach_each_worker_and_a_binding_reaches_each_producer(app, worker):
     worker("-c1")
     worker("-c1", name="b")
@@ -194,6 +214,194 @@ def test_a_redelivered_part_of_a_chord_counts_once(app, worker):
         assert store_of(app).next_queue_offset("celery-celery", 0) == sent
     worker("-c1")
     assert value(body) == 2
+
+
+def test_the_body_of_a_chord_gets_the_shape_of_its_header_also_without_results(app, worker):
+    worker("-c2")
+    same = app.tasks["same"]
+
+    def part(number):
+        return same.s(number).set(ignore_result=True)
+
+    assert value(chord(map(part, range(5)), same.s())()) == [0, 1, 2, 3, 4]
+    nested = [part(0), chord([part(1), part(2)], same.s()), same.s(3) | group(same.s(), same.s())]
+    assert value(chord(nested, same.s())()) == [0, [1, 2], [3, 3]]
+    assert value(chord([app.tasks["extend"].s(0), part(2)], same.s())()) == [0, 1, 2]
+    with pytest.raises(ChordError, match="raised TypeError"):
+        value(chord([part(0), app.tasks["add"].s(1, "x")], same.s())(), follow_parents=False)
+
+
+def test_results_are_no_jobs(app):
+    app.backend.store_result("id", 1, "SUCCESS")
+    app.send_task("write")
+    store_of(app).wait_dispatched(store_of(app).max_offset)
+    counts = store_of(app)._backlogs_to_prometheus("store")
+    assert "celery-celery" in counts and "celery_results" not in counts
+
+
+def begin_chord(app, name, size):
+    """Returns a function that lets a part return, and says how many bodies were sent so far."""
+    body = app.tasks["same"].s()
+    body.freeze()
+    app.backend.apply_chord((name, []), body)
+    app.backend.set_chord_size(name, size)
+
+    def returns(index, result=None):
+        request = SimpleNamespace(id=f"part-{index}", group=name, group_index=index, chord=body)
+        app.backend.on_chord_part_return(request, "SUCCESS", index if result is None else result)
+        return store_of(app).next_queue_offset("celery-celery", 0)
+
+    return returns
+
+
+@pytest.mark.parametrize("app", [SMALL_FILES + "&keep_unconsumed_hours=0"], indirect=True)
+def test_a_chord_outlasts_the_results_and_their_log_files(app):
+    store, returns = store_of(app), begin_chord(app, "group", 3)
+    assert (returns(2), returns(0)) == (0, 0)
+    written = store.max_offset
+    for number in range(30):
+        app.backend.store_result(f"other-{number}", "x" * 10_000, "SUCCESS")
+    until(lambda: store.remove_expired() is not None and store.min_offset > written)
+    assert app.AsyncResult("other-0").state == "PENDING"
+    assert (returns(2, "again"), returns(1), returns(1)) == (0, 1, 1)
+    assert store.delays("celery_chords").count == 0
+    with app.connection_for_read() as connection:
+        assert connection.default_channel.basic_get("celery").payload[0] == [[0, 1, 2]]
+
+
+def test_parts_that_return_at_once_and_twice_send_one_body(app):
+    returns = begin_chord(app, "group", 31)
+    with ThreadPoolExecutor(8) as threads:
+        assert not any(threads.map(returns, sorted([*range(30)] * 2)))
+    assert returns(30) == 1
+
+
+def test_the_last_part_sends_the_body_after_a_crash(app, monkeypatch):
+    returns = begin_chord(app, "group", 2)
+    returns(0)
+    with monkeypatch.context() as patch, pytest.raises(SystemExit):
+        patch.setattr(Signature, "delay", lambda *_: sys.exit())
+        returns(1)
+    assert (returns(0), returns(1), returns(1)) == (0, 1, 1)
+
+
+def test_a_part_of_a_large_chord_reads_no_more_than_one_of_a_small_one(app, monkeypatch):
+    read, records = [], Chord._records
+    monkeypatch.setattr(Chord, "_records", lambda *it: read.extend(records(*it)) or records(*it))
+    returns, counts = begin_chord(app, "group", 1000), []
+    for index in range(50):
+        read.clear()
+        returns(index)
+        counts.append(len(read))
+    assert counts[49] == counts[1] > 0
+
+
+def test_only_an_abandoned_chord_is_deleted(app, monkeypatch):
+    begin_chord(app, "abandoned", 2)(0)
+    slow = begin_chord(app, "slow", 2)
+    time.sleep(0.01)
+    limit = time.time()
+    time.sleep(0.01)
+    slow(0)
+    monkeypatch.setattr(_chords, "time", SimpleNamespace(time=lambda: limit + 30 * 86_400))
+    assert (begin_chord(app, "short", 1)(0), slow(1)) == (1, 2)
+    assert store_of(app).delays("celery_chords").count == 0
+
+
+@pytest.mark.parametrize("flags", [["-c1"], ["-c1", "--pool=threads"]])
+def test_a_crash_counts_only_for_the_task_that_has_begun(app, worker, flags):
+    blocker = app.tasks["wait_for_file"].delay("go")
+    app.tasks["kill_worker"].delay()
+    waiting = [app.tasks["write"].apply_async([it], countdown=it) for it in (0, 50)]
+    topic, store = "celery-celery", store_of(app)
+    for kills in (1, 2):
+        victim = worker(*flags, "--prefetch-multiplier=4")
+        notes(kills)
+        until(lambda: store.backlog(topic, topic).running == 4)
+        wait_for_answers(app, 1)  # so the last task is received
+        os.killpg(victim.pid, signal.SIGKILL)
+        victim.wait()
+    # Only the first one is a suspect, and runs alone.
+    with store.consumer(topic, topic) as consumer:
+        (suspect,) = consumer.poll(1, MAX_SECONDS)
+        assert suspect.message.keys == [blocker.id] and not consumer.poll(1, 0)
+        suspect.acknowledge()
+        others = [consumer.poll(1, MAX_SECONDS)[0] for _ in range(3)]
+        assert [it.message.keys[0] for it in others[1:]] == [it.id for it in waiting]
+
+
+def test_a_task_that_kills_its_worker_becomes_a_dead_letter(app, worker):
+    app.tasks["kill_worker"].delay()
+    innocent = app.tasks["add"].delay(1, 2)
+    for _ in range(5):
+        assert worker("-c1", "--prefetch-multiplier=4").wait(MAX_SECONDS) == -signal.SIGKILL
+    worker("-c1")
+    assert value(innocent) == 3
+    until(lambda: store_of(app).backlog("celery-celery", "celery-celery").dead == 1)
+    assert notes() == ["kill"] * 5
+
+
+@pytest.mark.parametrize("how", ["limit", "full"])
+def test_a_worker_loses_nothing_on_a_full_disk(processes, how):
+    Path("disk").mkdir()
+    mount = 'mount -t tmpfs -o size=200M none disk && exec "$@"'
+    program = sys.executable, str(Path(__file__).with_name("celery_on_a_full_disk.py")), how
+    command = "unshare", "-rm", "sh", "-c", mount, "-"
+    if not shutil.which("unshare") or subprocess.run([*command, "true"]).returncode:
+        pytest.skip("no file system can be mounted here")
+    subprocess.run([*command, *program], check=True)
+
+
+@pytest.mark.parametrize(
+    ("strategy", "order"), [("round_robin", "baba"), ("priority", "bbaa"), ("sorted", "aabb")]
+)
+def test_the_order_of_queues(app, strategy, order):
+    app.conf.broker_transport_options = {"queue_order_strategy": strategy}
+    for queue in "aabb":
+        app.send_task("write", queue=queue)
+    seen = []
+    with app.connection_for_read() as connection:
+        queues = [Queue(name, routing_key=name) for name in "ba"]
+        with connection.Consumer(queues, on_message=seen.append, no_ack=True):
+            while len(seen) < 4:
+                connection.drain_events(timeout=MAX_SECONDS)
+    assert "".join(message.delivery_info["routing_key"] for message in seen) == order
+
+
+@pytest.mark.parametrize(
+    ("settings", "route", "name"),
+    [
+        ({"broker_transport_options": {"visibility_timeout": 1}}, {}, "visibility_timeout"),
+        ({"result_backend_transport_options": {"retry_policy": {}}}, {}, "retry_policy"),
+        ({"broker_use_ssl": True}, {}, "broker_use_ssl"),
+        ({}, {"queue": Queue("short", max_length=1)}, "x-max-length in the queue short"),
+        ({}, {"queue": Queue("brief", auto_delete=True, max_length=1)}, "x-max-length"),
+        ({}, {"priority": 10}, "priorities"),
+    ],
+)
+def test_an_option_that_is_not_followed_causes_a_warning(app, settings, route, name):
+    app.conf.update(settings)
+    with pytest.warns(UserWarning, match=f"cairnlog does not follow {name}"):
+        app.send_task("write", **route)
+
+
+@pytest.mark.parametrize("name", ["a b", "100%", "50%off", "a#b", "a;b", "a?b", "a%20b", "%be"])
+def test_a_url_opens_its_path_or_is_refused(processes, name):
+    folder = Path(name).resolve()
+    folder.mkdir()
+    url = f"cairnlog://{folder}/store"
+    if name not in ("a b", "100%", "50%off"):
+        with pytest.raises(ValueError, match="in the path of"):
+            Connection(url).connect()
+        url = f"cairnlog://{quote(str(folder))}/store"
+    Connection(url).connect().store.close()
+    assert os.listdir() == [name] and os.listdir(folder) == ["store"]
+
+
+def test_an_old_celery_is_refused_by_name():
+    program = "import celery; celery.VERSION = (5, 3, 6); import cairnlog.celery"
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
+    assert "needs Celery 5.4 or later" in done.stderr
 
 
 def test_callers_that_count_at_once_get_different_numbers(app):

@@ -1,86 +1,35 @@
 """Django's tasks run in real workers, which are stopped and killed."""
 
 import asyncio
-import json
-import os
 import signal
 import subprocess
 from datetime import timedelta
 from pathlib import Path
 from unittest.mock import patch
 
-import django
 import pytest
 from django.conf import settings
+from django.core.management import call_command
+from django.db import transaction
 from django.test import override_settings
 from django.utils import timezone
 
-from real_workers import MAX_SECONDS, Processes, notes, until
-
-# Other tests of this process start programs, which must not inherit the variable.
-with patch.dict(os.environ, DJANGO_SETTINGS_MODULE="shop.settings"):
-    django.setup()
-
+import django_project
 from cairnlog.django import WorkerDiedError
 from cairnlog.django._interface import InvalidTask, exceptions
-from shop import tasks
+from django_project import (
+    SMALL_FILES,
+    backlog,
+    finished,
+    job_of,
+    refreshed,
+    store,
+    tasks,
+    work_here,
+)
+from real_workers import MAX_SECONDS, notes, until
 
-SMALL_FILES = {"segment_size_bytes": "64K", "max_message_size_bytes": "16K"}
-
-
-class Project(Processes):
-    def __init__(self, monkeypatch):
-        super().__init__()
-        self._monkeypatch = monkeypatch
-
-    def configure(self, **options):
-        self._monkeypatch.setenv("SHOP_OPTIONS", json.dumps(options))
-        settings.TASKS["default"]["OPTIONS"] = {"path": "store", **options}
-        with override_settings(TASKS=settings.TASKS):  # makes Django forget its backends
-            pass
-
-    def worker(self, *flags, **arguments):
-        return self.start("-m", "django", "cairnlog_worker", *flags, **arguments)
-
-    def run_ready_tasks(self, *flags):
-        assert self.worker("--burst", *flags).wait(MAX_SECONDS) == 0
-
-    def error_of(self, *words):
-        process = self.start("-m", "django", *words, stderr=subprocess.PIPE)
-        errors = process.communicate(timeout=MAX_SECONDS)[1]
-        assert process.returncode == 1 and "Traceback" not in errors, errors
-        return errors
-
-
-@pytest.fixture
-def project(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "shop.settings")
-    project = Project(monkeypatch)
-    project.configure()
-    yield project
-    project.close()
-    if Path("store").exists():
-        store().close()
-
-
-def store():
-    return tasks.add.get_backend().store
-
-
-def backlog():
-    jobs = store().backlog("django-default", "django-default")
-    return jobs.ready, jobs.running, jobs.scheduled, jobs.dead
-
-
-def refreshed(result):
-    result.refresh()
-    return result
-
-
-def finished(result):
-    until(lambda: refreshed(result).is_finished)
-    return result
+project = django_project.project
 
 
 def test_results_have_values_errors_and_times(project, monkeypatch):
@@ -100,6 +49,45 @@ def test_results_have_values_errors_and_times(project, monkeypatch):
     for unknown in ("", "no such id", "0" * 32):
         with pytest.raises(exceptions.TaskResultDoesNotExist):
             tasks.add.get_result(unknown)
+
+
+def test_with_a_database_a_task_commits_with_its_transaction(project):
+    project.configure(database="default")
+    call_command("migrate", verbosity=0)
+    with transaction.atomic():
+        kept = tasks.add.enqueue(1, 2)
+        with pytest.raises(KeyError), transaction.atomic():
+            undone = tasks.add.enqueue(3, 4)
+            raise KeyError
+        assert refreshed(kept).status == "READY" and backlog() == (0, 0, 0, 0)
+    until(lambda: backlog() == (1, 0, 0, 0))
+    alone = asyncio.run(tasks.add.aenqueue(5, 6))
+    chain = tasks.enqueue_length.enqueue(4)
+    project.run_ready_tasks()
+    assert (refreshed(kept).return_value, refreshed(alone).return_value) == (3, 11)
+    assert tasks.length.get_result(refreshed(chain).return_value).return_value == 4
+    with pytest.raises(exceptions.TaskResultDoesNotExist):
+        undone.refresh()
+
+
+@pytest.mark.parametrize("flags", [["--burst"], []])
+def test_a_worker_relays_the_tasks_of_a_process_that_has_died(project, flags):
+    project.configure(database="default")
+    call_command("migrate", verbosity=0)
+    with patch("django.db.transaction.on_commit"):
+        result = tasks.add.enqueue(1, 2)
+    assert tasks.add.get_backend().outbox.metrics().waiting == 2
+    assert refreshed(result).status == "READY"
+    project.worker(*flags)
+    assert finished(result).return_value == 3
+
+
+def test_a_database_serves_one_store(project, monkeypatch):
+    project.configure(database="default")
+    other = {**settings.TASKS["default"], "OPTIONS": {"path": "other", "database": "default"}}
+    monkeypatch.setitem(settings.TASKS, "other", other)
+    (problem,) = tasks.add.get_backend().check()
+    assert "serves one store" in problem.msg
 
 
 def test_an_async_task_runs_in_a_queue_with_a_dot(project):
@@ -206,11 +194,34 @@ def test_a_change_of_the_code_restarts_the_worker(project):
 
     # The reloader notices only changes after its first look at the file.
     def has_restarted():
-        code.write_text(source.format(22))
+        # The new process must never read an empty file.
+        Path("next").write_text(source.format(22))
+        Path("next").replace(code)
         return "version 22" in Path("output").read_text()
 
     until(has_restarted)
     assert finished(tasks.add.enqueue(1, 2)).return_value == 3
+
+
+def test_with_reloading_a_signal_is_no_crash_and_an_error_ends_the_command(project):
+    result = tasks.wait_for_file.enqueue("never")
+    worker = project.worker("--reload")
+    notes(1)
+    worker.terminate()
+    assert worker.wait(MAX_SECONDS) == 0
+    until(lambda: refreshed(result).status == "READY")
+    assert job_of(result).crashes == 0
+    project.configure(recurring={"wrong": {"task": "shop.tasks.add", "schedule": "sometimes"}})
+    assert "sometimes" in project.error_of("cairnlog_worker", "--reload")
+
+
+def test_a_worker_does_not_start_with_the_outbox_of_another_store(project):
+    project.configure(database="default")
+    assert project.start("-m", "django", "migrate", "-v0").wait(MAX_SECONDS) == 0
+    tasks.add.enqueue(1, 1)
+    project.configure(database="default", path="other")
+    assert "another store" in project.error_of("cairnlog_worker")
+    project.configure()
 
 
 def test_jobs_that_cannot_run_fail_and_the_worker_continues(project):
@@ -260,7 +271,9 @@ def test_wrong_settings_and_flags_are_named(project):
     assert "does not have mails" in project.error_of("cairnlog_worker", "--queues", "mails")
     assert "TASKS['other']" in project.error_of("cairnlog_worker", "--backend", "other")
     recurring = {"a": {"task": "shop.tasks.note", "schedule": "1m"}, "b": {"task": "shop.no"}}
+    assert "--processes must" in project.error_of("cairnlog_worker", "--processes", "0")
     wrong = {"paht": 1, "retry_delays": 5, "result_ttl": -1, "store": {"flush_mode": "fast"}}
+    wrong["time_limit"] = 0
     project.configure(recurring=recurring, **wrong)
     errors = project.error_of("check")
     for name in (*wrong, "has no @task", "'b' needs"):
@@ -269,3 +282,44 @@ def test_wrong_settings_and_flags_are_named(project):
 
     project.configure(recurring={"a": {"task": "shop.tasks.add", "schedule": "61 * * * *"}})
     assert "61" in project.error_of("cairnlog_worker")
+
+
+def test_a_store_that_cannot_be_opened_ends_the_worker(project):
+    Path("file").touch()
+    project.configure(path="file/store")
+    assert "/file: cannot open the store" in project.error_of("cairnlog_worker")
+
+
+def test_a_path_is_no_url(project):
+    project.configure(path="a #b;c%20d?e")
+    result = tasks.add.enqueue(1, 2)
+    work_here(uses_children=True)
+    assert refreshed(result).return_value == 3
+    store().close()
+    assert [path.name for path in Path().iterdir()] == ["a #b;c%20d?e"]
+
+
+def test_a_setting_that_is_not_followed_causes_a_warning(project, monkeypatch):
+    monkeypatch.setitem(settings.TASKS["default"], "ENQUEUE_ON_COMMIT", True)
+    project.configure()
+    (warning,) = tasks.add.get_backend().check()
+    assert not warning.is_serious() and "'ENQUEUE_ON_COMMIT'" in warning.msg
+    with pytest.warns(UserWarning, match="ENQUEUE_ON_COMMIT.*'database'"):
+        tasks.add.enqueue(1, 2)
+
+
+@pytest.mark.parametrize(("name", "status"), [("Immediate", "SUCCESSFUL"), ("Dummy", "READY")])
+def test_a_backend_for_tests_takes_every_task_and_opens_no_store(project, name, status):
+    backend = {**settings.TASKS["default"], "BACKEND": f"cairnlog.django.{name}Backend"}
+    with override_settings(TASKS={"default": backend}):
+        declared = tasks.task(retry_delays=[10, 60], time_limit=5, priority=7)(tasks.add.func)
+        later = declared.using(run_after=timezone.now() + timedelta(days=1))
+        for result in (later.enqueue(1, 2), asyncio.run(tasks.echo.aenqueue("x"))):
+            assert result.status == status
+        assert refreshed(declared.enqueue(1, 2)).status == status
+        with pytest.raises(exceptions.TaskResultDoesNotExist):
+            declared.get_result("unknown")
+        for wrong in ({"time_limit": "5s"}, {"retry_delays": [float("inf")]}):
+            with pytest.raises(InvalidTask, match=next(iter(wrong))):
+                tasks.task(**wrong)(tasks.add.func)
+    assert list(Path().iterdir()) == []

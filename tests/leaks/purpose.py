@@ -10,6 +10,10 @@ ON_PURPOSE: dict[str, tuple[str, str]] = {
         "the tool ends while its thread reads standard input, which nothing but input can end. "
         "The mapping is the thread's stack for signals",
     ),
+    "cli/tool/work::error_output_that_nobody_reads_delays_no_time_limit": (
+        r"thread cairnlog$|mapping \d+ bytes of anonymous memory",
+        "the tool ends while its thread writes to a full pipe. The mapping is as above",
+    ),
     "cli/damage/damage_is_found_or_harmless": (
         r"object ",
         "the test's messages live as long as the test, so that they can be static",

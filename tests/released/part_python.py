@@ -31,10 +31,16 @@ EXAMPLES_TEST = ("python/tests/test_documentation.py", "test_examples")
 # The number of test functions for which another pytest is started.
 TESTS_PER_PROCESS = 60
 # A parameter that was added breaks no program, and private names are not for programs.
-HARMLESS = re.compile(r"stub does not have|^cairnlog[\w.]*\._[a-z]\w* is ")
+HARMLESS = re.compile(r"stub does not have|^cairnlog[\w.]*\._[a-z]\w* is |^cairnlog._event_loop")
 
 # mypy must guess these, because the base classes of the frameworks have no types.
 GUESSED = re.compile(r"^cairnlog\.(celery|django)\..*(generated_(kw)?args|metaclass differs)")
+
+# Programs cannot reach these parts of the adapters' private modules. A task has got more slots.
+INTERNAL = re.compile(
+    r"^cairnlog\.(django\._(settings|worker)\.|celery\._transport\.Channel\.descriptors )"
+    r"|^cairnlog\.django\._backend\.Task\.__slots__ "
+)
 
 
 def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, Job]]:
@@ -86,7 +92,7 @@ def signatures(release: Release) -> Iterator[Outcome]:
         check += ["--mypy-config-file", release.tree / "python/pyproject.toml"]
     _, output = run([*check, "cairnlog"], release.work, environment)
     lines = [line for line in output.splitlines() if not HARMLESS.search(line)]
-    lines = [line for line in lines if not GUESSED.search(line)]
+    lines = [line for line in lines if not (GUESSED.search(line) or INTERNAL.search(line))]
     yield Outcome("python/cairnlog", "\n".join(lines))
 
 

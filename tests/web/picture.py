@@ -16,8 +16,8 @@ with (
     web("data", cwd=directory) as [address],
     chromium() as browser,
 ):
-    time.sleep(60)
-    page = browser.new_page(viewport={"width": 1280, "height": 600})
+    time.sleep(40)
+    page = browser.new_page(viewport={"width": 1280, "height": 400})
     page.goto(address)
-    page.wait_for_selector("progress")
+    page.wait_for_selector(".problem")
     page.screenshot(path=CHECKOUT / "docs" / "web.png", full_page=True)

@@ -213,6 +213,10 @@ def test_markup_is_text_and_fits_in_every_view(page, site, scheme, width):
         ("now", {}, False),
         ("groups", {}, False),
         ("topics", {}, False),
+        ("queues", {}, False),
+        ("jobs", {"group": "billing", "topic": "orders", "state": "dead"}, True),
+        ("jobs", {"group": "mail", "topic": "orders", "state": "retrying"}, True),
+        ("job", {"group": "billing", "id": f"7F00000100002A9F{failed_order(site):016X}"}, True),
         ("group", {"group": "billing"}, True),
         ("group", {"group": "mail"}, True),
         ("group", {"group": site.markup}, True),
@@ -336,6 +340,48 @@ def test_one_dead_letter_is_retried_or_deleted(page, tmp_path):
             assert (counts["ready"], counts["dead"]) == (1, 1)
             go(page, address, "groups")
             assert rows(page, "Topic", "Ready", below="Topics without a group") == [("calls", "1")]
+
+
+def test_an_operator_finds_why_jobs_fail_and_retries_them(page, tmp_path):
+    def confirm(button, done):
+        page.get_by_role("button", name=button, exact=True).click()
+        page.get_by_role("button", name="Confirm").click()
+        expect(page.get_by_role("status")).to_contain_text(done)
+
+    def counts():
+        [row] = tool("jobs", tmp_path, "-t", "mails")
+        return row["ready"], row["scheduled"], row["dead"], row["paused"]
+
+    with Store.open(tmp_path, preset="jobs") as store:
+        store.every("1d", "mails", "report", key="daily")
+        with store.consumer("g", "mails", max_reconsume_times=0) as consumer:
+            for number in range(60):
+                store.append("mails", f"mail {number}")
+                with suppress(ValueError), consumer.poll(1, 60)[0]:
+                    raise ValueError(f"no domain in {number}")
+    with web(tmp_path, "--allow-changes") as [_, address]:
+        page.goto(address)
+        page.get_by_role("link", name="60", exact=True).click()
+        page.get_by_role("link", name="Next").click()
+        page.locator("tr", has_text="mail 59").get_by_role("link").click()
+        expect(page.locator("[aria-label=Traceback]")).to_contain_text("raise ValueError(")
+        assert rows(page, "Attempt", "Error", below="Errors") == [
+            ("1", "ValueError: no domain in 59")
+        ]
+        confirm("Delete", "is deleted")
+        go(page, address, "jobs", group="g", topic="mails", state="dead")
+        confirm("Pause", "is paused")
+        confirm("Retry all", "made ready: 59")
+        assert counts() == (59, 1, 0, True)
+        go(page, address, "series")
+        confirm("Run now", "extra run")
+        go(page, address, "queues")
+        expect(problem(page, "Group g is paused")).to_be_visible()
+        confirm("Resume", "again")
+        assert counts() == (60, 1, 0, False)
+        page.get_by_role("link", name="60", exact=True).click()
+        confirm("Delete all", "deleted: 60")
+        confirm("Take the topic away", "no longer has topic mails")
 
 
 @pytest.mark.parametrize("name", ["v498-basic", "v533-features", "v533-running", "v533-empty"])

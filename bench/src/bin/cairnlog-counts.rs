@@ -190,6 +190,17 @@ fn reads(path: &Path, body: &[u8], size: &str) -> Result<()> {
         black_box(entries.next().ok_or("the log ends too early")??);
         Ok(())
     })?;
+    measure(&format!("visit 32 records, {size}"), || {
+        let mut left = 0..32;
+        black_box(store.visit_log(PhysicalOffset::new(0), |_, _| left.next().is_some())?);
+        Ok(())
+    })?;
+    let reader = Store::open_reader(path, &StoreOptions::default())?;
+    let end = reader.max_offset();
+    measure(&format!("a reader finds nothing new, {size}"), || {
+        black_box(reader.visit_log(end, |_, _| true)?);
+        Ok(())
+    })?;
     let first = store.read_at(PhysicalOffset::new(0))?;
     measure(&format!("decode properties, {size}"), || {
         for (name, value) in black_box(&first).record().properties() {
@@ -197,7 +208,7 @@ fn reads(path: &Path, body: &[u8], size: &str) -> Result<()> {
         }
         Ok(())
     })?;
-    for count in [1, 32] {
+    for count in [1, 32, 256] {
         let request = ReadRequest::new("topic", 0, 7).max_messages(count);
         measure(&format!("read {count} by queue, {size}"), || {
             let batch = store.read(black_box(&request))?;

@@ -2,14 +2,16 @@
 
 use std::path::PathBuf;
 
-use cairnlog::StartFrom;
+use cairnlog::{ConsumerOptions, StartFrom};
 use clap::Args;
 
 use super::values::{ResetTo, parse_from, parse_milliseconds, parse_reset};
 use super::{FilterArguments, LockTimeout, MessageShape};
+use crate::failure::Failure;
 
+/// The arguments of a member of a consumer group.
 #[derive(Debug, Args)]
-pub(crate) struct Consume {
+pub(crate) struct Member {
     /// Directory of the store, or rocketmq://HOST:PORT
     pub(crate) dir: PathBuf,
     /// Consumer group
@@ -21,21 +23,46 @@ pub(crate) struct Consume {
     /// Where a new group starts, for example at @2026-12-18
     #[arg(long, value_name = "first|last|@TIME", default_value = "first",
           value_parser = parse_from)]
-    pub(crate) from: StartFrom,
+    from: StartFrom,
+    #[command(flatten)]
+    filter: FilterArguments,
+    /// Set an option of the consumer, for example group_rate=10/m; repeat it for several
+    #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parse_named)]
+    named: Vec<(String, String)>,
+}
+
+impl Member {
+    /// Adds what the user has given to the defaults of a command.
+    pub(crate) fn options(&self, mut options: ConsumerOptions) -> Result<ConsumerOptions, Failure> {
+        let filter = self.filter.filter()?;
+        options.start_from = self.from;
+        for topic in &self.topics {
+            options = options.subscribe(topic, filter.clone());
+        }
+        if self.from == StartFrom::Last {
+            // This is the default of the library, which a preset replaces unless it is named.
+            options.set("start_from", "last")?;
+        }
+        let named = self.named.iter().try_for_each(|(name, value)| options.set(name, value));
+        let checked = named.and_then(|()| options.check_limits());
+        checked.map_err(|error| Failure::Usage(format!("wrong usage: {error}")))?;
+        Ok(options)
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Consume {
+    #[command(flatten)]
+    pub(crate) member: Member,
     /// Consume at most N messages
     #[arg(long, value_name = "N")]
     pub(crate) max: Option<u64>,
-    #[command(flatten)]
-    pub(crate) filter: FilterArguments,
     /// Wait for new messages until Ctrl-C
     #[arg(long, conflicts_with = "timeout")]
     pub(crate) follow: bool,
     /// Stop after this time without a new message, for example 500 or 5s
     #[arg(long, value_name = "MS", default_value_t = 0, value_parser = parse_milliseconds)]
     pub(crate) timeout: u64,
-    /// Set an option of the consumer, for example group_rate=10/m; repeat it for several
-    #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parse_named)]
-    pub(crate) named: Vec<(String, String)>,
     #[command(flatten)]
     pub(crate) shape: MessageShape,
     #[command(flatten)]
@@ -119,6 +146,18 @@ pub(crate) struct Groups {
     /// Forget the group with its positions, retries and moved jobs
     #[arg(long, group = "action", requires = "group", conflicts_with_all = PLACE)]
     pub(crate) delete: bool,
+    /// Take the topic away from the group, with its jobs, retries and dead letters
+    #[arg(
+        long,
+        group = "action",
+        requires = "group",
+        requires = "topic",
+        conflicts_with = "queue"
+    )]
+    pub(crate) unsubscribe: bool,
+    /// Do not ask before a topic is taken away
+    #[arg(short, long, requires = "unsubscribe")]
+    pub(crate) yes: bool,
     /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
@@ -130,6 +169,7 @@ impl Groups {
     /// Whether the command changes a group.
     pub(crate) fn writes(&self) -> bool {
         let has_id = self.retry_dead_letter.is_some() || self.delete_dead_letter.is_some();
-        has_id || self.reset_to.is_some() || self.retry_dead_letters || self.delete
+        let removes = self.delete || self.unsubscribe;
+        has_id || self.reset_to.is_some() || self.retry_dead_letters || removes
     }
 }

@@ -15,7 +15,7 @@ pub(crate) struct Web {
     /// A name by which browsers reach this machine; IP addresses and localhost need none
     #[arg(long = "host", value_name = "NAME")]
     pub(crate) hosts: Vec<String>,
-    /// Print a second address, whose page can retry, cancel and reset positions in a shared store
+    /// Print a second address, whose page can pause, retry, cancel and delete in a shared store
     #[arg(long)]
     pub(crate) allow_changes: bool,
 }

@@ -2,10 +2,11 @@
 
 use cairnlog::{MessageView, ReadRequest, Store, StoreOptions};
 
+use super::group_jobs::{self, BACKLOG_COLUMNS, BacklogRow};
 use super::group_row::{GroupRow, QUEUE_COLUMNS};
-use super::jobs::{self, BACKLOG_COLUMNS, BacklogRow};
 use crate::arguments::Groups;
 use crate::failure::{Outcome, report};
+use crate::open;
 use crate::output::Output;
 use crate::rocketmq::DEAD_LETTER_TOPIC_PREFIX;
 
@@ -15,7 +16,7 @@ pub(super) fn print(command: &Groups, options: &StoreOptions) -> Outcome {
         command.group.as_ref().is_none_or(|wanted| wanted == group)
             && command.topic.as_ref().is_none_or(|wanted| wanted == topic)
     };
-    let (groups, rows) = jobs::with_store(&command.dir, options, |store| {
+    let (groups, rows) = open::with_store(&command.dir, options, |store| -> cairnlog::Result<_> {
         let mut groups = store.groups()?;
         groups.retain(|group| command.group.as_ref().is_none_or(|wanted| wanted == group));
         let rows = match (command.backlog, command.dead_letters, &command.group) {
@@ -31,7 +32,9 @@ pub(super) fn print(command: &Groups, options: &StoreOptions) -> Outcome {
             let wanted = |it: &&BacklogRow| is_wanted(it.group.as_deref().unwrap_or(""), &it.topic);
             rows.iter().filter(wanted).try_for_each(|row| output.row(row))?;
         }
-        Rows::DeadLetters(letters) => jobs::write_dead_letters(command, letters, &mut output)?,
+        Rows::DeadLetters(letters) => {
+            group_jobs::write_dead_letters(command, letters, &mut output)?
+        }
         Rows::Queues(rows) => {
             output.begin_table(command.json, QUEUE_COLUMNS)?;
             let wanted = |it: &&GroupRow| {

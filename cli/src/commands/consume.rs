@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cairnlog::{Consumer, ConsumerOptions, Delivery, Preset, StartFrom, Store, StoreOptions};
+use cairnlog::{Consumer, ConsumerOptions, Delivery, Preset, Store, StoreOptions};
 
 use crate::arguments::Consume;
 use crate::failure::{Failure, Outcome, report};
@@ -32,32 +32,17 @@ const PIPE_LOOK: Duration = Duration::from_millis(5);
 const MAX_UNREAD_MS: u64 = 365 * 24 * 3_600_000;
 
 pub(crate) fn run(command: &Consume, options: &StoreOptions) -> Outcome {
-    let consumer_options = consumer_options(command)?;
-    let reads_ahead = Store::options_in_effect(&command.dir, options)?.preset != Preset::Jobs;
-    let store = open::existing(&command.dir, options)?;
+    let mut defaults = ConsumerOptions::default();
+    defaults.consume_timeout_ms = MAX_UNREAD_MS;
+    let consumer_options = command.member.options(defaults)?;
+    let reads_ahead =
+        Store::options_in_effect(&command.member.dir, options)?.preset != Preset::Jobs;
+    let store = open::existing(&command.member.dir, options)?;
     let consumed = consume(command, &store, consumer_options, reads_ahead);
     // This also makes the last acknowledgements durable.
     let closed = store.close();
     consumed?;
     Ok(closed?)
-}
-
-fn consumer_options(command: &Consume) -> Result<ConsumerOptions, Failure> {
-    let filter = command.filter.filter()?;
-    let mut options = ConsumerOptions::default();
-    options.start_from = command.from;
-    options.consume_timeout_ms = MAX_UNREAD_MS;
-    for topic in &command.topics {
-        options = options.subscribe(topic, filter.clone());
-    }
-    if command.from == StartFrom::Last {
-        // This is the default of the library, which a preset replaces unless it is named.
-        options.set("start_from", "last")?;
-    }
-    let named = command.named.iter().try_for_each(|(name, value)| options.set(name, value));
-    let checked = named.and_then(|()| options.check_limits());
-    checked.map_err(|error| Failure::Usage(format!("wrong usage: {error}")))?;
-    Ok(options)
 }
 
 fn consume(
@@ -68,15 +53,15 @@ fn consume(
 ) -> Outcome {
     open::wait_dispatched(store)?;
     // On a cluster, the consumer creates its topics.
-    let is_cluster = Store::is_cluster(&command.dir);
-    for topic in command.topics.iter().filter(|_| is_cluster) {
+    let is_cluster = Store::is_cluster(&command.member.dir);
+    for topic in command.member.topics.iter().filter(|_| is_cluster) {
         if store.queues_of(topic)?.is_empty() {
             report(&format!("the cluster has no message of topic {topic}"));
         }
     }
-    let consumer = store.consumer(&command.group, options)?;
-    for topic in command.topics.iter().filter(|_| !is_cluster) {
-        names::check_topic(&command.dir, topic, None)?;
+    let consumer = store.consumer(&command.member.group, options)?;
+    for topic in command.member.topics.iter().filter(|_| !is_cluster) {
+        names::check_topic(&command.member.dir, topic, None)?;
     }
     let mut printed = Printed::new();
     let ended = print_all(command, &consumer, &mut printed, reads_ahead);

@@ -3,11 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairnlog::{DelayOffsets, DelayQuery, Store, StoreOptions};
-use jiff::Timestamp;
-use jiff::tz::TimeZone;
 use serde::Serialize;
 
-use super::jobs::with_store;
+use super::job_row::local;
 use crate::arguments::{Cancel, Delays};
 use crate::failure::{Failure, Outcome, cannot_read, report};
 use crate::formats::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
@@ -97,16 +95,10 @@ fn list(command: &Delays, options: &StoreOptions) -> Outcome {
     Ok(())
 }
 
-/// The local time, in a form that `append --deliver-at` takes.
-fn local(ms: i64) -> Option<String> {
-    let time = Timestamp::from_millisecond(ms).ok()?.to_zoned_datetime(TimeZone::system());
-    Some(time.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string())
-}
-
 pub(crate) fn cancel(command: &Cancel, options: &StoreOptions) -> Outcome {
     let cancel = if command.ready { Store::cancel_ready } else { Store::cancel };
     let cancel = |store: &Store| cancel(store, &command.topic, &command.key);
-    let cancelled = with_store(&command.dir, options, cancel)?;
+    let cancelled = open::with_store(&command.dir, options, cancel)?;
     if cancelled == 0 {
         let what = match command.ready {
             true => format!("no job with key {} is scheduled or ready", command.key),

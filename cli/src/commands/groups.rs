@@ -1,4 +1,4 @@
-//! `groups`: shows how far each group has consumed, or sets its offsets. [`jobs`] has the
+//! `groups`: shows how far each group has consumed, or sets its offsets. [`group_jobs`] has the
 //! options for jobs and dead letters.
 
 use std::collections::BTreeMap;
@@ -13,7 +13,8 @@ use cairnlog::{
 use serde_json::json;
 
 use super::group_row::{GroupRow, QUEUE_COLUMNS};
-use super::{cluster_groups, jobs};
+use super::steering::{self, Change};
+use super::{cluster_groups, group_jobs, jobs};
 use crate::arguments::{Groups, ResetTo};
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
@@ -34,34 +35,40 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
         return cluster_groups::print(command, options);
     }
     if command.backlog {
-        return jobs::print_backlogs(command, options);
+        return group_jobs::print_backlogs(command, options);
     }
     let Some(group) = command.group.as_deref() else { return list(command, options) };
     if let Some(id) = &command.job {
-        return jobs::print_state(command, options, group, id);
+        return group_jobs::print_state(command, options, group, id);
     }
     if let Some(id) = command.retry_dead_letter.as_ref().or(command.delete_dead_letter.as_ref()) {
-        return jobs::remove_dead_letter(command, options, group, id);
+        return group_jobs::remove_dead_letter(command, options, group, id);
+    }
+    if let Some(topic) = command.topic.as_deref().filter(|_| command.unsubscribe) {
+        let change = Change::Unsubscribe(group, topic);
+        jobs::confirm(change, command.yes)?;
+        let done = open::with_store(&command.dir, options, |store| change.apply(store))?;
+        return steering::print(command.json, done);
     }
     if command.dead_letters {
-        return jobs::print_dead_letters(command, options, group);
+        return group_jobs::print_dead_letters(command, options, group);
     }
     if !command.retry_dead_letters && !command.delete {
         return list(command, options);
     }
     let (object, text) = if command.delete {
-        let was_known = jobs::with_store(&command.dir, options, |it| it.delete_group(group))?;
+        let was_known = open::with_store(&command.dir, options, |it| it.delete_group(group))?;
         let text = match was_known {
             true => format!("group {group} is deleted"),
             false => format!("there is no group {group}"),
         };
         (json!({ "group": group, "deleted": u8::from(was_known) }), text)
     } else {
-        let count = jobs::with_store(&command.dir, options, |it| it.retry_dead_letters(group))?;
+        let count = open::with_store(&command.dir, options, |it| it.retry_dead_letters(group))?;
         let text = format!("group {group} gets {count} dead letters again");
         (json!({ "group": group, "retried": count }), text)
     };
-    jobs::print_result(command, &object, &text)
+    group_jobs::print_result(command, &object, &text)
 }
 
 /// Sets a group's offsets. If the offset for one queue is invalid, changes none.
@@ -188,7 +195,7 @@ fn list(command: &Groups, options: &StoreOptions) -> Outcome {
     // Scripts expect one table.
     if io::stdout().is_terminal() && !command.json && command.queue.is_none() {
         output.line("")?;
-        jobs::write_backlogs(command, &queues, &mut output)?;
+        group_jobs::write_backlogs(command, &queues, &mut output)?;
     }
     output.flush()?;
     if is_empty && let Some(name) = command.group.as_ref().or(command.topic.as_ref()) {

@@ -1,200 +1,252 @@
-//! What `groups` says about jobs: their counts, the state of one, and the dead letters.
+//! `jobs` counts, lists and changes jobs. `pause` and `resume` hold them back for a group.
 
-use std::fmt;
 use std::path::Path;
 
-use cairnlog::{
-    Backlog, GroupBacklog, MessageView, PROPERTY_ERROR, Store, StoreOptions, StoreReader,
-};
-use serde::Serialize;
+use cairnlog::{GroupBacklog, JobInfo, JobSet, Store, StoreHandle, StoreOptions};
 use serde_json::{Value, json};
 
-use crate::arguments::Groups;
+use super::job_row::{self, local};
+use super::steering::{self, Change};
+use crate::arguments::{Jobs, Pause};
 use crate::failure::{Failure, Outcome, report};
-use crate::open;
 use crate::output::Output;
-use crate::queues::Queues;
 use crate::sys::interrupt;
+use crate::{open, question};
 
-pub(super) const BACKLOG_COLUMNS: &str = "group topic ready running scheduled dead";
+/// The most jobs that are read at once.
+const PAGE_JOBS: u64 = 1000;
 
-/// Opens a store for maintenance, calls `work`, and closes the store.
-pub(crate) fn with_store<T>(
-    dir: &Path,
-    options: &StoreOptions,
-    work: impl FnOnce(&Store) -> cairnlog::Result<T>,
-) -> Result<T, Failure> {
-    let store = open::maintained(dir, options)?;
-    let done = work(&store);
-    let closed = store.close();
-    Ok(done.and_then(|done| closed.map(|()| done))?)
+pub(crate) fn pause(command: &Pause, options: &StoreOptions, pauses: bool) -> Outcome {
+    let (group, topic) = (&*command.group, command.topic.as_deref());
+    let change = if pauses { Change::Pause(group, topic) } else { Change::Resume(group, topic) };
+    let done = open::with_store(&command.dir, options, |store| {
+        // A misspelt name must not look like a pause, or like its end.
+        let was_paused = !pauses && store.backlog(group, topic.unwrap_or(group))?.paused;
+        if !was_paused {
+            topics_of(&store.backlogs()?, group, topic)?;
+        }
+        change.apply(store)
+    })?;
+    steering::print(false, done)
 }
 
-pub(super) fn print_backlogs(command: &Groups, options: &StoreOptions) -> Outcome {
-    let offsets = open::offsets(&command.dir)?;
-    let (queues, mut output) = (Queues::open(&command.dir, options)?, Output::new());
-    write_backlogs(command, &queues, &mut output)?;
-    output.flush()?;
-    if let Some(group) = command.group.as_ref().filter(|name| !offsets.groups().contains(name)) {
-        report(&format!("{}: group {group} has had no consumer", command.dir.display()));
-    }
-    queues.check()
-}
-
-pub(super) fn write_backlogs(command: &Groups, queues: &Queues, output: &mut Output) -> Outcome {
-    let rows = backlogs(&queues.reader, command.group.as_deref(), command.topic.as_deref())?;
-    output.begin_table(command.json, BACKLOG_COLUMNS)?;
-    rows.iter().try_for_each(|row| output.row(row))
-}
-
-/// The counts of one group or of all, in one topic or in all.
-pub(crate) fn backlogs(
-    reader: &StoreReader,
-    group: Option<&str>,
-    topic: Option<&str>,
-) -> Result<Vec<BacklogRow>, Failure> {
-    Ok(reader.backlogs_of(group, topic)?.into_iter().map(Into::into).collect())
-}
-
-pub(super) fn print_state(
-    command: &Groups,
-    options: &StoreOptions,
+/// The topics of a group, or one of them. Fails if there is none.
+fn topics_of(
+    all: &[GroupBacklog],
     group: &str,
-    id: &str,
-) -> Outcome {
-    let state = with_store(&command.dir, options, |store| store.job_state(group, id))?.name();
-    print_result(command, &json!({ "group": group, "id": id, "state": state }), state)
+    topic: Option<&str>,
+) -> Result<Vec<String>, Failure> {
+    let own = all.iter().filter(|row| row.group.as_deref() == Some(group));
+    let mut topics: Vec<_> = own.map(|row| row.topic.clone()).collect();
+    if topics.is_empty() {
+        let why = "`cairnlog jobs` lists the groups";
+        return Err(Failure::Failed(format!("there is no group {group}; {why}")));
+    }
+    if let Some(topic) = topic {
+        let known = topics.join(", ");
+        topics.retain(|it| it == topic);
+        if topics.is_empty() {
+            return Err(Failure::Failed(format!(
+                "group {group} has no topic {topic}, but {known}"
+            )));
+        }
+    }
+    Ok(topics)
 }
 
-/// Prints the object with `--json`, and else the text.
-pub(super) fn print_result(command: &Groups, object: &Value, text: &str) -> Outcome {
-    let mut output = Output::new();
-    output.summary(command.json, object, text)?;
+pub(crate) fn run(command: &Jobs, options: &StoreOptions) -> Outcome {
+    if let Some(change) = change_of(command)? {
+        return make(command, options, change);
+    }
+    let group = || needed(&command.group, "--state and --id need --group");
+    let group = (command.id.is_some() || command.state.is_some()).then(group).transpose()?;
+    let asks_leader = group.is_some() || command.workers;
+    let (store, mut output) = (source(&command.dir, options, asks_leader)?, Output::new());
+    match (group, &command.id, command.state) {
+        (Some(group), Some(id), _) => print_job(command, &store, &mut output, (group, id)),
+        (Some(group), _, Some(set)) => print_jobs(command, &store, &mut output, (group, set)),
+        _ if command.series => print_series(command, &store, &mut output),
+        _ if command.workers => print_workers(command, &store, &mut output),
+        _ => print_counts(command, &store, &mut output),
+    }?;
     output.flush()
 }
 
-pub(super) fn print_dead_letters(command: &Groups, options: &StoreOptions, group: &str) -> Outcome {
-    let offsets = open::offsets(&command.dir)?;
-    let (queues, mut output) = (Queues::open(&command.dir, options)?, Output::new());
-    let letters = queues.reader.dead_letters(group)?;
-    write_dead_letters(command, &letters, &mut output)?;
-    output.flush()?;
-    if letters.is_empty() && !offsets.groups().iter().any(|name| name == group) {
-        report(&format!("{}: there is no group {group}", command.dir.display()));
-    }
-    queues.check()
+fn needed<'a>(value: &'a Option<String>, rule: &str) -> Result<&'a str, Failure> {
+    value.as_deref().ok_or_else(|| Failure::Usage(format!("wrong usage: {rule}")))
 }
 
-/// Each letter has the id and the first topic of its job.
-pub(super) fn write_dead_letters(
-    command: &Groups,
-    letters: &[(String, String, MessageView)],
+fn change_of(command: &Jobs) -> Result<Option<Change<'_>>, Failure> {
+    let rule = "--retry and --delete need --group with --id, or with --topic and --state";
+    let (group, topic) = (|| needed(&command.group, rule), || needed(&command.topic, rule));
+    Ok(Some(match (&command.run_series, &command.id, command.state) {
+        _ if !command.writes() => return Ok(None),
+        (Some(key), ..) => Change::RunSeries(topic()?, key),
+        (_, Some(id), _) if command.cancel => Change::Cancel(id),
+        (_, Some(id), _) if command.retry => Change::RetryOne(group()?, id),
+        (_, Some(id), _) => Change::DeleteDeadLetter(group()?, id),
+        (.., Some(set)) if command.retry => Change::Retry(group()?, topic()?, set),
+        (.., Some(set)) => Change::Delete(group()?, topic()?, set),
+        _ => return Err(Failure::Usage(format!("wrong usage: {rule}"))),
+    }))
+}
+
+fn make(command: &Jobs, options: &StoreOptions, change: Change<'_>) -> Outcome {
+    if let Change::Retry(group, topic, _) | Change::Delete(group, topic, _) = change {
+        topics_of(&source(&command.dir, options, false)?.backlogs()?, group, Some(topic))?;
+    }
+    if matches!(change, Change::Delete(..)) {
+        confirm(change, command.yes)?;
+    }
+    steering::print(command.json, open::with_store(&command.dir, options, |it| change.apply(it))?)
+}
+
+/// Asks at a terminal before jobs are lost.
+pub(super) fn confirm(change: Change<'_>, is_sure: bool) -> Outcome {
+    if is_sure || !question::can_ask() || question::ask(&format!("{} Go on?", change.effect()))? {
+        return Ok(());
+    }
+    Err(Failure::Failed("nothing was deleted".to_owned()))
+}
+
+/// The files, or the leader of a shared store, which alone knows who runs a job. A user who may
+/// only read cannot ask it.
+fn source(dir: &Path, options: &StoreOptions, asks_leader: bool) -> Result<StoreHandle, Failure> {
+    if Store::is_cluster(dir) {
+        return open::maintained(dir, options).map(StoreHandle::Store);
+    }
+    match (asks_leader && Store::is_shared(dir)).then(|| open::maintained(dir, options)) {
+        Some(Ok(store)) => Ok(StoreHandle::Store(store)),
+        _ => Ok(StoreHandle::Reader(open::queues(dir, options)?)),
+    }
+}
+
+fn print_counts(command: &Jobs, store: &StoreHandle, output: &mut Output) -> Outcome {
+    let mut all = store.backlogs()?;
+    if let Some(group) = &command.group {
+        topics_of(&all, group, command.topic.as_deref())?;
+    }
+    all.retain(|row| command.group.is_none() || row.group == command.group);
+    all.retain(|row| command.topic.as_ref().is_none_or(|topic| *topic == row.topic));
+    let columns = "group topic ready running scheduled dead oldest_ready_seconds paused";
+    output.begin_table(command.json, columns)?;
+    all.into_iter().try_for_each(|row| output.row(&job_row::counts(&row.into())))
+}
+
+fn print_jobs(
+    command: &Jobs,
+    store: &StoreHandle,
     output: &mut Output,
+    (group, set): (&str, JobSet),
 ) -> Outcome {
-    output.begin_table(command.json, "id topic store_timestamp attempts error")?;
-    for (id, topic, message) in letters {
-        interrupt::check()?;
-        if command.topic.as_ref().is_some_and(|wanted| wanted != topic) {
-            continue;
+    let topics = match &command.topic {
+        // A group without a consumer has the jobs that it would get.
+        Some(topic) if store.job_page(group, topic, set, None, 1)?.jobs.len() == 1 => {
+            vec![topic.clone()]
         }
-        let record = message.record();
-        output.row(&DeadLetterRow {
-            id,
-            topic,
-            store_timestamp: record.store_timestamp_ms(),
-            attempts: record.reconsume_times(),
-            error: record.property(PROPERTY_ERROR).map(|error| match command.json {
-                true => error.into_owned(),
-                // A row is one line.
-                false => error.replace(['\n', '\r'], " "),
-            }),
-            body: &String::from_utf8_lossy(&record.content()?),
-        })?;
+        topic => topics_of(&store.backlogs()?, group, topic.as_deref())?,
+    };
+    output.begin_table(command.json, "id topic state attempts due process error")?;
+    let mut left = command.max.unwrap_or(u64::MAX);
+    for topic in topics {
+        let mut cursor = None;
+        while left > 0 {
+            interrupt::check()?;
+            let limit = left.min(PAGE_JOBS) as u32;
+            let page = store.job_page(group, &topic, set, cursor.as_deref(), limit)?;
+            for job in &page.jobs {
+                let row = if command.json { job_row::job_with_body } else { job_row::job };
+                write_row(command, output, row(job))?;
+            }
+            left -= page.jobs.len() as u64;
+            cursor = page.cursor;
+            if cursor.is_none() {
+                break;
+            }
+        }
     }
     Ok(())
 }
 
-/// Retries or deletes one dead letter.
-pub(super) fn remove_dead_letter(
-    command: &Groups,
-    options: &StoreOptions,
-    group: &str,
-    id: &str,
+/// As text, a row is one line, and a list is one column.
+fn write_row(command: &Jobs, output: &mut Output, mut row: Value) -> Outcome {
+    let fields = row.as_object_mut().filter(|_| !command.json);
+    for value in fields.into_iter().flat_map(|fields| fields.values_mut()) {
+        *value = match value.take() {
+            Value::String(text) => json!(text.replace(['\n', '\r'], " ")),
+            Value::Array(all) if all.is_empty() => Value::Null,
+            Value::Array(all) => {
+                json!(all.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(","))
+            }
+            other => other,
+        };
+    }
+    output.row(&row)
+}
+
+fn print_job(
+    command: &Jobs,
+    store: &StoreHandle,
+    output: &mut Output,
+    (group, id): (&str, &str),
 ) -> Outcome {
-    let deletes = command.delete_dead_letter.is_some();
-    let remove = if deletes { Store::delete_dead_letter } else { Store::retry_dead_letter };
-    if !with_store(&command.dir, options, |store| remove(store, group, id))? {
-        return Err(no_dead_letter(group, id));
+    let unknown = || Failure::Failed(format!("group {group} has no job with id {id}"));
+    let job = store.job(group, id)?.ok_or_else(unknown)?;
+    let row = job_row::job_with_body(&job);
+    output.summary(command.json, &row, described(&job, &row))
+}
+
+fn described(job: &JobInfo, row: &Value) -> String {
+    let some = |text: String| Some(text).filter(|text| !text.is_empty() && text != "0");
+    let fields = [
+        ("id", Some(job.id.clone())),
+        ("topic", Some(job.topic.clone())),
+        ("state", Some(job.state.name().to_owned())),
+        ("cancelled", job.cancelled.then(|| "yes".to_owned())),
+        ("due", local(job.due_ms)),
+        ("schedule", job.schedule.clone()),
+        ("process", job.process.map(|process| process.to_string())),
+        ("running since", job.running_since_ms.and_then(local)),
+        ("failed attempts", Some(job.attempts.to_string())),
+        ("crashes", some(job.crashes.to_string())),
+        ("keys", some(job.message.record().keys().join(" "))),
+        ("body", row["body"].as_str().map(str::to_owned)),
+        ("body in base64", row["body_base64"].as_str().map(str::to_owned)),
+        ("error", job.error.clone().filter(|_| job.errors.is_empty())),
+    ];
+    let line = |(name, value): (_, Option<String>)| Some(format!("{name}: {}", value?));
+    let mut lines: Vec<_> = fields.into_iter().filter_map(line).collect();
+    for error in &job.errors {
+        let time = local(error.time_ms).unwrap_or_default();
+        lines.push(format!("attempt {} failed at {time}: {}", error.attempt, error.text));
+        lines
+            .extend(error.traceback.iter().flat_map(|it| it.lines()).map(|it| format!("    {it}")));
     }
-    let (done, text) = match deletes {
-        true => ("deleted", "the dead letter is deleted".to_owned()),
-        false => ("retried", format!("group {group} gets the job again")),
-    };
-    print_result(command, &json!({ "group": group, "id": id, done: 1 }), &text)
+    lines.join("\n")
 }
 
-pub(crate) fn no_dead_letter(group: &str, id: &str) -> Failure {
-    Failure::Failed(format!("group {group} has no dead letter with id {id}"))
+fn print_series(command: &Jobs, store: &StoreHandle, output: &mut Output) -> Outcome {
+    let all = store.series(command.topic.as_deref())?;
+    output.begin_table(command.json, "topic key next_run schedule")?;
+    all.iter().try_for_each(|series| write_row(command, output, job_row::series(series)))
 }
 
-#[derive(Serialize)]
-pub(crate) struct BacklogRow {
-    /// `None` for a topic without a group.
-    pub(crate) group: Option<String>,
-    pub(crate) topic: String,
-    #[serde(flatten)]
-    pub(crate) counts: Counts,
-}
-
-impl From<GroupBacklog> for BacklogRow {
-    fn from(GroupBacklog { group, topic, counts, .. }: GroupBacklog) -> Self {
-        let Backlog { ready, running, scheduled, dead, .. } = counts;
-        Self { group, topic, counts: Counts { ready, running, scheduled, dead } }
-    }
-}
-
-impl fmt::Display for BacklogRow {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Counts { ready, running, scheduled, dead } = self.counts;
-        match &self.group {
-            Some(group) => write!(f, "group {group}")?,
-            None => write!(f, "topic {}", self.topic)?,
+fn print_workers(command: &Jobs, store: &StoreHandle, output: &mut Output) -> Outcome {
+    let mut groups: Vec<_> = store.backlogs()?.into_iter().filter_map(|row| row.group).collect();
+    groups.dedup();
+    if let Some(group) = &command.group {
+        if !groups.contains(group) {
+            report(&format!("group {group} has had no consumer"));
         }
-        write!(
-            f,
-            " has {ready} ready, {running} running, {scheduled} scheduled and {dead} dead jobs"
-        )
+        groups = vec![group.clone()];
     }
-}
-
-/// The fields of a [`Backlog`].
-#[derive(Debug, Clone, Copy, Default, Serialize)]
-pub(crate) struct Counts {
-    pub(crate) ready: u64,
-    pub(crate) running: u64,
-    scheduled: u64,
-    pub(crate) dead: u64,
-}
-
-impl Counts {
-    pub(crate) fn unfinished(self) -> u64 {
-        self.ready + self.running + self.scheduled
+    output.begin_table(command.json, "group process topics running")?;
+    for group in &groups {
+        for worker in store.workers(group)? {
+            if command.topic.as_ref().is_none_or(|topic| worker.topics.contains(topic)) {
+                write_row(command, output, job_row::worker(group, &worker))?;
+            }
+        }
     }
-
-    pub(crate) fn include(&mut self, other: Self) {
-        self.ready += other.ready;
-        self.running += other.running;
-        self.scheduled += other.scheduled;
-        self.dead += other.dead;
-    }
-}
-
-#[derive(Serialize)]
-struct DeadLetterRow<'a> {
-    id: &'a str,
-    topic: &'a str,
-    store_timestamp: i64,
-    attempts: i32,
-    error: Option<String>,
-    body: &'a str,
+    Ok(())
 }

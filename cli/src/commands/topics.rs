@@ -6,8 +6,8 @@ use std::ops::Range;
 use cairnlog::{QueueOffset, StoreOptions, Topics};
 use serde::Serialize;
 
+use super::group_jobs::{self, BacklogRow};
 use super::groups;
-use super::jobs::{self, BacklogRow};
 use crate::arguments::TopicList;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
@@ -24,7 +24,7 @@ pub(crate) fn run(command: &TopicList, options: &StoreOptions) -> Outcome {
 
 /// Purges or deletes a topic.
 fn remove(command: &TopicList, topic: &str, options: &StoreOptions) -> Outcome {
-    let backlogs = jobs::backlogs(&open::queues(&command.dir, options)?, None, Some(topic))?;
+    let backlogs = group_jobs::backlogs(&open::queues(&command.dir, options)?, None, Some(topic))?;
     let deletes = command.delete.is_some();
     if !deletes && backlogs.is_empty() {
         names::check_topic(&command.dir, topic, None)?;
@@ -37,7 +37,7 @@ fn remove(command: &TopicList, topic: &str, options: &StoreOptions) -> Outcome {
             return Err(Failure::Failed("nothing was deleted".to_owned()));
         }
     }
-    let text = jobs::with_store(&command.dir, options, |store| match deletes {
+    let text = open::with_store(&command.dir, options, |store| match deletes {
         false => store.purge_topic(topic).map(|()| format!("topic {topic} is purged")),
         true => store.delete_topic(topic).map(|was_known| match was_known {
             true => format!("topic {topic} is deleted"),

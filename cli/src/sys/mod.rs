@@ -5,3 +5,4 @@ pub(crate) mod files;
 pub(crate) mod interrupt;
 pub(crate) mod machine;
 pub(crate) mod pipe;
+pub(crate) mod process;

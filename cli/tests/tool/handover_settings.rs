@@ -101,6 +101,7 @@ fn the_broker_can_do_what_the_store_did() {
     let told = Shop::new().hand_over(&[]);
     told.has("recallMessageEnable=true timerMaxDelaySec=2147483647 timerPrecisionMs=1000")
         .has("timerEnableRetryUntilSuccess=true enablePropertyFilter=true")
+        .has("enableRetryTopicV2=true retrieveMessageFromPopRetryTopicV1=false")
         .has("maxMessageSize=4259840 flushDiskType enableLmq")
         .warns(&[]);
     assert!(told.printed.contains("ports 10909, 10911 and 10912"), "{}", told.printed);

@@ -28,6 +28,8 @@ mod saved_files;
 mod sharing;
 mod state_files;
 mod stats;
+mod steering;
 mod typing;
 mod verify;
 mod web;
+mod work;

@@ -5,15 +5,17 @@
 //! interface has a trait for each area, and each backend has a file of that name.
 
 mod appends;
+mod outbox_row;
 
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use appends::Appends;
+pub(crate) use outbox_row::{OutboxRow, Relayed, RowJob, encode_options};
 
 use crate::delivery::delay::{DelayQuery, DelayedMessages, Recurrence};
-use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress};
+use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress, JobInfo, JobPage};
 use crate::delivery::read::WaitFuture;
 use crate::delivery::transaction::{Transaction, TransactionChecker};
 use crate::log::commit_log::recover::RecoveryReport;
@@ -25,7 +27,7 @@ use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
-use crate::types::jobs::{GroupBacklog, JobState};
+use crate::types::jobs::{GroupBacklog, JobSet, JobState, SeriesInfo, WorkerInfo};
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
@@ -38,7 +40,10 @@ pub(crate) trait Backend:
     + Consuming
     + Scheduling
     + Controlling
+    + Listing
+    + Steering
     + Transacting
+    + Relaying
     + Maintaining
     + Debug
     + Send
@@ -48,6 +53,9 @@ pub(crate) trait Backend:
     fn recovery_report(&self) -> &RecoveryReport;
     /// Whether this process writes the files at present.
     fn is_written_here(&self) -> bool;
+    /// Whether an append here waits for a sync or for slaves, unless its message says no.
+    fn appends_wait(&self) -> bool;
+    fn failure(&self) -> Option<Error>;
     fn stats(&self) -> StoreStats;
     fn metrics(&self) -> Metrics;
     /// Ends the polls of this store's consumers, and waits at most `grace` for its listeners.
@@ -129,8 +137,35 @@ pub(crate) trait Scheduling {
 pub(crate) trait Controlling {
     fn job_state(&self, group: &str, id: &str) -> Result<JobState>;
     fn cancel_ready(&self, topic: &str, key: &str) -> Result<u64>;
+    fn cancel_job(&self, id: &str) -> Result<bool>;
     fn purge_topic(&self, topic: &str) -> Result<()>;
     fn delete_topic(&self, topic: &str) -> Result<bool>;
+}
+
+/// Shows jobs, series and workers.
+pub(crate) trait Listing {
+    fn job_page(
+        &self,
+        group: &str,
+        topic: &str,
+        set: JobSet,
+        cursor: Option<&str>,
+        limit: u32,
+    ) -> Result<JobPage>;
+    fn job(&self, group: &str, id: &str) -> Result<Option<JobInfo>>;
+    fn series(&self, topic: Option<&str>) -> Result<Vec<SeriesInfo>>;
+    fn workers(&self, group: &str) -> Result<Vec<WorkerInfo>>;
+}
+
+/// Changes when a group gets jobs, and whether it does.
+pub(crate) trait Steering {
+    fn pause(&self, group: &str, topic: Option<&str>) -> Result<()>;
+    fn resume(&self, group: &str, topic: Option<&str>) -> Result<()>;
+    fn run_now(&self, group: &str, id: &str) -> Result<bool>;
+    fn run_series_now(&self, topic: &str, key: &str) -> Result<bool>;
+    fn retry_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64>;
+    fn delete_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64>;
+    fn unsubscribe(&self, group: &str, topic: &str) -> Result<bool>;
 }
 
 pub(crate) trait Transacting {
@@ -139,6 +174,18 @@ pub(crate) trait Transacting {
     fn rollback_transaction(&self, half: PhysicalOffset) -> Result<()>;
     fn open_transactions(&self) -> Result<Vec<PhysicalOffset>>;
     fn set_transaction_checker(&self, checker: Arc<dyn TransactionChecker>) -> Result<()>;
+}
+
+/// Appends the rows of outboxes.
+pub(crate) trait Relaying {
+    /// Fails if an append would refuse the message. Returns the delay of its level in milliseconds.
+    fn check_job(&self, message: &Message<'_>) -> Result<i64>;
+    /// Returns the name by which this store knows a new outbox from now on.
+    fn add_outbox(&self) -> Result<String>;
+    /// Appends the rows that are new, and makes them durable. `mark` is that of an earlier result.
+    /// The caller has deleted the rows of that result, and has read `rows` after that. Without a
+    /// mark, or with one that is too old, this appends nothing.
+    fn relay(&self, outbox: &str, mark: Option<u64>, rows: Vec<OutboxRow<'_>>) -> Result<Relayed>;
 }
 
 /// Retention and replication.

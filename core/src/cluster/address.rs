@@ -10,6 +10,16 @@ use crate::types::status::Status;
 const NAME_SERVER_PORT: u16 = 9876;
 /// The options that an address can have. Keys must not be there, because addresses are logged.
 const OPTIONS: [&str; 4] = ["preset", "producer_group", "cluster_timeout_ms", "cluster_lease_ms"];
+/// The options that only an address has.
+const OWN_OPTIONS: [&str; 7] = [
+    "cluster",
+    "tls",
+    "tls_ca_file",
+    "tls_cert_file",
+    "tls_key_file",
+    "tls_server_name",
+    "tls_verify",
+];
 
 /// `rocketmq://host:port,host:port?option=value&option=value`
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,30 +34,56 @@ impl Address {
         let text = path.to_string_lossy();
         let text =
             text.trim().get(CLUSTER_SCHEME.len()..).unwrap_or_default().trim_start_matches('/');
-        if text.contains('@') {
+        let (hosts, options) = text.split_once('?').unwrap_or((text, ""));
+        if hosts.contains('@') {
             return Err(illegal("has a user name").advise("set access_key and secret_key"));
         }
-        let (hosts, options) = text.split_once('?').unwrap_or((text, ""));
         let hosts = hosts.trim_end_matches('/').split([',', ';']).map(str::trim);
         let name_servers: Vec<_> =
             hosts.filter(|host| !host.is_empty()).map(with_port).collect::<Result<_>>()?;
         if name_servers.is_empty() {
             return Err(illegal("names no name server").advise("write rocketmq://HOST:9876"));
         }
+        let known = [&OPTIONS[..], &OWN_OPTIONS].concat();
         let option = |pair: &str| match pair.split_once('=') {
-            Some((name, value)) if OPTIONS.contains(&name) => Ok((name.into(), value.into())),
+            Some((name, value)) if known.contains(&name) => Ok((name.into(), value.into())),
             _ => Err(illegal("has an unknown option")
-                .advise(format!("it can have {}", OPTIONS.join(", ")))),
+                .advise(format!("it can have {}", known.join(", ")))),
         };
         let options = options.split('&').filter(|pair| !pair.is_empty()).map(option);
-        Ok(Self { name_servers, options: options.collect::<Result<_>>()? })
+        let address = Self { name_servers, options: options.collect::<Result<_>>()? };
+        address.check_tls().map(|()| address)
+    }
+
+    /// A mistake must not leave the connections without encryption.
+    fn check_tls(&self) -> Result<()> {
+        for (name, value) in &self.options {
+            if ["tls", "tls_verify"].contains(&&**name) && switch(value).is_none() {
+                return Err(illegal(&format!("must have {name}=true or {name}=false")));
+            }
+            if name.starts_with("tls_") && self.option("tls").is_none() {
+                return Err(illegal(&format!("has {name}, but not tls=true")));
+            }
+        }
+        Ok(())
+    }
+
+    /// The last value of an option, unless it is empty.
+    pub(super) fn option(&self, name: &str) -> Option<&str> {
+        let found = self.options.iter().rev().find(|(other, _)| other == name);
+        found.map(|(_, value)| &**value).filter(|value| !value.is_empty())
+    }
+
+    pub(super) fn is_on(&self, name: &str, default: bool) -> bool {
+        self.option(name).and_then(switch).unwrap_or(default)
     }
 
     /// The options of the program, with those of the address. Options for files have no effect, but
     /// those that would mean something else are refused.
     pub(super) fn options(&self, given: &StoreOptions) -> Result<StoreOptions> {
         let mut options = given.clone();
-        self.options.iter().try_for_each(|(name, value)| options.set(name, value))?;
+        let mut named = self.options.iter().filter(|(name, _)| OPTIONS.contains(&&**name));
+        named.try_for_each(|(name, value)| options.set(name, value))?;
         options.validate()?;
         if options.role != Role::None {
             return Err(unsupported("the option role"));
@@ -61,6 +97,10 @@ impl Address {
     pub(super) fn text(&self) -> String {
         format!("{CLUSTER_SCHEME}/{}", self.name_servers.join(","))
     }
+}
+
+fn switch(value: &str) -> Option<bool> {
+    value.to_ascii_lowercase().parse().ok()
 }
 
 fn with_port(host: &str) -> Result<String> {
@@ -102,7 +142,9 @@ mod tests {
 
     #[test]
     fn a_wrong_address_is_refused_without_its_text() {
-        for text in ["", "ada:pears@a", "a:pears", "a?secret_key=pears", "a/pears", ":1", "a:0"] {
+        let hosts = ["", "ada:pears@a", "a:pears", "a/pears", ":1", "a:0"];
+        let options = ["a?secret_key=pears", "a?tls=pears", "a?tls_ca_file=pears"];
+        for text in hosts.into_iter().chain(options) {
             let error = Address::parse(Path::new(&format!("rocketmq://{text}"))).unwrap_err();
             assert_eq!(error.status(), Status::InvalidArgument);
             assert!(!error.to_string().contains("pears"), "{error}");

@@ -5,13 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::Value;
 
-use super::client::{Call, Client, Queue, code};
+use super::client::{Call, Client, Queue, code, now_ms};
 use super::queues::{Queues, SERIES_TOPIC};
 use crate::delivery::group::{GroupProgress, StartFrom, has_failed_jobs_of};
-use crate::delivery::read::TimeBoundary;
+use crate::delivery::read::{QueueBatch, ReadRequest, RemoteQueues, TimeBoundary};
 use crate::files::codec::pop::pop_origin;
 use crate::replication::remoting::Request;
 use crate::runtime::error::Result;
@@ -113,6 +114,21 @@ impl Offsets {
         route.iter().flat_map(|route| route.numbered()).map(progress).collect()
     }
 
+    /// The age of the oldest message of a topic that a group has not got. Retries do not count.
+    fn age_of_oldest(&self, group: &str, topic: &str) -> Result<Duration> {
+        let (now_ms, mut age_ms) = (now_ms(), 0);
+        for queue in self.progress_in(group, topic)?.iter().filter(|queue| queue.lag() > 0) {
+            let next = queue.committed.max(queue.min_offset).to_i64();
+            let request = ReadRequest::new(topic, queue.queue_id, next).max_messages(1);
+            // Counts need no permission to read.
+            let batch = self.queues.read(&request).ok();
+            for message in batch.iter().flat_map(QueueBatch::messages) {
+                age_ms = now_ms.saturating_sub(message.store_timestamp_ms()).max(age_ms);
+            }
+        }
+        Ok(Duration::from_millis(age_ms.cast_unsigned()))
+    }
+
     /// Brokers do not tell from which topic a retry or a dead letter is. So these count for each
     /// topic of their group.
     pub(super) fn backlogs(
@@ -140,7 +156,8 @@ impl Offsets {
                 |own: &&String| topic.map_or(!has_failed_jobs_of(name, own), |it| it == *own);
             for own in topics.iter().filter(wanted) {
                 let ready = with_revived(own)? + retries;
-                let counts = Backlog { ready, dead, ..Backlog::default() };
+                let oldest_ready_age = self.age_of_oldest(name, own)?;
+                let counts = Backlog { ready, dead, oldest_ready_age, ..Backlog::default() };
                 found.push(GroupBacklog { group: Some(name.clone()), topic: own.clone(), counts });
             }
         }

@@ -358,16 +358,17 @@ impl RemoteQueues for Queues {
     }
 
     fn topics(&self) -> Result<Vec<String>> {
-        let listed = self.client.look_up(&Call::new(Request::TopicNames))?.accepted()?.json()?;
-        let brokers = self.client.look_up(&Call::new(Request::Brokers))?.accepted()?.json()?;
+        let all = |request| self.client.listings(&Call::new(request), code::NOT_FOUND);
+        let (listed, brokers) = (all(Request::TopicNames)?, all(Request::Brokers)?);
+        let tables = || brokers.iter().filter_map(Value::as_object).flat_map(|it| it.values());
         let is_of_broker = |topic: &str| {
             let name = topic.strip_suffix("_REPLY_TOPIC").unwrap_or(topic);
-            brokers.values().any(|table| table.get(name).is_some())
+            tables().any(|table| table.get(name).is_some())
                 || BROKER_TOPICS.contains(&topic)
                 || is_store_topic(topic)
                 || topic.starts_with("RMQ_SYS_")
         };
-        let names = listed.get("topicList").and_then(Value::as_array).into_iter().flatten();
+        let names = listed.iter().filter_map(|it| it["topicList"].as_array()).flatten();
         let names = names.filter_map(Value::as_str).filter(|topic| !is_of_broker(topic));
         let mut topics: Vec<_> = names.map(str::to_owned).collect();
         topics.extend(self.client.known_topics().into_iter().filter(|it| !is_of_broker(it)));

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde_json::json;
 
-use super::client::{Answer, Call, Client, Peer, Records, code};
+use super::client::{Answer, Call, Client, Outcome, Peer, Records, once_stored};
 use super::producer::{End as LogEnd, PROPERTY_PRODUCER_GROUP, Producer};
 use crate::delivery::transaction::{
     CountedCheck, EndTransactions, Transaction, TransactionAnswer, TransactionCheck,
@@ -108,7 +108,7 @@ impl Transactions {
             producer.encoder.message(&producer.client, &Message { sys_flag, ..*message }, &more)?;
         let (key, target) = (encoded.key.clone(), producer.target_of(message)?.fixed());
         let broker = Arc::clone(&target.queue.broker);
-        let first = producer.append(encoded, target)?;
+        let first = once_stored(producer.append(encoded, target))?;
         let half = self.remember(broker, message.topic, key, first);
         Ok(Transaction::new(half, first, message))
     }
@@ -274,19 +274,16 @@ impl Half {
         } else {
             client.call(&self.broker, &call)
         };
-        let ended = answer.and_then(|answer| match answer.code() {
-            code::SYSTEM_ERROR => Err(answer.refusal().with_status(Status::OutcomeUnknown)),
-            _ => answer.accepted(),
-        });
-        state.end = match ended.as_ref().map_err(Error::status) {
-            Ok(_) => Some(end),
-            Err(Status::OutcomeUnknown | Status::Interrupted) if commits => {
-                Some(End::PerhapsCommitted)
-            }
-            Err(_) => state.end,
-        };
         self.producer.note_appended(&self.broker, LogEnd::UNKNOWN);
-        ended.map(drop)
+        match Outcome::of(answer) {
+            Outcome::Stored(..) => state.end = Some(end),
+            Outcome::NotStored(error) | Outcome::NoQueue(error) => return Err(error),
+            Outcome::Unknown(error) => {
+                state.end = if commits { Some(End::PerhapsCommitted) } else { state.end };
+                return Err(error);
+            }
+        }
+        Ok(())
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Engine;
 use crate::backend::Consuming;
 use crate::delivery::group::backlog::{JobSource, MAX_COUNTS};
-use crate::delivery::group::dead_letters::DeadLetters;
+use crate::delivery::group::dead_letters::{DeadLetters, Which};
 use crate::delivery::group::{
     Consumer, ConsumerOptions, GroupProgress, LocalConsumer, Origin, StartFrom,
 };
@@ -38,7 +38,7 @@ impl Engine {
     }
 
     pub(crate) fn has_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
-        self.dead_letters(group)?.has(self.all_groups()?, id)
+        Ok(self.dead_letters(group)?.count(self.all_groups()?, Which::Id(id))? > 0)
     }
 
     /// A number that grows by one with each dead letter that the group retries.
@@ -50,7 +50,7 @@ impl Engine {
         DeadLetters::new(self.job_source()?, group)
     }
 
-    fn job_source(&self) -> Result<JobSource<'_>> {
+    pub(super) fn job_source(&self) -> Result<JobSource<'_>> {
         let reading = self.readable.reading_now()?;
         let dispatched = self.dispatching()?.dispatcher.dispatched().get();
         let (log, queues, jobs) = (&*reading.log, &*reading.queues, self.writer.jobs()?);
@@ -117,16 +117,16 @@ impl Consuming for Engine {
     }
 
     fn retry_dead_letters(&self, group: &str) -> Result<u64> {
-        self.dead_letters(group)?.retry(self.all_groups()?, &self.writer, None)
+        self.dead_letters(group)?.retry(self.all_groups()?, &self.writer, Which::All)
     }
 
     fn retry_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
-        Ok(self.dead_letters(group)?.retry(self.all_groups()?, &self.writer, Some(id))? > 0)
+        Ok(self.dead_letters(group)?.retry(self.all_groups()?, &self.writer, Which::Id(id))? > 0)
     }
 
     fn delete_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
         self.writer.log.check_open()?;
-        Ok(self.dead_letters(group)?.delete(self.all_groups()?, id)? > 0)
+        Ok(self.dead_letters(group)?.delete(self.all_groups()?, Which::Id(id))? > 0)
     }
 
     fn backlogs(&self, group: Option<&str>, topic: Option<&str>) -> Result<Vec<GroupBacklog>> {

@@ -10,13 +10,15 @@ use crate::delivery::delay::{self, SeriesBy};
 use crate::delivery::group::{Groups, MessageState};
 use crate::files::codec::RecordView;
 use crate::files::state::consumer_offsets::check_group;
-use crate::log::commit_log::{check_topic, find_at};
-use crate::log::jobs::{GroupStates, Identity, JobProperties, RecordState, Table, Withdrawal};
+use crate::log::commit_log::{MessageView, check_topic, find_at};
+use crate::log::jobs::{
+    GroupStates, Identity, JobProperties, RecordState, Table, Withdrawal, check_id,
+};
 use crate::runtime::error::{Error, Result};
 use crate::types::jobs::JobState;
 use crate::types::message::Message;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, retry_topics};
-use crate::types::offset::decode_offset_message_id;
+use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
 impl GroupStates for Groups {
@@ -39,19 +41,17 @@ impl Controlling for Engine {
         self.writer.check_readable()?;
         let jobs = self.writer.jobs()?;
         check_group(group)?;
-        if decode_offset_message_id(id).is_none() {
-            return Err(Error::new(Status::InvalidArgument, "this is no id of a job")
-                .expected("32 or 56 hexadecimal digits", format!("{id:?}")));
-        }
         self.commit_log();
-        jobs.with(|table| match find_id(table, id)? {
-            Some(id) => jobs.state_in_group(table, id, group),
-            None => Ok(JobState::Unknown),
-        })
+        let found = jobs.with(|table| jobs.state_in_group(table, id, group))?;
+        Ok(found.map_or(JobState::Unknown, |found| found.state))
     }
 
     fn cancel_ready(&self, topic: &str, key: &str) -> Result<u64> {
         self.cancel_ready_for(None, topic, key)
+    }
+
+    fn cancel_job(&self, id: &str) -> Result<bool> {
+        Ok(self.cancel_job_for(None, id)? > 0)
     }
 
     fn purge_topic(&self, topic: &str) -> Result<()> {
@@ -63,24 +63,19 @@ impl Controlling for Engine {
     }
 }
 
-/// The physical offset in the id of the job that has a record with this message id.
-fn find_id(table: &Table, id: &str) -> Result<Option<u64>> {
-    let Some((host, offset)) = decode_offset_message_id(id) else { return Ok(None) };
-    let records = table.records_of(offset.get())?;
-    Ok(records.first().and_then(|oldest| {
-        let identity = Identity::of(&oldest.record());
-        [identity.host, oldest.store_host()].contains(&host).then_some(identity.id)
-    }))
-}
-
 impl Engine {
     /// Fails if the store cannot append the note that withdraws jobs of a topic.
     pub(super) fn check_withdrawal(&self, topic: &str) -> Result<()> {
+        self.check_steering().and(check_topic(topic))
+    }
+
+    /// Fails if an operator cannot change the jobs of this store. A full disk does not refuse that.
+    pub(super) fn check_steering(&self) -> Result<()> {
         self.writer.check_writable(&Message::new(TIMER_TOPIC, b"0"))?;
         self.writer.log.check_open()?;
         self.check_has_jobs()?;
         self.cleaner.make_room();
-        check_topic(topic)
+        Ok(())
     }
 
     /// Brings all messages that were appended so far into their queues and into the key index.
@@ -99,37 +94,70 @@ impl Engine {
         key: &str,
     ) -> Result<u64> {
         self.check_withdrawal(topic)?;
-        let (jobs, ids) = (self.writer.jobs()?, self.ids_with_key(topic, key)?);
-        let end = self.writer.log.queue().published();
+        self.withdraw(sender, (topic, key), &self.ids_with_key(topic, key)?, false)
+    }
+
+    /// Like [`Engine::cancel_ready_for`], for the job with an id. It counts also if it is running.
+    pub(crate) fn cancel_job_for(&self, sender: Option<&str>, id: &str) -> Result<u64> {
+        self.check_steering().and(check_id(id))?;
+        self.dispatch_appended()?;
+        let records = self.writer.jobs()?.with(|table| table.records_with(id))?;
+        let Some(record) = records.first().map(MessageView::record) else { return Ok(0) };
+        self.withdraw(sender, (Identity::of(&record).topic, id), &BTreeSet::new(), true)
+    }
+
+    /// Withdraws the jobs with these ids, and those that a key or an id names in the job table.
+    fn withdraw(
+        &self,
+        sender: Option<&str>,
+        (topic, key): (&str, &str),
+        ids: &BTreeSet<u64>,
+        counts_running: bool,
+    ) -> Result<u64> {
+        let (jobs, end) = (self.writer.jobs()?, self.writer.log.queue().published());
         let mut count = 0;
         self.writer.with_jobs(|table, now_ms| {
             count +=
                 delay::cancel(&self.writer, table, (topic, key), SeriesBy::ScheduledRun, sender)?;
             jobs.begin_withdrawal();
-            for id in ids.iter().copied().chain(find_id(table, key)?) {
+            for id in ids.iter().copied().chain(table.find_id(key)?) {
                 jobs.read_new_records(table)?;
                 let states = jobs.states_in_topic(table, id, topic)?;
                 let Some(mut withdrawal) = withdrawal_of(table, topic, &states)? else { continue };
-                let counts = !is_running(&states);
+                let counts = counts_running || !is_running(&states);
                 self.writer.write_withdrawal(sender.filter(|_| counts), &withdrawal, now_ms)?;
                 if self.end_records(table, &states, &mut withdrawal)? {
                     count += u64::from(counts);
                 } else {
                     self.writer.write_withdrawal(None, &withdrawal, now_ms)?;
+                    count += u64::from(counts_running);
                 }
             }
             Ok(())
         })?;
         if self.writer.log.queue().published() > end {
             self.flush()?;
+            // An orderly queue can have waited for these jobs.
+            self.dispatching()?.dispatcher.interrupt();
         }
         Ok(count)
+    }
+
+    /// Whether the job of a delivery is withdrawn. Retention can have moved its record.
+    pub(crate) fn is_cancelled(&self, record: PhysicalOffset, job: u64) -> Result<bool> {
+        self.writer.check_readable()?;
+        let jobs = self.writer.jobs()?;
+        let found = match find_at(self.writer.log.queue(), record.get()) {
+            None => jobs.with(|table| table.records_of(job))?.pop(),
+            found => found,
+        };
+        found.map_or(Ok(false), |message| jobs.is_withdrawn(&message.record()))
     }
 
     /// The ids of the jobs of a topic that have a key. Some of them may be finished.
     fn ids_with_key(&self, topic: &str, key: &str) -> Result<BTreeSet<u64>> {
         let has_index = self.dispatching()?.index().is_some();
-        if !has_index && decode_offset_message_id(key).is_none() {
+        if !has_index && check_id(key).is_err() {
             let what = "ready jobs cannot be found by key, because message_index_enable is off";
             return Err(Error::new(Status::InvalidArgument, what).advise("name the id of the job"));
         }

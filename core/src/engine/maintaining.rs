@@ -137,6 +137,7 @@ impl Engine {
         self.writer.jobs()?.end_copying(self.writer.log.last_timestamp_ms());
         let groups = self.all_groups()?;
         groups.fit_offsets();
+        groups.follow_pauses();
         groups.persist()?;
         self.writer.partitioner.load(groups.topics());
         self.transactions.load(log, dispatching.queues(), groups)

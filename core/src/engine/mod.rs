@@ -9,11 +9,14 @@ mod controlling;
 #[cfg(test)]
 #[path = "../tests/hooks.rs"]
 mod hooks;
+mod listing;
 mod maintaining;
 mod moved_jobs;
 mod purging;
+mod relaying;
 mod scheduling;
 mod start;
+mod steering;
 mod transacting;
 mod waiting;
 
@@ -24,6 +27,7 @@ use std::time::Duration;
 
 use closing::Ending;
 use parking_lot::Mutex;
+pub(crate) use steering::Change;
 
 use crate::backend::Backend;
 use crate::delivery::delay::ScheduleMessageService;
@@ -54,11 +58,13 @@ pub(crate) struct Engine {
     delays: Option<Arc<ScheduleMessageService>>,
     /// `None` if `consume_queue_enable` is on. Then [`Dispatching`] updates the checkpoint.
     checkpoint_thread: Option<ServiceThread>,
-    cleaner: Arc<Cleaner>,
+    pub(crate) cleaner: Arc<Cleaner>,
     /// `None` if `retention_enable` is off.
     retention_thread: Option<ServiceThread>,
     transactions: Arc<Transactions>,
     checkpoint: Arc<CheckpointFile>,
+    /// Covers the look-up of rows of outboxes, and their appends.
+    relaying: Mutex<()>,
     /// `close` locks this until it is done. So a second call waits for the outcome of the first.
     ending: Mutex<Ending>,
 }
@@ -100,7 +106,7 @@ impl Engine {
         Ok(&self.queues()?.dispatching)
     }
 
-    fn all_groups(&self) -> Result<&Arc<Groups>> {
+    pub(crate) fn all_groups(&self) -> Result<&Arc<Groups>> {
         Ok(self.queues()?.config.groups())
     }
 }
@@ -116,6 +122,14 @@ impl Backend for Engine {
 
     fn is_written_here(&self) -> bool {
         true
+    }
+
+    fn appends_wait(&self) -> bool {
+        self.writer.appends_wait()
+    }
+
+    fn failure(&self) -> Option<Error> {
+        self.writer.fence.cause().cloned()
     }
 
     fn stats(&self) -> StoreStats {

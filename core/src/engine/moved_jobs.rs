@@ -50,9 +50,8 @@ impl Engine {
 
     /// Appends the unfinished jobs that have moved for a group to their topics, unless these have
     /// other groups. The caller keeps retention from moving jobs.
-    pub(super) fn return_moved(&self, group: &str) -> Result<()> {
+    pub(super) fn return_moved(&self, group: &str, mut topics: Vec<String>) -> Result<()> {
         let groups = self.all_groups()?;
-        let mut topics = groups.offsets.begun(group);
         topics.retain(|it| group_of_failed(it).is_none() && groups.consumers_of(it) == [group]);
         for topic in &topics {
             let moved = self.moved_jobs(group, topic)?;

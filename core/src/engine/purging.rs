@@ -51,6 +51,7 @@ impl Engine {
             }
         }
         groups.names().iter().try_for_each(|group| self.finish_withdrawn_failed(groups, group))?;
+        self.dispatching()?.dispatcher.interrupt();
         Ok(ends)
     }
 
@@ -120,6 +121,9 @@ impl Engine {
         let was_there = self.has_topic(topic)?;
         let (ends, groups) = (self.purge(topic)?, self.all_groups()?);
         groups.forget_topic(topic);
+        for group in groups.offsets.paused_groups() {
+            groups.forget_pause(&group, topic);
+        }
         groups.topics().delete(topic, ends);
         self.writer.partitioner.end(topic);
         groups.persist().map(|()| was_there)
@@ -129,7 +133,7 @@ impl Engine {
     pub(super) fn forget_group(&self, group: &str) -> Result<bool> {
         let (groups, paused) = (self.all_groups()?, self.cleaner.pause_moves());
         if paused.is_some() && !groups.has_members(group) && !self.writer.log.is_copy() {
-            self.return_moved(group)?;
+            self.return_moved(group, groups.offsets.begun(group))?;
         }
         if !self.has_own_retries(groups, group)? {
             let was_known = groups.forget(group, || Ok(()))?;

@@ -161,11 +161,16 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
         retention_thread,
         transactions,
         checkpoint: Arc::clone(checkpoint),
+        relaying: Mutex::default(),
         ending: Mutex::new(Ending { lock: None, abort, keep_abort, outcome: None }),
     };
     if let Some(delays) = engine.delays.as_ref().filter(|_| is_manual) {
         // A thread that was shut down never starts.
         delays.shutdown();
+    }
+    #[cfg(test)]
+    if is_manual && let Ok(groups) = engine.all_groups() {
+        groups.time_out_by_hand();
     }
     engine.deliver_delayed();
     engine.replication.start().inspect_err(|_| {

@@ -274,6 +274,9 @@ options! {
     check_crc_on_recover: bool = true, "checkCRCOnRecover", value::switch;
     /// Verifies the CRC of each message that the store returns. `read_at` verifies it in any case.
     check_crc_on_read: bool = true, "", value::switch;
+    /// How many microseconds a scan spins before it sleeps, while it waits for another process. It
+    /// then gets a message sooner, and keeps a processor busy.
+    reader_spin_us: usize = 0, "", value::count, from 0 to 60_000_000;
     /// How opening treats a damaged record that has good records after it. `refuse` fails with
     /// `CORRUPTION` and changes nothing. `truncate` ends the log at the damage and keeps the
     /// removed bytes in `lost+found/`.

@@ -7,6 +7,7 @@ use crate::files::lock::is_locked;
 use crate::files::state::ConsumerOffsets;
 use crate::log::commit_log::{LogReader, MessageView};
 use crate::opening::schedule_of;
+use crate::options::RetentionRule;
 use crate::runtime::error::Result;
 use crate::types::jobs::{Backlog, GroupBacklog};
 use crate::types::status::Status;
@@ -60,7 +61,7 @@ impl StoreReader {
         group: Option<&str>,
         topic: Option<&str>,
     ) -> Result<Vec<GroupBacklog>> {
-        self.with_jobs(|source| source.backlogs(group, topic, || self.positions()))
+        self.with_jobs(false, |source| source.backlogs(group, topic, || self.positions()))
     }
 
     /// The dead letters of a group in the order of their queue, each with the id and the first
@@ -71,18 +72,23 @@ impl StoreReader {
     /// Those of [`StoreReader::backlog`].
     #[doc(hidden)]
     pub fn dead_letters(&self, group: &str) -> Result<Vec<(String, String, MessageView)>> {
-        self.with_jobs(|source| DeadLetters::new(source, group)?.list(&self.positions()?))
+        self.with_jobs(false, |source| DeadLetters::new(source, group)?.list(&self.positions()?))
     }
 
-    fn positions(&self) -> Result<SavedPositions> {
+    pub(super) fn positions(&self) -> Result<SavedPositions> {
         let path = self.path();
         Ok(SavedPositions { offsets: ConsumerOffsets::read(path)?, is_open: is_locked(path) })
     }
 
     /// Calls `work` with the files that the store has now. Calls it again if the writer has added
-    /// or deleted a log file meanwhile.
-    fn with_jobs<T>(&self, work: impl Fn(JobSource<'_>) -> Result<Vec<T>>) -> Result<Vec<T>> {
-        let mut found = Vec::new();
+    /// or deleted a log file meanwhile. With `follows_ids`, the job table leads from an id to all
+    /// records of its job, also if it must be built first.
+    pub(super) fn with_jobs<T: Default>(
+        &self,
+        follows_ids: bool,
+        work: impl Fn(JobSource<'_>) -> Result<T>,
+    ) -> Result<T> {
+        let mut found = T::default();
         for _ in 0..MAX_COUNTS {
             self.log_now()?;
             let log_min = self.min_offset();
@@ -93,7 +99,9 @@ impl StoreReader {
             };
             // Read this before the queues. They then have all messages up to this offset.
             let dispatched = reader.dispatched_offset()?.get();
-            let jobs = &schedule_of(&reader, dispatched, |_| true)?.jobs;
+            let jobs = &mut schedule_of(&reader, dispatched, |_| true)?.jobs;
+            jobs.parts.tracks_retries = follows_ids;
+            jobs.parts.keeps_jobs = self.options.retention_rule == RetentionRule::Jobs;
             let (log, queues) = (&*jobs.parts.log, &*jobs.parts.queues);
             found = work(JobSource { log, queues, jobs, dispatched })?;
             if self.min_offset() == log_min && self.max_offset().get() <= log.committed().get() {

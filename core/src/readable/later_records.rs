@@ -9,18 +9,32 @@ use crate::files::state::ConsumerOffsets;
 use crate::log::commit_log::{LogReader, MessageView};
 use crate::log::jobs::{Identity, Jobs};
 use crate::opening::schedule_of;
+use crate::options::RetentionRule;
 use crate::runtime::error::Result;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, group_of_failed, topics_of_failed};
 use crate::types::offset::decode_offset_message_id;
+use crate::types::row_id::RowId;
 
 impl ReadableStore {
-    /// The newest record of the job with an id, if the first one is deleted.
+    /// The newest record of the job with an id, if the first one is deleted, or if the id is that
+    /// of a row of an outbox.
     pub(super) fn later_record(&self, id: &str) -> Result<Option<MessageView>> {
         let first = decode_offset_message_id(id).filter(|(_, at)| *at < self.min_offset());
-        let Some((host, first)) = first else { return Ok(None) };
-        let newest = |jobs: &Jobs| jobs.with(|table| Ok(table.records_of(first.get())?.pop()));
+        if first.is_none() && RowId::parse(id.as_bytes()).is_none() {
+            return Ok(None);
+        }
+        let newest = |jobs: &Jobs| {
+            jobs.with(|table| {
+                let Some((host, first)) = table.decode_id(id)? else { return Ok(None) };
+                let found = table.records_of(first.get())?.pop();
+                Ok(found.filter(|later| Identity::of(&later.record()).host == host))
+            })
+        };
         let found = match (&self.written_by, &self.reader_options) {
-            (WrittenBy::ThisProcess(writer), _) => newest(writer.jobs()?)?,
+            (WrittenBy::ThisProcess(writer), _) => match writer.jobs()? {
+                jobs if first.is_none() && !jobs.may_have_jobs() => None,
+                jobs => newest(jobs)?,
+            },
             (_, Some(options)) => {
                 let reader = LogReader::open_with(self.path(), options)?;
                 // A store of RocketMQ has no table. Building one can take long.
@@ -32,11 +46,11 @@ impl ReadableStore {
                 let mut schedule =
                     schedule_of(&reader, notes.dispatched_offset, has_later_records)?;
                 schedule.jobs.parts.tracks_retries = true;
+                schedule.jobs.parts.keeps_jobs = options.retention_rule == RetentionRule::Jobs;
                 newest(&schedule.jobs)?
             }
             _ => None,
         };
-        let found = found.filter(|later| Identity::of(&later.record()).host == host);
         // This checks the CRC.
         found.map_or(Ok(None), |it| self.reading_now()?.message_at(it.physical_offset().get()))
     }

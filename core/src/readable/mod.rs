@@ -5,6 +5,7 @@ mod backlog;
 mod delayed;
 mod finished;
 mod later_records;
+mod listing;
 mod reader;
 
 use std::ops::Range;
@@ -21,8 +22,9 @@ use crate::delivery::read::{
     Tail, TimeBoundary, WaitFuture,
 };
 use crate::files::clock::{Clock, SystemClock};
+use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
-use crate::files::mapped::MappedFileQueue;
+use crate::files::mapped::{MappedFileQueue, Place};
 use crate::files::state::Topics;
 use crate::indexes::consume_queue::{ConsumeQueues, without_queues};
 use crate::indexes::index::KeyQuery;
@@ -189,6 +191,28 @@ impl ReadableStore {
     ) -> Result<Batch> {
         self.check_has_log("read_log")?;
         commit_log::read_log(self.log_now()?, from, (max_messages, max_bytes), self.crc)
+    }
+
+    /// Like [`ReadableStore::read_log`], but only shows the records to `see`, until that returns
+    /// false. Returns where to continue.
+    #[doc(hidden)]
+    #[inline]
+    pub fn visit_log(
+        &self,
+        from: PhysicalOffset,
+        mut see: impl FnMut(RecordView<'_>, Place) -> bool,
+    ) -> Result<PhysicalOffset> {
+        self.visit_log_with(from, &mut see)
+    }
+
+    /// This is not generic, so that the checks of a record are compiled into its loop.
+    fn visit_log_with(
+        &self,
+        from: PhysicalOffset,
+        see: &mut dyn FnMut(RecordView<'_>, Place) -> bool,
+    ) -> Result<PhysicalOffset> {
+        self.check_has_log("read_log")?;
+        commit_log::visit_log(self.log_now()?, from, self.crc, see)
     }
 
     /// Returns an iterator over the messages of the log, from the record at a physical offset on.

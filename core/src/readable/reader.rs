@@ -113,7 +113,9 @@ impl StoreReader {
             false => None,
         };
         let (followed, keys) = (Arc::clone(&queues), index.clone());
-        let follower = Follower::new(&path, paths, Arc::clone(&log), followed, keys, durable);
+        let spin = std::time::Duration::from_micros(options.reader_spin_us as u64);
+        let follower =
+            Follower::new(&path, paths, Arc::clone(&log), followed, keys, (durable, spin));
         let follower = Arc::new(follower);
         let source = Source::Follower(Arc::clone(&follower));
         let (crc, clock) = (options.crc_check_on_read(), Arc::new(SystemClock));

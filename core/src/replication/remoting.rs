@@ -47,6 +47,9 @@ pub(crate) enum Request {
     GroupOffsets = 43,
     DelayOffsets = 45,
     Timer = 60,
+    /// Writes and reads the key-value table of a name server.
+    SetValue = 100,
+    Value = 101,
     /// Tells a name server of a broker.
     Register = 103,
     Route = 105,

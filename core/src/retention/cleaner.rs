@@ -3,8 +3,8 @@
 use std::cell::Cell;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
 
@@ -17,6 +17,7 @@ use super::moving::{Move, complete_last_move};
 use super::reserve::{AMPLE_BYTES, Reserve};
 use super::room::{self, HeldFiles};
 use super::{CleanerParts, Pressure, RemovedFiles};
+use crate::delivery::read::Follower;
 use crate::files::codec::QueueKind;
 use crate::files::mapped::MappedFile;
 use crate::options::RetentionRule;
@@ -57,6 +58,8 @@ pub(crate) struct Cleaner {
     parts: CleanerParts,
     state: Mutex<CleanerState>,
     closed: AtomicBool,
+    /// In a shared store, this process has a second mapping of each file.
+    follower: OnceLock<Weak<Follower>>,
 }
 
 /// The oldest file, which is the next to be removed, and the file after it.
@@ -69,7 +72,17 @@ impl Cleaner {
         if let Some(queued) = parts.queued().filter(|_| moves) {
             complete_last_move(queued);
         }
-        Self { parts, state: Mutex::default(), closed: AtomicBool::new(false) }
+        Self {
+            parts,
+            state: Mutex::default(),
+            closed: AtomicBool::new(false),
+            follower: OnceLock::new(),
+        }
+    }
+
+    /// Lets a follower unmap each file at its removal. The next move needs that disk space.
+    pub(crate) fn tell(&self, follower: &Arc<Follower>) {
+        self.follower.get_or_init(|| Arc::downgrade(follower));
     }
 
     /// Stops the cleaner. When this returns, no file is removed any more. A disk that is completely
@@ -316,6 +329,7 @@ impl Cleaner {
         }
         let (file, log) = (&oldest[0], self.parts.writer.log.queue());
         state.held.note(log.disk(), file, || log.remove_first())?;
+        self.follower.get().and_then(Weak::upgrade).inspect(|follower| follower.list_now());
         tracing::info!(path = %file.path().display(), "a commit log file was removed");
         Ok(file.size_bytes())
     }

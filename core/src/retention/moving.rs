@@ -44,7 +44,8 @@ const COPIES_FROM: &str = "copiesFrom";
 const MESSAGES_PER_TURN: usize = if cfg!(test) { 3 } else { 128 };
 /// A turn also ends after this many bytes.
 const BYTES_PER_TURN: u64 = 1 << 20;
-/// The most bytes in later files that move only to keep the order of a queue.
+/// The most bytes in later files that move only to keep the order of a queue. They free nothing, so
+/// they must not take the room that retention needs.
 const REST_BYTES: u64 = 16 << 20;
 
 /// Whether a message of a claim was kept for long enough.
@@ -136,7 +137,7 @@ impl<'a> Move<'a> {
             if unit.physical_offset >= self.end {
                 rest_bytes += u64::from(unit.size_bytes);
             }
-            if rest_bytes > REST_BYTES {
+            if rest_bytes > REST_BYTES || self.queued.writer.check_reserve(rest_bytes).is_err() {
                 return Ok(self.end);
             }
         }

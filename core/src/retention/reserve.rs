@@ -2,8 +2,8 @@
 //!
 //! A retry, a due job and a result first need space, and free it only when their old file goes.
 //! Before that, retention must copy the unfinished jobs out of it. So these appends leave it room
-//! for one file, and while that is all there is, it also copies files that are more than half live.
-//! The ballast keeps this room from new jobs and from other programs.
+//! for two files, and while that is all there is, it also copies files that are more than half
+//! live. The ballast keeps the room for one from new jobs and from other programs.
 
 use std::sync::atomic::Ordering;
 
@@ -67,7 +67,8 @@ impl<'w> Reserve<'w> {
         let free = (usage.available_bytes + allocated).saturating_sub(STATE_BYTES);
         let held = self.ballast().bytes().saturating_sub(STATE_BYTES);
         let for_copies = match self.files_with(free) {
-            LEAST_FILES.. => self.copy_bytes().min(usage.total_bytes / PARTS_OF_DISK),
+            // Copies are larger than their originals, and the first files can be all live.
+            LEAST_FILES.. => (2 * self.copy_bytes()).min(usage.total_bytes / PARTS_OF_DISK),
             _ => 0,
         };
         let (room, left) = (free + held, free.saturating_sub(for_copies.saturating_sub(held)));

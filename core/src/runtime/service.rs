@@ -9,7 +9,7 @@ use crate::runtime::error::{Error, Result};
 use crate::sys::sync::atomic::{AtomicBool, Ordering};
 use crate::sys::sync::thread::{self, Builder, JoinHandle, ThreadId};
 use crate::sys::sync::{Condvar, Mutex};
-use crate::sys::{Origin, ProgramSignals, without_signals};
+use crate::sys::{Origin, ProgramSignals, ordinary_stack_bytes, without_signals};
 use crate::types::status::Status;
 
 /// After a failure, a periodic service waits this long, and then its interval.
@@ -115,18 +115,33 @@ impl ServiceThread {
         body: impl FnOnce(&Signal) + Send + 'static,
         on_panic: impl FnOnce(String) + Send + 'static,
     ) -> Result<Self> {
+        Self::start_with(Builder::new(), name, signal, body, on_panic)
+    }
+
+    fn start_with(
+        thread: Builder,
+        name: &str,
+        signal: Arc<Signal>,
+        body: impl FnOnce(&Signal) + Send + 'static,
+        on_panic: impl FnOnce(String) + Send + 'static,
+    ) -> Result<Self> {
         let shared = Arc::clone(&signal);
         let run = move || {
             if let Err(message) = catch_panic(|| body(&shared)) {
                 on_panic(message);
             }
         };
-        Self::spawn(name, signal, Box::new(run))
+        Self::spawn(thread, name, signal, Box::new(run))
     }
 
     /// This is not generic, so that it is compiled once.
-    fn spawn(name: &str, signal: Arc<Signal>, run: Box<dyn FnOnce() + Send>) -> Result<Self> {
-        let thread = Builder::new().name(name.to_owned());
+    fn spawn(
+        thread: Builder,
+        name: &str,
+        signal: Arc<Signal>,
+        run: Box<dyn FnOnce() + Send>,
+    ) -> Result<Self> {
+        let thread = thread.name(name.to_owned());
         let thread = without_signals(|| thread.spawn(run)).map_err(|source| {
             Error::io(format!("cannot start the thread {name}"), source)
                 .with_status(Status::OutOfMemory)
@@ -136,7 +151,7 @@ impl ServiceThread {
     }
 
     /// Like [`ServiceThread::start`], for a `body` that calls functions of the program. The thread
-    /// takes the same signals as the one that starts it.
+    /// takes the same signals as the one that starts it, and has the stack of an ordinary thread.
     pub(crate) fn start_for_program(
         name: &str,
         signal: Arc<Signal>,
@@ -148,7 +163,8 @@ impl ServiceThread {
             signals.use_here();
             body(signal);
         };
-        Self::start(name, signal, body, on_panic)
+        let thread = Builder::new().stack_size(ordinary_stack_bytes());
+        Self::start_with(thread, name, signal, body, on_panic)
     }
 
     /// Starts a thread that calls `work` about `interval` after `signal` was woken.
@@ -188,6 +204,11 @@ impl ServiceThread {
     /// Tells the service to end, and does not wait for that.
     pub(crate) fn stop(&self) {
         self.signal.stop();
+    }
+
+    /// From now on, nothing waits for the thread.
+    pub(crate) fn detach(&self) {
+        self.thread.lock().take();
     }
 
     /// Tells the service to end, and waits until its thread has ended. Several threads can call

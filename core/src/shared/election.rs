@@ -243,6 +243,11 @@ impl Election {
         leader.serve(socket).inspect_err(|_| drop(leader.resign(self.directory())))
     }
 
+    #[cfg(test)]
+    pub(super) fn hold_back(&self) -> impl Sized {
+        self.changing.lock()
+    }
+
     /// Ends the term of this process, if it has one.
     pub(super) fn resign(&self) -> Result<()> {
         let _changing = self.changing.lock();

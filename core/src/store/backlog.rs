@@ -1,6 +1,6 @@
 //! The counts of a group's jobs, and its dead letters.
 
-use super::{Store, StoreHandle};
+use super::Store;
 use crate::runtime::error::Result;
 use crate::types::jobs::{Backlog, GroupBacklog};
 #[cfg(doc)]
@@ -38,7 +38,8 @@ impl Store {
     }
 
     /// The [`Store::backlog`] of each group in each of its topics, sorted. The list ends with the
-    /// topics that have jobs, but no group.
+    /// topics that have jobs, but no group. Messages with
+    /// [`PROPERTY_RESULT`](crate::PROPERTY_RESULT) are no jobs.
     ///
     /// # Errors
     ///
@@ -48,8 +49,9 @@ impl Store {
     }
 
     /// The counts of [`Store::backlogs`] in the text format of Prometheus: the gauge
-    /// `cairnlog_jobs` with the labels `store`, `group`, `topic` and `state`. You can add the text
-    /// to that of [`Metrics::to_prometheus`](crate::Metrics::to_prometheus).
+    /// `cairnlog_jobs` with the labels `store`, `group`, `topic` and `state`, and without the last
+    /// label `cairnlog_oldest_ready_job_seconds` and `cairnlog_paused`. You can add the text to
+    /// that of [`Metrics::to_prometheus`](crate::Metrics::to_prometheus).
     ///
     /// # Errors
     ///
@@ -84,31 +86,5 @@ impl Store {
     /// - Those of [`Store::read`] and [`Store::persist_offsets`].
     pub fn delete_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
         self.backend().delete_dead_letter(group, id)
-    }
-}
-
-impl StoreHandle {
-    /// See [`Store::backlog`].
-    ///
-    /// # Errors
-    ///
-    /// Those of [`Store::backlog`] and [`StoreReader::backlog`](crate::StoreReader::backlog).
-    pub fn backlog(&self, group: &str, topic: &str) -> Result<Backlog> {
-        match self {
-            Self::Store(store) => store.backlog(group, topic),
-            Self::Reader(reader) => reader.backlog(group, topic),
-        }
-    }
-
-    /// See [`Store::backlogs_to_prometheus`].
-    ///
-    /// # Errors
-    ///
-    /// Those of [`StoreHandle::backlog`].
-    pub fn backlogs_to_prometheus(&self, name: &str) -> Result<String> {
-        match self {
-            Self::Store(store) => store.backlogs_to_prometheus(name),
-            Self::Reader(reader) => reader.backlogs_to_prometheus(name),
-        }
     }
 }

@@ -63,6 +63,21 @@ impl Store {
         self.backend().cancel_ready(topic, key)
     }
 
+    /// Cancels the job with an id in all groups, also if it is running. Returns whether it was
+    /// unfinished. Otherwise like [`Store::cancel_ready`].
+    ///
+    /// Nothing interrupts its worker, which can ask
+    /// [`Delivery::is_cancelled`](crate::Delivery::is_cancelled). The job is neither retried nor
+    /// redelivered.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::InvalidArgument`]: `id` is no message id.
+    /// - Those of [`Store::cancel_ready`].
+    pub fn cancel_job(&self, id: &str) -> Result<bool> {
+        self.backend().cancel_job(id)
+    }
+
     /// Withdraws all jobs that were appended to a topic before this call, for all groups: scheduled
     /// jobs, recurring jobs, ready jobs, retries and dead letters. Their unique keys are free
     /// again. A running job finishes, but is not retried if it fails. The purge is durable when

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use super::Store;
 use crate::delivery::group::{
-    Consumer, ConsumerOptions, GroupProgress, MessageListener, PushConsumer, PushOptions,
+    Consumer, ConsumerOptions, GroupProgress, ListenerLoop, MessageListener, PushConsumer,
+    PushOptions,
 };
 use crate::options::Preset;
 use crate::runtime::error::Result;
@@ -54,6 +55,20 @@ impl Store {
         self.join(group, options, true)
     }
 
+    /// Like [`Store::push_consumer`], for a binding that has its own threads.
+    #[doc(hidden)]
+    pub fn listener_loop(
+        &self,
+        group: &str,
+        options: ConsumerOptions,
+        push: PushOptions,
+    ) -> Result<ListenerLoop> {
+        push.check()?;
+        let timeout = options.timeout_of_listener().filter(|_| !options.auto_extend);
+        let consumer = self.consumer_for_listener(group, options)?;
+        Ok(ListenerLoop::new(consumer, push, timeout, !self.was_opened_shared()))
+    }
+
     fn join(&self, group: &str, options: ConsumerOptions, is_listener: bool) -> Result<Consumer> {
         let options = match self.backend().preset() {
             Preset::None => options,
@@ -70,6 +85,7 @@ impl Store {
     /// - Those of [`Store::consumer`].
     /// - [`Status::InvalidArgument`]: `push` is outside its limits.
     /// - [`Status::OutOfMemory`]: a thread cannot be started.
+    #[expect(clippy::needless_pass_by_value, reason = "the signature is released")]
     pub fn push_consumer(
         &self,
         group: &str,
@@ -77,7 +93,7 @@ impl Store {
         push: PushOptions,
         listener: Arc<dyn MessageListener>,
     ) -> Result<PushConsumer> {
-        PushConsumer::start(self.consumer_for_listener(group, options)?, listener, push)
+        PushConsumer::start(self.listener_loop(group, options, push)?, &listener, push.threads)
     }
 
     /// The groups that have a committed queue offset, or have begun with a topic, sorted.

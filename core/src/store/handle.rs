@@ -62,23 +62,30 @@ impl Following {
     ///
     /// Those of [`Tail::next_timeout`] and [`Scan::next_timeout`].
     pub fn take(&mut self, most: usize, timeout: Duration) -> Result<Vec<MessageView>> {
-        let first = match self {
-            Self::Queue(tail) => tail.next_timeout(timeout)?,
-            Self::Topic(scan) => scan.next_timeout(timeout)?,
-        };
-        let mut messages: Vec<_> = first.into_iter().collect();
-        while !messages.is_empty() && messages.len() < most {
-            let next = match self {
-                Self::Queue(tail) => tail.next(),
-                Self::Topic(scan) => scan.next(),
-            };
-            match next {
-                Some(Ok(message)) => messages.push(message),
-                // After an error the position is the same, so the next call returns the error.
-                Some(Err(_)) | None => break,
-            }
+        let mut messages: Vec<_> = self.next_within(timeout)?.into_iter().collect();
+        // After an error the position is the same, so the next call returns the error.
+        while (1..most).contains(&messages.len())
+            && let Ok(Some(message)) = self.next_now()
+        {
+            messages.push(message);
         }
         Ok(messages)
+    }
+
+    /// Returns the next message, and waits for it.
+    pub fn next_within(&mut self, timeout: Duration) -> Result<Option<MessageView>> {
+        match self {
+            Self::Queue(tail) => tail.next_timeout(timeout),
+            Self::Topic(scan) => scan.next_timeout(timeout),
+        }
+    }
+
+    /// Returns the next message if it is there.
+    pub fn next_now(&mut self) -> Result<Option<MessageView>> {
+        match self {
+            Self::Queue(tail) => tail.next().transpose(),
+            Self::Topic(scan) => scan.next().transpose(),
+        }
     }
 }
 

@@ -8,11 +8,13 @@ mod delayed;
 mod groups;
 mod handle;
 mod kind;
+mod listing;
 mod message_check;
 mod own_methods;
 mod queue_appender;
 mod replication;
 mod retention;
+mod steering;
 mod transactions;
 mod waits;
 
@@ -217,7 +219,7 @@ impl Store {
     }
 
     #[inline]
-    fn backend(&self) -> &dyn Backend {
+    pub(crate) fn backend(&self) -> &dyn Backend {
         self.kind.backend()
     }
 
@@ -229,6 +231,13 @@ impl Store {
             Kind::Shared(handle) => handle.of_this_process().wait_until_leading(),
             Kind::Cluster(_) => unreachable!("a cluster has no engine"),
         }
+    }
+
+    /// This process of a shared store does not begin to lead while the caller has the result.
+    #[cfg(test)]
+    pub(crate) fn hold_back_election(&self) -> Option<impl Sized> {
+        let Kind::Shared(handle) = &self.kind else { return None };
+        Some(handle.of_this_process().hold_back_election())
     }
 
     /// These options, with the settings that they would inherit in a shared store.
@@ -270,6 +279,21 @@ impl Store {
     #[must_use]
     pub fn is_written_here(&self) -> bool {
         self.backend().is_written_here()
+    }
+
+    /// Whether an append waits for a sync, for slaves or for another process.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn appends_wait(&self) -> bool {
+        self.backend().appends_wait()
+    }
+
+    /// The failure after which the store refuses writes with
+    /// [`Status::Fenced`](crate::Status::Fenced), until it is opened again. A shared store opens
+    /// itself again, so it has one only for a moment.
+    #[must_use]
+    pub fn failure(&self) -> Option<Error> {
+        self.last_opened().failure()
     }
 
     /// The files as they were last opened. A forked child does not open a shared store for this.

@@ -25,9 +25,10 @@ pub(crate) use system::{
     boot_time_s, check_file_limit, clone_file, coarse_monotonic_ms, connect, descriptor_limit,
     errors, exchange, forked_while_open, give_back, give_owner_of, guard, has_open, has_socket,
     is_alive, is_other_byte_locked, is_stopped, is_unfinished_copy, local_time, lock_length,
-    network_file_system, new_memory, not_a_directory, open_directory, peer_process,
-    reached_mapping_limit, readable, receive_files, remove_socket, send_at_once, send_files,
-    socket_pair, steady_ms, stop_reading, sync_file, usable_cores, wall_time, without_signals,
+    network_file_system, new_memory, not_a_directory, open_directory, ordinary_stack_bytes,
+    peer_process, reached_mapping_limit, readable, receive_files, remove_socket, send_at_once,
+    send_files, socket_pair, steady_ms, stop_reading, sync_file, usable_cores, wall_time,
+    without_signals,
 };
 pub use system::{Event, Origin, path_from_bytes};
 use system::{Kernel, Os, Waiters};

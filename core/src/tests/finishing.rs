@@ -7,7 +7,7 @@ use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, wait_for_queues};
 use crate::{
     Backlog, Consumer, ConsumerOptions, Delivery, EncodedBatch, FlushMode, Message,
-    PROPERTY_FINISHES, StartFrom, Status, Store, encode_batch_item,
+    PROPERTY_FINISHES, PROPERTY_RESULT, StartFrom, Status, Store, encode_batch_item,
 };
 
 const JOB: Message<'_> = Message::new("t", b"job");
@@ -203,4 +203,20 @@ fn a_job_that_was_taken_in_time_does_not_expire() {
         assert_eq!(found.iter().map(Delivery::id).collect::<Vec<_>>(), ids[..1], "{ending}");
         assert!(consumer.poll(2, Duration::ZERO).unwrap().is_empty(), "{ending}");
     }
+}
+
+#[test]
+fn results_are_no_jobs_unless_a_group_consumes_them() {
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    let ready = || {
+        wait_for_queues(&store);
+        store.backlogs().unwrap().iter().map(|row| row.counts.ready).sum::<u64>()
+    };
+    store.append(&JOB).unwrap();
+    assert_eq!(ready(), 1);
+    store.append(&JOB.properties(&[(PROPERTY_RESULT, "true")])).unwrap();
+    assert_eq!(ready(), 0);
+    let _consumer = store.consumer("g", options()).unwrap();
+    assert_eq!(ready(), 2);
 }

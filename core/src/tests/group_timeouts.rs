@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
 
-use super::PATIENCE;
 use super::scene::{Scene, eventually, wait_for_queues};
+use super::{PATIENCE, warnings_of};
 use crate::files::lock::mark_consumer;
 use crate::{
     ConsumeOrder, ConsumeStatus, Consumer, ConsumerOptions, DelayQuery, Delivery, FlushMode,
@@ -209,8 +209,8 @@ fn a_listener_gets_more_time() {
         time.pass(2 * HOUR_MS);
         eventually("a retry is scheduled", || scheduled(store) > 0);
         time.pass(1);
-        assert_eq!(call(), ("0".to_owned(), 1));
         drop(closed);
+        assert_eq!(call(), ("0".to_owned(), 1));
         push.close();
         assert_eq!((calls.try_iter().count(), lag(store)), (0, 0));
     });
@@ -238,16 +238,29 @@ fn what_a_listener_hangs_on_is_sent_back_and_the_others_go_on() {
     let consumer;
     let closed = gate.write();
     consumer = store.push_consumer("g", options, push, Arc::new(listener)).unwrap();
-    for tries in 0..2 {
-        assert_eq!(calls.recv_timeout(PATIENCE).unwrap(), ("hangs".to_owned(), tries));
+    assert_eq!(calls.recv_timeout(PATIENCE).unwrap(), ("hangs".to_owned(), 0));
+    eventually("the retry times out without a thread", || {
         time.pass(50);
-    }
-    assert_eq!(body(&next(&store.consumer("undertaker", first("%DLQ%g")).unwrap())), "hangs");
+        store.dead_letters("g").unwrap().len() == 1
+    });
     store.append(&Message::new("t", b"a")).unwrap();
     assert_eq!(calls.recv_timeout(PATIENCE).unwrap(), ("a".to_owned(), 0));
     drop(closed);
     consumer.close();
     assert_eq!(calls.try_iter().count(), 0);
+}
+
+#[test]
+fn a_warning_names_the_job_of_a_call_that_outlasts_its_timeout() {
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    let id = store.append(&Message::new("t", b"hangs")).unwrap().offset_message_id();
+    let options = ConsumerOptions { consume_timeout_ms: 1, ..first("t") };
+    let calls = store.listener_loop("billing", options, PushOptions::default()).unwrap();
+    assert!(calls.next(2).unwrap().is_some());
+    let (overdue, warnings) = warnings_of(|| calls.next_overdue());
+    assert_eq!(overdue.map(|it| it.thread), Some(2));
+    assert!(warnings[0].contains(&id) && warnings[0].contains("billing"), "{warnings:?}");
 }
 
 /// Several threads of a listener share the limits.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::fault_disk::{Call, Hits};
 use super::job_retention::{append, files, finish_files, join, scene, take, work};
-use super::retention::{HOUR_MS, settle};
+use super::retention::{HOUR_MS, THIRD, settle};
 use crate::{
     ConsumeOrder, Consumer, ConsumerOptions, EncodedBatch, Filter, JobState, Message, MessageView,
     QueueOffset, ReadableStore, StartFrom, Store, encode_batch_item,
@@ -443,4 +443,29 @@ fn an_unfinished_job_is_found_by_its_id_and_its_key() {
         Vec::from_iter(newest.iter().map(|it| it.text().unwrap())),
         ["dead", "ready", "new"]
     );
+}
+
+#[test]
+fn jobs_that_would_move_only_for_their_order_leave_retention_its_room() {
+    let mut scene = scene();
+    (scene.options.retention_enable, scene.options.clean_resource_interval_ms) = (true, 3_600_000);
+    let store = scene.open().unwrap();
+    let consumer = join(&store, "g", "t");
+    fail_once(&store, &consumer, "t");
+    finish_files(&store, 8);
+    append(&store, "t", 6, THIRD);
+    for job in take(&store, &consumer).iter().rev() {
+        assert!(if job.reconsume_times() == 0 {
+            job.retry_after(Duration::ZERO).unwrap()
+        } else {
+            job.give_back()
+        });
+    }
+    settle(&store);
+    // The disk still takes new jobs.
+    scene.disk.fill_to("", 89);
+    let end = store.max_offset().get();
+    assert_eq!(store.cleaner().round(|| true).unwrap().files, 1);
+    assert!(store.max_offset().get() - end < THIRD as u64);
+    assert_eq!(finish(&store, &consumer).len(), 7);
 }

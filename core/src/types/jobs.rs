@@ -1,7 +1,9 @@
-//! The states of jobs, and their counts.
+//! The states of jobs, their counts and errors, their series and their workers.
 
-/// How many jobs of one topic a group has in each state.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+use std::time::Duration;
+
+/// How many jobs of one topic a group has in each state. Two are equal if these counts are.
+#[derive(Debug, Clone, Copy, Default, Eq)]
 #[non_exhaustive]
 pub struct Backlog {
     /// The jobs that a consumer can get now. Jobs that the group's filters or an expiry will skip
@@ -13,6 +15,17 @@ pub struct Backlog {
     pub scheduled: u64,
     /// The dead letters that were neither retried nor deleted.
     pub dead: u64,
+    /// For how long the oldest ready job has been ready. Zero without one.
+    pub oldest_ready_age: Duration,
+    /// Whether the group gets no jobs of the topic; see [`Store::pause`](crate::Store::pause).
+    pub paused: bool,
+}
+
+impl PartialEq for Backlog {
+    fn eq(&self, other: &Self) -> bool {
+        let counts = |it: &Self| [it.ready, it.running, it.scheduled, it.dead];
+        counts(self) == counts(other)
+    }
 }
 
 impl Backlog {
@@ -68,4 +81,82 @@ impl JobState {
             Self::Cancelled => "cancelled",
         }
     }
+}
+
+/// Some of the jobs that a group has in a topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum JobSet {
+    /// Those that a consumer can get now.
+    Ready,
+    /// Those that consumers have not acknowledged yet.
+    Running,
+    /// Those that wait for their time or for a retry.
+    Scheduled,
+    /// Those that have failed, and are scheduled or ready for another attempt.
+    Retrying,
+    /// The dead letters.
+    Dead,
+}
+
+impl JobSet {
+    /// All of them.
+    pub const ALL: &[Self] =
+        &[Self::Ready, Self::Running, Self::Scheduled, Self::Retrying, Self::Dead];
+
+    /// The name in lower case, as in `ready`. [`str::parse`] reads it.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Ready => "ready",
+            Self::Running => "running",
+            Self::Scheduled => "scheduled",
+            Self::Retrying => "retrying",
+            Self::Dead => "dead",
+        }
+    }
+}
+
+/// Why one attempt of a job has failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JobError {
+    /// The number of the attempt, from 1. It begins again when a dead letter is retried.
+    pub attempt: u32,
+    /// When it failed, in milliseconds since 1970.
+    pub time_ms: i64,
+    /// The exception with its causes, or the text that the program has noted.
+    pub text: String,
+    /// Where the exception came from. Only the newest error of a job keeps it.
+    pub traceback: Option<String>,
+}
+
+/// A recurring job.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SeriesInfo {
+    /// The topic of its runs.
+    pub topic: String,
+    /// The key that names it in this topic.
+    pub key: String,
+    /// Its schedule, with the time zone.
+    pub schedule: String,
+    /// When the next run is due, in milliseconds since 1970.
+    pub next_run_ms: i64,
+    /// The id of that run.
+    pub id: String,
+    /// Whether a run is delivered although the last one is unfinished.
+    pub overlap: bool,
+}
+
+/// A present consumer of a group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WorkerInfo {
+    /// The id of its process.
+    pub process: u32,
+    /// Its topics, sorted.
+    pub topics: Vec<String>,
+    /// The ids of its running jobs.
+    pub running: Vec<String>,
 }

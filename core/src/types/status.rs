@@ -157,7 +157,7 @@ numbers! {
         NotEnoughReplicas = 113, "NOT_ENOUGH_REPLICAS";
         /// The program has interrupted the poll. The consumer can poll again.
         Interrupted = 114, "INTERRUPTED";
-        /// A cluster does not have this call or option. Nothing was changed.
+        /// A cluster, or a leader of an earlier version, lacks this call. Nothing was changed.
         Unsupported = 115, "UNSUPPORTED";
         /// The answer of a broker was lost. The message may or may not be stored.
         OutcomeUnknown = 116, "OUTCOME_UNKNOWN";

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairnlog::{
-    ConsumerOptions, DelayQuery, EncodedBatch, Message, PhysicalOffset, QueueOffset, ReadRequest,
-    Result, Status, Store, StoreOptions, TimeBoundary, TransactionAnswer, TransactionCheck,
-    encode_batch,
+    ConsumerOptions, DelayQuery, EncodedBatch, JobSet, Message, PhysicalOffset, QueueOffset,
+    ReadRequest, Result, Status, Store, StoreOptions, TimeBoundary, TransactionAnswer,
+    TransactionCheck, encode_batch,
 };
 
 use crate::common::{LONG, wait_until};
@@ -43,7 +43,7 @@ fn reopen(store: &Store, name: &str, value: &str) -> Result<()> {
 type Call = fn(&Store) -> Result<()>;
 
 /// Each has a word that its error must have. The table in `docs/cluster.md` has the same calls.
-const REFUSED: [(&str, Call); 31] = [
+const REFUSED: [(&str, Call); 43] = [
     ("unique_key", |store| store.append(&job().unique_key("k")).map(drop)),
     ("debounce", |store| store.append(&job().delay(HOUR).debounce("k")).map(drop)),
     ("no_overlap", |store| store.every("1h", "k", &job().no_overlap()).map(drop)),
@@ -60,6 +60,18 @@ const REFUSED: [(&str, Call); 31] = [
     ("delays", |store| store.delays(&DelayQuery::default()).map(drop)),
     ("job_state", |store| store.job_state("g", &"0".repeat(32)).map(drop)),
     ("cancel_ready", |store| store.cancel_ready("t", "k").map(drop)),
+    ("jobs", |store| store.job_page("g", "t", JobSet::Ready, None, 1).map(drop)),
+    ("job", |store| store.job("g", &"0".repeat(32)).map(drop)),
+    ("series", |store| store.series(None).map(drop)),
+    ("workers", |store| store.workers("g").map(drop)),
+    ("pause", |store| store.pause("g", None)),
+    ("resume", |store| store.resume("g", None)),
+    ("run_now", |store| store.run_now("g", &"0".repeat(32)).map(drop)),
+    ("run_series_now", |store| store.run_series_now("t", "k").map(drop)),
+    ("retry_jobs", |store| store.retry_jobs("g", "t", JobSet::Dead).map(drop)),
+    ("delete_jobs", |store| store.delete_jobs("g", "t", JobSet::Dead).map(drop)),
+    ("cancel_job", |store| store.cancel_job(&"0".repeat(32)).map(drop)),
+    ("unsubscribe", |store| store.unsubscribe("g", "t").map(drop)),
     ("purge_topic", |store| store.purge_topic("t")),
     ("delete_topic", |store| store.delete_topic("t").map(drop)),
     ("delete_group", |store| store.delete_group("g").map(drop)),

@@ -33,7 +33,7 @@ fn declared_functions() -> BTreeSet<String> {
             continue;
         }
         let name = head.rsplit([' ', '*']).next().unwrap_or_default();
-        if name.starts_with("cairn_") && !head.starts_with("template") {
+        if name.starts_with("cairn_") && !head.contains("template <") {
             names.insert(name.to_owned());
         }
     }

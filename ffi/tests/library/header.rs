@@ -217,7 +217,7 @@ fn is_item(lines: &[&str], index: usize) -> bool {
         "#define CAIRN_LATENCY",
     ];
     let prototype = line.contains(" cairn_") || line.contains("*cairn_");
-    let other = line.starts_with([' ', '/', '#', '}']) || line.starts_with("template");
+    let other = line.starts_with([' ', '/', '#', '}']) || line.contains("template <");
     kinds.iter().any(|kind| line.starts_with(kind))
         || (prototype && line.contains('(') && !other && !line.starts_with("typedef"))
 }
@@ -249,7 +249,7 @@ fn each_open_struct_has_its_beginning() {
             found += 1;
         }
     }
-    assert_eq!(found, 17);
+    assert_eq!(found, 22);
 }
 
 #[test]

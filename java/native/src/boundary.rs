@@ -4,7 +4,9 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use cairnlog::{AppendResult, Error, Status};
+use jni::errors::Error::JniCall;
 use jni::errors::ErrorPolicy;
+use jni::errors::JniError::NoMemory;
 use jni::objects::{JByteArray, JObject, JString, JThrowable, JValue};
 use jni::{Env, EnvUnowned, jni_sig, jni_str};
 
@@ -48,6 +50,12 @@ pub(crate) fn write_error(writer: &mut Writer, error: &Error) {
         .i64(offset_of(error));
 }
 
+/// Writes what `CairnException.readOptional` expects.
+pub(crate) fn write_optional_error(writer: &mut Writer, error: Option<&Error>) {
+    writer.flag(error.is_some());
+    error.into_iter().for_each(|error| write_error(writer, error));
+}
+
 fn offset_of(error: &Error) -> i64 {
     error.offset().and_then(|offset| i64::try_from(offset).ok()).unwrap_or(-1)
 }
@@ -87,6 +95,12 @@ fn throw(env: &mut Env<'_>, error: &Error, appended: &[AppendResult]) -> jni::er
     }
 }
 
+/// If the heap has no room for this error either, the virtual machine throws its own.
+fn throw_out_of_memory(env: &mut Env<'_>) -> jni::errors::Result<()> {
+    let thrown = env.throw_new(jni_str!("java/lang/OutOfMemoryError"), jni_str!("Java heap space"));
+    if env.exception_check() { Ok(()) } else { thrown }
+}
+
 /// Runs a native method that needs the virtual machine only to throw an exception. Preparing an
 /// environment for each call would cost as much as the call from Java itself.
 pub(crate) fn without_env(mut env: EnvUnowned<'_>, body: impl FnOnce() -> Outcome<()>) {
@@ -110,15 +124,22 @@ impl<T: Default> ErrorPolicy<T, Failure> for CairnErrorPolicy {
         _captures: &mut Self::Captures<'unowned_env_local, 'native_method>,
         failure: Failure,
     ) -> jni::errors::Result<T> {
-        if !env.exception_check() {
-            let (error, appended) = match failure {
-                Failure::Core(error, appended) => (error, appended),
-                Failure::Jni(error) => (
-                    Error::new(Status::Internal, format!("a JNI call failed: {error}")),
-                    Vec::new(),
-                ),
-            };
-            throw(env, &error, &appended)?;
+        if env.exception_check() {
+            return Ok(T::default());
+        }
+        let thrown = match failure {
+            Failure::Core(error, appended) => throw(env, &error, &appended),
+            Failure::Jni(error @ JniCall(NoMemory)) => Err(error),
+            Failure::Jni(error) => throw(
+                env,
+                &Error::new(Status::Internal, format!("a JNI call failed: {error}")),
+                &[],
+            ),
+        };
+        match thrown {
+            // The crate `jni` has caught the error of the virtual machine.
+            Err(JniCall(NoMemory)) => throw_out_of_memory(env)?,
+            other => other?,
         }
         Ok(T::default())
     }

@@ -1,9 +1,9 @@
 //! The native methods for the messages that wait for their time.
 
-use cairnlog::{DelayQuery, Store};
+use cairnlog::{DelayQuery, Schedule};
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
-use jni::sys::{jboolean, jint, jlong};
+use jni::sys::jint;
 
 use crate::boundary::Outcome;
 use crate::handle::{ScratchAddress, StoreHandle};
@@ -47,24 +47,13 @@ pub(crate) fn store_every<'local>(
     length: jint,
     capacity: jint,
     schedule: JByteArray<'local>,
+    zone: JByteArray<'local>,
     key: JByteArray<'local>,
 ) -> Outcome<()> {
     let (schedule, key) = (text(env, &schedule)?, text(env, &key)?);
+    let schedule = Schedule::from(&*schedule).with_local_zone(&text(env, &zone)?);
     let store = store.writer()?;
     append_with(scratch, length, capacity, UseTopic::Yes, |message| {
-        store.every(&*schedule, &key, message)
+        store.every(schedule, &key, message)
     })
-}
-
-pub(crate) fn store_cancel<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-    topic: JByteArray<'local>,
-    key: JByteArray<'local>,
-    ready: jboolean,
-) -> Outcome<jlong> {
-    let (topic, key) = (text(env, &topic)?, text(env, &key)?);
-    let cancel = if ready { Store::cancel_ready } else { Store::cancel };
-    Ok(cancel(store.writer()?, &topic, &key)?.cast_signed())
 }

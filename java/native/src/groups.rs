@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairnlog::{Consumer, ConsumerOptions, Delivery, Error, QueueOffset, Result, Status};
+use cairnlog::{Consumer, ConsumerOptions, Delivery, Error, Result, Status};
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
 use jni::sys::{jboolean, jint, jlong};
@@ -11,7 +11,7 @@ use jni::sys::{jboolean, jint, jlong};
 use crate::boundary::Outcome;
 use crate::handle::{ConsumerHandle, Handle, StoreHandle};
 use crate::interrupts::answered;
-use crate::queues::{NO_INDEX, read_filter};
+use crate::queues::read_filter;
 use crate::reading::Given;
 use crate::values::{byte_array, limit, milliseconds, queue_offset, text};
 use crate::wire::Reader;
@@ -23,7 +23,7 @@ pub(crate) fn not_negative(value: i64, what: &'static str) -> Result<u64> {
 
 /// Reads a group and the options of its consumer, which `io.cairnlog.ConsumerOptions.toBytes`
 /// wrote.
-fn read_options(bytes: &[u8]) -> Result<(&str, ConsumerOptions)> {
+pub(crate) fn read_options(bytes: &[u8]) -> Result<(&str, ConsumerOptions)> {
     let mut reader = Reader::new(bytes);
     let group = reader.text()?;
     let mut options = ConsumerOptions::default();
@@ -43,16 +43,10 @@ pub(crate) fn consumer_open<'local>(
     _class: JClass<'local>,
     store: StoreHandle,
     request: JByteArray<'local>,
-    for_listener: jboolean,
 ) -> Outcome<jlong> {
     let request = env.convert_byte_array(&request)?;
     let (group, options) = read_options(&request)?;
-    let store = store.writer()?;
-    let consumer = match for_listener {
-        true => store.consumer_for_listener(group, options)?,
-        false => store.consumer(group, options)?,
-    };
-    Ok(Handle::give(Arc::new(consumer)))
+    Ok(Handle::give(Arc::new(store.writer()?.consumer(group, options)?)))
 }
 
 fn poll(consumer: &Consumer, max_messages: jint, wait: Duration) -> Result<Vec<Delivery>> {
@@ -111,84 +105,6 @@ pub(crate) fn consumer_assigned<'local>(
             writer.text(topic).i32(*queue_id);
         }
     })
-}
-
-pub(crate) fn store_groups<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-) -> Outcome<JByteArray<'local>> {
-    let groups = store.writer()?.groups()?;
-    byte_array(env, |writer| writer.texts(&groups))
-}
-
-pub(crate) fn store_group_progress<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-    group: JByteArray<'local>,
-) -> Outcome<JByteArray<'local>> {
-    let group = text(env, &group)?;
-    let progress = store.writer()?.group_progress(&group)?;
-    byte_array(env, |writer| {
-        writer.count(progress.len());
-        for queue in &progress {
-            writer
-                .text(&queue.topic)
-                .i32(queue.queue_id)
-                .i64(queue.committed.to_i64())
-                .i64(queue.min_offset.to_i64())
-                .i64(queue.max_offset.to_i64())
-                .u64(queue.lag());
-        }
-    })
-}
-
-pub(crate) fn store_consumer_offset<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-    group: JByteArray<'local>,
-    topic: JByteArray<'local>,
-    queue_id: jint,
-) -> Outcome<jlong> {
-    let (group, topic) = (text(env, &group)?, text(env, &topic)?);
-    let found = store.writer()?.consumer_offset(&group, &topic, queue_id)?;
-    Ok(found.map_or(NO_INDEX, QueueOffset::to_i64))
-}
-
-pub(crate) fn store_retry_dead_letters<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-    group: JByteArray<'local>,
-) -> Outcome<jlong> {
-    let group = text(env, &group)?;
-    Ok(store.writer()?.retry_dead_letters(&group)?.cast_signed())
-}
-
-pub(crate) fn store_delete_group<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-    group: JByteArray<'local>,
-) -> Outcome<jboolean> {
-    let group = text(env, &group)?;
-    Ok(store.writer()?.delete_group(&group)?)
-}
-
-pub(crate) fn store_commit_offset<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-    group: JByteArray<'local>,
-    topic: JByteArray<'local>,
-    queue_id: jint,
-    offset: jlong,
-) -> Outcome<()> {
-    let (group, topic) = (text(env, &group)?, text(env, &topic)?);
-    let offset = queue_offset(offset)?;
-    Ok(store.writer()?.commit_offset(&group, &topic, queue_id, offset)?)
 }
 
 #[cfg(test)]

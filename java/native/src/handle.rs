@@ -1,12 +1,11 @@
-//! The objects that Java refers to by a `long`: objects on the Rust heap, and the scratch memory of
-//! a thread.
+//! The objects that Java refers to by a `long`: objects on the Rust heap, and scratch memory.
 //!
 //! The types of this module replace `long` in the signatures of native methods. Java must keep
 //! these invariants:
 //!
 //! - `NativeHandle` passes a handle only after its creation and before its release. It counts the
 //!   running calls, and releases the handle once, after the last call.
-//! - `Scratch` lends its memory to one call at a time, and keeps the buffer reachable during the
+//! - `Scratch` lends its memory to one call at a time, and neither frees nor drops it during the
 //!   call.
 #![allow(
     unsafe_code,
@@ -14,17 +13,17 @@
 )]
 
 use std::marker::PhantomData;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex};
 
-use cairnlog::{Consumer, Error, Following, MessageView, QueueAppender, Result, Status, Store};
+use cairnlog::{Consumer, Error, MessageView, QueueAppender, Result, Status, Store};
 use jni::sys::jlong;
 
 /// The number of objects that Java refers to.
 static LIVE: AtomicI64 = AtomicI64::new(0);
 
-/// The number of objects that Java refers to: stores, queues, tails, consumers, checkers, batches
-/// and pins.
+/// The number of objects that Java refers to: stores, queues, tails, consumers, listeners,
+/// checkers, batches and pins.
 pub(crate) fn live_objects() -> i64 {
     LIVE.load(Ordering::Acquire)
 }
@@ -47,11 +46,9 @@ impl StoreHandle {
 }
 /// A prepared topic and queue.
 pub(crate) type QueueHandle = Handle<QueueAppender>;
-/// A reader that follows a queue. One thread at a time uses it.
-pub(crate) type TailHandle = Handle<Mutex<Following>>;
 /// A member of a consumer group.
 pub(crate) type ConsumerHandle = Handle<Arc<Consumer>>;
-/// A message whose body a Java buffer shows.
+/// A message whose mapping a Java buffer shows.
 pub(crate) type PinHandle = Handle<MessageView>;
 
 impl<T> From<Handle<T>> for jlong {
@@ -93,7 +90,7 @@ impl<T> Handle<T> {
     }
 }
 
-/// The address of a thread's scratch memory. It may be used during the call to which it is passed.
+/// The address of scratch memory. It may be used during the call to which it is passed.
 #[repr(transparent)]
 pub(crate) struct ScratchAddress(jlong);
 

@@ -12,8 +12,10 @@
 
 use std::ffi::c_void;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::time::Duration;
 
+use cairnlog::OverdueCall;
 use jni::objects::{JByteArray, JClass};
 use jni::sys::{JNI_ERR, JNI_VERSION_1_8, jboolean, jint, jlong};
 use jni::{Env, JavaVM, NativeMethod, jni_str};
@@ -26,28 +28,28 @@ use crate::diagnostics::{self, await_diagnostics, set_diagnostics_level};
 use crate::exit::consumer_close_at_exit;
 use crate::groups::*;
 use crate::handle::{
-    ConsumerHandle, Handle, PinHandle, QueueHandle, ScratchAddress, StoreHandle, TailHandle,
-    live_objects,
+    ConsumerHandle, Handle, PinHandle, QueueHandle, ScratchAddress, StoreHandle, live_objects,
 };
 use crate::interrupts::answered;
-use crate::jobs::*;
+use crate::listener::*;
 use crate::message_frame::encode_batch_items;
+use crate::outbox::*;
 use crate::outcome::write_statuses;
 use crate::queues::*;
 use crate::reading::*;
+use crate::records::*;
+use crate::scratch::*;
 use crate::store::*;
 use crate::transactions::*;
 use crate::values::{byte_array, milliseconds, physical_offset};
 
-#[cfg(test)]
-mod generated;
-
 /// Count this up when the bytes of a request or result change, or the meaning of an argument. A new
 /// method or a changed signature changes [`ABI_VERSION`] without it.
-const FORMAT_VERSION: u32 = 14;
+const FORMAT_VERSION: u32 = 17;
 
 /// The library and the Java package fit each other only if they have the same number.
-const ABI_VERSION: jint = abi_version_of(FORMAT_VERSION, NATIVES);
+const ABI_VERSION: jint =
+    abi_version_of(abi_version_of(FORMAT_VERSION, NATIVES).cast_unsigned(), calls::CALLS);
 
 /// A row of the table.
 struct Entry {
@@ -104,9 +106,12 @@ macro_rules! native {
                     unsafe QueueHandle => long,
                     unsafe TailHandle => long,
                     unsafe ConsumerHandle => long,
+                    unsafe ListenerHandle => long,
                     unsafe CheckerHandle => long,
                     unsafe BatchHandle => long,
                     unsafe PinHandle => long,
+                    unsafe OutboxHandle => long,
+                    unsafe RelayHandle => long,
                     unsafe ScratchAddress => long,
                 },
                 static fn $($signature)*
@@ -125,6 +130,7 @@ macro_rules! hot_native {
                 type_map = {
                     unsafe StoreHandle => long,
                     unsafe QueueHandle => long,
+                    unsafe TailHandle => long,
                     unsafe ScratchAddress => long,
                 },
                 static raw fn $($signature)*
@@ -133,11 +139,16 @@ macro_rules! hot_native {
     };
 }
 
+mod calls;
+#[cfg(test)]
+mod generated;
+
 /// The methods that `NativeLoader` needs before it knows that the ABI versions are equal.
 const LOADER_NATIVES: &[Entry] =
     &[native! { abi_version() -> jint { ABI_VERSION } }, native! { register_natives() }];
 
-/// The methods of `io.cairnlog.Native`. After a change, run `make generated`.
+/// The methods of `io.cairnlog.Native`, besides [`calls::CALLS`]. After a change, run
+/// `make generated`.
 const NATIVES: &[Entry] = &[
     native! {
         store_open(request: jbyte[], listener: io.cairnlog.RecoveryProgressListener) -> jlong
@@ -147,7 +158,7 @@ const NATIVES: &[Entry] = &[
         store_plan_recovery(
             request: jbyte[], listener: io.cairnlog.RecoveryProgressListener) -> jbyte[]
     },
-    native! { store_backup(request: jbyte[], destination: jbyte[]) -> jlong[] },
+    native! { store_backup(request: jbyte[], destination: jbyte[]) -> jbyte[] },
     // Java waits for the listeners, and closes the store then. They can use it until then.
     native! { store_stop_listeners(store: StoreHandle) { store.writer()?.stop_listeners() } },
     native! { store_close(store: StoreHandle) },
@@ -165,7 +176,7 @@ const NATIVES: &[Entry] = &[
     native! {
         store_every(
             store: StoreHandle, scratch: ScratchAddress, length: jint, capacity: jint,
-            schedule: jbyte[], key: jbyte[])
+            schedule: jbyte[], zone: jbyte[], key: jbyte[])
     },
     native! {
         store_append_batch(
@@ -179,21 +190,21 @@ const NATIVES: &[Entry] = &[
             store.get()?.wait_readable(physical_offset(offset)?, milliseconds(limit_ms))?
         }
     },
+    native! {
+        store_is_remote(store: StoreHandle) -> jboolean {
+            store.writer().is_ok_and(|store| !store.is_written_here())
+        }
+    },
+    native! {
+        store_appends_wait(store: StoreHandle) -> jboolean { store.writer()?.appends_wait() }
+    },
     native! { store_positions(store: StoreHandle) -> jlong[] },
     native! { store_range(store: StoreHandle) -> jlong[] },
-    native! { store_create_topic(store: StoreHandle, topic: jbyte[], queue_count: jint) },
-    native! {
-        store_create_priority_topic(store: StoreHandle, topic: jbyte[], priorities: jint)
-    },
-    native! {
-        store_next_queue_offset(store: StoreHandle, topic: jbyte[], queue_id: jint) -> jlong
-    },
     native! {
         store_segment_size_bytes(store: StoreHandle) -> jlong {
             store.get()?.segment_size_bytes().cast_signed()
         }
     },
-    native! { store_stats(store: StoreHandle) -> jbyte[] },
     native! { store_metrics(store: StoreHandle) -> jbyte[] },
     native! { store_replication(store: StoreHandle) -> jbyte[] },
     native! { store_promote(store: StoreHandle, role: jbyte[]) },
@@ -203,23 +214,16 @@ const NATIVES: &[Entry] = &[
         store_read_log(
             store: StoreHandle, from: jlong, max_messages: jint, max_bytes: jint) -> jbyte[]
     },
+    hot_native! {
+        store_copy_records(
+            store: StoreHandle, from: jlong, scratch: ScratchAddress, capacity: jint,
+            takes_large: jboolean)
+    },
+    native! { store_pin(store: StoreHandle, offset: jlong, file: jlong) -> jlong },
     native! { store_read(store: StoreHandle, request: jbyte[]) -> jbyte[] },
     native! { store_query_key(store: StoreHandle, request: jbyte[]) -> jbyte[] },
     native! { store_delays(store: StoreHandle, request: jbyte[]) -> jbyte[] },
-    native! {
-        store_cancel(store: StoreHandle, topic: jbyte[], key: jbyte[], ready: jboolean) -> jlong
-    },
-    native! { store_backlog(store: StoreHandle, group: jbyte[], topic: jbyte[]) -> jbyte[] },
     native! { store_backlogs_to_prometheus(store: StoreHandle, name: jbyte[]) -> jbyte[] },
-    native! { store_job_state(store: StoreHandle, group: jbyte[], id: jbyte[]) -> jbyte[] },
-    native! {
-        store_retry_dead_letter(store: StoreHandle, group: jbyte[], id: jbyte[]) -> jboolean
-    },
-    native! {
-        store_delete_dead_letter(store: StoreHandle, group: jbyte[], id: jbyte[]) -> jboolean
-    },
-    native! { store_purge_topic(store: StoreHandle, topic: jbyte[]) },
-    native! { store_delete_topic(store: StoreHandle, topic: jbyte[]) -> jboolean },
     native! {
         store_find_by_message_id(store: StoreHandle, topic: jbyte[], id: jbyte[]) -> jbyte[]
     },
@@ -231,8 +235,6 @@ const NATIVES: &[Entry] = &[
             store: StoreHandle, topic: jbyte[], queue_id: jint, time_ms: jlong,
             upper: jboolean) -> jlong
     },
-    native! { store_topics(store: StoreHandle) -> jbyte[] },
-    native! { store_queues_of(store: StoreHandle, topic: jbyte[]) -> jint[] },
     native! {
         store_wait_message(
             store: StoreHandle, topic: jbyte[], queue_id: jint, offset: jlong,
@@ -244,50 +246,24 @@ const NATIVES: &[Entry] = &[
         }
     },
     native! {
-        store_dispatched_offset(store: StoreHandle) -> jlong {
-            let store = store.writer()?;
-            answered(|| store.dispatched_offset())?.to_i64()
-        }
-    },
-    native! { store_dispatch_error(store: StoreHandle) -> jbyte[] },
-    native! { store_groups(store: StoreHandle) -> jbyte[] },
-    native! { store_group_progress(store: StoreHandle, group: jbyte[]) -> jbyte[] },
-    native! {
-        store_consumer_offset(
-            store: StoreHandle, group: jbyte[], topic: jbyte[], queue_id: jint) -> jlong
-    },
-    native! {
-        store_commit_offset(
-            store: StoreHandle, group: jbyte[], topic: jbyte[], queue_id: jint, offset: jlong)
-    },
-    native! { store_retry_dead_letters(store: StoreHandle, group: jbyte[]) -> jlong },
-    native! { store_delete_group(store: StoreHandle, group: jbyte[]) -> jboolean },
-    native! { store_persist_offsets(store: StoreHandle) { store.writer()?.persist_offsets()? } },
-    native! {
         store_begin_transaction(
             store: StoreHandle, scratch: ScratchAddress, length: jint, capacity: jint)
     },
     native! { store_commit_transaction(store: StoreHandle, half: jlong) -> jbyte[] },
-    native! {
-        store_rollback_transaction(store: StoreHandle, half: jlong) {
-            store.writer()?.rollback_transaction(physical_offset(half)?)?
-        }
-    },
-    native! { store_open_transactions(store: StoreHandle) -> jlong[] },
     native! { store_set_transaction_checker(store: StoreHandle) -> jlong },
     native! { checker_next(checker: CheckerHandle) -> jbyte[] },
     native! { checker_answer(checker: CheckerHandle, answer: jint) },
     native! { checker_release(checker: CheckerHandle) { checker.release() } },
-    native! { store_remove_expired(store: StoreHandle) -> jlong[] },
-    native! { store_remove_consumed(store: StoreHandle) -> jlong[] },
-    native! { store_remove_before(store: StoreHandle, offset: jlong) -> jlong[] },
     native! { check_filter(kind: jint, expression: jbyte[]) },
     native! { tail_open(store: StoreHandle, request: jbyte[]) -> jlong },
-    native! { tail_next(tail: TailHandle, limit_ms: jlong) -> jbyte[] },
-    native! { tail_release(tail: TailHandle) { tail.release() } },
-    native! {
-        consumer_open(store: StoreHandle, request: jbyte[], for_listener: jboolean) -> jlong
+    native! { tail_next(tail: TailHandle) -> jbyte[] },
+    hot_native! {
+        tail_copy_records(
+            tail: TailHandle, scratch: ScratchAddress, capacity: jint, takes_large: jboolean)
     },
+    native! { tail_wait(tail: TailHandle, limit_ms: jlong) },
+    native! { tail_release(tail: TailHandle) { tail.release() } },
+    native! { consumer_open(store: StoreHandle, request: jbyte[]) -> jlong },
     native! {
         consumer_poll(consumer: ConsumerHandle, max_messages: jint, limit_ms: jlong) -> jbyte[]
     },
@@ -335,17 +311,18 @@ const NATIVES: &[Entry] = &[
         }
     },
     native! {
+        batch_is_cancelled(batch: BatchHandle, index: jint) -> jboolean {
+            let delivery = batch.get()?.delivery(index)?;
+            answered(|| delivery.is_cancelled())?
+        }
+    },
+    native! {
         consumer_extend(
             consumer: ConsumerHandle, batch: BatchHandle, index: jint, time_ms: jlong) -> jboolean {
             consumer.get()?.check_store()?;
             let time_ms = not_negative(time_ms, "the time to extend is negative")?;
             let delivery = batch.get()?.delivery(index)?;
             answered(|| delivery.extend(Duration::from_millis(time_ms)))?
-        }
-    },
-    native! {
-        consumer_retry_all_later(consumer: ConsumerHandle, batch: BatchHandle) {
-            consumer.get()?.retry_all_later(batch.get()?.deliveries())?
         }
     },
     native! {
@@ -359,10 +336,59 @@ const NATIVES: &[Entry] = &[
     // Ends all polls. Java releases the handle when they have returned.
     native! { consumer_close(consumer: ConsumerHandle) { consumer.get()?.close() } },
     native! { consumer_release(consumer: ConsumerHandle) { consumer.release() } },
+    native! {
+        listener_open(store: StoreHandle, request: jbyte[], threads: jint, max_batch: jint) -> jlong
+    },
+    native! {
+        listener_consumer(listener: ListenerHandle) -> jlong {
+            Handle::give(Arc::clone(listener.get()?.consumer()))
+        }
+    },
+    native! { listener_next(listener: ListenerHandle, thread: jint) -> jbyte[] },
+    native! {
+        listener_status_after(
+            listener: ListenerHandle, thread: jint, causes: jbyte[], may_be_stop: jboolean) -> jint
+    },
+    native! { listener_finish(listener: ListenerHandle, thread: jint, status: jint) },
+    native! {
+        listener_has_timeout(listener: ListenerHandle) -> jboolean { listener.get()?.has_timeout() }
+    },
+    native! { listener_next_overdue(listener: ListenerHandle) -> jlong[] },
+    native! {
+        listener_is_running(listener: ListenerHandle, thread: jint, call: jlong) -> jboolean {
+            let call = OverdueCall { thread: thread as usize, call: call.cast_unsigned() };
+            listener.get()?.is_running(call)
+        }
+    },
+    native! { listener_stop(listener: ListenerHandle) { listener.get()?.stop() } },
+    native! {
+        listener_end_thread(listener: ListenerHandle, thread: jint) {
+            listener.get()?.end_thread(thread as usize)
+        }
+    },
+    native! { listener_state(listener: ListenerHandle) -> jbyte[] },
+    native! { listener_release(listener: ListenerHandle) { listener.release() } },
+    native! { outbox_new(dialect: jbyte[], table: jbyte[]) -> jlong },
+    native! { outbox_release(outbox: OutboxHandle) { outbox.release() } },
+    native! { outbox_schema(outbox: OutboxHandle) -> jbyte[] },
+    native! {
+        outbox_insert(outbox: OutboxHandle, store: StoreHandle, message: jbyte[]) -> jbyte[]
+    },
+    native! {
+        outbox_pause_ms(outbox: OutboxHandle) -> jlong { outbox.get()?.pause().as_millis() as i64 }
+    },
+    native! { outbox_metrics_query(outbox: OutboxHandle) -> jbyte[] },
+    native! { outbox_metrics(rows: jbyte[], store: jbyte[]) -> jbyte[] },
+    native! { relay_new(outbox: OutboxHandle) -> jlong },
+    native! { relay_release(relay: RelayHandle) { relay.release() } },
+    native! { relay_advance(relay: RelayHandle, store: StoreHandle, rows: jbyte[]) -> jbyte[] },
     native! { queue_open(store: StoreHandle, topic: jbyte[], queue_id: jint) -> jlong },
     native! { queue_release(queue: QueueHandle) { queue.release() } },
     hot_native! {
         queue_append(queue: QueueHandle, scratch: ScratchAddress, length: jint, capacity: jint)
+    },
+    hot_native! {
+        queue_append_body(queue: QueueHandle, scratch: ScratchAddress, length: jint, capacity: jint)
     },
     hot_native! {
         queue_append_async(
@@ -370,7 +396,6 @@ const NATIVES: &[Entry] = &[
     },
     native! { encode_batch_items(request: jbyte[]) -> jbyte[] },
     native! { batch_body(batch: BatchHandle, index: jint) -> jbyte[] },
-    native! { batch_content(batch: BatchHandle, index: jint) -> jbyte[] },
     native! { batch_delivery_id(batch: BatchHandle, index: jint) -> jbyte[] },
     native! { batch_note_error(batch: BatchHandle, index: jint, error: jbyte[]) },
     native! {
@@ -378,10 +403,16 @@ const NATIVES: &[Entry] = &[
             Handle::give(batch.get()?.message(index)?.clone())
         }
     },
+    native! {
+        batch_is_file_deleted(batch: BatchHandle) -> jboolean { batch.get()?.is_file_deleted() }
+    },
+    native! { content_of(body: jbyte[], sys_flag: jint, offset: jlong) -> jbyte[] },
     native! { batch_release(batch: BatchHandle) { batch.release() } },
     native! { pin_buffer(pin: PinHandle) -> java.nio.ByteBuffer },
     native! { pin_release(pin: PinHandle) { pin.release() } },
     native! { scratch_address(scratch: java.nio.ByteBuffer) -> jlong },
+    native! { scratch_allocate(capacity: jint) -> java.nio.ByteBuffer },
+    native! { scratch_free(scratch: ScratchAddress, capacity: jint) },
     native! { await_completions() -> jbyte[] },
     native! { await_diagnostics() -> jbyte[] },
     native! { set_diagnostics_level(level: jint) },
@@ -424,18 +455,11 @@ fn register_loader(env: &mut Env<'_>) -> jni::errors::Result<()> {
 fn register_natives<'local>(env: &mut Env<'local>, _class: JClass<'local>) -> Outcome<()> {
     let natives = env.find_class(jni_str!("io/cairnlog/Native"))?;
     // SAFETY: `native!` makes the function of each entry match its signature.
-    unsafe { env.register_native_methods(natives, &methods(NATIVES)) }?;
+    unsafe {
+        env.register_native_methods(natives, &[methods(NATIVES), methods(calls::CALLS)].concat())
+    }?;
     diagnostics::install();
     Ok(())
-}
-
-fn scratch_address<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    scratch: jni::objects::JByteBuffer<'local>,
-) -> Outcome<jlong> {
-    let address = env.get_direct_buffer_address(&scratch)?;
-    Ok((address.expose_provenance() as u64).cast_signed())
 }
 
 fn statuses<'local>(env: &mut Env<'local>, _class: JClass<'local>) -> Outcome<JByteArray<'local>> {

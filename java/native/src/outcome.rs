@@ -1,10 +1,8 @@
 //! Writes the results of the core in the formats that Java reads.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
-use cairnlog::{
-    AppendResult, MessageView, Metrics, PropertyIter, RecoveryReport, Status, StoreStats,
-};
+use cairnlog::{AppendResult, Metrics, Status};
 
 use crate::wire::Writer;
 
@@ -21,12 +19,6 @@ fn padded(address: IpAddr) -> (i32, [u8; 16]) {
         }
         IpAddr::V6(ip) => (16, ip.octets()),
     }
-}
-
-/// Writes an address: the length of the address bytes, the port, and 16 bytes.
-fn write_host(writer: &mut Writer, host: SocketAddr) {
-    let (length, padded) = padded(host.ip());
-    writer.i32(length).i32(i32::from(host.port())).raw(&padded);
 }
 
 /// Writes an append result to its place.
@@ -55,78 +47,10 @@ pub(crate) fn write_append_result(writer: &mut Writer, result: &AppendResult) {
     writer.raw(&bytes);
 }
 
-/// Writes all fields of a message except its body.
-pub(crate) fn write_message(writer: &mut Writer, message: &MessageView) {
-    let record = message.record();
-    writer
-        .i32(i32::try_from(record.size_bytes()).unwrap_or(i32::MAX))
-        .i32(record.magic())
-        .i32(record.body_crc().cast_signed())
-        .i32(record.queue_id())
-        .i32(record.flag())
-        .i64(record.queue_offset().to_i64())
-        .i64(record.physical_offset().to_i64())
-        .i32(record.sys_flag())
-        .i64(record.born_timestamp_ms())
-        .i64(record.store_timestamp_ms())
-        .i32(record.reconsume_times())
-        .i64(record.prepared_transaction_offset())
-        .count(record.body().len());
-    write_host(writer, record.born_host());
-    write_host(writer, record.store_host());
-    writer.text(&record.topic());
-    let properties = PropertyIter::new(record.own_properties_raw());
-    writer.count(properties.clone().count());
-    for (name, value) in properties {
-        writer.text(&String::from_utf8_lossy(name));
-        writer.text(&String::from_utf8_lossy(value));
-    }
-    let keys = record.keys();
-    writer.texts(&keys);
-    writer.text(&record.offset_message_id());
-}
-
-/// Writes a recovery report.
-pub(crate) fn write_recovery_report(writer: &mut Writer, report: &RecoveryReport) {
-    let set_aside = report.set_aside.as_ref().map(|path| path.display().to_string());
-    writer
-        .flag(report.created)
-        .flag(report.clean_stop)
-        .u64(report.files)
-        .u64(report.records)
-        .i64(report.min_offset.to_i64())
-        .i64(report.end_offset.to_i64())
-        .optional_text(report.damage.as_deref())
-        .u64(report.bytes_set_aside)
-        .optional_text(set_aside.as_deref())
-        .u64(report.files_removed)
-        .u64(u64::try_from(report.duration.as_nanos()).unwrap_or(u64::MAX));
-}
-
-/// Writes the statistics of a store.
-pub(crate) fn write_stats(writer: &mut Writer, stats: &StoreStats) {
-    writer
-        .u64(stats.messages)
-        .u64(stats.bytes)
-        .u64(stats.refused)
-        .u64(stats.syncs)
-        .u64(stats.append_latency_max_ms)
-        .u64(stats.delayed_delivered)
-        .u64(stats.delayed_undeliverable)
-        .u64(stats.expired)
-        .count(stats.append_latency_counts.len());
-    for &count in &stats.append_latency_counts {
-        writer.u64(count);
-    }
-    writer.count(stats.topics.len());
-    for topic in &stats.topics {
-        writer.text(&topic.topic).u64(topic.messages).u64(topic.bytes);
-    }
-}
-
 /// Writes what a store has measured, and the text for Prometheus with an empty label.
 pub(crate) fn write_metrics(writer: &mut Writer, metrics: &Metrics) {
     writer.u64(metrics.messages).u64(metrics.bytes).u64(metrics.refused);
+    writer.flag(metrics.fenced.is_some());
     for histogram in metrics.histograms() {
         let used: Vec<_> = histogram.buckets().filter(|(_, count)| *count > 0).collect();
         writer.u64(histogram.sum()).u64(histogram.max()).count(used.len());

@@ -1,27 +1,27 @@
 //! The native methods that read by queue, by key and by message id.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use cairnlog::{
     Error, Filter, Following, PhysicalOffset, QueueOffset, ReadRequest, Result, Status,
     TimeBoundary,
 };
 use jni::Env;
-use jni::objects::{JByteArray, JClass, JIntArray, JLongArray};
+use jni::objects::{JByteArray, JClass, JLongArray};
 use jni::sys::{jboolean, jint, jlong};
 
-use crate::boundary::{Outcome, write_error};
-use crate::handle::{Handle, StoreHandle, TailHandle};
-use crate::interrupts::answered;
+use crate::boundary::Outcome;
+use crate::handle::{Handle, StoreHandle};
 use crate::reading::Given;
-use crate::values::{byte_array, limit, long_array, milliseconds, queue_offset, text};
+use crate::records::{Tail, TailHandle};
+use crate::values::{limit, long_array, milliseconds, queue_offset, text};
 use crate::wire::Reader;
 
-/// The largest number of messages that a tail returns in one call.
+/// The largest number of messages in a batch of a tail.
 const MAX_TAIL_MESSAGES: usize = 32;
 
 /// The value that Java reads as "there is none".
-pub(crate) const NO_INDEX: jlong = -1;
+const NO_INDEX: jlong = -1;
 
 /// Makes a filter of a kind of `io.cairnlog.Filter`.
 fn filter_of(kind: i32, expression: &str) -> Result<Filter> {
@@ -122,28 +122,6 @@ pub(crate) fn store_offset_at_time<'local>(
     Ok(found.map_or(NO_INDEX, QueueOffset::to_i64))
 }
 
-pub(crate) fn store_topics<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-) -> Outcome<JByteArray<'local>> {
-    let topics = store.get()?.topics()?;
-    byte_array(env, |writer| writer.texts(&topics))
-}
-
-pub(crate) fn store_queues_of<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-    topic: JByteArray<'local>,
-) -> Outcome<JIntArray<'local>> {
-    let topic = text(env, &topic)?;
-    let queues = store.get()?.queues_of(&topic)?;
-    let array = env.new_int_array(queues.len())?;
-    array.set_region(env, 0, &queues)?;
-    Ok(array)
-}
-
 pub(crate) fn store_wait_message<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
@@ -156,20 +134,6 @@ pub(crate) fn store_wait_message<'local>(
     let (topic, offset) = (text(env, &topic)?, queue_offset(offset)?);
     let limit = milliseconds(limit_ms);
     Ok(store.get()?.wait_message(&topic, queue_id, offset, limit)?)
-}
-
-/// Returns the error that stops dispatching, in the format that `CairnException.read` expects, or
-/// null if there is none.
-pub(crate) fn store_dispatch_error<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-) -> Outcome<JByteArray<'local>> {
-    let store = store.writer()?;
-    match answered(|| store.dispatch_error())? {
-        Some(error) => byte_array(env, |writer| write_error(writer, &error)),
-        None => Ok(JByteArray::null()),
-    }
 }
 
 /// Throws an exception if a filter expression is wrong.
@@ -200,16 +164,35 @@ pub(crate) fn tail_open<'local>(
         jint::MIN => store.follow(topic, PhysicalOffset::new(from.get()), filter)?,
         queue_id => Following::Queue(store.tail(topic, queue_id, from, filter)?),
     };
-    Ok(Handle::give(Mutex::new(tail)))
+    Ok(Handle::give(Mutex::new(Tail { following: tail, next: None })))
 }
 
 pub(crate) fn tail_next<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
     tail: TailHandle,
-    limit_ms: jlong,
 ) -> Outcome<JByteArray<'local>> {
-    let mut tail = tail.get()?.lock().unwrap_or_else(PoisonError::into_inner);
-    let messages = tail.take(MAX_TAIL_MESSAGES, milliseconds(limit_ms))?;
+    let mut tail = tail.lock()?;
+    let mut messages: Vec<_> = tail.next_now()?.into_iter().collect();
+    // After an error the position is the same, so the next call returns the error.
+    while (1..MAX_TAIL_MESSAGES).contains(&messages.len())
+        && let Ok(Some(message)) = tail.next_now()
+    {
+        messages.push(message);
+    }
     Given::followed(messages, tail.offset()).give(env)
+}
+
+/// Waits until the tail has a message.
+pub(crate) fn tail_wait<'local>(
+    _env: &mut Env<'local>,
+    _class: JClass<'local>,
+    tail: TailHandle,
+    limit_ms: jlong,
+) -> Outcome<()> {
+    let mut tail = tail.lock()?;
+    if tail.next.is_none() {
+        tail.next = tail.following.next_within(milliseconds(limit_ms))?;
+    }
+    Ok(())
 }

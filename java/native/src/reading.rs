@@ -15,8 +15,8 @@ use jni::sys::{jint, jlong};
 
 use crate::boundary::Outcome;
 use crate::handle::{Handle, PinHandle, StoreHandle};
-use crate::outcome::write_message;
-use crate::values::{physical_offset, text};
+use crate::records::{PREFIX_BYTES, write_record};
+use crate::values::{exception, physical_offset};
 use crate::wire::Writer;
 
 /// The size of the batch's handle, with which its description begins.
@@ -25,10 +25,10 @@ const HANDLE_BYTES: usize = 8;
 /// The value of an offset that a batch does not have.
 const NO_OFFSET: i64 = -1;
 
-/// Messages that were read together. If a consumer received them, each has a delivery, too.
-pub(crate) struct Batch {
-    messages: Vec<MessageView>,
-    deliveries: Vec<Delivery>,
+/// Messages that were read together.
+pub(crate) enum Batch {
+    Read(Vec<MessageView>),
+    Delivered(Vec<Delivery>),
 }
 
 pub(crate) type BatchHandle = Handle<Batch>;
@@ -41,23 +41,42 @@ fn at_index<T>(of: &[T], index: jint) -> Result<&T> {
 }
 
 impl Batch {
-    pub(crate) fn message(&self, index: jint) -> Result<&MessageView> {
-        at_index(&self.messages, index)
+    fn messages(&self) -> impl Iterator<Item = &MessageView> {
+        self.read().iter().chain(self.deliveries().iter().map(Delivery::message))
     }
 
-    pub(crate) fn deliveries(&self) -> &[Delivery] {
-        &self.deliveries
+    fn read(&self) -> &[MessageView] {
+        if let Self::Read(messages) = self { messages } else { &[] }
+    }
+
+    fn deliveries(&self) -> &[Delivery] {
+        if let Self::Delivered(deliveries) = self { deliveries } else { &[] }
+    }
+
+    /// The message whose file is deleted first.
+    fn oldest(&self) -> Option<&MessageView> {
+        self.messages().min_by_key(|message| message.physical_offset())
+    }
+
+    pub(crate) fn message(&self, index: jint) -> Result<&MessageView> {
+        match self {
+            Self::Read(messages) => at_index(messages, index),
+            Self::Delivered(deliveries) => at_index(deliveries, index).map(Delivery::message),
+        }
+    }
+
+    pub(crate) fn is_file_deleted(&self) -> bool {
+        self.oldest().is_some_and(MessageView::is_file_deleted)
     }
 
     pub(crate) fn delivery(&self, index: jint) -> Result<&Delivery> {
-        at_index(&self.deliveries, index)
+        at_index(self.deliveries(), index)
     }
 }
 
 /// Messages that were read together, and the result of the read for Java.
 pub(crate) struct Given {
-    messages: Vec<MessageView>,
-    deliveries: Vec<Delivery>,
+    batch: Batch,
     outcome: i32,
     next_offset: i64,
     min_offset: i64,
@@ -71,8 +90,7 @@ impl From<QueueBatch> for Given {
             next_offset: batch.next_offset(),
             min_offset: batch.min_offset().to_i64(),
             max_offset: batch.max_offset().to_i64(),
-            messages: batch.into_messages(),
-            deliveries: Vec::new(),
+            batch: Batch::Read(batch.into_messages()),
         }
     }
 }
@@ -83,8 +101,7 @@ impl Given {
         let outcome =
             if messages.is_empty() { ReadOutcome::NoMatchedMessage } else { ReadOutcome::Found };
         Self {
-            messages,
-            deliveries: Vec::new(),
+            batch: Batch::Read(messages),
             outcome: outcome.code(),
             next_offset: NO_OFFSET,
             min_offset: NO_OFFSET,
@@ -102,8 +119,8 @@ impl Given {
     /// Messages that a consumer received. Each has the topic to which it was first appended, the
     /// number of its failed attempts, and whether it is a redelivery.
     pub(crate) fn handed_out(deliveries: Vec<Delivery>) -> Self {
-        let messages = deliveries.iter().map(|delivery| delivery.message().clone()).collect();
-        Self { deliveries, ..Self::looked_up(messages) }
+        let outcome = ReadOutcome::Found.code();
+        Self { batch: Batch::Delivered(deliveries), outcome, ..Self::looked_up(Vec::new()) }
     }
 
     fn of_log(
@@ -117,13 +134,12 @@ impl Given {
             next_offset: next_offset.to_i64(),
             min_offset: store.min_offset().to_i64(),
             max_offset: store.max_offset().to_i64(),
-            messages,
-            deliveries: Vec::new(),
+            batch: Batch::Read(messages),
         }
     }
 
     /// Gives the messages to Java as one array: the batch's handle, the result of the read, and the
-    /// fields of each message.
+    /// [records](crate::records).
     pub(crate) fn give<'local>(self, env: &mut Env<'local>) -> Outcome<JByteArray<'local>> {
         self.give_with(env, |_| {})
     }
@@ -134,21 +150,24 @@ impl Given {
         env: &mut Env<'local>,
         write_more: impl FnOnce(&mut Writer),
     ) -> Outcome<JByteArray<'local>> {
-        let mut writer = Writer::with_capacity(HANDLE_BYTES + 32 + self.messages.len() * 256);
-        writer.i64(0).i32(self.outcome).i64(self.next_offset);
-        writer.i64(self.min_offset).i64(self.max_offset).count(self.messages.len());
-        for message in &self.messages {
-            write_message(&mut writer, message);
-        }
-        for delivery in &self.deliveries {
-            writer.text(&delivery.topic()).i32(delivery.reconsume_times());
-            writer.flag(delivery.is_redelivery());
+        let Self { batch, outcome, next_offset, min_offset, max_offset } = self;
+        let count = batch.read().len() + batch.deliveries().len();
+        let mut writer = Writer::with_capacity(HANDLE_BYTES + 48 + count * (PREFIX_BYTES + 256));
+        writer.i64(0).i32(outcome).i64(next_offset).i64(min_offset).i64(max_offset);
+        writer.u64(batch.oldest().map_or(0, |message| message.place().file));
+        writer.flag(!batch.deliveries().is_empty()).count(count);
+        batch.messages().for_each(|message| write_record(&mut writer, message));
+        let mut last = None;
+        for delivery in batch.deliveries() {
+            let topic = Some(delivery.topic());
+            writer.optional_text(topic.as_deref().filter(|_| topic != last));
+            writer.i32(delivery.reconsume_times()).flag(delivery.is_redelivery());
+            last = topic;
         }
         write_more(&mut writer);
         // The array is made before the batch becomes a handle. If the array cannot be made, nothing
         // leaks.
         let described = env.byte_array_from_slice(writer.as_slice())?;
-        let batch = Batch { messages: self.messages, deliveries: self.deliveries };
         let handle = Handle::give(batch).to_le_bytes().map(u8::cast_signed);
         described.set_region(env, 0, &handle)?;
         Ok(described)
@@ -192,7 +211,8 @@ pub(crate) fn store_read_log<'local>(
     let store = store.get()?;
     let (max_messages, max_bytes) = (limit(max_messages)?, limit(max_bytes)?);
     let batch = store.read_log(from, max_messages, max_bytes)?;
-    Given::of_log(store, batch.messages().to_vec(), batch.next_offset()).give(env)
+    let next_offset = batch.next_offset();
+    Given::of_log(store, batch.into_messages(), next_offset).give(env)
 }
 
 pub(crate) fn batch_body<'local>(
@@ -212,7 +232,8 @@ pub(crate) fn batch_note_error<'local>(
     index: jint,
     error: JByteArray<'local>,
 ) -> Outcome<()> {
-    batch.get()?.delivery(index)?.note_error(&text(env, &error)?);
+    let (causes, traceback) = exception(env, &error)?;
+    batch.get()?.delivery(index)?.note_exception(&causes, &traceback);
     Ok(())
 }
 
@@ -227,26 +248,40 @@ pub(crate) fn batch_delivery_id<'local>(
     Ok(env.byte_array_from_slice(id.as_bytes())?)
 }
 
-/// The body without the compression of RocketMQ's clients.
-pub(crate) fn batch_content<'local>(
+/// A body without the compression of RocketMQ's clients.
+pub(crate) fn content_of<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
-    batch: BatchHandle,
-    index: jint,
+    body: JByteArray<'local>,
+    sys_flag: jint,
+    offset: jlong,
 ) -> Outcome<JByteArray<'local>> {
-    let content = batch.get()?.message(index)?.content()?;
+    let body = env.convert_byte_array(&body)?;
+    let content = cairnlog::content_of(&body, sys_flag, physical_offset(offset)?)?;
     Ok(env.byte_array_from_slice(&content)?)
 }
 
+/// Pins the message at a physical offset, if the store still has it in this mapping. Otherwise 0.
+pub(crate) fn store_pin<'local>(
+    _env: &mut Env<'local>,
+    _class: JClass<'local>,
+    store: StoreHandle,
+    offset: jlong,
+    file: jlong,
+) -> Outcome<jlong> {
+    let message = store.get()?.read_at(physical_offset(offset)?).ok();
+    Ok(message.filter(|it| it.place().file == file.cast_unsigned()).map_or(0, Handle::give))
+}
+
+/// Returns a buffer over the whole mapping of a message.
 pub(crate) fn pin_buffer<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
     pin: PinHandle,
 ) -> Outcome<JByteBuffer<'local>> {
-    let body = pin.get()?.body();
-    let (start, length) = (body.as_ptr().cast_mut(), body.len());
-    // SAFETY: the body does not move while the pin lives. Java releases the pin only when the
-    // buffer and every view of it are unreachable. Java makes the buffer read-only before a program
-    // gets it, so nothing writes to the body.
+    let (start, length) = pin.get()?.mapping();
+    // SAFETY: the mapping does not move while the pin lives. Java releases the pin only when the
+    // buffer and every view of it are unreachable. A program gets only read-only slices with the
+    // bodies of records that were read.
     Ok(unsafe { env.new_direct_byte_buffer(start, length) }?)
 }

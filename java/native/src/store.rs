@@ -13,10 +13,9 @@ use crate::completion::completion_sink;
 use crate::handle::{Handle, QueueHandle, ScratchAddress, StoreHandle};
 use crate::interrupts::{self, answered};
 use crate::message_frame::{UseTopic, with_message, with_messages};
-use crate::outcome::{
-    APPEND_RESULT_BYTES, put_append_result, write_metrics, write_recovery_report, write_stats,
-};
+use crate::outcome::{APPEND_RESULT_BYTES, put_append_result, write_metrics};
 use crate::progress::listen;
+use crate::results::{write_backup_report, write_recovery_report};
 use crate::values::{byte_array, long_array, milliseconds, physical_offset, text};
 use crate::wire::Reader;
 
@@ -134,19 +133,12 @@ pub(crate) fn store_backup<'local>(
     _class: JClass<'local>,
     request: JByteArray<'local>,
     destination: JByteArray<'local>,
-) -> Outcome<JLongArray<'local>> {
+) -> Outcome<JByteArray<'local>> {
     let request = env.convert_byte_array(&request)?;
     let (path, options) = read_open_request(&request)?;
     let destination = text(env, &destination)?;
     let report = cairnlog::backup(path, destination, &options)?;
-    let figures = [
-        report.min_offset.get(),
-        report.end_offset.get(),
-        report.bytes_copied,
-        report.files_removed,
-        u64::try_from(report.duration.as_nanos()).unwrap_or(u64::MAX),
-    ];
-    long_array(env, &figures.map(|figure| i64::try_from(figure).unwrap_or(i64::MAX)))
+    byte_array(env, |writer| write_backup_report(writer, &report))
 }
 
 pub(crate) fn store_append<'local>(
@@ -269,48 +261,14 @@ pub(crate) fn store_promote<'local>(
     Ok(store.writer()?.promote_to(role)?)
 }
 
-pub(crate) fn store_create_topic<'local>(
+pub(crate) fn store_backlogs_to_prometheus<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
     store: StoreHandle,
-    topic: JByteArray<'local>,
-    queue_count: jint,
-) -> Outcome<()> {
-    let topic = text(env, &topic)?;
-    Ok(store.writer()?.create_topic(&topic, u32::try_from(queue_count).unwrap_or(0))?)
-}
-
-pub(crate) fn store_create_priority_topic<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-    topic: JByteArray<'local>,
-    priorities: jint,
-) -> Outcome<()> {
-    let topic = text(env, &topic)?;
-    Ok(store.writer()?.create_priority_topic(&topic, u32::try_from(priorities).unwrap_or(0))?)
-}
-
-pub(crate) fn store_next_queue_offset<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-    topic: JByteArray<'local>,
-    queue_id: jint,
-) -> Outcome<jlong> {
-    let topic = text(env, &topic)?;
-    let store = store.writer()?;
-    Ok(answered(|| store.next_queue_offset(&topic, queue_id))?.to_i64())
-}
-
-pub(crate) fn store_stats<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
+    name: JByteArray<'local>,
 ) -> Outcome<JByteArray<'local>> {
-    let store = store.writer()?;
-    let stats = answered(|| store.stats())?;
-    byte_array(env, |writer| write_stats(writer, &stats))
+    let lines = store.get()?.backlogs_to_prometheus(&text(env, &name)?)?;
+    Ok(env.byte_array_from_slice(lines.as_bytes())?)
 }
 
 /// Null if the store is open for reading only and no process writes to it.
@@ -378,6 +336,22 @@ pub(crate) fn queue_append<'local>(
     boundary::without_env(env, || {
         let queue = queue.get()?;
         append_with(scratch, length, capacity, UseTopic::No, |message| queue.append(message))
+    });
+}
+
+/// The request is the body.
+pub(crate) fn queue_append_body<'local>(
+    env: EnvUnowned<'local>,
+    _class: JClass<'local>,
+    queue: QueueHandle,
+    mut scratch: ScratchAddress,
+    length: jint,
+    capacity: jint,
+) {
+    boundary::without_env(env, || {
+        let scratch = scratch.bytes(capacity)?;
+        let result = queue.get()?.append(&Message::new("", request(scratch, length)?))?;
+        Ok(respond(scratch, slice::from_ref(&result))?)
     });
 }
 

@@ -8,7 +8,7 @@ use jni::objects::{JByteArray, JLongArray};
 use jni::sys::{jint, jlong};
 
 use crate::boundary::Outcome;
-use crate::wire::{Writer, utf8};
+use crate::wire::{Reader, Writer, utf8};
 
 pub(crate) fn physical_offset(offset: jlong) -> Result<PhysicalOffset> {
     PhysicalOffset::from_i64(offset).ok_or_else(|| {
@@ -57,6 +57,22 @@ pub(crate) fn byte_array<'local>(
 /// Reads a text that Java passed on its own.
 pub(crate) fn text(env: &mut Env<'_>, bytes: &JByteArray<'_>) -> Outcome<String> {
     Ok(utf8(&env.convert_byte_array(bytes)?)?.to_owned())
+}
+
+/// Like [`text`], for an array that can be null.
+pub(crate) fn optional_text(env: &mut Env<'_>, bytes: &JByteArray<'_>) -> Outcome<Option<String>> {
+    (!bytes.is_null()).then(|| text(env, bytes)).transpose()
+}
+
+/// Reads what `io.cairnlog.Failures` writes: the texts of the causes, and the stack trace.
+pub(crate) fn exception(
+    env: &mut Env<'_>,
+    bytes: &JByteArray<'_>,
+) -> Outcome<(Vec<String>, String)> {
+    let bytes = env.convert_byte_array(bytes)?;
+    let mut reader = Reader::new(&bytes);
+    let causes = (0..reader.length()?).map(|_| reader.text().map(str::to_owned));
+    Ok((causes.collect::<Result<_>>()?, reader.text()?.to_owned()))
 }
 
 /// Makes a Java array of numbers.

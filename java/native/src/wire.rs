@@ -118,12 +118,10 @@ impl Writer {
         self.i32(i32::try_from(value).unwrap_or(i32::MAX))
     }
 
-    /// A list of texts.
-    pub(crate) fn texts<T: AsRef<str>>(&mut self, values: &[T]) {
+    /// The number of values, and then each of them.
+    pub(crate) fn list<T>(&mut self, values: &[T], write: impl Fn(&mut Self, &T)) {
         self.count(values.len());
-        for value in values {
-            self.text(value.as_ref());
-        }
+        values.iter().for_each(|value| write(self, value));
     }
 
     pub(crate) fn flag(&mut self, value: bool) -> &mut Self {

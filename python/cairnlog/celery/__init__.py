@@ -9,9 +9,14 @@
 docs/celery.md has the options and limits.
 """
 
+import celery
 from celery.app.backends import BACKEND_ALIASES
 from kombu.transport import TRANSPORT_ALIASES
 
+if celery.VERSION < (5, 4):
+    raise ImportError(f"cairnlog needs Celery 5.4 or later, and this is {celery.__version__}")
+
+from . import _cluster, _worker
 from ._backend import Backend
 from ._transport import Transport
 
@@ -19,3 +24,6 @@ __all__ = ["Backend", "Transport"]
 
 TRANSPORT_ALIASES["cairnlog"] = f"{__name__}:Transport"
 BACKEND_ALIASES["cairnlog"] = f"{__name__}:Backend"
+TRANSPORT_ALIASES["rocketmq"] = f"{_cluster.__name__}:Transport"
+BACKEND_ALIASES["rocketmq"] = f"{_cluster.__name__}:Backend"
+_worker.connect()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import math
 import sys
 import time
@@ -12,19 +13,26 @@ from typing import Any, TypeAlias
 
 from celery import states
 from celery.backends.base import KeyValueStoreBackend
-from celery.exceptions import BackendStoreError
+from celery.canvas import maybe_signature
+from celery.exceptions import BackendStoreError, ChordError
 from celery.exceptions import TimeoutError as ResultTimeoutError
+from celery.result import ResultSet, allow_join_result, result_from_tuple
 from kombu.utils.encoding import bytes_to_str
 
 from .._tasks import Changes, Results, escape
 from ..errors import InvalidMessageError
+from . import _options
+from ._chords import Chord
 from ._environment import is_under_gevent, store_of
+from ._worker import persistently
 
 Meta: TypeAlias = dict[str, Any]
 
+_log = logging.getLogger("cairnlog.celery")
 _TOPIC = "celery_results"
 _MAX_HOURS = 8_760_000
 _MAX_WAIT_SECONDS = 0.5
+_MIN_CHORD_IDLE_SECONDS = 30 * 86_400
 _chord_part: ContextVar[str] = ContextVar("chord_part")
 """The task that `incr` counts. Celery passes only the key of the counter."""
 
@@ -38,6 +46,10 @@ class Backend(KeyValueStoreBackend):
         super().__init__(app=app, url=url, **options)
         self.url = url
         self._opened: Results | None = None
+        # The base class replaces this method because of `incr`.
+        self.__dict__.pop("apply_chord", None)
+        given = app.conf.get("result_backend_transport_options") or {}
+        _options.warn_of_others("result_backend_transport_options", given, _options.OF_THE_BACKEND)
 
     def __reduce__(self, args: Any = (), kwargs: Any = None) -> Any:
         return super().__reduce__(args, {**(kwargs or {}), "url": self.url})
@@ -48,7 +60,7 @@ class Backend(KeyValueStoreBackend):
 
     def get(self, key: bytes) -> bytes | None:
         """Returns a value, unless it has expired."""
-        return self._results.get(bytes_to_str(key), self._ttl_seconds)
+        return persistently(lambda: self._results.get(bytes_to_str(key), self._ttl_seconds))
 
     def mget(self, keys: Iterable[bytes]) -> list[bytes | None]:
         """Returns several values."""
@@ -57,36 +69,56 @@ class Backend(KeyValueStoreBackend):
     def set(self, key: bytes, value: bytes | str) -> None:
         """Stores a value."""
         try:
-            self._results.set(bytes_to_str(key), value)
+            persistently(lambda: self._results.set(bytes_to_str(key), value))
         except InvalidMessageError as error:
             raise BackendStoreError(str(error)) from error
 
     def delete(self, key: bytes) -> None:
         """Forgets a value."""
-        self._results.set(bytes_to_str(key), None)
+        persistently(lambda: self._results.set(bytes_to_str(key), None))
 
     def incr(self, key: bytes) -> int:
-        """Counts a part of a chord. A redelivered part gets the count of its first attempt."""
-        return self._results.count(bytes_to_str(key), _chord_part.get())
+        """Counts a part of a chord that version 0.1.0 has begun. A redelivered part gets the count
+        of its first attempt."""
+        return persistently(lambda: self._results.count(bytes_to_str(key), _chord_part.get()))
+
+    def apply_chord(self, header_result_args: Any, body: Any, **options: Any) -> None:
+        """Begins a chord."""
+        group_id, parts = header_result_args
+        persistently(lambda: self._chord(group_id).restart())
+        # The parts of a generator do not exist yet.
+        if type(parts) is list and any(isinstance(part, ResultSet) for part in parts):
+            header = self.encode([part.as_tuple() for part in parts])
+            persistently(lambda: self._chord(group_id).set_header(header))
 
     def set_chord_size(self, group_id: str, chord_size: int) -> None:
-        """Stores the number of parts, with those of nested groups."""
-        self.set(self.get_key_for_chord(group_id, ".size"), str(chord_size))
+        """Stores the number of parts, with those of nested groups, before the last one is sent."""
+        persistently(lambda: self._chord(group_id).set_size(chord_size))
+
+    def add_to_chord(self, chord_id: str, result: Any) -> None:
+        """Lets a running chord wait for one more task."""
+        persistently(lambda: self._chord(chord_id).extend(result.id))
 
     def on_chord_part_return(self, request: Any, state: str, result: Any, **options: Any) -> None:
-        """Counts a finished part of a chord, and after the last one sends the body."""
-        if not request.group:
+        """Stores the outcome of a part of a chord, and after the last one sends the body."""
+        if not request.group or not request.id:
             return
-        part = bytes_to_str(self.get_key_for_chord(request.group, f".{request.id}"))
-        if self._results.get(part) and not self.get(self.get_key_for_group(request.group)):
-            return  # a redelivery after the end of the chord
-        if request.chord:
-            # Celery's own count leaves out the members of nested groups, and then waits for ever.
-            # The size is stored before the last part is sent.
-            size = self.get(self.get_key_for_chord(request.group, ".size"))
-            request.chord["chord_size"] = int(size) if size else sys.maxsize
-        _chord_part.set(part)
-        super().on_chord_part_return(request, state, result, **options)
+        chord = self._chord(request.group)
+        if persistently(chord.has_ended):
+            return persistently(chord.end)  # a crash can have left its records
+        size = persistently(chord.size)
+        if size is None and self._is_counted_by_incr(request):
+            return self._count_by_incr(request, state, result, **options)
+        outcome = self.encode([request.id, state, self.encode_result(result, state)])
+        index = getattr(request, "group_index", None)
+        try:
+            number = persistently(lambda: chord.add_part(request.id, index, outcome))
+        except InvalidMessageError as error:
+            raise BackendStoreError(str(error)) from error
+        size = size or persistently(chord.size)
+        if size and number >= size and number == size + persistently(chord.extensions):
+            self._end_chord(chord, number, maybe_signature(request.chord, app=self.app))
+        return None
 
     def get_many(
         self,
@@ -124,14 +156,75 @@ class Backend(KeyValueStoreBackend):
     ) -> Any:
         """Returns the value of a result as soon as it is stored."""
         self._ensure_not_eager()
-        for _, meta in self.get_many([result.id], **options):
-            result._maybe_set_cache(meta)
+        # One look is cheaper than following the changes.
+        meta = self.get_task_meta(result.id)
+        if meta["status"] not in states.READY_STATES or options.get("on_message"):
+            ((_, meta),) = self.get_many([result.id], **options)
+        result._maybe_set_cache(meta)
         return result.maybe_throw(propagate=propagate, callback=callback)
+
+    def _chord(self, group_id: str) -> Chord:
+        results = persistently(lambda: self._results)
+        return Chord(results, bytes_to_str(self.get_key_for_chord(group_id, ".parts")))
+
+    def _end_chord(self, chord: Chord, size: int, body: Any) -> None:
+        """A crash before the end redelivers the last part, which then sends the body."""
+        header, outcomes = persistently(chord.header), persistently(chord.outcomes)
+        if len(outcomes) != size:
+            return  # another delivery of this part has ended the chord
+        try:
+            values = dict(map(self._value_of_part, outcomes))
+            parts = [result_from_tuple(it, self.app) for it in self.decode(header) or ()]
+            body.delay(self._nested(parts, values) if parts else list(values.values()))
+        except Exception as error:
+            _log.exception("The chord of %s has failed", body.id)
+            failure = error if isinstance(error, ChordError) else ChordError(repr(error))
+            self.chord_error_from_stack(body, failure)
+        persistently(chord.end)
+        if self._ttl_seconds:
+            chord_seconds = getattr(self, "chord_expires", 0) or 0  # from Celery 5.7 on
+            idle = max(self._ttl_seconds, chord_seconds, _MIN_CHORD_IDLE_SECONDS)
+            persistently(lambda: chord.delete_abandoned(idle))
+
+    def _value_of_part(self, outcome: bytes) -> tuple[str, Any]:
+        task_id, state, value = self.decode(outcome)
+        if state in states.EXCEPTION_STATES:
+            value = self.exception_to_python(value)
+        if state in states.PROPAGATE_STATES:
+            raise ChordError(f"Dependency {task_id} raised {value!r}") from value
+        return task_id, value
+
+    def _nested(self, parts: Iterable[Any], values: dict[str, Any]) -> list[Any]:
+        """Gives the values of the parts the structure of the header."""
+
+        def value_of(part: Any) -> Any:
+            if isinstance(part, ResultSet):
+                return self._nested(part.results, values)
+            if part.id in values:
+                return values[part.id]
+            with allow_join_result():
+                return part.get(timeout=self.app.conf.result_chord_join_timeout)
+
+        return list(map(value_of, parts))
+
+    def _is_counted_by_incr(self, request: Any) -> bool:
+        """Whether version 0.1.0 has begun the chord. It has stored its group first."""
+        keys = self.get_key_for_group(request.group), self.get_key_for_chord(request.group, ".size")
+        return any(self.mget(keys))
+
+    def _count_by_incr(self, request: Any, state: str, result: Any, **options: Any) -> None:
+        part = bytes_to_str(self.get_key_for_chord(request.group, f".{request.id}"))
+        if self.get(part.encode()) and not self.get(self.get_key_for_group(request.group)):
+            return  # a redelivery after the end of the chord
+        size = self.get(self.get_key_for_chord(request.group, ".size"))
+        request.chord["chord_size"] = int(size) if size else sys.maxsize
+        _chord_part.set(part)
+        super().on_chord_part_return(request, state, result, **options)
 
     @property
     def _ttl_seconds(self) -> float:
         """0 means no limit."""
-        return float(max(self.expires, self.chord_expires) if self.expires else 0)
+        return float(self.expires or 0)
 
     @property
     def _results(self) -> Results:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
+import re
 import sys
 from typing import Any
-from urllib.parse import parse_qsl, unquote, urlsplit
+from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
 from .._native import Store
 from .._tasks import open_store
@@ -13,11 +15,31 @@ from .._tasks import open_store
 def store_of(url: str, **defaults: Any) -> Store:
     """Opens the store of `cairnlog://PATH?OPTION=VALUE`."""
     parts = urlsplit(url)
-    path = unquote(parts.netloc + parts.path)
     # A missing slash would give each working directory a store of its own.
     if parts.scheme != "cairnlog" or parts.netloc not in ("", ".") or not parts.path.strip("/"):
         raise ValueError(f"{url!r} must be cairnlog:///ABSOLUTE/PATH or cairnlog://./RELATIVE/PATH")
-    return open_store(path, {**defaults, **dict(parse_qsl(parts.query))})
+    if "#" in url:
+        raise unclear_character(url, "#")
+    if any("=" not in option for option in parts.query.split("&") if option):
+        raise unclear_character(url, "?")
+    spelled = parts.netloc + parts.path
+    if _has_literal_escape(spelled) and not os.path.exists(unquote(spelled)):
+        raise unclear_character(url, "%")
+    return open_store(unquote(spelled), {**defaults, **dict(parse_qsl(parts.query))})
+
+
+def unclear_character(url: str, character: str) -> ValueError:
+    return ValueError(f"write the {character} in the path of {url!r} as {quote(character)}")
+
+
+def _has_literal_escape(path: str) -> bool:
+    """Whether something like %20 is rather a part of a name: a directory has this name, or no
+    program writes a character in this way."""
+    for escapes in re.finditer(r"(%[0-9A-Fa-f]{2})+", path):
+        directory = path[: (path + "/").index("/", escapes.end())]
+        if os.path.exists(directory) or re.search(r"[A-Za-z0-9\0\ufffd]", unquote(escapes[0])):
+            return True
+    return False
 
 
 def is_under_gevent() -> bool:

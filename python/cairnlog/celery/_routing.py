@@ -5,16 +5,18 @@ from __future__ import annotations
 import fcntl
 import hashlib
 import json
+import logging
 import os
 from collections import deque
-from datetime import timedelta
 from pathlib import Path
 
-from .._native import Store
-from .._tasks import escape
+from .._native import Delivery, Message, Store
+from .._tasks import FINISHES, NEVER, escape
+from ..errors import Error
+from . import _worker
 
+_log = logging.getLogger("cairnlog.celery")
 _BINDINGS = "celery_bindings"
-_NEVER = timedelta(days=36_500)
 _MAX_BINDINGS = 1_000_000
 _ROUTING_KEY = "ROUTING_KEY"
 
@@ -24,15 +26,17 @@ def bindings_of(store: Store, exchange: str) -> list[tuple[str, str]]:
 
     A binding is a job that is never due, because no retention deletes a scheduled job.
     """
-    listed = store.delays(_BINDINGS, key=escape(exchange), limit=_MAX_BINDINGS).first
-    return [tuple(binding.message.json()[1:]) for binding in listed]
+    key = escape(exchange)
+    listed = _worker.persistently(lambda: store.delays(_BINDINGS, key=key, limit=_MAX_BINDINGS))
+    return [tuple(binding.message.json()[1:]) for binding in listed.first]
 
 
 def bind(store: Store, exchange: str, queue: str, routing_key: str) -> None:
     if (queue, routing_key) not in bindings_of(store, exchange):
         binding = [exchange, queue, routing_key]
         keys = [escape(exchange), _key_of(*binding)]
-        store.append(_BINDINGS, binding, keys=keys, delay=_NEVER)
+        record = Message(_BINDINGS, binding, keys=keys, properties=FINISHES, delay=NEVER)
+        _worker.append(store, record)
 
 
 def unbind(store: Store, exchange: str, queue: str, routing_key: str) -> None:
@@ -46,12 +50,19 @@ def _key_of(*binding: str) -> str:
 def broadcast(store: Store, exchange: str, routing_key: str, body: str) -> None:
     """Appends a message for the subscriptions of an exchange, unless there is none.
 
-    So the heartbeats of a worker do not grow the store while no program monitors them.
+    So the heartbeats of a worker do not grow the store while no program monitors them. Commands
+    use the reserve of the disk, because an operator needs them when it is full.
     """
     if has_subscriptions(store, exchange):
         topic = _topic_of(exchange)
-        properties = {_ROUTING_KEY: routing_key} if routing_key else None
-        store.append(topic, body, queue_id=0, properties=properties, wait_store_ok=False)
+        properties = FINISHES | ({_ROUTING_KEY: routing_key} if routing_key else {})
+        try:
+            store.append(topic, body, queue_id=0, properties=properties, wait_store_ok=False)
+        except Error as error:
+            # The worker would take it for a lost connection, and give back its running tasks.
+            if not _worker.is_worker():
+                raise
+            _log.warning("A message for %s is dropped: %s", exchange, error)
 
 
 def has_subscriptions(store: Store, exchange: str) -> bool:
@@ -73,7 +84,9 @@ class Subscription:
 
     def __init__(self, store: Store, exchange: str) -> None:
         topic = _topic_of(exchange)
-        self.consumer = store.consumer(topic, topic, mode="broadcasting", start_from="last")
+        self.consumer = _worker.persistently(
+            lambda: store.consumer(topic, topic, mode="broadcasting", start_from="last")
+        )
         self._fetched: deque[tuple[str, bytes]] = deque()
         descriptor = os.open(_lock_file_of(store, exchange), os.O_RDONLY | os.O_CREAT, 0o644)
         self._lock = os.fdopen(descriptor, "rb")
@@ -85,7 +98,7 @@ class Subscription:
 
     def take(self) -> tuple[str, bytes] | None:
         """Returns the routing key and the body of the next message, without waiting."""
-        while not self._fetched and (deliveries := self.consumer.poll(64, 0)):
+        while not self._fetched and (deliveries := _worker.persistently(self._poll)):
             for delivery in deliveries:
                 message = delivery.message
                 # Retention can append an old message again. A command must not run twice.
@@ -93,6 +106,9 @@ class Subscription:
                     self._fetched.append((message.property(_ROUTING_KEY) or "", message.content()))
                 delivery.acknowledge()
         return self._fetched.popleft() if self._fetched else None
+
+    def _poll(self) -> list[Delivery]:
+        return self.consumer.poll(64, 0)
 
 
 def _topic_of(exchange: str) -> str:

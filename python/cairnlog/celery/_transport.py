@@ -6,51 +6,72 @@ as for commands, replies and events, is a subscription to its exchange.
 
 from __future__ import annotations
 
+import itertools
 import selectors
 import time
 import weakref
 from collections.abc import Callable
 from datetime import datetime, timedelta
+from functools import lru_cache, partial
 from queue import Empty
 from typing import Any, TypeAlias
 
 from kombu.transport import virtual
+from kombu.transport.base import to_rabbitmq_queue_arguments
 from kombu.utils.json import dumps, loads
 
-from .._native import VERSION, Consumer, Delivery, Store
+from .._native import VERSION, Consumer, Delivery, Message, Store
 from .._tasks import FINISHES, declare_queue, escape, join_queue
 from ..errors import BusyError
-from . import _routing
-from ._environment import is_under_gevent, store_of
+from . import _options, _routing, _worker
+from ._environment import is_under_gevent, store_of, unclear_character
+from ._worker import persistently
 
 Payload: TypeAlias = dict[str, Any]
 
 _PRIORITIES = 10
+_STRATEGIES = "round_robin", "priority", "sorted"
 _ETA_LEAD = timedelta(minutes=1)
 """A worker gets a task so long before its ETA, and then keeps the exact time itself."""
 _MAX_UNACKNOWLEDGED = 1_000_000
 """Celery has its own limit, the prefetch count, which changes while it runs."""
 _FULL_WAIT_SECONDS = 0.02
 """How often a channel at its prefetch limit looks whether another thread has acknowledged."""
+_delivery_tags = map(str, itertools.count(1))
 _connected: weakref.WeakSet[Transport] = weakref.WeakSet()
 
 
+@lru_cache(maxsize=1024)
 def _topic_of(queue: str) -> str:
     return "celery-" + escape(queue)
+
+
+class _Received(virtual.Message):
+    @property
+    def cairnlog_delivery(self) -> Delivery | None:
+        delivery: Delivery | None = self.channel._deliveries.get(self.delivery_tag)
+        return delivery
 
 
 class Channel(virtual.Channel):
     """Publishes and consumes. Closing it gives its unacknowledged messages back."""
 
+    Message = _Received
     do_restore = False
-    from_transport_options = (*virtual.Channel.from_transport_options, "highest_priority")
+    from_transport_options = ("body_encoding", "highest_priority", "queue_order_strategy")
     highest_priority = 9
     """9 as in RabbitMQ, or 0 as in Redis."""
+    queue_order_strategy = "round_robin"
+    """Or a queue is read only while those before it are empty: in the order of the consumer with
+    "priority", and in that of their names with "sorted"."""
 
     def __init__(self, connection: Transport, **options: Any) -> None:
         super().__init__(connection, **options)
         if self.highest_priority not in (0, 9):
             raise ValueError(f"highest_priority must be 0 or 9, not {self.highest_priority!r}")
+        if self.queue_order_strategy not in _STRATEGIES:
+            wanted, found = ", ".join(_STRATEGIES), self.queue_order_strategy
+            raise ValueError(f"queue_order_strategy must be one of {wanted}, not {found!r}")
         self.store: Store = connection.store
         self._members: dict[str, Consumer] = {}
         self._deliveries: dict[str, Delivery] = {}
@@ -60,11 +81,18 @@ class Channel(virtual.Channel):
 
     # Declarations
 
+    def prepare_queue_arguments(self, arguments: Any, **options: Any) -> Any:
+        return to_rabbitmq_queue_arguments(arguments, **options)
+
     def _new_queue(
-        self, queue: str, auto_delete: bool = False, exclusive: bool = False, **_: Any
+        self, queue: str, auto_delete: bool = False, exclusive: bool = False, **options: Any
     ) -> None:
         if auto_delete or exclusive:
             self.connection.temporary.setdefault(queue, {})
+        # Celery gives its own temporary queues a TTL.
+        is_own = queue.startswith("celeryev") or queue.endswith(".pidbox")
+        if (arguments := options.get("arguments")) and not is_own:
+            _options.warn_of_others(f"the queue {queue}", arguments, _options.OF_A_QUEUE)
 
     def queue_bind(
         self, queue: str, exchange: str | None = None, routing_key: str = "", **options: Any
@@ -78,13 +106,16 @@ class Channel(virtual.Channel):
         if queue in self.connection.temporary:
             self._subscribe(queue)
         else:
-            _routing.bind(self.store, exchange, queue, routing_key or "")
+            self._store_binding(exchange, queue, routing_key or "", exists=True)
 
     def queue_unbind(
         self, queue: str, exchange: str | None = None, routing_key: str = "", **options: Any
     ) -> None:
         super().queue_unbind(queue, exchange, routing_key, **options)
-        _routing.unbind(self.store, exchange or "amq.direct", queue, routing_key or "")
+        self._store_binding(exchange or "amq.direct", queue, routing_key or "", exists=False)
+
+    def _store_binding(self, exchange: str, queue: str, routing_key: str, *, exists: bool) -> None:
+        (_routing.bind if exists else _routing.unbind)(self.store, exchange, queue, routing_key)
 
     def queue_delete(self, queue: str, if_empty: bool = False, **_: Any) -> None:
         if if_empty and self._size(queue):
@@ -100,18 +131,17 @@ class Channel(virtual.Channel):
     def _size(self, queue: str) -> int:
         if queue in self.connection.temporary:
             return 0
-        jobs = self.store.backlog(_topic_of(queue), _topic_of(queue))
+        jobs = persistently(lambda: self.store.backlog(_topic_of(queue), _topic_of(queue)))
         return jobs.ready + jobs.scheduled
 
     def _purge(self, queue: str) -> int:
         self.store.wait_dispatched(self.store.max_offset)
-        if count := self._size(queue):
-            self.store.purge_topic(_topic_of(queue))
-        return count
+        topic, states = _topic_of(queue), ("ready", "scheduled") if self._size(queue) else ()
+        return sum(self.store.delete_jobs(topic, topic, state) for state in states)
 
     def _declared_topic(self, queue: str) -> str:
         if queue not in self.connection.declared:
-            declare_queue(self.store, _topic_of(queue), _PRIORITIES)
+            persistently(lambda: declare_queue(self.store, _topic_of(queue), _PRIORITIES))
             self.connection.declared.add(queue)
         return _topic_of(queue)
 
@@ -129,40 +159,52 @@ class Channel(virtual.Channel):
         self, message: Payload, exchange: str | None, routing_key: str | None, **_: Any
     ) -> None:
         self._inplace_augment_message(message, exchange, routing_key)
-        if not exchange:
+        if exchange:
+            self._publish(message, exchange, routing_key or "")
+        else:
             self._put(routing_key or "", message)
-            return
+
+    def _publish(self, message: Payload, exchange: str, routing_key: str) -> None:
         kind = self.typeof(exchange)
         table = [
             kind.prepare_bind(queue, exchange, key, None)
             for queue, key in _routing.bindings_of(self.store, exchange)
         ]
-        for queue in kind.lookup(table, exchange, routing_key or "", None):
+        for queue in kind.lookup(table, exchange, routing_key, None):
             self._put(queue, message)
-        _routing.broadcast(self.store, exchange, routing_key or "", dumps(message))
+        _routing.broadcast(self.store, exchange, routing_key, dumps(message))
 
     def _put(self, queue: str, message: Payload, **_: Any) -> None:
         headers = message["headers"]
-        self.store.append(
+        if int(message["properties"].get("priority") or 0) not in range(_PRIORITIES):
+            _options.warn("priorities below 0 or above 9")
+        self._append(
             self._declared_topic(queue),
             dumps(message),
             keys=[escape(str(headers["id"]))] if headers.get("id") else None,
             priority=self._get_message_priority(message, reverse=self.highest_priority == 0),
-            deliver_at=_delivery_time(headers.get("eta")),
-            properties=FINISHES if headers.get("retries") else None,
+            deliver_at=_delivery_time(headers["eta"]) if headers.get("eta") else None,
+            properties=FINISHES if headers.get("retries") else _worker.reserve(),
         )
+
+    def _append(self, topic: str, body: str, **fields: Any) -> None:
+        _worker.append(self.store, Message(topic, body, **fields))
 
     # Consuming
 
     def basic_consume(
         self, queue: str, no_ack: bool, callback: Any, consumer_tag: str, **options: Any
     ) -> None:
+        if arguments := options.get("arguments"):
+            _options.warn_of_others(f"the consumer of {queue}", arguments, frozenset())
         super().basic_consume(queue, no_ack, callback, consumer_tag, **options)
         if queue in self.connection.temporary:
             self._subscribe(queue)
         if not self.connection.temporary.get(queue):
             self._member(queue)
             self._consumed.append(queue)
+            if self.queue_order_strategy == "sorted":
+                self._consumed.sort()
             (self._without_ack.add if no_ack else self._without_ack.discard)(queue)
 
     def basic_cancel(self, consumer_tag: str) -> None:
@@ -205,19 +247,21 @@ class Channel(virtual.Channel):
     def _member(self, queue: str) -> Consumer:
         if queue not in self._members:
             topic = self._declared_topic(queue)
-            self._members[queue] = join_queue(self.store, topic, max_in_hand=_MAX_UNACKNOWLEDGED)
+            self._members[queue] = persistently(
+                lambda: join_queue(self.store, topic, max_in_hand=_MAX_UNACKNOWLEDGED)
+            )
         return self._members[queue]
 
     def _get(self, queue: str, timeout: float | None = None) -> Payload:
         if self.connection.temporary.get(queue):
             return self._get_broadcast(queue)
-        while deliveries := self._member(queue).poll(1, 0):
+        while deliveries := persistently(partial(self._member(queue).poll, 1, 0)):
             delivery = deliveries[0]
             try:
                 payload = self._payload_of(delivery.message.content())
                 payload["properties"]["delivery_info"]["redelivered"] = delivery.redelivered
             except (ValueError, TypeError, KeyError) as error:
-                delivery.give_up(f"no message of Celery: {error!r}")
+                persistently(partial(delivery.give_up, f"no message of Celery: {error!r}"))
                 continue
             self._deliveries[payload["properties"]["delivery_tag"]] = delivery
             return payload
@@ -231,14 +275,19 @@ class Channel(virtual.Channel):
                     return self._payload_of(taken[1])
         raise Empty
 
+    def _next_delivery_tag(self) -> str:
+        """A tag has a meaning only in its process, and a counter is cheaper than kombu's UUID."""
+        return next(_delivery_tags)
+
     def _payload_of(self, body: bytes) -> Payload:
         payload: Payload = loads(body)
         payload["properties"]["delivery_tag"] = self._next_delivery_tag()
         return payload
 
     def _end(self, delivery_tag: str, how: Callable[[Delivery], object]) -> None:
-        if delivery := self._deliveries.pop(delivery_tag, None):
-            how(delivery)
+        if delivery := self._deliveries.get(delivery_tag):
+            persistently(lambda: how(delivery))
+            self._deliveries.pop(delivery_tag, None)
 
     # For the transport
 
@@ -249,10 +298,8 @@ class Channel(virtual.Channel):
     def is_full(self) -> bool:
         return bool(self._consumed) and not self.qos.can_consume()
 
-    def descriptors(self) -> set[int]:
-        members = [] if self.is_full() else [self._members[queue] for queue in self._consumed]
-        subscribed = [subscription.consumer for subscription in self.subscriptions()]
-        return {consumer.fileno() for consumer in (*members, *subscribed)}
+    def members_with_room(self) -> list[Consumer]:
+        return [] if self.is_full() else [self._members[queue] for queue in self._consumed]
 
     def deliver_broadcast(self, only_fanout: bool = False) -> bool:
         """Delivers one message of a temporary queue, if there is one."""
@@ -274,8 +321,9 @@ class Channel(virtual.Channel):
                 payload = self._get(queue)
             except Empty:
                 continue
-            self._consumed.remove(queue)
-            self._consumed.append(queue)
+            if self.queue_order_strategy == "round_robin":
+                self._consumed.remove(queue)
+                self._consumed.append(queue)
             transport, tag = self.connection, payload["properties"]["delivery_tag"]
             transport.deliver_commands()
             if queue not in self._consumed:  # a command has cancelled the consumer
@@ -323,9 +371,20 @@ class Transport(virtual.Transport):
 
     def establish_connection(self) -> Any:
         """Opens the store, unless this process has it open."""
-        self.store = store_of(self.client.hostname or "")
+        client = self.client
+        given = client.transport_options
+        _options.warn_of_others("broker_transport_options", given, _options.OF_THE_BROKER)
+        if client.ssl:
+            _options.warn("broker_use_ssl")
+        self.store = persistently(self._open_store)
         _connected.add(self)
         return super().establish_connection()
+
+    def _open_store(self) -> Store:
+        # kombu takes a semicolon for the separator of several URLs.
+        if any("://" not in url for url in self.client.alt):
+            raise unclear_character(";".join(dict.fromkeys(self.client.alt)), ";")
+        return store_of(self.client.hostname or "")
 
     def close_connection(self, connection: Any) -> None:
         """Closes all consumers. The store stays open for the next connection."""
@@ -395,20 +454,26 @@ class Transport(virtual.Transport):
             channel.deliver_job() for channel in channels
         )
 
-    def _descriptors(self) -> set[int]:
-        return {descriptor for channel in self.channels for descriptor in channel.descriptors()}
+    def _descriptors(self) -> dict[int, Callable[[], object]]:
+        """The descriptors to wait for, each with the function that reads it."""
+        found: dict[int, Callable[[], object]] = {}
+        for channel in self.channels:
+            for member in channel.members_with_room():
+                found[member.fileno()] = channel.deliver_job
+            for subscription in channel.subscriptions():
+                found[subscription.consumer.fileno()] = self._on_broadcast
+        return found
 
     def _watch(self) -> None:
         """Runs before each wait of the event loop, because the prefetch limit changes."""
         wanted = self._descriptors()
-        for descriptor in self._watched - wanted:
+        for descriptor in self._watched - wanted.keys():
             self._loop.remove(descriptor)
-        for descriptor in wanted - self._watched:
-            self._loop.add_reader(descriptor, self._on_readable)
-        self._watched = wanted
+        for descriptor in wanted.keys() - self._watched:
+            self._loop.add_reader(descriptor, wanted[descriptor])
+        self._watched = set(wanted)
 
-    def _on_readable(self) -> None:
+    def _on_broadcast(self) -> None:
         # Fetched broadcasts do not make a descriptor readable, so none may be left.
         while any(channel.deliver_broadcast() for channel in list(self.channels)):
             pass
-        any(channel.deliver_job() for channel in list(self.channels))

@@ -1,4 +1,4 @@
-"""A backend for Django's tasks, and the command ``manage.py cairnlog_worker``.
+"""A backend for Django's tasks, the command ``manage.py cairnlog_worker``, and admin pages.
 
 Add ``"cairnlog.django"`` to ``INSTALLED_APPS``, and name the backend in the settings::
 
@@ -13,6 +13,15 @@ docs/django.md has all options.
 """
 
 from ._backend import Task, TaskBackend
-from ._record import WorkerDiedError
+from ._record import TaskCancelledError, TimeLimitError, WorkerDiedError
+from ._testing import DummyBackend, ImmediateBackend
 
-__all__ = ["Task", "TaskBackend", "WorkerDiedError"]
+__all__ = [
+    "DummyBackend",
+    "ImmediateBackend",
+    "Task",
+    "TaskBackend",
+    "TaskCancelledError",
+    "TimeLimitError",
+    "WorkerDiedError",
+]

@@ -7,10 +7,13 @@ a worker never depends on a result that may have expired.
 from __future__ import annotations
 
 import math
+import os
 import uuid
-from collections.abc import Iterator, Mapping, Sequence
+import warnings
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import partial
 from typing import Any
 
 from django.core import checks
@@ -19,26 +22,38 @@ from django.utils import timezone
 from django.utils.module_loading import import_string
 
 from .._native import Message, Store
-from .._tasks import Results, declare_queue, escape, open_store
-from ..job_state import JobState
-from . import _settings
+from .._tasks import FINISHES, ClusterAppend, declare_queue, escape, is_cluster, open_store
+from . import _settings, _waiting
 from ._interface import InvalidTask, backends, base, exceptions, normalize_json, signals
-from ._record import Record, WorkerDiedError
+from ._outbox import TaskOutbox
+from ._record import Record
+from ._results import TOPIC_PREFIX, NoResults, TaskResults, topic_of
 
-_TOPIC_PREFIX = "django-"
-_RESULTS = "django_results"
 _PRIORITIES = base.TASK_MAX_PRIORITY - base.TASK_MIN_PRIORITY + 1
 _RECURRING = "django_recurring"
 """The key that all recurring jobs have, beside their own."""
 _MAX_RECURRING = 1_000_000
+_Declaration = tuple[int, str, str]
+_declared_on_clusters: set[_Declaration] = set()
+"""Django makes a backend for each thread, and a declaration asks all masters."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Task(base.Task):
-    """A task with a backoff of its own: ``@task(retry_delays=[10, 60])``."""
+    """A task with options of its own: ``@task(retry_delays=[10, 60], time_limit=30)``."""
 
     retry_delays: Sequence[float | timedelta] | None = None
     """One delay for each retry, in seconds or as a timedelta. None means those of the backend."""
+    time_limit: float | timedelta | None = None
+    """The longest time of an attempt, in seconds or as a timedelta. None means that of the
+    backend, and ``math.inf`` no limit."""
+
+
+def validate_options(task: Any) -> None:
+    """Checks the fields that `Task` adds to Django's class."""
+    delays, limit = getattr(task, "retry_delays", None), getattr(task, "time_limit", None)
+    for problem in _settings.problems_of_a_task(() if delays is None else delays, limit):
+        raise InvalidTask(problem)
 
 
 class TaskBackend(backends.BaseTaskBackend):
@@ -50,8 +65,12 @@ class TaskBackend(backends.BaseTaskBackend):
     def __init__(self, alias: str, params: Mapping[str, Any]) -> None:
         super().__init__(alias, params)
         self.options: dict[str, Any] = {**_settings.DEFAULTS, **self.options}
+        self._ignored = [*_settings.ignored(alias, params)]
         self._store: Store | None = None
-        self._declared: set[str] = set()
+        self._outbox: TaskOutbox | None = None
+        self._declared: set[_Declaration] = set()
+        self._is_on_cluster = is_cluster(self.options["path"])
+        self.supports_get_result = not self._is_on_cluster
 
     @property
     def store(self) -> Store:
@@ -59,64 +78,71 @@ class TaskBackend(backends.BaseTaskBackend):
         if self._store is None or self._store.closed:
             if problem := next(self._problems(), None):
                 raise ImproperlyConfigured(problem)
-            hours = math.ceil(_settings.seconds(self.options["result_ttl"]) / 3600)
+            # A web server runs no system checks.
+            for text in self._ignored:
+                warnings.warn(text, stacklevel=1)
+            hours = math.ceil(_settings.result_ttl(self.options) / timedelta(hours=1))
             options = {"keep_unconsumed_hours": hours, **self.options["store"]}
             self._store = open_store(self.options["path"], options)
         return self._store
 
+    @property
+    def outbox(self) -> TaskOutbox | None:
+        """The outbox of the option `database`, for example for its metrics."""
+        alias = self.options["database"]
+        if alias and (self._outbox is None or self._outbox._store.closed):
+            self._outbox = TaskOutbox(self.store, alias)
+        return self._outbox
+
     def topic(self, queue: str) -> str:
         """Returns the topic of a queue, which is also the name of its group. Creates both."""
-        topic = _TOPIC_PREFIX + escape(queue)
-        if topic not in self._declared:
+        topic = topic_of(queue)
+        declared = _declared_on_clusters if self._is_on_cluster else self._declared
+        if (name := (os.getpid(), str(self.options["path"]), topic)) not in declared:
             declare_queue(self.store, topic, _PRIORITIES)
-            self._declared.add(topic)
+            declared.add(name)
         return topic
 
     def check(self, **kwargs: Any) -> Iterator[Any]:
         """Django's system check of the options."""
         for problem in self._problems():
             yield checks.Error(problem, id="cairnlog.E001")
+        for text in self._ignored:
+            yield checks.Warning(text, id="cairnlog.W001")
 
     def validate_task(self, task: Any) -> None:
         """Refuses a task that this backend cannot run."""
         super().validate_task(task)
-        delays = getattr(task, "retry_delays", None)
-        if delays is not None and not _settings.is_backoff(delays):
-            raise InvalidTask("retry_delays must be a list of seconds or timedeltas.")
+        validate_options(task)
 
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
-        """Stores the task at once, also inside a transaction of the database."""
+        """Stores the task at once, or with the option `database` in its present transaction."""
         self.validate_task(task)
         record = _record_of(task, args, kwargs)
         record.id, record.enqueued_at = uuid.uuid4().hex, timezone.now().isoformat()
-        body = record.encode()
-        job = Message(
-            self.topic(task.queue_name),
-            body,
-            keys=[record.id],
-            priority=_priority_of(task),
-            deliver_at=task.run_after,
-        )
-        self.store.append_many([self._results.change(record.id, body, is_new=True), job])
+        if waiter := _waiting.of_this_process:
+            self._enqueue_in_worker(record, task, waiter)
+        elif outbox := self.outbox:
+            outbox._enqueue(self._messages(record, task))
+        else:
+            self._append_of(self._messages(record, task))()
         result = record.result(task)
         signals.task_enqueued.send(type(self), task_result=result)
         return result
 
     def get_result(self, result_id: str) -> Any:
         """Returns the present result of a task."""
-        record = self._load(str(result_id))
+        if self._is_on_cluster:
+            raise NotImplementedError("On a cluster, tasks have no stored results.")
+        record = self._find(str(result_id))
         if record is None:
             raise exceptions.TaskResultDoesNotExist(result_id)
-        if record.status == "RUNNING" and record.job_id:
-            state = self.store.job_state(self.topic(record.queue), record.job_id)
-            # A worker stores the status FAILED before it gives up, so read the status again.
-            if state == JobState.DEAD and self._load(str(result_id)) == record:
-                record.status, record.finished_at = "FAILED", record.last_attempted_at
-                record.add_error(WorkerDiedError("its workers died while they ran it"))
         return record.result(record.import_task(self.alias))
 
     def schedule_recurring(self) -> None:
         """Makes the recurring jobs of the store those of the option `recurring`."""
+        if self._is_on_cluster:
+            return
         wanted = set()
         for name, series in self.options["recurring"].items():
             task = import_string(series["task"]).using(backend=self.alias)
@@ -137,22 +163,55 @@ class TaskBackend(backends.BaseTaskBackend):
                 self.store.cancel(run.topic, run.message.keys[0])
 
     @property
-    def _results(self) -> Results:
-        return Results(self.store, _RESULTS)
+    def _results(self) -> TaskResults:
+        ttl = _settings.result_ttl(self.options)
+        return (NoResults if self._is_on_cluster else TaskResults)(self.store, ttl)
 
-    def _save(self, record: Record) -> None:
-        self._results.set(str(record.id), record.encode())
+    def _find(self, result_id: str) -> Record | None:
+        record = self._results.find(result_id)
+        if record is None and (outbox := self.outbox):
+            # A relay can move the row between the two looks.
+            waiting = outbox._body_with_key(TOPIC_PREFIX, result_id)
+            record = Record.decode(waiting) if waiting else self._results.find(result_id)
+        return record
 
-    def _load(self, result_id: str) -> Record | None:
-        if not result_id:
-            return None
-        if text := self._results.get(result_id):
-            record = Record.decode(text)
-            ttl = timedelta(seconds=_settings.seconds(self.options["result_ttl"]))
-            return None if record.has_expired(ttl) else record
-        # A task can wait for its time for longer than the store keeps a result.
-        scheduled = self.store.delays(key=escape(result_id), limit=1).first
-        return Record.decode(scheduled[0].message.content()) if scheduled else None
+    def _option_of(self, task: Any, name: str) -> Any:
+        value = getattr(task, name, None)
+        return self.options[name] if value is None else value
+
+    def _messages(self, record: Record, task: Any, in_worker: bool = False) -> list[Message]:
+        job = partial(
+            Message,
+            self.topic(task.queue_name),
+            record.encode(),
+            priority=_priority_of(task),
+            deliver_at=task.run_after,
+        )
+        if self._is_on_cluster:
+            # A task with a key would wait for its master, although another one is up.
+            return [job(properties=ClusterAppend.new_identity())]
+        return [
+            self._results.first_state(record, is_new=not in_worker),
+            job(
+                keys=[str(record.id)],
+                properties=FINISHES if in_worker else None,
+                # A worker repeats an append that has failed, which may be stored nevertheless.
+                unique_key=record.id if in_worker else None,
+            ),
+        ]
+
+    def _enqueue_in_worker(self, record: Record, task: Any, waiter: _waiting.Waiter) -> None:
+        """A task must not fail because its successor finds no room: use the reserve, or wait."""
+        messages = waiter.call(lambda: self._messages(record, task, in_worker=True))
+        if outbox := self.outbox:
+            outbox._enqueue(messages)
+        else:
+            waiter.call(self._append_of(messages))
+
+    def _append_of(self, messages: list[Message]) -> Callable[[], object]:
+        if self._is_on_cluster:
+            return ClusterAppend(self.store, *messages)
+        return lambda: self.store.append_many(messages)
 
     def _problems(self) -> Iterator[str]:
         for problem in _settings.problems(self.options):

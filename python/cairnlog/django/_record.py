@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import traceback
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -14,10 +14,19 @@ from django.utils.module_loading import import_string
 from ._interface import base
 
 _TIMES = ("enqueued_at", "started_at", "last_attempted_at", "finished_at")
+_SHORT_TRACEBACK_CHARS = 1000
 
 
 class WorkerDiedError(Exception):
     """The error in the result of a task whose workers died too often while they ran it."""
+
+
+class TimeLimitError(Exception):
+    """The error of an attempt that the worker has ended at its `time_limit`."""
+
+
+class TaskCancelledError(Exception):
+    """The error in the result of a task whose job was cancelled, deleted or purged."""
 
 
 @dataclass(kw_only=True)
@@ -25,8 +34,9 @@ class Record:
     """The body of a job, and each later state of its result. Times are in ISO 8601."""
 
     task: str
-    args: list[Any]
-    kwargs: dict[str, Any]
+    args: list[Any] | None
+    """None in a stored state that leaves the arguments to its job."""
+    kwargs: dict[str, Any] | None
     queue: str
     priority: int
     id: str | None = None
@@ -50,8 +60,20 @@ class Record:
     def encode(self) -> str:
         return json.dumps(vars(self))
 
+    def with_arguments_of(self, other: Record) -> Record:
+        return replace(self, args=other.args, kwargs=other.kwargs)
+
+    def without_arguments(self) -> Record:
+        return replace(self, args=None, kwargs=None)
+
+    def with_short_errors(self) -> Record:
+        """Keeps only the last error, with the beginning of its traceback."""
+        last = self.errors[-1:]
+        short = [{**one, "traceback": one["traceback"][:_SHORT_TRACEBACK_CHARS]} for one in last]
+        return replace(self, errors=short)
+
     def has_expired(self, ttl: timedelta) -> bool:
-        finished_at = _time(self.finished_at)
+        finished_at = parse_time(self.finished_at)
         return finished_at is not None and finished_at + ttl < timezone.now()
 
     def add_error(self, error: BaseException) -> None:
@@ -63,7 +85,7 @@ class Record:
         task = import_string(self.task)
         if not isinstance(task, base.Task):
             raise TypeError(f"{self.task} is no task")
-        run_after = _time(self.run_after)
+        run_after = parse_time(self.run_after)
         return task.using(
             priority=self.priority, queue_name=self.queue, run_after=run_after, backend=alias
         )
@@ -78,12 +100,12 @@ class Record:
             backend=task.backend,
             errors=[base.TaskError(**error) for error in self.errors],
             worker_ids=list(self.worker_ids),
-            **{name: _time(getattr(self, name)) for name in _TIMES},
+            **{name: parse_time(getattr(self, name)) for name in _TIMES},
         )
         # The class is frozen. Django's own backends set the value in this way, too.
         object.__setattr__(result, "_return_value", self.return_value)
         return result
 
 
-def _time(text: str | None) -> datetime | None:
+def parse_time(text: str | None) -> datetime | None:
     return datetime.fromisoformat(text) if text else None

@@ -1,29 +1,31 @@
-"""Runs the tasks of some queues on threads.
+"""Takes the tasks of some queues on threads, and ends their deliveries.
 
-Each attempt stores its result before it ends the delivery. A crash between the two causes a
-redelivery, which finds the result.
+A thread runs a task itself, or in its child process. It waits while the store refuses a call.
 """
 
 from __future__ import annotations
 
 import contextlib
 import logging
+import math
 import os
 import select
-import threading
 import uuid
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Callable, Sequence
+from functools import partial
+from threading import Thread
 
-from django.db import close_old_connections, connections
-from django.utils import timezone
+from django.db import connections
 
-from .._native import Delivery
+from .._native import Consumer, Delivery
 from .._tasks import join_queue
-from ..errors import InvalidMessageError
+from ..errors import BusyError, DiskFullError
+from ._attempt import Attempt, Failure, Job
 from ._backend import TaskBackend
-from ._interface import base, normalize_json, signals
-from ._record import Record
+from ._child import Child, ChildDiedError
+from ._record import Record, TimeLimitError
+from ._results import wait_dispatched
+from ._waiting import Stopped, Waiter
 
 _log = logging.getLogger("cairnlog.django")
 _MAX_RETRIES = 2**31 - 2
@@ -31,124 +33,145 @@ _MAX_RETRIES = 2**31 - 2
 
 
 class Worker:
-    """With `burst`, each thread ends when no task is ready."""
+    """With `burst`, each thread ends when no task is ready. Without `uses_children`, only the tasks
+    that have a time limit run in child processes."""
 
     def __init__(
-        self, backend: TaskBackend, queues: Sequence[str], concurrency: int, burst: bool
+        self,
+        backend: TaskBackend,
+        queues: Sequence[str],
+        *,
+        concurrency: int,
+        burst: bool,
+        uses_children: bool,
+        max_tasks_per_child: int | None,
     ) -> None:
-        self._backend, self._concurrency, self._burst = backend, concurrency, burst
-        self._topics = [backend.topic(queue) for queue in queues]
+        self._backend, self._queues = backend, queues
+        self._burst, self._uses_children = burst, uses_children
         self._id = uuid.uuid4().hex
+        self._waiter = Waiter()
+        self._children = [
+            Child(backend.alias, self._waiter, max_tasks_per_child) for _ in range(concurrency)
+        ]
         self._failure: BaseException | None = None
-        self.is_stopping = False
         self._stop_reader, self._stop_writer = os.pipe()
 
-    def run(self) -> None:
-        """Returns after `stop`. If the store fails, stops and raises its error."""
-        self._backend.store.wait_dispatched(self._backend.store.max_offset)
-        threads = [
-            threading.Thread(target=self._run_thread, name=f"cairnlog_worker-{number}", daemon=True)
-            for number in range(self._concurrency)
-        ]
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
+    @property
+    def is_stopping(self) -> bool:
+        return self._waiter.is_stopping
+
+    def run(self, on_ready: Callable[[], object]) -> None:
+        """Returns after `stop`. If the store fails for good, stops and raises its error."""
+        try:
+            # Any other error, such as a missing permission, must end the command.
+            self._backend.schedule_recurring()
+        except (BusyError, DiskFullError):
+            # A full disk refuses a new series. The tasks that free it must not wait for that.
+            self._start_thread("schedules", self._waiter.call, self._backend.schedule_recurring)
+        with contextlib.suppress(Stopped), self._waiter.installed():
+            topics = [self._waiter.call(partial(self._backend.topic, one)) for one in self._queues]
+            if outbox := self._backend.outbox:
+                outbox._check_store()
+            on_ready()
+            with outbox if outbox and not self._burst else contextlib.nullcontext():
+                threads = [
+                    self._start_thread(str(number), self._serve, topics, child)
+                    for number, child in enumerate(self._children)
+                ]
+                for thread in threads:
+                    thread.join()
+        self.stop()
         if self._failure:
             raise self._failure
 
     def stop(self) -> None:
         """Lets the running tasks finish, and starts no others. A signal handler may call this."""
-        self.is_stopping = True
+        self._waiter.is_stopping = True
         os.write(self._stop_writer, b".")
 
-    def _run_thread(self) -> None:
+    def _start_thread(self, name: str, call: Callable[..., object], *args: object) -> Thread:
+        def run() -> None:
+            try:
+                with contextlib.suppress(Stopped):
+                    call(*args)
+            except BaseException as failure:
+                self._failure = failure
+                self.stop()
+
+        thread = Thread(target=run, name=f"cairnlog_worker-{name}", daemon=True)
+        thread.start()
+        return thread
+
+    def _serve(self, topics: Sequence[str], child: Child) -> None:
         try:
-            self._work()
-        except BaseException as failure:
-            self._failure = failure
-            self.stop()
+            while not self.is_stopping and not self._join_and_work(topics, child):
+                pass
         finally:
+            child.close()
             connections.close_all()
 
-    def _work(self) -> None:
-        with contextlib.ExitStack() as stack:
-            store, ready = self._backend.store, select.poll()
-            consumers = [
-                stack.enter_context(join_queue(store, topic, max_reconsume_times=_MAX_RETRIES))
-                for topic in self._topics
-            ]
-            for descriptor in (self._stop_reader, *(one.fileno() for one in consumers)):
-                ready.register(descriptor, select.POLLIN)
-            while not self.is_stopping:
-                is_idle = True
-                for consumer in consumers:
-                    for job in [] if self.is_stopping else consumer.poll(1, 0):
-                        is_idle = False
-                        self._attempt(job)
-                if is_idle and self._burst:
+    def _join_and_work(self, topics: Sequence[str], child: Child) -> bool:
+        """Returns False if it has left a job unfinished, which the group then redelivers."""
+        join = partial(join_queue, self._backend.store, max_reconsume_times=_MAX_RETRIES)
+        try:
+            # An error that ends the block of a consumer is a crash of its job, if that has begun.
+            with contextlib.ExitStack() as stack, contextlib.suppress(Stopped):
+                consumers = [
+                    stack.enter_context(self._waiter.call(partial(join, topic))) for topic in topics
+                ]
+                self._work(consumers, child)
+                return True
+        except ChildDiedError as error:
+            _log.error("%s. Its task is redelivered.", error)
+        return False
+
+    def _work(self, consumers: Sequence[Consumer], child: Child) -> None:
+        ready = select.poll()
+        for descriptor in (self._stop_reader, *(one.fileno() for one in consumers)):
+            ready.register(descriptor, select.POLLIN)
+        while not self.is_stopping:
+            if self._burst:
+                self._waiter.call(lambda: wait_dispatched(self._backend.store))
+            is_idle = True
+            for consumer in consumers:
+                poll = partial(consumer.poll, 1, 0)
+                for delivery in [] if self.is_stopping else self._waiter.call(poll):
+                    is_idle = False
+                    self._end(delivery, self._attempt(delivery, child))
+                    child.close_if_used_up()
+            if is_idle and self._burst:
+                if not ((outbox := self._backend.outbox) and outbox._try_to_relay()):
                     return
-                if is_idle:
-                    ready.poll()
+            elif is_idle:
+                ready.poll()
 
-    def _attempt(self, job: Delivery) -> None:
-        backend = self._backend
+    def _attempt(self, delivery: Delivery, child: Child) -> Failure | None:
         try:
-            record = Record.decode(job.message.content())
+            record = Record.decode(delivery.message.content())
         except (ValueError, TypeError) as error:
-            _log.error("Job %s of the topic %s is no task: %s", job.id, job.topic, error)
-            job.give_up(f"no task: {error}")
-            return
-        record.id = record.id or job.id
-        if job.redelivered:
-            record = backend._load(record.id) or record
-        if record.status == "SUCCESSFUL":
-            job.acknowledge()
-            return
+            _log.error("Job %s of the topic %s is no task: %s", delivery.id, delivery.topic, error)
+            return Failure(f"no task: {error}", None)
+        record.id, record.job_id = record.id or delivery.id, delivery.id
+        job = Job(record, delivery.reconsume_times, delivery.redelivered, self._id)
+        # This imports the task. A crash counts until here, because an import can cause one.
+        attempt = Attempt(self._backend, self._waiter, job)
+        self._waiter.call(partial(delivery.set_started, False))
+        begin = partial(self._waiter.call, partial(delivery.set_started, True))
+        if not self._uses_children and attempt.time_limit_seconds == math.inf:
+            return attempt.run(begin)
+        with contextlib.suppress(TimeLimitError):
+            return child.run(job, attempt.time_limit_seconds, begin)
+        return attempt.end_at_time_limit()
 
-        now = timezone.now().isoformat()
-        record.status, record.job_id, record.finished_at = "RUNNING", job.id, None
-        record.enqueued_at, record.started_at = record.enqueued_at or now, record.started_at or now
-        record.last_attempted_at = now
-        record.worker_ids.append(self._id)
-        task = None
-        try:
-            backend._save(record)
-            close_old_connections()
-            task = record.import_task(backend.alias)
-            result = record.result(task)
-            signals.task_started.send(type(backend), task_result=result)
-            context = [base.TaskContext(task_result=result)] if task.takes_context else []
-            record.return_value = normalize_json(task.call(*context, *result.args, **result.kwargs))
-            record.status, record.finished_at = "SUCCESSFUL", timezone.now().isoformat()
-            backend._save(record)
-        except BaseException as error:
-            # Inside the handler, because Django's receiver logs the current exception.
-            self._fail(job, record, task, error)
+    def _end(self, delivery: Delivery, failure: Failure | None) -> None:
+        if failure is None:
+            self._waiter.call(delivery.acknowledge)
+        elif failure.retry_delay is None:
+            self._waiter.call(partial(delivery.give_up, failure.error))
         else:
-            job.acknowledge()
-            signals.task_finished.send_robust(type(backend), task_result=record.result(task))
-        finally:
-            close_old_connections()
-
-    def _fail(self, job: Delivery, record: Record, task: Any, error: BaseException) -> None:
-        backend, reason = self._backend, f"{type(error).__name__}: {error}"
-        delays = getattr(task, "retry_delays", None)
-        delays = backend.options["retry_delays"] if delays is None else delays
-        is_last = job.reconsume_times >= len(delays)
-        record.return_value = None
-        record.add_error(error)
-        record.status = "FAILED" if is_last else "READY"
-        record.finished_at = timezone.now().isoformat() if is_last else None
-        # A result that is too large must not stop the worker. The dead letter has the reason.
-        with contextlib.suppress(InvalidMessageError):
-            backend._save(record)
-        if is_last:
-            job.give_up(reason)
-        else:
-            job.note_error(reason)
-            job.retry_later(delay=delays[job.reconsume_times])
-        if is_last and task is not None:
-            signals.task_finished.send_robust(type(backend), task_result=record.result(task))
-        else:
-            _log.warning("Task id=%s path=%s failed", record.id, record.task, exc_info=error)
+            self._waiter.call(partial(delivery.note_error, failure.error))
+            is_cancelled = self._waiter.call(lambda: delivery.cancelled)
+            self._waiter.call(partial(delivery.retry_later, delay=failure.retry_delay))
+            if is_cancelled:
+                result_id = Record.decode(delivery.message.content()).id or delivery.id
+                self._waiter.call(lambda: self._backend._results.keep_cancellation(result_id))

@@ -4,7 +4,7 @@ from django.apps import AppConfig
 
 
 class CairnlogConfig(AppConfig):
-    """Provides the command `cairnlog_worker`."""
+    """Provides the command `cairnlog_worker`, and the pages in the admin."""
 
     name = "cairnlog.django"
     label = "cairnlog"

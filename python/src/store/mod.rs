@@ -1,7 +1,8 @@
 //! Stores: the classes, and what the other classes need of them. The methods for Python are in the
-//! modules [`appends`], [`jobs`], [`writable`], [`readable`] and [`reader`].
+//! modules [`appends`], [`calls`], [`jobs`], [`writable`], [`readable`] and [`reader`].
 
 mod appends;
+mod calls;
 mod encoded;
 mod jobs;
 mod readable;
@@ -13,7 +14,10 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use cairnlog::{Backlog, CompletionSink, DelayQuery, DelayedMessages, PhysicalOffset};
+use cairnlog::{
+    Backlog, CompletionSink, DelayQuery, DelayedMessages, JobInfo, JobPage, JobSet, PhysicalOffset,
+    SeriesInfo, WorkerInfo,
+};
 use pyo3::prelude::*;
 
 use crate::blocking;
@@ -26,58 +30,55 @@ pub(crate) use reader::StoreReader;
 /// An open store, or a reader of one.
 pub(crate) type StoreHandle = Arc<dyn Readable>;
 
-/// The methods that both have. Unlike `deref`, `path` and `is_closed` do not open a shared store in
-/// a forked child.
-pub(crate) trait Readable: Deref<Target = cairnlog::ReadableStore> + Send + Sync {
-    fn delays(&self, query: &DelayQuery<'_>) -> cairnlog::Result<DelayedMessages>;
-    fn backlog(&self, group: &str, topic: &str) -> cairnlog::Result<Backlog>;
-    fn backlogs_to_prometheus(&self, store: &str) -> cairnlog::Result<String>;
-    fn path(&self) -> &Path;
-    fn is_closed(&self) -> bool;
+/// Declares [`Readable`] with these methods of the engine, and implements it for both.
+macro_rules! readable {
+    ($(fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty;)*) => {
+        /// The methods that both have. Unlike `deref`, `path` and `is_closed` do not open a shared
+        /// store in a forked child.
+        pub(crate) trait Readable: Deref<Target = cairnlog::ReadableStore> + Send + Sync {
+            $(fn $name(&self, $($argument: $type),*) -> cairnlog::Result<$result>;)*
+            fn path(&self) -> &Path;
+            fn is_closed(&self) -> bool;
+        }
+
+        impl Readable for cairnlog::Store {
+            $(fn $name(&self, $($argument: $type),*) -> cairnlog::Result<$result> {
+                self.$name($($argument),*)
+            })*
+
+            fn path(&self) -> &Path {
+                self.path()
+            }
+
+            fn is_closed(&self) -> bool {
+                self.is_closed()
+            }
+        }
+
+        impl Readable for cairnlog::StoreReader {
+            $(fn $name(&self, $($argument: $type),*) -> cairnlog::Result<$result> {
+                self.$name($($argument),*)
+            })*
+
+            fn path(&self) -> &Path {
+                (**self).path()
+            }
+
+            fn is_closed(&self) -> bool {
+                (**self).is_closed()
+            }
+        }
+    };
 }
 
-impl Readable for cairnlog::Store {
-    fn delays(&self, query: &DelayQuery<'_>) -> cairnlog::Result<DelayedMessages> {
-        self.delays(query)
-    }
-
-    fn backlog(&self, group: &str, topic: &str) -> cairnlog::Result<Backlog> {
-        self.backlog(group, topic)
-    }
-
-    fn backlogs_to_prometheus(&self, store: &str) -> cairnlog::Result<String> {
-        self.backlogs_to_prometheus(store)
-    }
-
-    fn path(&self) -> &Path {
-        self.path()
-    }
-
-    fn is_closed(&self) -> bool {
-        self.is_closed()
-    }
-}
-
-impl Readable for cairnlog::StoreReader {
-    fn delays(&self, query: &DelayQuery<'_>) -> cairnlog::Result<DelayedMessages> {
-        self.delays(query)
-    }
-
-    fn backlog(&self, group: &str, topic: &str) -> cairnlog::Result<Backlog> {
-        self.backlog(group, topic)
-    }
-
-    fn backlogs_to_prometheus(&self, store: &str) -> cairnlog::Result<String> {
-        self.backlogs_to_prometheus(store)
-    }
-
-    fn path(&self) -> &Path {
-        (**self).path()
-    }
-
-    fn is_closed(&self) -> bool {
-        (**self).is_closed()
-    }
+readable! {
+    fn delays(query: &DelayQuery<'_>) -> DelayedMessages;
+    fn backlog(group: &str, topic: &str) -> Backlog;
+    fn backlogs_to_prometheus(store: &str) -> String;
+    fn job_page(group: &str, topic: &str, set: JobSet, cursor: Option<&str>, limit: u32) -> JobPage;
+    fn job(group: &str, id: &str) -> Option<JobInfo>;
+    fn series(topic: Option<&str>) -> Vec<SeriesInfo>;
+    fn workers(group: &str) -> Vec<WorkerInfo>;
 }
 
 /// The reading methods that `Store` and `StoreReader` share. Any thread may call any method.

@@ -12,7 +12,6 @@ use crate::blocking::{self, Limit};
 use crate::delays::DelayedMessages;
 use crate::errors::OrRaise;
 use crate::read::{self, FilterArgument, QueueRange};
-use crate::reports::Backlog;
 use crate::scan::{AtEnd, Scan};
 use crate::tail::Tail;
 use crate::time::{self, Moment, Timeout};
@@ -189,16 +188,6 @@ impl ReadableStore {
         Ok(at.or_raise(py)?.map(QueueOffset::get))
     }
 
-    /// The topics that have had messages, sorted.
-    fn topics(&self, py: Python<'_>) -> PyResult<Vec<String>> {
-        blocking::run(py, || self.opened.topics()).or_raise(py)
-    }
-
-    /// The numbers of the topic's queues that have had messages, sorted.
-    fn queues_of(&self, py: Python<'_>, topic: &str) -> PyResult<Vec<i32>> {
-        blocking::run(py, || self.opened.queues_of(topic)).or_raise(py)
-    }
-
     /// Returns the newest messages of a topic that have a key, in the order of the log.
     ///
     ///   key: one of the message's `keys`, or the unique key that a RocketMQ client gave it
@@ -249,14 +238,6 @@ impl ReadableStore {
         let query = DelayQuery { topic, key, limit };
         let found = blocking::run(py, || self.opened.delays(&query)).or_raise(py)?;
         DelayedMessages::new(py, found)
-    }
-
-    /// Counts the jobs of a topic that a group has in each state. Returns a Backlog.
-    ///
-    /// A group that has had no consumer counts from the first message. The call does not create it.
-    /// A job that changes its state during the call can count twice, but is never missed.
-    fn backlog(&self, py: Python<'_>, group: &str, topic: &str) -> PyResult<Backlog> {
-        Ok(blocking::run(py, || self.opened.backlog(group, topic)).or_raise(py)?.into())
     }
 
     /// The counts of all groups in the text format of Prometheus, with the label `store`.

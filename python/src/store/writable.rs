@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use cairnlog::{CompletionSink, Error, PhysicalOffset, QueueOffset, Status};
+use cairnlog::{CompletionSink, Error, PhysicalOffset, PushOptions, Status};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyString, PyTuple, PyType};
@@ -16,18 +16,19 @@ use crate::append_result::{self, AppendResult};
 use crate::blocking::{self, Limit, acknowledged, finish};
 use crate::checker::Checker;
 use crate::completion::{CompletionGroup, FutureSink};
-use crate::consumer::{self, Consumer, Polling};
+use crate::consumer::{self, Consumer};
 use crate::diagnostics;
-use crate::errors::{OrRaise, exception, invalid_argument, is_failure};
+use crate::errors::{OrRaise, invalid_argument, is_failure};
 use crate::interrupts;
 use crate::message::{Body, CommonFields, Keys, Properties, RareFields, collect};
 use crate::metrics::Metrics;
 use crate::options::from_keywords;
+use crate::positions::Positions;
 use crate::progress::listen;
 use crate::queue::QueueAppender;
-use crate::read::{self, FilterArgument};
+use crate::read::FilterArgument;
 use crate::replication::ReplicationStatus;
-use crate::reports::{GroupProgress, Positions, RecoveryReport, RemovedFiles, StoreStats};
+use crate::results::RecoveryReport;
 use crate::shutdown;
 use crate::threads::is_completing;
 use crate::time::{self, Delay, Every, Timeout};
@@ -273,6 +274,11 @@ impl Store {
         blocking::run(py, || self.engine.submit(&message, sink, token)).or_raise(py)
     }
 
+    /// Whether calls need no answer from another process.
+    fn _is_written_here(&self) -> bool {
+        self.flushes_itself()
+    }
+
     /// Returns a QueueAppender, which is faster for many appends to one queue.
     fn queue(slf: &Bound<'_, Self>, topic: &str, queue_id: i32) -> PyResult<QueueAppender> {
         let (py, store) = (slf.py(), slf.get());
@@ -358,7 +364,7 @@ impl Store {
         options: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<Consumer> {
         let options = consumer::options(topics, filter, options)?;
-        Consumer::join(slf, group, options, Polling::ByProgram(time::limit(timeout)))
+        Consumer::join(slf, group, options, time::limit(timeout))
     }
 
     /// Joins a consumer group and calls a function for its messages, on threads of its own.
@@ -366,6 +372,8 @@ impl Store {
     ///   listener: gets a Delivery, or with max_batch a list of them, all from one queue
     ///   threads: number of threads that call it; 1 to 1024; default 4
     ///   max_batch: longest list; at least 1; default None: one Delivery without a list
+    ///   interrupt_on_timeout: cancel a coroutine that outlasts its visibility timeout, and raise
+    ///       TimeoutError in a function as soon as it runs Python code; default False
     ///
     /// The other arguments are those of `Store.consumer`. If a call takes longer than the
     /// visibility timeout (`consume_timeout_ms`), its messages count as failed. With
@@ -377,7 +385,7 @@ impl Store {
     ///
     /// Keep the returned object. The subscription ends when you close or drop it.
     #[pyo3(signature = (group, topics, listener, *, threads=4, max_batch=None, filter=None,
-                        **options))]
+                        interrupt_on_timeout=false, **options))]
     #[expect(clippy::too_many_arguments, reason = "most are keyword arguments in Python")]
     fn subscribe<'py>(
         slf: &Bound<'py, Self>,
@@ -387,6 +395,7 @@ impl Store {
         threads: usize,
         max_batch: Option<usize>,
         filter: Option<FilterArgument<'_>>,
+        interrupt_on_timeout: bool,
         options: Option<&Bound<'py, PyDict>>,
     ) -> PyResult<Bound<'py, PyAny>> {
         let py = slf.py();
@@ -401,63 +410,10 @@ impl Store {
             return Err(invalid_argument(py, what));
         }
         let options = consumer::options(topics, filter, options)?;
-        let consumer = Consumer::join(slf, group, options, Polling::ForListener)?;
+        let push = PushOptions { threads, max_batch: max_batch.unwrap_or(1) };
+        let consumer = Consumer::join_for_listener(slf, group, options, push)?;
         let push = py.import("cairnlog.push")?.getattr("PushConsumer")?;
-        push.call1((consumer, listener, threads, max_batch))
-    }
-
-    /// Forgets a group with its positions, retries and moved jobs. If a group with this name joins
-    /// later, it is new. Returns False if there was no such group. Raises InvalidArgumentError if
-    /// the group has consumers.
-    fn delete_group(&self, py: Python<'_>, group: &str) -> PyResult<bool> {
-        blocking::run(py, || self.engine.delete_group(group)).or_raise(py)
-    }
-
-    /// The groups that have a position in a queue, sorted.
-    fn groups(&self, py: Python<'_>) -> PyResult<Vec<String>> {
-        blocking::run(py, || self.engine.groups()).or_raise(py)
-    }
-
-    /// The position of a group in each queue where it has one.
-    fn group_progress(&self, py: Python<'_>, group: &str) -> PyResult<Vec<GroupProgress>> {
-        let progress = blocking::run(py, || self.engine.group_progress(group)).or_raise(py)?;
-        Ok(progress.into_iter().map(GroupProgress::from).collect())
-    }
-
-    /// The queue offset of the next message for a group, or None if the group has no position in
-    /// this queue.
-    fn consumer_offset(
-        &self,
-        py: Python<'_>,
-        group: &str,
-        topic: &str,
-        queue_id: i32,
-    ) -> PyResult<Option<u64>> {
-        let offset = blocking::run(py, || self.engine.consumer_offset(group, topic, queue_id));
-        Ok(offset.or_raise(py)?.map(QueueOffset::get))
-    }
-
-    /// Sets the queue offset of the next message for a group. This is for programs that read queues
-    /// themselves. If the offset is before that of the group, the messages from there on are
-    /// redelivered to its members.
-    ///
-    /// The position is durable after `flush_consumer_offset_interval_ms`, or when `persist_offsets`
-    /// returns. Raises OffsetError if the offset is after the end of the queue.
-    fn commit_offset(
-        &self,
-        py: Python<'_>,
-        group: &str,
-        topic: &str,
-        queue_id: i32,
-        offset: u64,
-    ) -> PyResult<()> {
-        let offset = read::queue_offset(py, offset)?;
-        blocking::run(py, || self.engine.commit_offset(group, topic, queue_id, offset)).or_raise(py)
-    }
-
-    /// Makes the positions of all groups and the list of topics durable now.
-    fn persist_offsets(&self, py: Python<'_>) -> PyResult<()> {
-        blocking::run(py, || self.engine.persist_offsets()).or_raise(py)
+        push.call1((consumer, listener, threads, max_batch, interrupt_on_timeout))
     }
 
     /// Stores a message that consumers see only after you commit the transaction. If the message
@@ -474,13 +430,6 @@ impl Store {
     fn commit_transaction(&self, py: Python<'_>, half_offset: u64) -> PyResult<AppendResult> {
         let half = PhysicalOffset::new(half_offset);
         Ok(blocking::run(py, || self.engine.commit_transaction(half)).or_raise(py)?.into())
-    }
-
-    /// Ends the open transaction whose half message is at this physical offset. Consumers never see
-    /// its message. Raises TransactionError if there is no such transaction.
-    fn rollback_transaction(&self, py: Python<'_>, half_offset: u64) -> PyResult<()> {
-        let half = PhysicalOffset::new(half_offset);
-        blocking::run(py, || self.engine.rollback_transaction(half)).or_raise(py)
     }
 
     /// The role of the store in replication, and the lag of its slaves, or its own lag.
@@ -524,55 +473,6 @@ impl Store {
         blocking::run(py, || self.engine.set_transaction_checker(checker)).or_raise(py)
     }
 
-    /// The physical offsets of the half messages of all open transactions, oldest first.
-    fn open_transactions(&self, py: Python<'_>) -> PyResult<Vec<u64>> {
-        let open = blocking::run(py, || self.engine.open_transactions()).or_raise(py)?;
-        Ok(open.into_iter().map(PhysicalOffset::get).collect())
-    }
-
-    /// Deletes log files that are older than `file_reserved_time_hours`, and the oldest ones above
-    /// `max_total_bytes`, at any hour. Then deletes their parts of the queues.
-    ///
-    /// It syncs the log first. Then it deletes whole files, the oldest first, and never the newest
-    /// one. Files that are not yet dispatched stay, too. Messages that you already have stay valid.
-    fn remove_expired(&self, py: Python<'_>) -> PyResult<RemovedFiles> {
-        let engine = Arc::clone(&self.engine);
-        let removed = blocking::run_apart(py, move || engine.remove_expired())?;
-        Ok(removed.or_raise(py)?.into())
-    }
-
-    /// Deletes log files whose messages all groups have consumed, in the same way as
-    /// `remove_expired`. A file stays if it has a message of a topic that no group consumes.
-    fn remove_consumed(&self, py: Python<'_>) -> PyResult<RemovedFiles> {
-        let engine = Arc::clone(&self.engine);
-        let removed = blocking::run_apart(py, move || engine.remove_consumed())?;
-        Ok(removed.or_raise(py)?.into())
-    }
-
-    /// Deletes log files that end at or before a physical offset, in the same way as
-    /// `remove_expired`. Raises OffsetError if the offset is after the end of the log.
-    fn remove_before(&self, py: Python<'_>, offset: u64) -> PyResult<RemovedFiles> {
-        let (engine, offset) = (Arc::clone(&self.engine), PhysicalOffset::new(offset));
-        let removed = blocking::run_apart(py, move || engine.remove_before(offset))?;
-        Ok(removed.or_raise(py)?.into())
-    }
-
-    /// Everything before this physical offset is dispatched: consumers and `query_key` find it.
-    #[getter]
-    fn dispatched_offset(&self, py: Python<'_>) -> PyResult<u64> {
-        self.check_open(py)?;
-        Ok(blocking::run(py, || self.engine.dispatched_offset())?.get())
-    }
-
-    /// The error that keeps the store from dispatching new messages to consumers, or None. It is
-    /// not raised. The store tries again every second.
-    #[getter]
-    fn dispatch_error<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
-        self.check_open(py)?;
-        let error = blocking::run(py, || self.engine.dispatch_error())?;
-        Ok(error.map(|error| exception(py, &error).into_value(py).into_bound(py).into_any()))
-    }
-
     /// The physical offsets of the log at this moment: its beginning, its end, and what survives.
     fn positions(&self, py: Python<'_>) -> PyResult<Positions> {
         self.check_open(py)?;
@@ -587,18 +487,6 @@ impl Store {
                 durable_offset,
             }
         })
-    }
-
-    /// The queue offset that the next message of a queue gets; 0 for a queue that does not exist.
-    fn next_queue_offset(&self, py: Python<'_>, topic: &str, queue_id: i32) -> PyResult<u64> {
-        self.check_open(py)?;
-        Ok(blocking::run(py, || self.engine.next_queue_offset(topic, queue_id))?.get())
-    }
-
-    /// Counters of the store, from the time it was opened.
-    fn stats(&self, py: Python<'_>) -> PyResult<StoreStats> {
-        self.check_open(py)?;
-        Ok(blocking::run(py, || self.engine.stats())?.into())
     }
 
     /// The metrics since the store was opened: append and sync latency, messages per sync, dispatch

@@ -1,10 +1,12 @@
 """A Celery application. Its store and the files of its tasks are in the current directory."""
 
 import os
+import signal
 import time
 from pathlib import Path
 
 from celery import Celery
+from celery.exceptions import Reject
 from kombu import Exchange, Queue
 
 import cairnlog.celery  # noqa: F401
@@ -46,6 +48,25 @@ def make_app(query=""):
         note(f"{os.getpid()} {self.request.delivery_info['redelivered']}")
         while not Path(name).exists():
             time.sleep(0.01)
+
+    @app.task(name="same", shared=False)
+    def same(value):
+        return value
+
+    @app.task(name="extend", bind=True, shared=False)
+    def extend(self, value):
+        self.add_to_chord(same.s(value + 1))
+        return value
+
+    @app.task(name="reject", shared=False)
+    def reject():
+        note("reject")
+        raise Reject(requeue=False)
+
+    @app.task(name="kill_worker", shared=False)
+    def kill_worker():
+        note("kill")
+        os.killpg(0, signal.SIGKILL)
 
     return app
 

@@ -8,6 +8,8 @@ import django
 SECRET_KEY = "test"
 USE_TZ = True
 INSTALLED_APPS = ["cairnlog.django", *(["django_tasks"] if django.VERSION < (6, 0) else [])]
+INSTALLED_APPS += ["cairnlog.django.outbox"]
+DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "shop.db"}}
 TASKS = {
     "default": {
         "BACKEND": "cairnlog.django.TaskBackend",

@@ -62,6 +62,10 @@ pub(crate) mod sys {
         pub(crate) fn use_here(self) {}
     }
 
+    pub(crate) fn ordinary_stack_bytes() -> usize {
+        1 << 16
+    }
+
     pub(crate) fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
         spawn()
     }

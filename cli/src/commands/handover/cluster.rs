@@ -65,7 +65,9 @@ impl Feature {
                  group_max_in_flight, broadcasting and job_state are refused"
             }
             Self::Delays => "delays and backoffs have whole seconds; delays needs topic and key",
-            Self::Recurring => "a recurring job runs only while a program that called every runs",
+            Self::Recurring => {
+                "a recurring job runs only while a worker of its topic does; runs can overlap"
+            }
             Self::UniqueKeys => "unique_key, debounce and no_overlap are refused",
             Self::Priorities => "priorities count on each broker alone",
             Self::DeadLetters => "dead letters can only be retried all at once, and not deleted",

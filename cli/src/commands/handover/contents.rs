@@ -33,7 +33,7 @@ fn timer(plan: &mut Plan, survey: &Survey) {
     plan.recommend("recallMessageEnable", true, "delayed messages cannot be cancelled");
     let effect = "the broker drops a due message after three failed appends";
     plan.recommend("timerEnableRetryUntilSuccess", true, effect);
-    plan.differs("delivers expired messages, and ends a recurring job after its next message");
+    plan.differs("delivers expired messages, and leaves recurring jobs to cairnlog's workers");
     if survey.waiting > 0 {
         plan.differs(
             "drops delayed messages that are 7 days overdue: if it starts that late, repeat this \
@@ -72,6 +72,19 @@ fn queues(plan: &mut Plan, survey: &Survey) {
 }
 
 fn groups(plan: &mut Plan, survey: &Survey) {
+    let effect = "a group with _ in its name can get the redelivered jobs of another one";
+    plan.recommend("enableRetryTopicV2", true, effect);
+    let is_group = |name: &str| survey.settings.progress.iter().any(|it| it.group == name);
+    let mut retried = survey.topics.iter().filter_map(|it| it.strip_prefix(RETRY_TOPIC_PREFIX));
+    // An earlier broker may have left jobs under the ambiguous names.
+    if !retried.any(|name| {
+        name.match_indices('_').any(|(at, _)| is_group(&name[..at]))
+            && !is_group(name)
+            && !name.contains('+')
+    }) {
+        plan.recommend("retrieveMessageFromPopRetryTopicV1", false, effect);
+    }
+    plan.warn_of("the broker delivers the jobs of these paused groups", &survey.paused_groups);
     let progress = &survey.settings.progress;
     let done = progress.iter().filter(|group| group.done > 0);
     plan.warn_of(

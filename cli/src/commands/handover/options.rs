@@ -92,6 +92,7 @@ const DECISIONS: &[(&str, Decision)] = &[
     ("append_record_crc", Code(record_crc)),
     plain!(Same, check_crc_on_recover),
     ("check_crc_on_read", Irrelevant("RocketMQ's consumers verify the CRC themselves")),
+    ("reader_spin_us", Irrelevant("it concerns only the process that reads")),
     ("damage_policy", Code(damage_policy)),
     ("consume_queue_enable", Irrelevant("the command refuses a store without queues")),
     ("consume_queue_file_size_bytes", Code(queue_file_sizes)),

@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use cairnlog::{BrokerSettings, DelayQuery, QueueKind, Store, StoreOptions, Topics};
+use cairnlog::{
+    BrokerSettings, ConsumerOffsets, DelayQuery, QueueKind, Store, StoreOptions, Topics,
+};
 
 use super::cluster::Feature;
 use super::spreading;
@@ -28,6 +30,7 @@ pub(super) struct Survey {
     pub(super) topics: BTreeSet<String>,
     pub(super) in_first_queue: BTreeSet<String>,
     pub(super) topics_with_priorities: Vec<String>,
+    pub(super) paused_groups: Vec<String>,
     pub(super) log_file_bytes: u64,
     pub(super) files: Files,
 }
@@ -80,6 +83,7 @@ impl Survey {
             topics,
             in_first_queue,
             topics_with_priorities,
+            paused_groups: ConsumerOffsets::read(store.path())?.paused_groups(),
             log_file_bytes,
             files,
         })

@@ -1,38 +1,60 @@
 //! Changes of a shared store. The page asks twice: first what an act will do, and then with the
 //! field `sure`.
 
-use cairnlog::{ConsumerOffsets, PROPERTY_REAL_TOPIC, QueueOffset, Store};
+use cairnlog::{ConsumerOffsets, PROPERTY_REAL_TOPIC, Preset, QueueOffset, Store};
 use serde_json::json;
 
 use super::life;
 use super::site::{Answer, Asked, Site};
 use crate::arguments::parse_reset;
-use crate::commands::{groups, jobs};
+use crate::commands::groups;
+use crate::commands::steering::Change;
 use crate::failure::Failure;
 use crate::open;
 
 pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
-    if !Store::is_shared(&site.dir) {
+    // A program that does not share its store could not open it meanwhile.
+    let options = Store::options_in_effect(&site.dir, &site.options)?;
+    if !Store::is_shared(&site.dir) && !options.shared && options.preset != Preset::Jobs {
         let why = "no program has it open with `shared`. `cairnlog serve` does that";
         return Err(Failure::failed("the store cannot be changed", why));
     }
     let act = match asked.needed("act")? {
         "retry" => retry,
-        "retry_one" => retry_one,
-        "delete_one" => delete_one,
         "cancel" => cancel,
         "reset" => reset,
-        other => return Err(Failure::failed(other, "there is no such act")),
+        _ => steer,
     };
     if asked.text("sure").is_none() {
         return act(site, asked, None);
     }
     let mut options = site.options.clone();
     options.shared = true;
-    let store = open::maintained(&site.dir, &options)?;
-    let done = act(site, asked, Some(&store));
-    store.close()?;
+    let done = open::with_store(&site.dir, &options, |store| act(site, asked, Some(store)));
+    // The page shows the change at once. If the counts cannot be read, it shows that as a problem.
+    let _ = site.count_jobs();
     done
+}
+
+fn steer(_: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
+    let field = |name| asked.needed(name);
+    let change = match field("act")? {
+        "pause" => Change::Pause(field("group")?, asked.text("topic")),
+        "resume" => Change::Resume(field("group")?, asked.text("topic")),
+        "unsubscribe" => Change::Unsubscribe(field("group")?, field("topic")?),
+        "retry_jobs" => Change::Retry(field("group")?, field("topic")?, field("state")?.parse()?),
+        "delete_jobs" => Change::Delete(field("group")?, field("topic")?, field("state")?.parse()?),
+        "retry_one" => Change::RetryOne(field("group")?, field("id")?),
+        "delete_one" => Change::DeleteDeadLetter(field("group")?, field("id")?),
+        "cancel_job" => Change::Cancel(field("id")?),
+        "end_series" => Change::EndSeries(field("topic")?, field("key")?, field("id")?),
+        "run_series" => Change::RunSeries(field("topic")?, field("key")?),
+        other => return Err(Failure::failed(other, "there is no such act")),
+    };
+    let Some(store) = store else { return Ok(json!({ "will": change.effect() })) };
+    let (_, done) = change.apply(store)?;
+    let (first, rest) = done.split_at(done.ceil_char_boundary(1));
+    Ok(json!({ "done": format!("{}{rest}.", first.to_uppercase()) }))
 }
 
 fn retry(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
@@ -46,24 +68,6 @@ fn retry(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
     };
     let count = store.retry_dead_letters(group)?;
     Ok(json!({ "done": format!("Dead letters that group {group} retries: {count}.") }))
-}
-
-fn retry_one(_: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
-    let (group, id) = (asked.needed("group")?, asked.needed("id")?);
-    match store.map(|store| store.retry_dead_letter(group, id)).transpose()? {
-        None => Ok(json!({ "will": format!("Group {group} will retry job {id}.") })),
-        Some(true) => Ok(json!({ "done": format!("Group {group} will retry the job.") })),
-        Some(false) => Err(jobs::no_dead_letter(group, id)),
-    }
-}
-
-fn delete_one(_: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
-    let (group, id) = (asked.needed("group")?, asked.needed("id")?);
-    match store.map(|store| store.delete_dead_letter(group, id)).transpose()? {
-        None => Ok(json!({ "will": format!("Group {group} will never retry job {id}.") })),
-        Some(true) => Ok(json!({ "done": "The dead letter is deleted." })),
-        Some(false) => Err(jobs::no_dead_letter(group, id)),
-    }
 }
 
 fn cancel(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {

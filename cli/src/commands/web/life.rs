@@ -12,7 +12,7 @@ use cairnlog::{
     decode_offset_message_id,
 };
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::content::decompressed;
 use super::search::Search;
@@ -63,15 +63,20 @@ pub(super) fn message(site: &Site, asked: &Asked) -> Answer {
     let message = asked_for(site, asked)?;
     let mut life = Life { site, events: Vec::new(), deadline: Instant::now() + PATIENCE };
     let failure = life.tell(&message).err().map(super::site::text_of);
+    let mut answer = whole(&message);
+    (answer["life"], answer["life_failure"]) = (json!(life.events), json!(failure));
+    Ok(answer)
+}
+
+/// A message with its body.
+pub(super) fn whole(message: &MessageView) -> Value {
     let content = decompressed(&message.record(), SHOWN_BYTES);
-    Ok(json!({
+    json!({
         "message": MessageJson::new(&message.record()),
         "id": message.offset_message_id(),
         "decompressed_base64": content.as_ref().map(|content| STANDARD.encode(&content.bytes)),
         "is_cut": content.is_some_and(|content| content.is_cut),
-        "life": life.events,
-        "life_failure": failure,
-    }))
+    })
 }
 
 struct Life<'a> {

@@ -1,12 +1,14 @@
 //! `web`: shows a store in the browser.
 //!
 //! `page.js` makes the page from answers in JSON, and puts all values into it as text. A request
-//! passes the [`guard`], and gets its answer from [`views`], [`life`] or [`acts`]. These read the
-//! store as the other commands do. What takes long or needs a history comes from [`watch`].
+//! passes the [`guard`], and gets its answer from [`views`], [`jobs`], [`life`] or [`acts`].
+//! These read the store as the other commands do. What takes long or needs a history comes from
+//! [`watch`].
 
 mod acts;
 mod content;
 mod guard;
+mod jobs;
 mod life;
 mod problems;
 mod ranges;
@@ -129,6 +131,11 @@ fn answer(
     }
     let view = match name {
         "now" => views::now,
+        "queues" => jobs::queues,
+        "jobs" => jobs::jobs,
+        "job" => jobs::job,
+        "series" => jobs::series,
+        "workers" => jobs::workers,
         "groups" => views::groups,
         "group" => views::group,
         "dead_letters" => views::dead_letters,

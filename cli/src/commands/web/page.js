@@ -52,6 +52,12 @@ function scaled(value, step, units) {
 }
 /** @param {number} value */
 const bytes = (value) => scaled(value, 1024, ["B", "KiB", "MiB", "GiB", "TiB"]);
+/** @param {number} seconds */
+function age(seconds) {
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
+  return seconds < 172_800 ? `${Math.round(seconds / 3600)} h` : `${number(seconds / 86_400)} d`;
+}
 /** @param {number} value */
 const microseconds = (value) => scaled(value, 1000, ["\u00b5s", "ms", "s"]);
 /**
@@ -151,9 +157,19 @@ async function act(fields) {
   find("#yes").onclick = async () => {
     dialog.close();
     const answer = await ask("act", { ...fields, ...plan, sure: "yes" }).catch(tell);
-    if (answer) find("#notice").replaceChildren(answer.done);
+    if (!answer) return;
+    show();
+    find("#notice").replaceChildren(answer.done);
   };
   dialog.showModal();
+}
+
+/** Buttons, each with its text and its act. @param {[string, Fields | false][]} acts */
+function buttons(...acts) {
+  const made = acts.flatMap(([text, fields]) =>
+    fields ? [button(text, () => act(fields)), " "] : [],
+  );
+  return changes && made.length > 0 && make("span", {}, ...made);
 }
 
 /** @param {Json} answer @param {Fields} fields */
@@ -232,9 +248,9 @@ function body({ message, decompressed_base64: decompressed, is_cut: isCut }) {
   /** @param {string} name */
   const choose = (name) => {
     shown.replaceChildren(forms[name]);
-    for (const one of buttons) one.setAttribute("aria-pressed", `${one.textContent === name}`);
+    for (const one of choices) one.setAttribute("aria-pressed", `${one.textContent === name}`);
   };
-  const buttons = Object.keys(forms).map((name) => button(name, () => choose(name)));
+  const choices = Object.keys(forms).map((name) => button(name, () => choose(name)));
   choose(Object.keys(forms)[0]);
   const size = isCut
     ? `${bytes(stored.length)}, compressed`
@@ -244,7 +260,7 @@ function body({ message, decompressed_base64: decompressed, is_cut: isCut }) {
     note("The body is truncated. `cairnlog query` prints all of it.");
   return [
     heading(`Body (${size})`),
-    make("nav", { "aria-label": "Formats" }, ...buttons),
+    make("nav", { "aria-label": "Formats" }, ...choices),
     shown,
     cut,
   ];
@@ -262,29 +278,69 @@ const COUNTS = {
   Dead: (row) => row.dead,
 };
 
-/** The jobs of each topic. @param {Json} answer */
-const backlogs = (answer) => [
-  table(answer.rows, { Topic: topicLink, ...COUNTS }),
+/** A count that leads to its jobs. @param {string} state @returns {Columns[string]} */
+const countOf = (state) => (row) =>
+  row.group && row[state] > 0
+    ? link(number(row[state]), "jobs", { group: row.group, topic: row.topic, state })
+    : row[state];
+
+/** @param {Json} row */
+const pauseButton = ({ group, topic, paused }) =>
+  buttons([
+    paused ? "Resume" : "Pause",
+    !!group && { act: paused ? "resume" : "pause", group, topic },
+  ]);
+
+/** The jobs of each topic. @param {Json} answer @param {Columns} columns */
+const backlogs = (answer, columns = {}) => [
+  table(answer.rows, {
+    Topic: topicLink,
+    ...columns,
+    ...Object.fromEntries(Object.keys(COUNTS).map((name) => [name, countOf(name.toLowerCase())])),
+    "Oldest ready": (row) => row.ready > 0 && age(row.oldest_ready_seconds),
+    Paused: (row) => row.paused && "paused",
+    ...(changes && { Change: pauseButton }),
+  }),
   rest(answer, "those with the most unfinished jobs"),
 ];
+
+/** @param {string} group @param {Json} job */
+function jobButtons(group, { id, state, cancelled }) {
+  const [isDead, isOpen] = [state === "dead", ["ready", "running", "scheduled"].includes(state)];
+  return buttons(
+    [
+      isDead ? "Retry" : "Run now",
+      (isDead || state === "scheduled") && { act: "retry_one", group, id },
+    ],
+    ["Delete", isDead && { act: "delete_one", group, id }],
+    ["Cancel", isOpen && !cancelled && { act: "cancel_job", id }],
+  );
+}
+
+/** @param {Json} values */
+const pairs = (values) =>
+  table(Object.entries(values), {
+    Name: ([name]) => name,
+    Value: ([, value]) => (value instanceof Node ? value : `${value}`),
+  });
+
+/** The problems of the store. */
+const problems = () =>
+  now.problems.map((/** @type {Json} */ found) => {
+    const where = found.group && link("Show the group", "group", { group: found.group });
+    return problem(found.what, make("small", {}, found.advice, " ", where));
+  });
 
 /** @param {string} group @param {Json} answer */
 function deadLetters(group, answer) {
   /** @param {Json} row */
-  const change = ({ id }) =>
-    make(
-      "span",
-      {},
-      button("Retry", () => act({ act: "retry_one", group, id })),
-      " ",
-      button("Delete", () => act({ act: "delete_one", group, id })),
-    );
+  const change = ({ id }) => jobButtons(group, { id, state: "dead" });
   return [
     changes &&
       answer.count > 0 &&
       note(button("Retry dead letters", () => act({ act: "retry", group }))),
     table(answer.rows, {
-      Stored: (row) => messageLink(row.store_timestamp, row.physical_offset),
+      Stored: (row) => link(time(row.store_timestamp), "job", { group, id: row.id }),
       Topic: topicLink,
       ...FAILED,
       Keys: (row) => row.keys,
@@ -303,6 +359,118 @@ function deadLetters(group, answer) {
 
 /** @type {Record<string, View>} */
 const VIEWS = {
+  queues: {
+    labels: { name: "Topic or group" },
+    isLive: true,
+    async content(fields) {
+      const found = await ask("queues", fields).then(
+        (answer) => backlogs(answer, { Group: groupLink }),
+        (/** @type {Error} */ failure) => [problem(failure.message)],
+      );
+      return [...found, now.problems.length > 0 && heading("Problems"), ...problems()];
+    },
+  },
+  jobs: {
+    isLive: true,
+    async content(fields) {
+      const { group, topic, state } = fields;
+      const { rows, cursor, counts } = await ask("jobs", fields);
+      const tabs = ["ready", "running", "scheduled", "retrying", "dead"].map((name) => {
+        const count = counts?.[name] == null ? "" : ` (${number(counts[name])})`;
+        const tab = link(name + count, "jobs", { group, topic, state: name });
+        if (name === state) tab.setAttribute("aria-current", "true");
+        return tab;
+      });
+      const [all, has] = [{ group, topic, state }, rows.length > 0];
+      const waits = has && !["ready", "running"].includes(state);
+      return [
+        note(
+          "Topic ",
+          topicLink(fields),
+          " in group ",
+          groupLink(fields),
+          counts?.paused && ", paused",
+        ),
+        make("nav", { "aria-label": "States" }, ...tabs),
+        changes &&
+          note(
+            counts && pauseButton(counts),
+            buttons(
+              [
+                state === "dead" ? "Retry all" : "Run all now",
+                waits && { act: "retry_jobs", ...all },
+              ],
+              ["Delete all", has && state !== "running" && { act: "delete_jobs", ...all }],
+              ["Take the topic away", { act: "unsubscribe", group, topic }],
+            ),
+          ),
+        table(rows, {
+          [state === "scheduled" || state === "retrying" ? "Due" : "Since"]: (row) =>
+            link(time(row.due_ms), "job", { group, id: row.id }),
+          Attempts: (row) => row.attempts,
+          "Last error": (row) => row.error,
+          Keys: (row) => row.keys,
+          Body: (row) => row.body,
+          ...(changes && { Change: (row) => jobButtons(group, row) }),
+        }),
+        cursor && note(link("Next", "jobs", { ...all, cursor })),
+      ];
+    },
+  },
+  job: {
+    labels: { id: "Id" },
+    async content(fields) {
+      const [{ group }, answer] = [fields, await ask("job", fields)];
+      const { id, topic, state, attempts, crashes, schedule, cancelled, errors, error } =
+        answer.job;
+      const traceback = errors.at(-1)?.traceback;
+      return [
+        note(jobButtons(group, answer.job)),
+        pairs({
+          Id: id,
+          Topic: topicLink({ topic }),
+          Group: groupLink(fields),
+          State: cancelled && state === "running" ? "running, cancelled" : state,
+          [state === "scheduled" ? "Due" : "Since"]: time(answer.job.due_ms),
+          "Failed attempts": attempts,
+          ...(crashes > 0 && { Crashes: crashes }),
+          ...(schedule && { Schedule: schedule }),
+          Message: link("properties and history", "message", {
+            offset: answer.message.physical_offset,
+          }),
+        }),
+        heading("Errors"),
+        table(errors.length === 0 && error ? [{ text: error }] : errors.toReversed(), {
+          Attempt: (row) => row.attempt,
+          Time: (row) => time(row.time_ms),
+          Error: (row) => row.text,
+        }),
+        traceback && make("pre", { "aria-label": "Traceback" }, traceback),
+        ...body(answer),
+      ];
+    },
+  },
+  series: {
+    labels: { name: "Topic or key" },
+    isLive: true,
+    async content(fields) {
+      const answer = await ask("series", fields);
+      /** @param {Json} row */
+      const change = ({ topic, key, id }) =>
+        buttons(
+          ["Run now", { act: "run_series", topic, key }],
+          ["Cancel", { act: "end_series", topic, key, id }],
+        );
+      const rows = table(answer.rows, {
+        Topic: topicLink,
+        Key: (row) => row.key,
+        Schedule: (row) => row.schedule,
+        "Next run": (row) => time(row.next_run_ms),
+        ...(changes && { Change: change }),
+      });
+      return [rows, rest(answer, "the first by topic and key")];
+    },
+  },
   now: {
     isLive: true,
     async content() {
@@ -332,13 +500,8 @@ const VIEWS = {
         latency("Sync latency, p99", "sync_p99_us"),
       ].slice(0, now.state.includes("broker") ? 2 : undefined);
       const { log_bytes: all = 0, read_bytes: read = 0, topics = [] } = now.survey ?? {};
-      /** @param {Json} found */
-      const told = (found) => {
-        const where = found.group && link("Show the group", "group", { group: found.group });
-        return problem(found.what, make("small", {}, found.advice, " ", where));
-      };
       return [
-        ...(now.problems.length > 0 ? now.problems.map(told) : [note("No problem was found.")]),
+        ...(now.problems.length > 0 ? problems() : [note("No problem was found.")]),
         heading("Throughput and latency"),
         make("div", { class: "charts" }, ...charts),
         heading("Disk"),
@@ -377,13 +540,30 @@ const VIEWS = {
     async content(fields) {
       const { group } = fields;
       const asked = [ask("group", fields), ask("delayed", { topic: `%RETRY%${group}` })];
-      const [answer, waiting] = await Promise.all(asked);
+      const [answer, waiting, workers] = await Promise.all([...asked, ask("workers", { group })]);
       const none = { count: 0, rows: [] };
       const letters = answer.group.dead === 0 ? none : await ask("dead_letters", { group });
       return [
         make("div", { class: "charts" }, chart("Unfinished jobs", answer.group.history)),
         heading("Jobs"),
         ...backlogs(answer.topics),
+        note(
+          buttons(
+            ["Pause the group", { act: "pause", group }],
+            [
+              "Resume the group",
+              answer.topics.rows.some((/** @type {Json} */ row) => row.paused) && {
+                act: "resume",
+                group,
+              },
+            ],
+          ),
+        ),
+        heading("Workers"),
+        table(workers.rows, {
+          Process: (row) => `${row.process}`,
+          Topics: (row) => row.topics.join(", "),
+        }),
         heading("Queues"),
         table(answer.rows, {
           Topic: topicLink,
@@ -446,9 +626,6 @@ const VIEWS = {
     async content(fields) {
       const answer = await ask("message", fields);
       const { body: _, body_base64: __, properties, ...others } = answer.message;
-      /** @param {Json} values */
-      const pairs = (values) =>
-        table(Object.entries(values), { Name: ([name]) => name, Value: ([, value]) => `${value}` });
       return [
         ...body(answer),
         heading("History"),
@@ -489,10 +666,10 @@ function replace(place, made) {
 /** Shows the view that the address names, until the user goes to another one. */
 async function show() {
   const [asked, query] = location.hash.slice(1).split("?");
-  const name = Object.hasOwn(VIEWS, asked) ? asked : "now";
+  const name = Object.hasOwn(VIEWS, asked) ? asked : "queues";
   const [view, fields] = [VIEWS[name], Object.fromEntries(new URLSearchParams(query))];
   const { group } = fields;
-  const title = `${name[0].toUpperCase()}${name.slice(1)} ${group ?? ""}`;
+  const title = `${name[0].toUpperCase()}${name.slice(1)} ${name === "group" ? group : ""}`;
   /** @param {Fields} typed */
   const search = (typed) => {
     const before = location.hash;

@@ -66,19 +66,21 @@ pub(super) fn find(condition: &Condition, options: &StoreOptions, seen: &Seen) -
         add(format!("The clock is {} behind the newest message.", duration(ahead_ms)), advice);
     }
     let groups = seen.groups.iter().flat_map(|groups| groups.values());
-    found.extend(groups.flat_map(|group| of_group(group, condition)).take(MOST_OF_GROUPS));
+    found.extend(groups.flat_map(|group| of_group(group, condition, seen)).take(MOST_OF_GROUPS));
     found
 }
 
-fn of_group(group: &Group, condition: &Condition) -> impl Iterator<Item = Problem> {
+fn of_group(group: &Group, condition: &Condition, seen: &Seen) -> impl Iterator<Item = Problem> {
     let name = &group.group;
+    let all = seen.backlogs.iter().flat_map(|rows| rows.iter());
+    let is_paused = all.filter(|row| row.group.as_ref() == Some(name)).any(|row| row.paused);
     let blocked = group.queues.iter().find_map(|queue| {
         let what = format!("Group {name} cannot read its next message: {}", queue.damage.as_ref()?);
         Some((what, "If the message is damaged, set the position of the group after it."))
     });
     let counts = group.counts.unwrap_or_default();
     // Cancelled jobs stay in their queues until a consumer skips them.
-    let has_work = condition.is_open && counts.ready + counts.running > 0;
+    let has_work = condition.is_open && !is_paused && counts.ready + counts.running > 0;
     let waiting = group.queues.iter().filter(|queue| has_work && queue.oldest.is_some());
     let still = waiting.min_by_key(|queue| queue.still_since).and_then(|queue| {
         let still_ms = Timestamp::now().as_millisecond() - queue.still_since;
@@ -95,8 +97,14 @@ fn of_group(group: &Group, condition: &Condition) -> impl Iterator<Item = Proble
         let what = format!("Group {name} has dead letters: {}.", counts.dead);
         (what, "Fix the cause of their errors, then retry them.")
     });
+    let paused = is_paused.then(|| {
+        (
+            format!("Group {name} is paused."),
+            "It gets no jobs of a paused topic until you resume it.",
+        )
+    });
     let problem = |(what, advice)| Problem { what, advice, group: Some(name.clone()) };
-    [blocked, still, dead].into_iter().flatten().map(problem)
+    [blocked, paused, still, dead].into_iter().flatten().map(problem)
 }
 
 fn duration(ms: i64) -> String {

@@ -12,9 +12,9 @@ use cairnlog::{Condition, LogEntry, LogReader, MessageView, StoreOptions};
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::commands::group_jobs::{self, BacklogRow, Counts};
 use crate::commands::group_row::GroupRow;
-use crate::commands::jobs::{BacklogRow, Counts};
-use crate::failure::Failure;
+use crate::failure::{Failure, Outcome};
 use crate::open;
 use crate::queues::Queues;
 
@@ -102,6 +102,13 @@ impl Site {
         let seen = self.seen();
         let why = seen.failures.get("the groups").map_or("The groups are being read.", |why| why);
         seen.groups.clone().ok_or_else(|| Failure::Failed(why.to_owned()))
+    }
+
+    /// Counts the jobs of all groups and topics anew.
+    pub(super) fn count_jobs(&self) -> Outcome {
+        let backlogs = group_jobs::backlogs(&self.queues()?.reader, None, None)?;
+        self.seen().backlogs = Some(backlogs.into());
+        Ok(())
     }
 
     pub(super) fn condition(&self) -> Result<Condition, Failure> {

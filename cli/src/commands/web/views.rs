@@ -11,14 +11,14 @@ use super::search::Search;
 use super::site::{Answer, Asked, MOST_ROWS, Site};
 use super::{content, problems};
 use crate::arguments::{MessageShape, Query, parse_end_time, parse_time};
-use crate::commands::jobs::{BacklogRow, Counts};
-use crate::commands::{query, topics};
+use crate::commands::group_jobs::{BacklogRow, Counts};
+use crate::commands::{job_row, query, topics};
 use crate::failure::Failure;
 use crate::open;
 use crate::rocketmq::TIMER_TOPIC;
 
 /// The most bytes of a body in a list.
-const PREVIEW_BYTES: usize = 160;
+pub(super) const PREVIEW_BYTES: usize = 160;
 /// The most messages with one key.
 const MOST_WITH_KEY: u32 = 1000;
 
@@ -71,7 +71,8 @@ fn backlogs(site: &Site, group: Option<&str>, asked: &Asked) -> Value {
     let is_wanted = |row: &&BacklogRow| row.group.as_deref() == group && has(&row.topic, asked);
     let mut found: Vec<_> = all.iter().filter(is_wanted).collect();
     found.sort_by_key(|row| Reverse(row.counts.unfinished()));
-    json!({ "count": found.len(), "rows": found[..found.len().min(MOST_ROWS)] })
+    let rows: Vec<_> = found.iter().copied().take(MOST_ROWS).map(job_row::counts).collect();
+    json!({ "count": found.len(), "rows": rows })
 }
 
 /// The newest dead letters of a group.
@@ -86,7 +87,7 @@ pub(super) fn dead_letters(site: &Site, asked: &Asked) -> Answer {
 }
 
 /// Whether a name has the text that was asked for.
-fn has(name: &str, asked: &Asked) -> bool {
+pub(super) fn has(name: &str, asked: &Asked) -> bool {
     asked.text("name").is_none_or(|part| name.to_lowercase().contains(&part.to_lowercase()))
 }
 

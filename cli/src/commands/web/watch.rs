@@ -13,9 +13,9 @@ use serde_json::json;
 
 use super::ranges::Ranges;
 use super::site::{Group, GroupQueue, Site, Survey, piece, text_of};
+use crate::commands::group_jobs::Counts;
 use crate::commands::group_row::GroupRow;
 use crate::commands::groups;
-use crate::commands::jobs::{self, Counts};
 use crate::commands::stats::SecondRow;
 use crate::failure::Outcome;
 use crate::open;
@@ -43,11 +43,7 @@ pub(super) fn start(site: &Arc<Site>) {
         site.seen().retries = retries.unwrap_or_default();
         Ok(())
     });
-    repeat(site, "the counts of jobs", 1, |site| {
-        let backlogs = jobs::backlogs(&site.queues()?.reader, None, None)?;
-        site.seen().backlogs = Some(backlogs.into());
-        Ok(())
-    });
+    repeat(site, "the counts of jobs", 1, Site::count_jobs);
     repeat(site, "the log", 5, survey);
 }
 

@@ -2,6 +2,7 @@
 
 mod consuming;
 mod refused;
+mod relaying;
 mod waiting;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,7 +31,7 @@ use crate::log::flush::CompletionSink;
 use crate::log::writer::{Caller, Pending};
 use crate::options::StoreOptions;
 use crate::readable::ReadableStore;
-use crate::runtime::error::{Result, unsupported};
+use crate::runtime::error::{Error, Result, unsupported};
 use crate::runtime::metrics::Metrics;
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
@@ -102,6 +103,14 @@ impl Backend for Cluster {
 
     fn is_written_here(&self) -> bool {
         false
+    }
+
+    fn appends_wait(&self) -> bool {
+        true
+    }
+
+    fn failure(&self) -> Option<Error> {
+        None
     }
 
     fn stats(&self) -> StoreStats {

@@ -1,12 +1,13 @@
 //! The calls about files and about single jobs, which a cluster does not have.
 
 use super::Cluster;
-use crate::backend::{Controlling, Maintaining};
+use crate::backend::{Controlling, Listing, Maintaining, Steering};
+use crate::delivery::group::{JobInfo, JobPage};
 use crate::options::{Preset, Role};
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Result, unsupported};
-use crate::types::jobs::JobState;
+use crate::types::jobs::{JobSet, JobState, SeriesInfo, WorkerInfo};
 use crate::types::offset::PhysicalOffset;
 
 impl Cluster {
@@ -25,12 +26,64 @@ impl Controlling for Cluster {
         self.refuse("cancel_ready")
     }
 
+    fn cancel_job(&self, _: &str) -> Result<bool> {
+        self.refuse("cancel_job")
+    }
+
     fn purge_topic(&self, _: &str) -> Result<()> {
         self.refuse("purge_topic")
     }
 
     fn delete_topic(&self, _: &str) -> Result<bool> {
         self.refuse("delete_topic")
+    }
+}
+
+impl Listing for Cluster {
+    fn job_page(&self, _: &str, _: &str, _: JobSet, _: Option<&str>, _: u32) -> Result<JobPage> {
+        self.refuse("jobs")
+    }
+
+    fn job(&self, _: &str, _: &str) -> Result<Option<JobInfo>> {
+        self.refuse("job")
+    }
+
+    fn series(&self, _: Option<&str>) -> Result<Vec<SeriesInfo>> {
+        self.refuse("series")
+    }
+
+    fn workers(&self, _: &str) -> Result<Vec<WorkerInfo>> {
+        self.refuse("workers")
+    }
+}
+
+impl Steering for Cluster {
+    fn pause(&self, _: &str, _: Option<&str>) -> Result<()> {
+        self.refuse("pause")
+    }
+
+    fn resume(&self, _: &str, _: Option<&str>) -> Result<()> {
+        self.refuse("resume")
+    }
+
+    fn run_now(&self, _: &str, _: &str) -> Result<bool> {
+        self.refuse("run_now")
+    }
+
+    fn run_series_now(&self, _: &str, _: &str) -> Result<bool> {
+        self.refuse("run_series_now")
+    }
+
+    fn retry_jobs(&self, _: &str, _: &str, _: JobSet) -> Result<u64> {
+        self.refuse("retry_jobs")
+    }
+
+    fn delete_jobs(&self, _: &str, _: &str, _: JobSet) -> Result<u64> {
+        self.refuse("delete_jobs")
+    }
+
+    fn unsubscribe(&self, _: &str, _: &str) -> Result<bool> {
+        self.refuse("unsubscribe")
     }
 }
 

@@ -6,17 +6,16 @@
 
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
-use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use super::request::{Answer, Call, Keys};
+use super::tls::Tls;
 use crate::replication::remoting::{self, Command, Link, Request};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
-use crate::sys::Own;
 use crate::types::status::Status;
 
 /// How often to look for requests whose time is over.
@@ -34,8 +33,8 @@ pub(super) struct Connection {
 }
 
 struct Line {
-    address: String,
-    socket: Own<TcpStream>,
+    address: Arc<str>,
+    socket: Box<dyn Link>,
     /// Held while a frame is written.
     writing: Mutex<()>,
     requests: Mutex<Requests>,
@@ -64,14 +63,18 @@ impl Connection {
     /// Calls `asked` when the broker asks about a transaction.
     pub(super) fn open(
         address: &str,
+        tls: Option<&Tls>,
         timeout: Duration,
         asked: impl Fn(Answer) + Send + 'static,
     ) -> Result<Self> {
-        let connect = || {
+        let connect = || -> io::Result<Box<dyn Link>> {
             let socket = remoting::connect(address)?.not_for_children();
             socket.get()?.set_read_timeout(Some(CHECK_EVERY))?;
             socket.get()?.set_write_timeout(Some(timeout))?;
-            Ok(socket)
+            Ok(match tls {
+                Some(tls) => Box::new(tls.connect(address, Box::new(socket), timeout)?),
+                None => Box::new(socket),
+            })
         };
         let socket = connect().map_err(|source| {
             Error::io(format!("cannot connect to {address}"), source)
@@ -79,12 +82,8 @@ impl Connection {
         })?;
         let waiting = Some(HashMap::new());
         let requests = Mutex::new(Requests { waiting, next_opaque: 0, checked_at: Instant::now() });
-        let line = Arc::new(Line {
-            address: address.to_owned(),
-            socket,
-            writing: Mutex::new(()),
-            requests,
-        });
+        let line =
+            Arc::new(Line { address: address.into(), socket, writing: Mutex::new(()), requests });
         let (read, panicked) = (Arc::clone(&line), Arc::clone(&line));
         let body = move |_: &Signal| read.end(&read.read(&asked));
         let on_panic = move |message: String| panicked.end(&message);
@@ -120,7 +119,7 @@ impl Connection {
         drop(requests);
         let header = call.header(opaque, keys);
         let writing = line.writing.lock();
-        if let Err(error) = remoting::send(&line.socket, &header, &call.body) {
+        if let Err(error) = remoting::send(&*line.socket, &header, &call.body) {
             // The broker drops the part of a frame that it has.
             let unsent = line.take(opaque);
             line.socket.close();
@@ -154,16 +153,17 @@ impl Line {
     }
 
     fn deliver(&self, command: Command, asked: &dyn Fn(Answer)) {
+        let from = Arc::clone(&self.address);
         if command.header["flag"].as_i64().unwrap_or(0) & IS_ANSWER == 0 {
             let request = Request::CheckTransaction;
             if command.code() == Some(request as i64) {
-                asked(Answer { request, command });
+                asked(Answer { request, command, from });
             }
             return;
         }
         let opaque = command.header["opaque"].as_i64().and_then(|it| i32::try_from(it).ok());
         if let Some(Waiting { request, callback, .. }) = opaque.and_then(|it| self.take(it)) {
-            callback(Ok(Answer { request, command }));
+            callback(Ok(Answer { request, command, from }));
         }
     }
 

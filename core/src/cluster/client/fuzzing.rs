@@ -11,7 +11,7 @@ use crate::replication::remoting::{Request, receive};
 pub fn answered(frames: &[u8]) -> Vec<(i64, Vec<MessageView>)> {
     let (link, mut answers) = (Sent::new(frames), Vec::new());
     while let Ok(Some(command)) = receive(&link) {
-        let mut answer = Answer { request: Request::Pop, command };
+        let mut answer = Answer { request: Request::Pop, command, from: "".into() };
         drop((answer.refusal(), answer.json(), answer.number::<i64>("popTime")));
         let records = Records::parse(answer.take_body()).map(|mut records| {
             // The fields that a consumer changes must be inside each record.

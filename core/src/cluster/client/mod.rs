@@ -7,19 +7,24 @@ mod broker_log;
 mod connection;
 #[cfg(feature = "fuzzing")]
 pub(super) mod fuzzing;
+mod layout;
+mod name_servers;
+mod outcome;
 mod peer;
 mod records;
 mod request;
 mod routes;
 mod slot;
+mod tls;
 mod topics;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 pub(super) use broker_log::BrokerLog;
+pub(super) use outcome::{Outcome, once_stored};
 use parking_lot::{Mutex, RwLock};
 pub(super) use peer::Peer;
 use peer::Settings;
@@ -27,8 +32,8 @@ pub(super) use records::Records;
 use request::Keys;
 pub(super) use request::{Answer, Call, code};
 pub(super) use routes::{Queue, Route};
-use serde_json::Value;
 pub(super) use slot::Slot;
+use tls::Tls;
 
 use super::address::Address;
 use crate::log::writer::KeyGenerator;
@@ -40,7 +45,7 @@ use crate::runtime::watermark::Watermark;
 use crate::sys::{Origin, wall_time};
 use crate::types::status::Status;
 
-/// After this, the next name server is asked.
+/// After this, the answers of the other name servers count alone.
 const NAME_SERVER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often routes are looked up, and how often while a broker is down or a topic is missing.
 const REFRESH_EVERY: Duration = Duration::from_secs(10);
@@ -59,11 +64,11 @@ pub(super) struct Client {
     /// Counts the changes of routes.
     pub(super) routes_changed: Arc<Watermark>,
     name_servers: Vec<Peer>,
-    /// The index of the name server that answered last.
-    name_server: AtomicUsize,
     brokers: RwLock<BTreeMap<String, Arc<Peer>>>,
     /// `None` for a topic that was wanted, and does not exist.
     routes: RwLock<HashMap<String, Option<Arc<Route>>>>,
+    /// The number of priorities that this client has given to each topic.
+    priorities: Mutex<HashMap<String, u32>>,
     keys: KeyGenerator,
     threads: Mutex<Vec<(Arc<Signal>, ServiceThread)>>,
     origin: Origin,
@@ -73,11 +78,12 @@ impl Client {
     /// Fails unless a name server answers. Call [`Client::close`] at the end.
     pub(super) fn connect(address: Address, options: StoreOptions) -> Result<Arc<Self>> {
         let (doubt, checks, check_arrived) = Default::default();
-        let (keys, is_closed) = (Keys::of(&options)?, AtomicBool::new(false));
-        let settings = Arc::new(Settings { keys, is_closed, doubt, checks, check_arrived });
+        let (keys, tls) = (Keys::of(&options)?, Tls::of(&address)?);
+        let is_closed = AtomicBool::new(false);
+        let settings = Arc::new(Settings { keys, tls, is_closed, doubt, checks, check_arrived });
         let timeout = Duration::from_millis(options.cluster_timeout_ms);
         let name_server = |address: &String| {
-            let peer = Peer::new(address, timeout.min(NAME_SERVER_TIMEOUT), &settings);
+            let peer = Peer::new(address, "", timeout.min(NAME_SERVER_TIMEOUT), &settings);
             peer.set_address(address);
             peer
         };
@@ -89,9 +95,9 @@ impl Client {
             timeout,
             id: keys.next(now_ms()),
             routes_changed: Arc::default(),
-            name_server: AtomicUsize::new(0),
             brokers: RwLock::default(),
             routes: RwLock::default(),
+            priorities: Mutex::default(),
             keys,
             threads: Mutex::default(),
             origin: Origin::here(),
@@ -170,7 +176,7 @@ impl Client {
         self.keys.next(now_ms())
     }
 
-    /// All brokers that were ever listed, sorted by name.
+    /// All brokers that were ever listed or recorded, sorted by name.
     pub(super) fn brokers(&self) -> Vec<Arc<Peer>> {
         self.brokers.read().values().cloned().collect()
     }
@@ -216,7 +222,7 @@ impl Client {
     }
 
     /// Pauses before the next try of a call, unless its time is over.
-    fn pause_or_fail(&self, begin: Instant, cause: Error) -> Result<()> {
+    pub(super) fn pause_or_fail(&self, begin: Instant, cause: Error) -> Result<()> {
         if begin.elapsed() >= self.timeout {
             return Err(cause.with_status(Status::BrokerUnavailable));
         }
@@ -225,46 +231,6 @@ impl Client {
         }
         std::thread::sleep(RETRY_AFTER);
         Ok(())
-    }
-
-    /// Asks one name server after the other, until one answers.
-    pub(super) fn look_up(&self, call: &Call) -> Result<Answer> {
-        let (first, count) = (self.name_server.load(Ordering::Relaxed), self.name_servers.len());
-        let mut causes = Vec::new();
-        for (index, peer) in self.name_servers.iter().enumerate().cycle().skip(first).take(count) {
-            match self.exchange(peer, call) {
-                Ok(answer) if answer.is_busy() => causes.push(answer.refusal().to_string()),
-                Err(error) if is_unanswered(&error) => causes.push(error.to_string()),
-                answered => {
-                    self.name_server.store(index, Ordering::Relaxed);
-                    return answered;
-                }
-            }
-        }
-        let what = format!("no name server answers: {}", causes.join("; "));
-        Err(Error::new(Status::BrokerUnavailable, what))
-    }
-
-    /// The brokers that a name server lists now, sorted by name.
-    pub(super) fn present_brokers(&self) -> Result<Vec<Arc<Peer>>> {
-        let listed = self.look_up(&Call::new(Request::Brokers))?.accepted()?.json()?;
-        let table = listed.get("brokerAddrTable").and_then(Value::as_object);
-        let listed = table.into_iter().flat_map(|table| table.values());
-        let mut brokers: Vec<_> = listed.filter_map(|broker| self.note_broker(broker)).collect();
-        brokers.sort_by(|one, other| one.name.cmp(&other.name));
-        Ok(brokers)
-    }
-
-    /// Takes over a broker as a name server lists it. One without a master keeps its last address.
-    fn note_broker(&self, listed: &Value) -> Option<Arc<Peer>> {
-        let name = listed["brokerName"].as_str()?;
-        let mut brokers = self.brokers.write();
-        let new = || Arc::new(Peer::new(name, self.timeout, &self.settings));
-        let broker = brokers.entry(name.to_owned()).or_insert_with(new);
-        if let Some(master) = listed["brokerAddrs"]["0"].as_str() {
-            broker.set_address(master);
-        }
-        Some(Arc::clone(broker))
     }
 
     /// Brokers decide about syncs, whatever `flush_mode` says.
@@ -283,19 +249,24 @@ impl Client {
     }
 
     fn keep_routes(&self, signal: &Signal) {
-        let mut pause = REFRESH_EVERY;
+        let (mut pause, mut refreshed_at) = (REFRESH_EVERY, Instant::now());
         while signal.wait(Some(pause)) != Wake::Stopped && !signal.rest(RETRY_AFTER) {
-            if let Err(error) = self.present_brokers().and_then(|_| self.refresh_routes()) {
+            let is_due = refreshed_at.elapsed() >= REFRESH_EVERY;
+            if is_due {
+                refreshed_at = Instant::now();
+            }
+            if let Err(error) = self.present_brokers().and_then(|_| self.refresh_routes(is_due)) {
                 tracing::debug!(%error, "the known routes stay in use");
             }
-            let mut down = self.brokers();
-            down.retain(|broker| broker.is_down());
-            for broker in &down {
-                // Any answer will do.
-                broker.send(&Call::new(Request::MaxOffset).on("TBW102", 0), drop);
-            }
+            let brokers = self.brokers();
+            let peers = brokers.iter().map(Arc::as_ref).chain(&self.name_servers);
+            let down: Vec<_> = peers.filter(|peer| peer.is_down()).collect();
+            // Any answer will do.
+            let probe = Call::new(Request::MaxOffset).on("TBW102", 0);
+            down.iter().for_each(|peer| peer.send(&probe, drop));
             let is_settled = down.is_empty() && self.routes.read().values().all(Option::is_some);
-            pause = if is_settled { REFRESH_EVERY } else { PROBE_EVERY };
+            let until_refresh = REFRESH_EVERY.saturating_sub(refreshed_at.elapsed());
+            pause = if is_settled { until_refresh } else { PROBE_EVERY };
         }
     }
 }

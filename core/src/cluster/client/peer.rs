@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use super::connection::{Callback, Connection};
 use super::request::{Answer, Call, Keys};
+use super::tls::Tls;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
 use crate::types::status::Status;
@@ -22,6 +23,7 @@ const MAX_CHECKS: usize = 1024;
 #[derive(Debug)]
 pub(in crate::cluster) struct Settings {
     pub(super) keys: Option<Keys>,
+    pub(super) tls: Option<Tls>,
     pub(super) is_closed: AtomicBool,
     /// Wakes the thread that looks for new routes.
     pub(super) doubt: Arc<Signal>,
@@ -33,12 +35,14 @@ pub(in crate::cluster) struct Settings {
 #[derive(Debug)]
 pub(in crate::cluster) struct Peer {
     pub(in crate::cluster) name: String,
+    /// The `brokerClusterName` of a broker.
+    pub(super) cluster: String,
     timeout: Duration,
     settings: Arc<Settings>,
     /// Of a broker, that of its master. Empty if none is known.
     address: Mutex<String>,
     attempt: Mutex<Attempt>,
-    /// Whether the last request has failed for lack of an answer.
+    /// Whether it has no address, or the last request to that has failed for lack of an answer.
     is_down: Arc<AtomicBool>,
 }
 
@@ -51,10 +55,16 @@ enum Attempt {
 }
 
 impl Peer {
-    pub(super) fn new(name: &str, timeout: Duration, settings: &Arc<Settings>) -> Self {
-        let (address, attempt, is_down) = Default::default();
-        let (name, settings) = (name.to_owned(), Arc::clone(settings));
-        Self { name, timeout, settings, address, attempt, is_down }
+    pub(super) fn new(
+        name: &str,
+        cluster: &str,
+        timeout: Duration,
+        settings: &Arc<Settings>,
+    ) -> Self {
+        let (name, cluster, settings) = (name.to_owned(), cluster.to_owned(), Arc::clone(settings));
+        let (address, attempt, is_down) =
+            (Mutex::default(), Mutex::default(), Arc::new(true.into()));
+        Self { name, cluster, timeout, settings, address, attempt, is_down }
     }
 
     pub(in crate::cluster) fn address(&self) -> String {
@@ -63,6 +73,7 @@ impl Peer {
 
     pub(super) fn set_address(&self, address: &str) {
         address.clone_into(&mut self.address.lock());
+        self.is_down.store(false, Ordering::Relaxed);
     }
 
     pub(in crate::cluster) fn is_down(&self) -> bool {
@@ -95,7 +106,7 @@ impl Peer {
                 return Err(Error::new(Status::StoreClosed, "the store was closed"));
             }
             _ if address.is_empty() => {
-                let what = format!("the broker {} has no master", self.name);
+                let what = format!("the name servers list no master of the broker {}", self.name);
                 return Err(Error::new(Status::BrokerUnavailable, what));
             }
             Attempt::Connected(to, open) if *to == address && open.is_open() => {
@@ -113,7 +124,8 @@ impl Peer {
             checks.push_back((name.clone(), check));
             settings.check_arrived.wakeup();
         };
-        let opened = Connection::open(&address, self.timeout, asked).map(Arc::new);
+        let tls = self.settings.tls.as_ref();
+        let opened = Connection::open(&address, tls, self.timeout, asked).map(Arc::new);
         *attempt = match &opened {
             Ok(open) => Attempt::Connected(address, Arc::clone(open)),
             Err(error) => Attempt::Failed(Instant::now(), error.clone()),

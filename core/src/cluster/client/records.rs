@@ -5,7 +5,6 @@ use crate::files::codec::{RecordView, read_i64};
 use crate::files::mapped::Pin;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::{Error, Result};
-use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
 /// Records that were checked. A few of their fields can be changed, where the broker's value is not
@@ -49,10 +48,6 @@ impl Records {
 
     pub(in crate::cluster) fn set_queue_id(&mut self, index: usize, queue_id: i32) {
         self.set(index, at::QUEUE_ID, &queue_id.to_be_bytes());
-    }
-
-    pub(in crate::cluster) fn set_physical_offset(&mut self, index: usize, to: PhysicalOffset) {
-        self.set(index, at::PHYSICAL_OFFSET, &to.get().to_be_bytes());
     }
 
     pub(in crate::cluster) fn set_reconsume_times(&mut self, index: usize, times: i32) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
@@ -124,6 +125,8 @@ impl Keys {
 pub(in crate::cluster) struct Answer {
     pub(super) request: Request,
     pub(super) command: Command,
+    /// The address of the server.
+    pub(super) from: Arc<str>,
 }
 
 impl Answer {
@@ -136,6 +139,12 @@ impl Answer {
         // In its first second, a broker has no statistics.
         [code::BUSY, code::NOT_AVAILABLE, code::GO_AWAY].contains(&self.code())
             || (self.request, self.code()) == (Request::State, code::SYSTEM_ERROR)
+    }
+
+    /// Whether the broker does not have the topic, or not so many queues of it.
+    pub(in crate::cluster) fn lacks_queue(&self) -> bool {
+        let remark = self.remark();
+        self.code() == code::NO_TOPIC || remark.contains("queueId[") && remark.contains("illegal")
     }
 
     /// The first line of the remark says what is wrong. A stack trace can follow.
@@ -160,7 +169,7 @@ impl Answer {
             _ => Status::BrokerRefused,
         };
         let (request, code, remark) = (self.request, self.code(), self.remark());
-        Error::new(status, format!("the cluster refused {request:?} with code {code}: {remark}"))
+        Error::new(status, format!("{} refused {request:?} with code {code}: {remark}", self.from))
     }
 
     pub(in crate::cluster) fn text(&self, name: &str) -> &str {
@@ -180,7 +189,8 @@ impl Answer {
     }
 
     pub(in crate::cluster) fn malformed(&self, part: &str) -> Error {
-        let what = format!("the answer to {:?} is malformed in {part}", self.request);
+        let what =
+            format!("the answer of {} to {:?} is malformed in {part}", self.from, self.request);
         Error::new(Status::Corruption, what)
     }
 }

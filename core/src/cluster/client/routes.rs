@@ -1,20 +1,21 @@
-//! The queues of each topic, on all brokers.
+//! The queues of each topic, on all its masters.
 //!
-//! A queue's number is its index in the route. A new route is sorted by broker. Later queues come
-//! at its end, and none is ever removed. So a number means the same queue for as long as the client
-//! is open, unless it changes the topic itself.
+//! A route follows from the topic's [`Layout`], so it is the same in all programs, and keeps the
+//! masters that are down. A queue's number is its index in the route. Where the name servers differ
+//! from the layout, the master itself is asked.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use serde_json::Value;
 
-use super::{Call, Client, Peer, code};
+use super::layout::{Layout, Share};
+use super::{Call, Client, Peer, code, is_unanswered};
 use crate::replication::remoting::Request;
 use crate::runtime::error::Result;
+use crate::types::status::Status;
 
-/// A name server that names more queues on a broker is not believed.
-const MAX_QUEUES: i64 = 1 << 16;
 /// The bit of a topic's permissions for appends.
 const WRITABLE: i64 = 2;
 
@@ -27,32 +28,23 @@ pub(in crate::cluster) struct Queue {
     pub(in crate::cluster) is_writable: bool,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(in crate::cluster) struct Route {
     pub(in crate::cluster) queues: Vec<Queue>,
+    /// The numbers of the queues among which keys are divided, by master and id. They include those
+    /// that an operator has closed for now.
+    pub(in crate::cluster) for_keys: Vec<i32>,
     /// Whether the id of a queue is the priority of its messages.
     pub(in crate::cluster) has_priorities: bool,
     /// Counts the messages that take turns.
     pub(in crate::cluster) turn: AtomicUsize,
+    layout: Layout,
 }
 
-/// The queues of a topic on one broker.
-#[derive(Debug, Clone)]
-pub(super) struct Share {
-    pub(super) broker: Arc<Peer>,
-    pub(super) readable: i32,
-    pub(super) writable: i32,
-}
-
-impl Share {
-    /// Reads it from a route or from the settings of a topic.
-    pub(super) fn of(broker: Arc<Peer>, fields: &Value) -> Self {
-        let count = |name| fields[name].as_i64().unwrap_or(0).clamp(0, MAX_QUEUES) as i32;
-        let takes_appends = fields["perm"].as_i64().unwrap_or(0) & WRITABLE != 0;
-        let writable = if takes_appends { count("writeQueueNums") } else { 0 };
-        Self { broker, readable: count("readQueueNums"), writable }
-    }
-}
+/// What masters have just said about a topic. `None` if one does not have it.
+pub(super) type Reports = BTreeMap<String, Option<Share>>;
+/// The share of each master as a name server lists it, and whether the master takes appends.
+type Listed = BTreeMap<String, (Share, bool)>;
 
 impl Route {
     pub(in crate::cluster) fn queue(&self, number: i32) -> Option<&Queue> {
@@ -72,20 +64,10 @@ impl Route {
         self.queues.iter().filter(|queue| queue.id == 0).map(|queue| &queue.broker)
     }
 
-    /// Its queues with those of `shares`. If they are `complete`, other brokers get no messages.
-    fn with(&self, shares: &[Share], complete: bool) -> Vec<Queue> {
-        let mut queues = self.queues.clone();
-        queues.iter_mut().for_each(|queue| queue.is_writable &= !complete);
-        for Share { broker, readable, writable } in shares {
-            let mut known = 0;
-            for queue in queues.iter_mut().filter(|queue| queue.broker.name == broker.name) {
-                queue.is_writable = queue.id < *writable;
-                known += 1;
-            }
-            let new = |id| Queue { broker: Arc::clone(broker), id, is_writable: id < *writable };
-            queues.extend((known..*readable).map(new));
-        }
-        queues
+    fn is_like(&self, other: &Self) -> bool {
+        let writable = |queue: &Queue| queue.is_writable;
+        self.layout == other.layout
+            && self.queues.iter().map(writable).eq(other.queues.iter().map(writable))
     }
 }
 
@@ -107,23 +89,18 @@ impl Client {
         self.known_route(topic).map_or_else(|| self.fresh_route(topic), |route| Ok(Some(route)))
     }
 
-    /// Asks a name server for the route.
+    /// Asks the name servers for the route.
     pub(in crate::cluster) fn fresh_route(&self, topic: &str) -> Result<Option<Arc<Route>>> {
-        let answer = self.look_up(&Call::new(Request::Route).with("topic", topic))?;
-        // A name server that has just started knows no topic yet.
-        let Some(answer) = answer.unless(code::NO_TOPIC)? else {
-            return Ok(self.known_route(topic));
+        self.update_route(topic, &Reports::new())
+    }
+
+    /// Call this after a broker has said that it lacks a topic or a queue.
+    pub(in crate::cluster) fn recheck_route(&self, topic: &str, broker: &Peer) -> Result<()> {
+        let share = match self.share_on(broker, topic) {
+            Err(error) if error.status() == Status::PermissionDenied => None,
+            asked => asked?,
         };
-        let listed = answer.json()?;
-        let list = |name| listed.get(name).and_then(Value::as_array).into_iter().flatten();
-        list("brokerDatas").for_each(|broker| drop(self.note_broker(broker)));
-        let share = |it: &Value| Some(Share::of(self.broker(it["brokerName"].as_str()?)?, it));
-        let shares: Vec<_> = list("queueDatas").filter_map(share).collect();
-        let has_priorities = match self.known_route(topic) {
-            Some(known) if known.queues.len() >= count(&shares) => known.has_priorities,
-            _ => self.has_priorities(topic, &shares)?,
-        };
-        Ok(self.note_route(topic, shares, has_priorities, true))
+        self.update_route(topic, &[(broker.name.clone(), share)].into()).map(drop)
     }
 
     /// Keeps looking for a topic until it exists.
@@ -134,49 +111,125 @@ impl Client {
         }
     }
 
-    pub(super) fn refresh_routes(&self) -> Result<()> {
-        let topics: Vec<_> = self.routes.read().keys().cloned().collect();
-        topics.iter().try_for_each(|topic| self.fresh_route(topic).map(drop))
+    /// Looks for the topics that are missing, or for all.
+    pub(super) fn refresh_routes(&self, all: bool) -> Result<()> {
+        let routes = self.routes.read().clone();
+        let wanted = routes.iter().filter(|(_, route)| all || route.is_none());
+        wanted.map(|(topic, _)| self.fresh_route(topic).map(drop)).fold(Ok(()), Result::and)
     }
 
-    /// Adds queues to the known route, and returns it.
-    pub(super) fn note_route(
+    /// Puts together what the name servers list, what they have recorded, and what masters say.
+    pub(super) fn update_route(
         &self,
         topic: &str,
-        mut shares: Vec<Share>,
-        has_priorities: bool,
-        complete: bool,
-    ) -> Option<Arc<Route>> {
-        shares.sort_by(|one, other| one.broker.name.cmp(&other.broker.name));
-        let mut routes = self.routes.write();
-        let old = routes.get(topic).cloned().flatten().unwrap_or_default();
-        let queues = old.with(&shares, complete);
-        let writable = |queue: &Queue| queue.is_writable;
-        if queues.is_empty() {
-            return None;
+        reports: &Reports,
+    ) -> Result<Option<Arc<Route>>> {
+        loop {
+            let old = self.known_route(topic);
+            let found = self.listed(topic).and_then(|it| Ok((it, self.recorded_layouts(topic)?)));
+            let (listed, recorded) = match found {
+                Err(error) if is_unanswered(&error) && !reports.is_empty() => Default::default(),
+                found => found?,
+            };
+            let others = recorded.iter().map(|(_, layout)| layout);
+            let mut layout = Layout::newest(others.chain(old.iter().map(|it| &it.layout)));
+            self.correct(topic, &mut layout, &listed, reports)?;
+            let new = self.route_of(&layout, &listed).map(Arc::new);
+            let mut routes = self.routes.write();
+            let known = routes.get(topic).and_then(Option::as_ref);
+            if known.map(Arc::as_ptr) != old.as_ref().map(Arc::as_ptr) {
+                // Another thread may know more than this one has heard.
+                continue;
+            }
+            let is_same = old.as_ref().zip(new.as_ref()).is_some_and(|(old, new)| old.is_like(new));
+            let has_changed = !is_same && (old.is_some() || new.is_some());
+            has_changed.then(|| routes.insert(topic.to_owned(), new.clone()));
+            drop(routes);
+            has_changed.then(|| self.routes_changed.count_up());
+            self.record_layout(topic, &layout, &recorded);
+            return Ok(if has_changed { new } else { old });
         }
-        if has_priorities == old.has_priorities
-            && queues.iter().map(writable).eq(old.queues.iter().map(writable))
-        {
-            return Some(old);
-        }
-        let route = Arc::new(Route { queues, has_priorities, ..Route::default() });
-        routes.insert(topic.to_owned(), Some(Arc::clone(&route)));
-        drop(routes);
-        self.routes_changed.count_up();
-        Some(route)
     }
 
-    /// Numbers the queues of a topic as a new client would.
-    pub(super) fn sort_route(&self, topic: &str) {
-        if let Some(Some(route)) = self.routes.write().get_mut(topic) {
-            let (mut queues, has_priorities) = (route.queues.clone(), route.has_priorities);
-            queues.sort_by_key(|queue| (queue.broker.name.clone(), queue.id));
-            *route = Arc::new(Route { queues, has_priorities, ..Route::default() });
+    fn listed(&self, topic: &str) -> Result<Listed> {
+        let routes =
+            self.listings(&Call::new(Request::Route).with("topic", topic), code::NO_TOPIC)?;
+        let all = |name| routes.iter().filter_map(move |route| route[name].as_array()).flatten();
+        self.note_brokers(all("brokerDatas"));
+        let share = |fields: &Value| {
+            let broker = self.broker(fields["brokerName"].as_str()?)?;
+            let takes_appends = fields["perm"].as_i64().unwrap_or(0) & WRITABLE != 0;
+            Some((broker.name.clone(), (Share::of(&broker.cluster, fields), takes_appends)))
+        };
+        Ok(all("queueDatas").filter_map(share).collect())
+    }
+
+    /// Only a master can say that it no longer has a topic. The name servers can be behind.
+    fn correct(
+        &self,
+        topic: &str,
+        layout: &mut Layout,
+        listed: &Listed,
+        reports: &Reports,
+    ) -> Result<()> {
+        let (mut reports, mut silent) = (reports.clone(), Vec::new());
+        for broker in self.brokers() {
+            let (known, listed) = (layout.shares.get(&broker.name), listed.get(&broker.name));
+            let listed = listed.map(|(share, _)| share);
+            let agrees = known.zip(listed).is_some_and(|(it, listed)| it.agrees_with(listed));
+            if agrees || known.or(listed).is_none() || reports.contains_key(&broker.name) {
+                continue;
+            }
+            let asked = (!broker.is_down()).then(|| self.exchange(&broker, &settings_of(topic)));
+            let report = match asked {
+                Some(Ok(answer)) if answer.code() == code::NO_TOPIC => None,
+                Some(Ok(answer)) if answer.code() == code::SUCCESS => {
+                    Some(Share::of(&broker.cluster, &answer.json()?.into()))
+                }
+                // A user may have the right to append, but not to see the settings.
+                Some(Ok(answer)) if !answer.is_busy() => listed.or(known).cloned(),
+                Some(Err(error)) if !is_unanswered(&error) => return Err(error),
+                _ => {
+                    silent
+                        .extend(listed.filter(|_| known.is_none()).map(|it| (broker, it.clone())));
+                    continue;
+                }
+            };
+            reports.insert(broker.name.clone(), report);
         }
+        // Only a master knows whether the topic has priorities.
+        if layout.shares.is_empty()
+            && reports.values().all(Option::is_none)
+            && let Some((first, _)) = silent.first()
+        {
+            reports.insert(first.name.clone(), self.share_on(first, topic)?);
+        }
+        for (broker, share) in silent {
+            reports.entry(broker.name.clone()).or_insert(Some(share));
+        }
+        reports.into_iter().for_each(|(master, share)| layout.set(&master, share));
+        Ok(())
+    }
+
+    /// `None` if the topic has no queue in the cluster of this client.
+    fn route_of(&self, layout: &Layout, listed: &Listed) -> Option<Route> {
+        let (mut queues, mut for_keys, mut has_priorities) = (Vec::new(), Vec::new(), false);
+        for (master, id) in layout.queues() {
+            let share = layout.shares.get(master)?;
+            let Some(broker) = self.peer_of(master, &share.cluster) else { continue };
+            let takes_appends = listed.get(master).is_none_or(|(_, takes_appends)| *takes_appends);
+            for_keys.extend((id < share.writable).then_some((master, id, queues.len() as i32)));
+            queues.push(Queue { broker, id, is_writable: takes_appends && id < share.writable });
+            has_priorities |= share.has_priorities;
+        }
+        for_keys.sort_unstable();
+        let for_keys = for_keys.into_iter().map(|(_, _, number)| number).collect();
+        let (turn, layout) = (AtomicUsize::new(0), layout.clone());
+        (!queues.is_empty()).then_some(Route { queues, for_keys, has_priorities, turn, layout })
     }
 }
 
-fn count(shares: &[Share]) -> usize {
-    shares.iter().map(|share| share.readable as usize).sum()
+/// The request for the settings of a topic on a broker.
+pub(super) fn settings_of(topic: &str) -> Call {
+    Call::new(Request::Topic).with("topic", topic).with("lo", true)
 }

@@ -1,11 +1,13 @@
 //! Creates topics and groups on brokers. Settings that an operator has made stay as they are.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use super::routes::Share;
+use super::layout::{PRIORITIES_FLAG, Share};
+use super::routes::{Reports, settings_of};
 use super::{Call, Client, Peer, Route, code};
 use crate::files::codec::java_hash;
 use crate::log::commit_log::check_topic;
@@ -19,36 +21,25 @@ const MAX_TOPIC_BYTES: usize = 127;
 /// the slower one could lower their number again.
 const NEW_QUEUES: i32 = 8;
 const READ_AND_WRITE: i64 = 6;
-/// A bit of `topicSysFlag` that RocketMQ does not use. It marks a topic with priorities, because
-/// brokers before 5.4 refuse the attribute for that.
-const PRIORITIES_FLAG: i64 = 1 << 16;
-
-fn has_priorities(settings: &Value) -> bool {
-    settings["attributes"]["message.type"] == "PRIORITY"
-        || settings["topicSysFlag"].as_i64().unwrap_or(0) & PRIORITIES_FLAG != 0
-}
 
 impl Client {
     /// The settings of a topic on a broker. `None` if it does not have the topic.
     fn topic_settings(&self, broker: &Peer, topic: &str) -> Result<Option<Value>> {
-        let call = Call::new(Request::Topic).with("topic", topic).with("lo", true);
-        let answer = self.call(broker, &call)?.unless(code::NO_TOPIC)?;
+        let answer = self.call(broker, &settings_of(topic))?.unless(code::NO_TOPIC)?;
         answer.map(|answer| answer.json().map(Value::Object)).transpose()
     }
 
-    pub(super) fn has_priorities(&self, topic: &str, shares: &[Share]) -> Result<bool> {
-        let mut failure = None;
-        for share in shares.iter().filter(|share| !share.broker.is_down()) {
-            let call = Call::new(Request::Topic).with("topic", topic).with("lo", true);
-            match self.exchange(&share.broker, &call) {
-                // A user may have the right to append, but not to see the settings.
-                Ok(answer) => return Ok(answer.json().is_ok_and(|it| has_priorities(&it.into()))),
-                Err(error) => failure = Some(error),
-            }
-        }
-        let Some(first) = shares.first() else { return Ok(false) };
-        tracing::debug!(?failure, topic, "waits for a broker of the topic");
-        Ok(self.topic_settings(&first.broker, topic)?.is_some_and(|it| has_priorities(&it)))
+    pub(super) fn share_on(&self, broker: &Peer, topic: &str) -> Result<Option<Share>> {
+        Ok(self.topic_settings(broker, topic)?.map(|it| Share::of(&broker.cluster, &it)))
+    }
+
+    /// The route of a topic that exists. The name servers may not know yet what the brokers have.
+    fn find_topic(&self, topic: &str, brokers: &[Arc<Peer>]) -> Result<Option<Arc<Route>>> {
+        let report = |it: &Arc<Peer>| Ok((it.name.clone(), self.share_on(it, topic)?));
+        let mut reports: Reports = brokers.iter().map(report).collect::<Result<_>>()?;
+        // Another program may be creating the topic.
+        reports.retain(|_, share| share.is_some());
+        self.update_route(topic, &reports)
     }
 
     /// The route of a topic. A new topic is on one broker, and messages without a queue id get its
@@ -57,22 +48,27 @@ impl Client {
         if let Some(route) = self.route(topic)? {
             return Ok(route);
         }
-        // The name server may not know yet what the brokers have.
         let brokers = self.brokers_for(topic)?;
-        for broker in &brokers {
-            if let Some(settings) = self.topic_settings(broker, topic)? {
-                let share = Share::of(Arc::clone(broker), &settings);
-                self.note_route(topic, vec![share], has_priorities(&settings), false);
-            }
-        }
+        let mut route = self.find_topic(topic, &brokers)?;
         let home = brokers.get(java_hash(topic).unsigned_abs() as usize % brokers.len());
-        if let (None, Some(home)) = (self.known_route(topic), home) {
+        if let (None, Some(home)) = (&route, home) {
+            self.check_one_cluster(topic)?;
             let share = self.write_topic(home, topic, None, (NEW_QUEUES, 1), false)?;
-            self.note_route(topic, vec![share], false, false);
+            route = self.update_route(topic, &[(home.name.clone(), Some(share))].into())?;
         }
-        self.known_route(topic).ok_or_else(|| {
-            Error::new(Status::BrokerRefused, format!("the topic {topic} has no queues"))
-        })
+        let what = || format!("the topic {topic} has no queues");
+        route.ok_or_else(|| Error::new(Status::BrokerRefused, what()))
+    }
+
+    /// Fails if a new topic could be in several clusters.
+    fn check_one_cluster(&self, topic: &str) -> Result<()> {
+        let clusters: BTreeSet<_> = self.brokers().iter().map(|it| it.cluster.clone()).collect();
+        if clusters.len() <= 1 {
+            return Ok(());
+        }
+        let names = clusters.into_iter().collect::<Vec<_>>().join(", ");
+        let what = format!("the new topic {topic} could be in each of the clusters {names}");
+        Err(Error::new(Status::InvalidArgument, what).advise("add ?cluster=NAME to the address"))
     }
 
     /// Lets a topic have at least so many queues on a broker.
@@ -85,27 +81,30 @@ impl Client {
         if self.known_route(topic).is_some_and(|it| it.number_of(broker, count - 1).is_some()) {
             return Ok(());
         }
-        self.restore_queues(broker, topic, count)
+        self.restore_queues(broker, topic, count).map(drop)
     }
 
     /// Like [`Client::ensure_queues`], but asks the broker even if the route has the queues.
+    /// Returns whether they were missing.
     pub(in crate::cluster) fn restore_queues(
         &self,
         broker: &Arc<Peer>,
         topic: &str,
         count: i32,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let old = self.topic_settings(broker, topic)?;
-        let priorities = old.as_ref().is_some_and(has_priorities);
-        let share = match old.as_ref().map(|old| Share::of(Arc::clone(broker), old)) {
-            Some(share) if share.readable >= count => share,
-            _ => self.write_topic(broker, topic, old.as_ref(), (count, count), priorities)?,
+        let share = old.as_ref().map(|old| Share::of(&broker.cluster, old));
+        let priorities = share.as_ref().is_some_and(|it| it.has_priorities);
+        let share = share.filter(|share| share.readable >= count);
+        let were_missing = share.is_none();
+        let share = match share {
+            Some(share) => share,
+            None => self.write_topic(broker, topic, old.as_ref(), (count, count), priorities)?,
         };
-        self.note_route(topic, vec![share], priorities, false);
-        Ok(())
+        self.update_route(topic, &[(broker.name.clone(), Some(share))].into()).map(|_| were_missing)
     }
 
-    /// Gives a topic so many queues on each broker.
+    /// Gives a topic so many queues on each master of its cluster that is up.
     pub(in crate::cluster) fn create_topic(
         &self,
         topic: &str,
@@ -118,24 +117,40 @@ impl Client {
             let what = format!("the number of {what} is outside its limits");
             return Err(Error::new(Status::InvalidArgument, what).expected("1 to 1024", count));
         }
-        let count = count.cast_signed();
-        for broker in self.brokers_for(topic)? {
+        let (count, mut brokers) = (count.cast_signed(), self.brokers_for(topic)?);
+        let route = match self.fresh_route(topic)? {
+            None => self.find_topic(topic, &brokers)?,
+            route => route,
+        };
+        match &route {
+            Some(route) => {
+                brokers.retain(|it| route.brokers().any(|own| own.cluster == it.cluster))
+            }
+            None => self.check_one_cluster(topic)?,
+        }
+        // As in a directory, a topic keeps its priorities.
+        let has_priorities = priorities || route.is_some_and(|route| route.has_priorities);
+        let mut reports = Reports::new();
+        for broker in brokers {
             let old = self.topic_settings(&broker, topic)?;
-            // As in a directory, a topic keeps its priorities.
-            let priorities = priorities || old.as_ref().is_some_and(has_priorities);
-            let same = old
-                .as_ref()
-                .filter(|old| old["writeQueueNums"] == count && has_priorities(old) == priorities);
-            let share = match same {
-                Some(old) => Share::of(Arc::clone(&broker), old),
-                None => {
-                    self.write_topic(&broker, topic, old.as_ref(), (count, count), priorities)?
+            let share = match old.as_ref().map(|old| Share::of(&broker.cluster, old)) {
+                Some(it) if (it.writable, it.has_priorities) == (count, has_priorities) => it,
+                _ => {
+                    self.write_topic(&broker, topic, old.as_ref(), (count, count), has_priorities)?
                 }
             };
-            self.note_route(topic, vec![share], priorities, false);
+            reports.insert(broker.name.clone(), Some(share));
         }
-        self.sort_route(topic);
-        Ok(())
+        self.priorities
+            .lock()
+            .extend(priorities.then(|| (topic.to_owned(), count.cast_unsigned())));
+        self.update_route(topic, &reports).map(drop)
+    }
+
+    /// Gives a topic the priorities that this client gave it before an operator deleted it.
+    pub(in crate::cluster) fn restore_priorities(&self, topic: &str) -> Result<()> {
+        let count = self.priorities.lock().get(topic).copied();
+        count.map_or(Ok(()), |count| self.create_topic(topic, count, true))
     }
 
     /// The brokers on which a topic can be created: at least one.
@@ -148,12 +163,21 @@ impl Client {
         let (probe, begin) = (Call::new(Request::MaxOffset).on(topic, 0), Instant::now());
         loop {
             self.present_brokers()?;
-            let mut brokers = self.brokers();
-            brokers.retain(|broker| !broker.is_down() && self.exchange(broker, &probe).is_ok());
+            let (mut brokers, mut causes) = (self.brokers(), Vec::new());
+            // To ask a broker that is down would take time. That is needed only for the reason.
+            let has_one = brokers.iter().any(|broker| !broker.is_down());
+            brokers.retain(|broker| !has_one || !broker.is_down());
+            brokers.retain(|broker| {
+                self.exchange(broker, &probe).inspect_err(|it| causes.push(it.to_string())).is_ok()
+            });
             if !brokers.is_empty() {
                 return Ok(brokers);
             }
-            let what = "the name server knows no broker that can be reached from here";
+            let what = match self.address.option("cluster") {
+                _ if !causes.is_empty() => format!("no broker answers: {}", causes.join("; ")),
+                Some(name) => format!("{} knows no broker of {name}", self.address.text()),
+                None => format!("{} knows no broker", self.address.text()),
+            };
             self.pause_or_fail(begin, Error::new(Status::BrokerUnavailable, what))?;
         }
     }
@@ -168,7 +192,7 @@ impl Client {
         priorities: bool,
     ) -> Result<Share> {
         let old = old.unwrap_or(&Value::Null);
-        let readable = Share::of(Arc::clone(broker), old).readable.max(readable);
+        let readable = Share::of(&broker.cluster, old).readable.max(readable);
         let flag = old["topicSysFlag"].as_i64().unwrap_or(0);
         let call = Call::new(Request::CreateTopic)
             .with("topic", topic)
@@ -185,7 +209,12 @@ impl Client {
         if typed.is_none_or(|answer| answer.code() != code::SUCCESS) {
             self.call(broker, &call)?.accepted()?;
         }
-        Ok(Share { broker: Arc::clone(broker), readable, writable })
+        Ok(Share {
+            cluster: broker.cluster.clone(),
+            readable,
+            writable,
+            has_priorities: priorities,
+        })
     }
 
     /// Creates a consumer group on a broker, unless it has it.

@@ -1,19 +1,25 @@
 //! Ends leases. A job that is not finished is first copied to a topic of its group.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use super::Session;
-use super::leases::{Handle, Job, State};
-use crate::cluster::client::Peer;
+use super::leases::{Ending, Handle, Job, State};
+use super::sources::LOOK_EVERY;
+use crate::cluster::client::{Peer, is_unanswered, now_ms, once_stored};
 use crate::cluster::producer::{PROPERTY_ATTEMPTS, Producer, Target};
-use crate::delivery::group::{CopyLog, Failure, Outcome, Retry};
+use crate::cluster::queues::Queues;
+use crate::delivery::group::{CopyLog, Outcome, Retry};
+use crate::files::codec::properties::{
+    PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY,
+};
 use crate::files::state::RetryQueue;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::{Error, Result};
-use crate::types::message::Message;
-use crate::types::names::{RETRY_TOPIC_PREFIX, cluster_retry_topic};
-use crate::types::offset::AppendResult;
+use crate::types::message::{Due, Message};
+use crate::types::names::{RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, cluster_retry_topic};
+use crate::types::offset::{AppendResult, PhysicalOffset};
 use crate::types::status::Status;
 
 /// Appends the copies of one group.
@@ -28,6 +34,8 @@ struct OnBroker<'c> {
     producer: &'c Producer,
     broker: &'c Arc<Peer>,
     crashes: i32,
+    /// Where the original is, if the answer to an earlier append of this copy may be lost.
+    repeats: Option<(&'c Queues, PhysicalOffset)>,
 }
 
 impl Copies {
@@ -41,17 +49,60 @@ impl Copies {
         broker: &Arc<Peer>,
         letter: &MessageView,
     ) -> Result<()> {
-        self.append(broker, 0, |retry, log| retry.revive(log, letter))
+        self.retry().revive(&self.on(broker), letter)
     }
 
-    fn append(
-        &self,
-        broker: &Arc<Peer>,
-        crashes: i32,
-        copy: impl FnOnce(&Retry<'_>, &dyn CopyLog) -> Result<()>,
-    ) -> Result<()> {
-        copy(&Retry { group: &self.group }, &OnBroker { producer: &self.producer, broker, crashes })
+    fn retry(&self) -> Retry<'_> {
+        Retry { group: &self.group }
     }
+
+    fn on<'c>(&'c self, broker: &'c Arc<Peer>) -> OnBroker<'c> {
+        OnBroker { producer: &self.producer, broker, crashes: 0, repeats: None }
+    }
+}
+
+impl OnBroker<'_> {
+    /// The record of an earlier append of a copy, also if it still waits for its time.
+    fn find_earlier(&self, copy: &Message<'_>, key: &str) -> Result<Option<AppendResult>> {
+        let Some((queues, original)) = self.repeats else { return Ok(None) };
+        // Two jobs can have the same key and body.
+        let id = copy.properties.iter().find(|(name, _)| *name == PROPERTY_ORIGIN_MESSAGE_ID);
+        let is_it = |it: &&MessageView| {
+            let topic = it.property(PROPERTY_REAL_TOPIC).unwrap_or_else(|| it.topic());
+            it.physical_offset() > original
+                && (&*topic, it.body()) == (copy.topic, copy.body)
+                && it.property(PROPERTY_ORIGIN_MESSAGE_ID).as_deref() == id.map(|(_, id)| *id)
+                && it.reconsume_times() == copy.reconsume_times
+        };
+        for topic in [copy.topic, TIMER_TOPIC, SCHEDULE_TOPIC] {
+            let found = match queues.search(self.broker, (topic, key), (0, i64::MAX)) {
+                Err(error) if error.status() == Status::PermissionDenied => continue,
+                found => found?.messages,
+            };
+            if let Some(earlier) = found.iter().find(is_it) {
+                return Ok(Some(earlier.record().append_result()));
+            }
+        }
+        Ok(None)
+    }
+
+    fn append(&self, copy: &Message<'_>, attempts: &str) -> Result<AppendResult> {
+        let client = &self.producer.client;
+        let encoded = self.producer.encoder.copy(client, copy, &[(PROPERTY_ATTEMPTS, attempts)])?;
+        let route = client.known_route(copy.topic);
+        let target =
+            route.and_then(|it| Target::at(&it, it.number_of(self.broker, copy.queue_id)?));
+        let what = || format!("{} has no queue", copy.topic);
+        let target = target.ok_or_else(|| Error::new(Status::BrokerRefused, what()))?;
+        once_stored(self.producer.append(encoded, target))
+    }
+}
+
+/// The longest delay of a broker, if it has refused a longer one.
+fn max_delay(refusal: &Error) -> Option<Duration> {
+    let text = refusal.to_string();
+    let (ms, _) = text.split_once("bigger than the max delay ")?.1.split_once("ms")?;
+    ms.parse().ok().map(Duration::from_millis)
 }
 
 impl CopyLog for OnBroker<'_> {
@@ -68,31 +119,42 @@ impl CopyLog for OnBroker<'_> {
     fn append_copy(&self, copy: &Message<'_>, _: bool) -> Result<AppendResult> {
         let (client, attempts) = (&self.producer.client, copy.reconsume_times.to_string());
         let retries = copy.topic.strip_prefix(RETRY_TOPIC_PREFIX).map(cluster_retry_topic);
-        let copy = &Message { topic: retries.as_deref().unwrap_or(copy.topic), ..*copy };
-        // A broker adds to this number at each crash.
-        let reconsume_times = copy.reconsume_times.saturating_add(self.crashes);
-        let more = [(PROPERTY_ATTEMPTS, &*attempts)];
-        let encoded =
-            self.producer.encoder.copy(client, &Message { reconsume_times, ..*copy }, &more)?;
+        // With a key of its own, an earlier append of the copy could not be found.
+        let given = |wanted| copy.properties.iter().find(|(name, _)| *name == wanted);
+        let key = given(PROPERTY_UNIQUE_KEY).or(given(PROPERTY_ORIGIN_MESSAGE_ID)).map(|it| it.1);
+        let mut properties = copy.properties.to_vec();
+        properties.retain(|(name, _)| *name != PROPERTY_UNIQUE_KEY);
+        properties.extend(key.map(|key| (PROPERTY_UNIQUE_KEY, key)));
+        let copy = &Message {
+            topic: retries.as_deref().unwrap_or(copy.topic),
+            properties: &properties,
+            // A broker adds to this number at each crash.
+            reconsume_times: copy.reconsume_times.saturating_add(self.crashes),
+            ..*copy
+        };
+        if let Some(earlier) = key.map(|key| self.find_earlier(copy, key)).transpose()?.flatten() {
+            return Ok(earlier);
+        }
         client.ensure_queues(self.broker, copy.topic, copy.queue_id + 1)?;
-        let route = client.known_route(copy.topic);
-        let target =
-            route.and_then(|it| Target::at(&it, it.number_of(self.broker, copy.queue_id)?));
-        let missing = || Error::new(Status::BrokerRefused, format!("{} has no queue", copy.topic));
-        self.producer.append(encoded, target.ok_or_else(missing)?)
+        self.append(copy, &attempts).or_else(|error| {
+            if let Some(most) = max_delay(&error) {
+                // An early retry does less harm than none.
+                return self.append(&Message { due: Due::After(most), ..*copy }, &attempts);
+            }
+            // An operator may have deleted the topic.
+            let is_restored = error.status() == Status::BrokerRefused
+                && client.restore_queues(self.broker, copy.topic, copy.queue_id + 1)?;
+            if is_restored { self.append(copy, &attempts) } else { Err(error) }
+        })
     }
 }
 
 impl Session {
     pub(super) fn acknowledge(&self, id: u64) -> bool {
-        self.end_held(id, State::Acknowledged)
-    }
-
-    fn end_held(&self, id: u64, state: State) -> bool {
         let mut leases = self.leases.lock();
         let is_held = leases.get_held(id).is_some();
         if is_held {
-            leases.end(id, state);
+            leases.end(id, State::Acknowledged);
             drop(leases);
             self.keeper.wakeup();
             self.changed.count_up();
@@ -110,65 +172,90 @@ impl Session {
         }
     }
 
-    fn held(&self, id: u64) -> Option<(Handle, Job)> {
-        self.leases.lock().get_held(id).map(|lease| (lease.handle.clone(), lease.job.clone()))
+    /// Ends an attempt for the program, at once or on the consumer's thread.
+    pub(super) fn end_for_program(&self, id: u64, ending: Ending) -> Result<bool> {
+        if !self.defers_endings.load(Ordering::Relaxed) {
+            return match ending {
+                Ending::GivenBack { .. } => Ok(self.end_or_forget(id, ending)),
+                _ => self.end_attempt(id, State::Held, ending),
+            };
+        }
+        let (mut leases, now) = (self.leases.lock(), Instant::now());
+        let Some(lease) = leases.get_held(id) else { return Ok(false) };
+        (lease.state, lease.owed) = (State::Deferred, Some((ending, now)));
+        leases.look_at(now);
+        drop(leases);
+        self.keeper.wakeup();
+        Ok(true)
     }
 
-    /// Appends a copy, and then acknowledges the message. If that fails, the program still has it.
-    pub(super) fn replace(
-        &self,
-        id: u64,
-        crashes: i32,
-        copy: impl FnOnce(&Retry<'_>, &dyn CopyLog) -> Result<()>,
-    ) -> Result<bool> {
-        let begun = self.leases.lock().get_held(id).map(|lease| {
-            lease.state = State::Copying;
-            Arc::clone(&lease.handle.broker)
+    /// Ends an attempt. If that fails, the broker redelivers the message after its lease.
+    pub(super) fn end_or_forget(&self, id: u64, ending: Ending) -> bool {
+        let is_down = self.leases.lock().get_held(id).map(|it| it.handle.broker.is_down());
+        let Some(is_down) = is_down else { return false };
+        let ended = (!is_down).then(|| self.end_attempt(id, State::Held, ending));
+        ended.and_then(Result::ok).unwrap_or_else(|| {
+            self.forget(id);
+            true
+        })
+    }
+
+    /// Appends the copy that an ending needs, and then ends the lease. If that fails, the program
+    /// can try again, and so does the consumer's thread if the broker was only unavailable.
+    pub(super) fn end_attempt(&self, id: u64, from: State, ending: Ending) -> Result<bool> {
+        let begun = self.leases.lock().get_in(id, from).map(|lease| {
+            (lease.state, lease.owed) = (State::Copying, None);
+            (lease.handle.clone(), lease.job.clone(), lease.has_failed_to_end)
         });
-        let Some(broker) = begun else { return Ok(false) };
-        let copied = self.copies.append(&broker, crashes, copy);
-        let mut leases = self.leases.lock();
-        match (&copied, leases.all.get_mut(&id)) {
-            (Ok(()), _) => leases.end(id, State::Acknowledged),
-            (Err(_), Some(lease)) => lease.state = State::Held,
+        let Some((handle, job, is_repeated)) = begun else { return Ok(false) };
+        let ended = self.carry_out(&handle, &job, &ending, is_repeated);
+        let (mut leases, again_at) = (self.leases.lock(), Instant::now() + LOOK_EVERY);
+        match (&ended, leases.all.get_mut(&id)) {
+            (Ok(state), _) => leases.end(id, *state),
+            (Err(error), Some(lease)) => {
+                (lease.state, lease.has_failed_to_end) = (from, true);
+                lease.owed = is_unanswered(error).then_some((ending, again_at));
+                leases.last_error = Some(error.clone());
+                leases.look_at(again_at);
+            }
             (Err(_), None) => {}
         }
         drop(leases);
         self.keeper.wakeup();
         self.changed.count_up();
-        copied.map(|()| true)
+        ended.map(|_| true)
     }
 
-    /// Ends a failed attempt.
-    pub(super) fn fail_lease(
+    /// Returns what the broker is then to do with the message.
+    fn carry_out(
         &self,
-        id: u64,
-        failure: Failure,
-        error: Option<&str>,
-    ) -> Result<bool> {
-        let Some((handle, job)) = self.held(id) else { return Ok(false) };
-        match self.backoff.outcome(failure, job.attempts) {
-            Outcome::Retry(pause) if handle.is_orderly() => {
-                Ok(self.end_held(id, State::Hidden(pause.unwrap_or_default())))
+        handle: &Handle,
+        job: &Job,
+        ending: &Ending,
+        is_repeated: bool,
+    ) -> Result<State> {
+        let repeats = is_repeated.then(|| (&*self.offsets.queues, job.message.physical_offset()));
+        let log = |crashes| OnBroker { crashes, repeats, ..self.copies.on(&handle.broker) };
+        let retry = self.copies.retry();
+        let give_back = |crashes, delay| retry.give_back(&log(crashes), &job.message, delay);
+        let copied = match ending {
+            Ending::Failed(failure, reason) => match self.backoff.outcome(*failure, job.attempts) {
+                Outcome::Retry(pause) if handle.is_orderly() => {
+                    return Ok(State::Hidden(pause.unwrap_or_default()));
+                }
+                outcome => {
+                    let errors = [reason.clone().into_error(job.attempts, now_ms())];
+                    retry.send_back(&log(0), &job.message, outcome, &errors)
+                }
+            },
+            Ending::GivenBack { .. } if handle.is_orderly() => {
+                return Ok(State::Hidden(Duration::ZERO));
             }
-            outcome => {
-                self.replace(id, 0, |retry, log| retry.send_back(log, &job.message, outcome, error))
+            Ending::GivenBack { is_crash } => {
+                give_back(job.crashes.saturating_add((*is_crash).into()), None)
             }
-        }
-    }
-
-    /// Lets the group get a message again at once. This is no failed attempt.
-    pub(super) fn release_lease(&self, id: u64, is_crash: bool) -> bool {
-        let Some((handle, job)) = self.held(id) else { return false };
-        if handle.is_orderly() {
-            return self.end_held(id, State::Hidden(Duration::ZERO));
-        }
-        let crashes = job.crashes.saturating_add(is_crash.into());
-        let copy = |retry: &Retry<'_>, log: &dyn CopyLog| retry.give_back(log, &job.message, None);
-        let copied = (!handle.broker.is_down()).then(|| self.replace(id, crashes, copy));
-        copied.and_then(Result::ok).unwrap_or_else(|| {
-            self.forget(id);
-            true
-        })
+            Ending::PassedOn(delay) => give_back(job.crashes, *delay),
+        };
+        copied.map(|()| State::Acknowledged)
     }
 }

@@ -12,9 +12,10 @@ use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 
 use super::Session;
-use super::leases::{Handle, State};
+use super::leases::{Ending, Handle, Lease, State};
+use super::sources::LOOK_EVERY;
 use crate::cluster::client::{Answer, Call, Client, RETRY_AFTER, Slot};
-use crate::delivery::group::{Failure, TIMED_OUT};
+use crate::delivery::group::{Failure, Reason, TIMED_OUT};
 use crate::replication::remoting::Request;
 use crate::runtime::service::{Signal, Wake};
 
@@ -163,10 +164,14 @@ impl Session {
         if leases.next_look.take_if(|next| *next <= now).is_none() {
             return;
         }
-        let is_running = |state| matches!(state, State::Held | State::Copying);
-        leases.all.retain(|_, lease| !is_running(lease.state) || lease.ends > now);
+        let is_lapsed = |lease: &Lease| lease.is_running() && lease.ends <= now;
+        leases.has_lost_one |=
+            leases.all.values().any(|it| is_lapsed(it) && it.state == State::Deferred);
+        leases.all.retain(|_, lease| !is_lapsed(lease));
         let (mut renewed, mut overdue) = (Vec::new(), Vec::new());
-        for (id, lease) in leases.all.iter().filter(|(_, lease)| is_running(lease.state)) {
+        for (id, lease) in
+            leases.all.iter().filter(|(_, it)| it.is_running() && !it.has_failed_to_end)
+        {
             if lease.state == State::Held && lease.due.is_some_and(|due| due <= now) {
                 overdue.push(*id);
             } else if lease.ends <= now + length * 5 / 8 && !lease.handle.broker.is_down() {
@@ -187,26 +192,55 @@ impl Session {
                     (handle.pop_time_ms, handle.invisible_ms, handle.revive_queue) = new;
                     (handle.start, lease.ends) = (handle.offset, now + length);
                 }
-                (Err(error), _) => tracing::warn!(%error, "the lease of a message was not renewed"),
+                (Err(error), _) => self.warn(&error, "the lease of a message was not renewed"),
                 (Ok(_), None) => {}
             }
         }
         overdue.sort_unstable();
         overdue.into_iter().for_each(|id| self.time_out(id));
-        let mut leases = self.leases.lock();
-        let running = leases.all.values().filter(|lease| is_running(lease.state));
-        let times = running.flat_map(|lease| [lease.ends.checked_sub(length / 2), lease.due]);
-        if let Some(next) = times.flatten().min() {
-            leases.look_at(next.max(Instant::now() + RETRY_AFTER));
+        self.carry_out_one_owed();
+        let (mut leases, now) = (self.leases.lock(), Instant::now());
+        let time_of = |lease: &Lease| {
+            let pause = if lease.handle.broker.is_down() { LOOK_EVERY } else { RETRY_AFTER };
+            let renewal =
+                [lease.ends.checked_sub(length / 2), lease.due].into_iter().flatten().min();
+            match &lease.owed {
+                Some((_, at)) if !lease.handle.broker.is_down() => *at,
+                Some(_) => now + pause,
+                None => renewal
+                    .filter(|_| !lease.has_failed_to_end)
+                    .unwrap_or(lease.ends)
+                    .max(now + pause),
+            }
+        };
+        if let Some(next) = leases.all.values().filter(|it| it.is_running()).map(time_of).min() {
+            leases.look_at(next);
+        }
+    }
+
+    /// A copy can take long, so renewals have their turn after each.
+    fn carry_out_one_owed(&self) {
+        let (leases, now) = (self.leases.lock(), Instant::now());
+        let up = leases.all.iter().filter(|(_, it)| it.is_running() && !it.handle.broker.is_down());
+        let owed = up.filter_map(|(id, it)| Some((*id, it.state, it.owed.as_ref()?)));
+        let first =
+            owed.filter(|(.., (_, at))| *at <= now).min_by_key(|(id, _, (_, at))| (*at, *id));
+        let Some((id, state, ending)) = first.map(|(id, state, it)| (id, state, it.0.clone()))
+        else {
+            return;
+        };
+        drop(leases);
+        if let Err(error) = self.end_attempt(id, state, ending) {
+            self.warn(&error, "the retry or the dead letter of a job is not stored yet");
         }
     }
 
     /// For a listener, the end of the visibility timeout is a failed attempt. Else it is a crash.
     fn time_out(&self, id: u64) {
-        if !self.is_listener {
-            self.release_lease(id, true);
-        } else if self.fail_lease(id, Failure::Retry, Some(TIMED_OUT)).is_err() {
-            self.forget(id);
-        }
+        let ending = match self.is_listener {
+            true => Ending::Failed(Failure::Retry, Reason::new(TIMED_OUT, "")),
+            false => Ending::GivenBack { is_crash: true },
+        };
+        self.end_or_forget(id, ending);
     }
 }

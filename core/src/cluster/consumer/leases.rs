@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::cluster::client::Peer;
-use crate::delivery::group::Window;
+use crate::delivery::group::{Failure, Reason, Window};
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Error;
 
@@ -48,12 +48,25 @@ pub(super) struct Job {
 pub(super) enum State {
     /// The program has it.
     Held,
+    /// The program has ended the attempt, and has left the copy to the consumer's thread.
+    Deferred,
     /// A thread appends its copy.
     Copying,
     /// The broker is to forget it.
     Acknowledged,
     /// The broker is to deliver it again after this time.
     Hidden(Duration),
+}
+
+/// The end of an attempt that does not finish its job.
+#[derive(Debug, Clone)]
+pub(super) enum Ending {
+    Failed(Failure, Reason),
+    GivenBack {
+        is_crash: bool,
+    },
+    /// The program has not got the job. The group gets it again after this time.
+    PassedOn(Option<Duration>),
 }
 
 #[derive(Debug)]
@@ -65,6 +78,17 @@ pub(super) struct Lease {
     pub(super) ends: Instant,
     /// The end of its visibility timeout.
     pub(super) due: Option<Instant>,
+    /// An ending that the consumer's thread is to carry out, and when.
+    pub(super) owed: Option<(Ending, Instant)>,
+    /// Such a lease is not renewed, so that its job is redelivered in any case.
+    pub(super) has_failed_to_end: bool,
+}
+
+impl Lease {
+    /// Whether the broker is to keep hiding the message.
+    pub(super) fn is_running(&self) -> bool {
+        matches!(self.state, State::Held | State::Deferred | State::Copying)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -104,17 +128,20 @@ impl Leases {
     }
 
     /// In the order of their delivery.
-    pub(super) fn held_ids(&self) -> Vec<u64> {
-        let held = self.all.iter().filter(|(_, lease)| lease.state == State::Held);
-        let mut ids: Vec<_> = held.map(|(id, _)| *id).collect();
+    pub(super) fn ids_in(&self, states: &[State]) -> Vec<u64> {
+        let found = self.all.iter().filter(|(_, lease)| states.contains(&lease.state));
+        let mut ids: Vec<_> = found.map(|(id, _)| *id).collect();
         ids.sort_unstable();
         ids
     }
 
     /// The lease, if the program has its message and no other consumer can have got it.
     pub(super) fn get_held(&mut self, id: u64) -> Option<&mut Lease> {
-        let is_held = |it: &&mut Lease| it.state == State::Held && it.ends > Instant::now();
-        self.all.get_mut(&id).filter(is_held)
+        self.get_in(id, State::Held)
+    }
+
+    pub(super) fn get_in(&mut self, id: u64, state: State) -> Option<&mut Lease> {
+        self.all.get_mut(&id).filter(|it| it.state == state && it.ends > Instant::now())
     }
 
     pub(super) fn extend(&mut self, id: u64, time: Duration) -> bool {

@@ -17,6 +17,7 @@
 mod copies;
 mod keeper;
 mod leases;
+mod originals;
 mod pop;
 mod sources;
 
@@ -25,13 +26,14 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 pub(super) use copies::Copies;
-use leases::Leases;
+use leases::{Ending, Leases, State};
 use parking_lot::Mutex;
 use sources::Sources;
 
 use super::client::{Client, is_unanswered};
 use super::offsets::Offsets;
 use super::producer::Producer;
+use super::series::Series;
 use crate::delivery::group::{
     Backoff, ConsumeMode, ConsumeOrder, ConsumerOptions, ConsumerWait, Delivery, Failure,
     Interrupts, Leaseholder, Member, Polled, Receipt, StartFrom,
@@ -46,6 +48,9 @@ use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 
+/// How often a consumer logs that it waits for its brokers.
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
 /// Leaves the group when it is dropped.
 #[derive(Debug)]
 pub(super) struct ClusterConsumer {
@@ -59,6 +64,7 @@ pub(super) struct Session {
     client: Arc<Client>,
     offsets: Offsets,
     copies: Copies,
+    series: Arc<Series>,
     pub(super) options: ConsumerOptions,
     backoff: Backoff,
     is_listener: bool,
@@ -72,13 +78,21 @@ pub(super) struct Session {
     /// Whether polls have ended.
     is_stopped: AtomicBool,
     is_closed: AtomicBool,
+    /// Whether the program must not wait for the copy of a job.
+    defers_endings: AtomicBool,
+    warned_at: Mutex<Option<Instant>>,
     /// Counts the messages that had expired.
     expired: Arc<AtomicU64>,
 }
 
 impl ClusterConsumer {
     pub(super) fn join(
-        (producer, offsets, expired): (&Arc<Producer>, &Offsets, &Arc<AtomicU64>),
+        (producer, offsets, series, expired): (
+            &Arc<Producer>,
+            &Offsets,
+            &Arc<Series>,
+            &Arc<AtomicU64>,
+        ),
         group: &str,
         options: ConsumerOptions,
         is_listener: bool,
@@ -96,6 +110,7 @@ impl ClusterConsumer {
             client,
             offsets: offsets.clone(),
             copies: Copies::new(producer, group),
+            series: Arc::clone(series),
             options,
             backoff,
             is_listener,
@@ -107,6 +122,8 @@ impl ClusterConsumer {
             keeper: Arc::default(),
             is_stopped: AtomicBool::new(false),
             is_closed: AtomicBool::new(false),
+            defers_endings: AtomicBool::new(false),
+            warned_at: Mutex::default(),
             expired: Arc::clone(expired),
         });
         // Each poll looks again for the sources on a broker that is down.
@@ -116,7 +133,8 @@ impl ClusterConsumer {
         let on_panic = |message: String| tracing::error!(message, "a consumer's thread panicked");
         let keeper =
             ServiceThread::start("cairn-leases", Arc::clone(&session.keeper), body, on_panic)?;
-        Ok(Arc::new(Self { session, keeper }))
+        let joined = Arc::new(Self { session, keeper });
+        series.add_consumer(joined.session.options.subscriptions.keys()).map(|()| joined)
     }
 
     /// Waits until a listener has finished its messages, or until `deadline`.
@@ -132,12 +150,14 @@ impl ClusterConsumer {
             return Ok(());
         }
         self.stop_polls();
+        session.series.remove_consumer(session.options.subscriptions.keys());
         // A POP in flight may still bring messages.
         let deadline = Instant::now() + session.client.timeout;
         session.wait_until(deadline, || !session.sources.lock().is_popping());
-        let held = session.leases.lock().held_ids();
+        let held = session.leases.lock().ids_in(&[State::Held]);
         for id in held {
-            session.release_lease(id, is_crash);
+            let owed = session.leases.lock().get_held(id).and_then(|lease| lease.owed.take());
+            session.end_or_forget(id, owed.map_or(Ending::GivenBack { is_crash }, |it| it.0));
         }
         let flushed = session.flush();
         self.keeper.stop_and_join();
@@ -181,6 +201,16 @@ impl Session {
         self.client.check().is_ok()
     }
 
+    /// An outage repeats its failures, so most of them are not logged.
+    fn warn(&self, error: &Error, effect: &str) {
+        let mut warned_at = self.warned_at.lock();
+        if self.is_usable() && warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            *warned_at = Some(Instant::now());
+            drop(warned_at);
+            tracing::warn!(%error, group = &*self.copies.group, "{effect}");
+        }
+    }
+
     /// Waits until `is_done`, which is asked again after each change, or until the deadline.
     fn wait_until(&self, deadline: Instant, is_done: impl Fn() -> bool) -> bool {
         loop {
@@ -194,18 +224,22 @@ impl Session {
         }
     }
 
-    /// Waits until the brokers have the acknowledgements so far.
+    /// Waits until the brokers have the acknowledgements and the copies so far.
     fn flush(&self) -> Result<()> {
         let deadline = Instant::now() + self.client.timeout;
+        let ending = || self.leases.lock().ids_in(&[State::Deferred, State::Copying]);
+        let begun = ending();
+        let is_copied = self.wait_until(deadline, || !ending().iter().any(|it| begun.contains(it)));
         let mark = self.leases.lock().mark();
-        let is_sent = self.wait_until(deadline, || self.leases.lock().is_sent_up_to(mark));
+        let is_sent =
+            self.wait_until(deadline, || self.leases.lock().is_sent_up_to(mark)) && is_copied;
         let mut leases = self.leases.lock();
         let cause = leases.last_error.clone();
         if is_sent && !std::mem::take(&mut leases.has_lost_one) {
             return Ok(());
         }
         let cause = cause.map_or("the broker is down".to_owned(), |cause| cause.to_string());
-        let what = format!("an acknowledgement has not reached its broker: {cause}");
+        let what = format!("the end of an attempt has not reached its broker: {cause}");
         Err(Error::new(Status::BrokerUnavailable, what).advise("the message can be redelivered"))
     }
 }
@@ -309,15 +343,15 @@ impl Member for ClusterConsumer {
     }
 
     fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()> {
-        let retry = |one: &Delivery| {
-            let retried = self.retry_later(one).map(drop);
-            retried.inspect_err(|_| self.session.forget(one.lease()))
-        };
-        deliveries.iter().map(retry).fold(Ok(()), Result::and)
+        deliveries.iter().map(|one| self.retry_later(one).map(drop)).fold(Ok(()), Result::and)
     }
 
     fn give_back(&self, delivery: &Delivery) -> bool {
         self.session.release(delivery)
+    }
+
+    fn defer_endings(&self) {
+        self.session.defers_endings.store(true, Ordering::Relaxed);
     }
 
     fn stop_polls(&self) {
@@ -343,11 +377,16 @@ impl Leaseholder for Session {
 
     fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
         self.client.check()?;
-        let failed = self.fail_lease(delivery.lease(), failure, delivery.error().as_deref());
-        failed.inspect(|_| delivery.forget_error())
+        let ending = Ending::Failed(failure, delivery.reason());
+        self.end_for_program(delivery.lease(), ending).inspect(|_| delivery.forget_error())
     }
 
     fn release(&self, delivery: &Delivery) -> bool {
-        self.is_usable() && self.release_lease(delivery.lease(), false)
+        let ending = Ending::GivenBack { is_crash: false };
+        self.is_usable() && self.end_for_program(delivery.lease(), ending).unwrap_or(false)
+    }
+
+    fn is_cancelled(&self, _: &Delivery) -> bool {
+        false
     }
 }

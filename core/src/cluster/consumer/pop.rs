@@ -5,27 +5,28 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::Session;
-use super::leases::{Handle, Job, Lease, State};
+use super::leases::{Ending, Handle, Job, Lease, State};
 use super::sources::{Content, LOOK_EVERY, Popped, Source};
 use crate::cluster::client::{Answer, Call, Records, code, is_unanswered, now_ms};
-use crate::cluster::producer::PROPERTY_ATTEMPTS;
+use crate::cluster::producer::{PROPERTY_ATTEMPTS, PROPERTY_ORIGIN_GROUP};
 use crate::delivery::group::{
-    Delivery, Failure, Leaseholder, Outcome, Rate, Receipt, Receiver, first_topic,
+    Delivery, Failure, Leaseholder, Outcome, Rate, Reason, Receipt, Receiver, first_topic,
 };
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
 use crate::files::codec::properties::{
-    PROPERTY_EXPIRES, PROPERTY_MOVED, PROPERTY_RETRY_TOPIC, PROPERTY_UNIQUE_KEY,
+    PROPERTY_DELIVERED, PROPERTY_EXPIRES, PROPERTY_MOVED, PROPERTY_RETRY_TOPIC,
 };
 use crate::log::commit_log::MessageView;
 use crate::replication::remoting::Request;
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 use crate::types::names::RETRY_TOPIC_PREFIX;
+use crate::types::status::Status;
 
 /// The most messages that a broker returns for one POP.
 const MAX_POPPED: usize = 32;
-/// The most POPs of one call that find nothing for the program, and the most that are repeated
-/// because the queue was in use. After that, the call looks at its time limit.
+/// The most POPs of one call that find nothing for the program, beside one for each source, and the
+/// most that are repeated because the queue was in use. After that, the call looks at its time.
 const MAX_POPS: usize = 64;
 const MAX_REPEATS: usize = 8;
 /// A broker looks at fewer offsets of a queue for one POP.
@@ -40,14 +41,16 @@ struct Taken {
     crashes: i32,
     /// Whether a broker has copied it after a lease had ended.
     is_revived: bool,
+    /// Whether that was for another group, whose retry topic has the same name.
+    is_foreign: bool,
 }
 
 impl Session {
     /// Returns messages if there are any now, and else when to look again.
     pub(super) fn take(&self, max_messages: usize) -> Result<(Vec<Delivery>, Instant)> {
-        let mut failure = self.find_sources().err().filter(|error| !is_unanswered(error));
-        let mut repeats = 0;
-        for _ in 0..MAX_POPS {
+        let mut failure = self.find_sources().err().and_then(|error| self.unless_outage(error));
+        let (mut repeats, sources) = (0, self.sources.lock().len());
+        for _ in 0..MAX_POPS + sources {
             let now = Instant::now();
             let count = match self.reserve(max_messages, now) {
                 Ok(count) => count,
@@ -66,8 +69,7 @@ impl Session {
                 outcome = self.pop(&source, count);
             }
             let (popped, found) = outcome.unwrap_or_else(|error| {
-                // The consumer continues when the broker is back.
-                failure = Some(error).filter(|error| !is_unanswered(error)).or(failure.take());
+                failure = self.unless_outage(error).or(failure.take());
                 (Popped::Failed, Vec::new())
             });
             self.unreserve(count, found.len());
@@ -80,6 +82,15 @@ impl Session {
             }
         }
         Ok((Vec::new(), Instant::now()))
+    }
+
+    /// The consumer waits while a broker is away, or an operator has paused its group or topic.
+    fn unless_outage(&self, error: Error) -> Option<Error> {
+        if !is_unanswered(&error) && error.status() != Status::PermissionDenied {
+            return Some(error);
+        }
+        self.warn(&error, "a consumer waits, and continues by itself");
+        None
     }
 
     fn rate(&self) -> Option<Rate> {
@@ -122,7 +133,8 @@ impl Session {
             .with("maxMsgNums", count)
             .with("invisibleTime", lease.as_millis())
             .with("pollTime", 0)
-            .with("bornTime", 0)
+            // No clock lets the request look late. With ACL 2, RocketMQ 5.3 takes 0 for a time.
+            .with("bornTime", i64::MAX / 2)
             // A queue without an offset begins with its first message.
             .with("initMode", 0)
             .with("expType", "TAG")
@@ -141,12 +153,18 @@ impl Session {
                 self.client.ensure_group(&source.broker, &self.copies.group)?;
                 return Ok((Popped::NoneYet, Vec::new()));
             }
+            _ if answer.lacks_queue() && source.content == Content::Messages => {
+                self.client.recheck_route(&source.topic, &source.broker)?;
+                return Ok((Popped::Failed, Vec::new()));
+            }
             // A slave that has become the master can have the records without the topic.
-            code::NO_TOPIC if source.content != Content::Messages => {
-                let route = self.client.known_route(&source.topic);
-                let count = route.iter().flat_map(|it| &it.queues).map(|it| it.id + 1).max();
-                self.client.restore_queues(&source.broker, &source.topic, count.unwrap_or(1))?;
+            _ if answer.lacks_queue() => {
+                self.client.restore_queues(&source.broker, &source.topic, source.queue_id + 1)?;
                 return Ok((Popped::NoneYet, Vec::new()));
+            }
+            // A broker that starts or stops fails with any exception.
+            code::SYSTEM_ERROR if !answer.remark().contains("timerWheelEnable") => {
+                return Err(answer.refusal().with_status(Status::BrokerUnavailable));
             }
             _ => return Err(answer.refusal()),
         }
@@ -160,7 +178,12 @@ impl Session {
         }
         let consumer: std::sync::Weak<dyn Leaseholder> = self.own.clone();
         let receiver = Receiver::new(Arc::clone(&self.copies.group), consumer);
-        let messages = all.into_iter().zip(records.into_messages());
+        let restored = |(taken, message): (Taken, _)| match taken.is_revived && !taken.is_foreign {
+            true => self.original(&source.broker, message).map(|message| (taken, message)),
+            false => Ok((taken, message)),
+        };
+        let messages = all.into_iter().zip(records.into_messages()).map(restored);
+        let messages = messages.collect::<Result<Vec<_>>>()?.into_iter();
         let found =
             messages.filter_map(|(taken, it)| self.deliver(source, taken, it, begin, &receiver));
         let found = found.collect();
@@ -194,6 +217,9 @@ impl Session {
             _ if is_elsewhere => 0,
             _ => times,
         };
+        let is_foreign = record.property(PROPERTY_ORIGIN_GROUP).is_some_and(|group| {
+            group != *self.copies.group && pop_origin(&group, &topic).is_some()
+        });
         let handle = Handle {
             broker: Arc::clone(&source.broker),
             topic: if is_elsewhere { topic.into() } else { Arc::clone(&source.topic) },
@@ -205,40 +231,23 @@ impl Session {
             revive_queue: answer.number("reviveQid").ok()?,
         };
         let crashes = times.saturating_sub(attempts).max(0);
-        Some(Taken { handle, attempts, crashes, is_revived: is_elsewhere })
+        Some(Taken { handle, attempts, crashes, is_revived: is_elsewhere, is_foreign })
     }
 
-    /// Lets a record look as it would in a directory. There, a crash is no attempt, and does not
-    /// change the id of a message.
+    /// Lets a record look as it would in a directory. There, a crash is no attempt.
     fn restore(&self, records: &mut Records, index: usize, taken: &Taken) {
         let (broker, Some(record)) = (&taken.handle.broker, records.get(index)) else { return };
-        let first = taken.is_revived.then(|| self.original(taken, &record)).flatten();
         let route = self.client.known_route(&record.topic());
         let number = route.and_then(|route| route.number_of(broker, record.queue_id()));
         records.set_reconsume_times(index, taken.attempts);
-        if let Some(number) = first.as_ref().map(MessageView::queue_id).or(number) {
-            records.set_queue_id(index, number);
-        }
-        first.iter().for_each(|first| records.set_physical_offset(index, first.physical_offset()));
-    }
-
-    /// The record of which a broker has made this copy, if it can be found by its key.
-    fn original(&self, taken: &Taken, copy: &RecordView<'_>) -> Option<MessageView> {
-        let topic = copy.topic();
-        let topic = pop_origin(&self.copies.group, &topic).unwrap_or(&topic);
-        let key = copy.property(PROPERTY_UNIQUE_KEY)?;
-        let found = self.offsets.queues.search(&taken.handle.broker, (topic, &key), (0, i64::MAX));
-        let is_it = |it: &MessageView| {
-            (it.born_timestamp_ms(), it.body_crc()) == (copy.born_timestamp_ms(), copy.body_crc())
-        };
-        found.ok()?.messages.into_iter().find(is_it)
+        number.into_iter().for_each(|number| records.set_queue_id(index, number));
     }
 
     /// Begins the lease of a message. Returns it unless the consumer ends it itself.
     fn deliver(
         &self,
         source: &Source,
-        Taken { handle, attempts, crashes, is_revived }: Taken,
+        Taken { handle, attempts, crashes, is_revived, is_foreign }: Taken,
         message: MessageView,
         begin: Instant,
         receiver: &Arc<Receiver>,
@@ -248,7 +257,15 @@ impl Session {
         let (queue_id, offset) = (message.queue_id(), message.queue_offset().get());
         let job = Job { message: message.clone(), attempts, crashes };
         let (ends, due) = (begin + self.lease(), timeout.and_then(|it| begin.checked_add(it)));
-        let lease = Lease { handle, job, state: State::Held, ends, due };
+        let lease = Lease {
+            handle,
+            job,
+            state: State::Held,
+            ends,
+            due,
+            owed: None,
+            has_failed_to_end: false,
+        };
         let id = self.leases.lock().add(lease, begin + self.lease() / 2);
         let is_copy = source.content != Content::Messages;
         let first = match is_copy {
@@ -256,28 +273,30 @@ impl Session {
             false => source.topic.to_string(),
         };
         let is_new = attempts == 0 && (!is_copy || message.property(PROPERTY_MOVED).is_some());
+        let was_taken = crashes > 0 || message.property(PROPERTY_DELIVERED).is_some();
         let expires_ms = message.property(PROPERTY_EXPIRES).and_then(|it| it.parse::<i64>().ok());
-        let copy_after =
-            |delay| self.replace(id, crashes, |retry, log| retry.give_back(log, &message, delay));
-        let ended = match self.options.subscriptions.get(&first) {
-            Some(filter) if (is_new || !is_copy) && !filter.matches(&message) => {
-                Ok(self.acknowledge(id))
-            }
-            _ if is_new && expires_ms.is_some_and(|end_ms| end_ms <= now_ms()) => {
+        if is_new && !is_foreign {
+            self.series.take_over(&message);
+        }
+        let give_up = |error: &str| Some(Ending::Failed(Failure::GiveUp, Reason::new(error, "")));
+        // `None` acknowledges the message.
+        let ending = match self.options.subscriptions.get(&first) {
+            _ if is_foreign => None,
+            Some(filter) if (is_new || !is_copy) && !filter.matches(&message) => None,
+            _ if is_new && !was_taken && expires_ms.is_some_and(|end_ms| end_ms <= now_ms()) => {
                 self.expired.fetch_add(1, Ordering::Relaxed);
-                Ok(self.acknowledge(id))
+                None
             }
-            _ if source.content == Content::Inherited => copy_after(None),
+            _ if source.content == Content::Inherited => Some(Ending::PassedOn(None)),
             None if message.property(PROPERTY_RETRY_TOPIC).is_some() => {
-                copy_after(Some(PASS_ON_AFTER))
+                Some(Ending::PassedOn(Some(PASS_ON_AFTER)))
             }
             _ if crashes >= max_crashes => {
-                let error = format!("max_crashes was reached after {crashes} crashes and timeouts");
-                self.fail_lease(id, Failure::GiveUp, Some(&error))
+                give_up(&format!("max_crashes was reached after {crashes} crashes and timeouts"))
             }
             // A broker counts the crashes in an orderly queue as attempts.
             _ if is_orderly && self.is_far_beyond_limit(attempts, max_crashes) => {
-                self.fail_lease(id, Failure::GiveUp, Some("max_crashes was reached"))
+                give_up("max_crashes was reached")
             }
             _ => {
                 let was_delivered = is_revived || is_copy || attempts > 0;
@@ -296,9 +315,10 @@ impl Session {
                 return Some(Delivery::new(message, receiver, &receipt));
             }
         };
-        if ended.is_err() {
-            self.forget(id);
-        }
+        match ending {
+            Some(ending) => self.end_or_forget(id, ending),
+            None => self.acknowledge(id),
+        };
         None
     }
 

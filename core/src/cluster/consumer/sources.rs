@@ -14,6 +14,8 @@ use crate::types::names::retry_topics;
 pub(super) const ALL_QUEUES: i32 = -1;
 /// How long a broker waits with a notification. Its own retries do not end this wait.
 const NOTIFY_WITHIN: Duration = Duration::from_secs(1);
+/// With many priorities, each source adds so much to the wait of those without the retries.
+const NOTIFY_PER_SOURCE: Duration = Duration::from_millis(25);
 /// How soon an idle consumer looks for new routes, and for brokers that are up again.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(500);
 
@@ -39,6 +41,8 @@ pub(super) enum Content {
 #[derive(Debug)]
 struct Watched {
     source: Source,
+    /// False while the route does not have it.
+    is_wanted: bool,
     /// Whether it may have messages.
     is_ready: bool,
     is_popping: bool,
@@ -72,7 +76,10 @@ impl Sources {
     /// Chooses the source for the next POP: the next in turn, of those with the highest priority.
     pub(super) fn begin(&mut self, now: Instant) -> Option<(usize, Source)> {
         let is_open = |it: &Watched| {
-            it.is_ready && !it.source.broker.is_down() && it.not_before.is_none_or(|at| at <= now)
+            it.is_wanted
+                && it.is_ready
+                && !it.source.broker.is_down()
+                && it.not_before.is_none_or(|at| at <= now)
         };
         let priority = |it: &Watched| it.source.queue_id.max(0);
         let highest = self.all.iter().filter(|it| is_open(it)).map(priority).max()?;
@@ -98,6 +105,10 @@ impl Sources {
         it.not_before = (it.misses > 1 || popped == Popped::Failed).then(|| Instant::now() + pause);
         it.is_ready = popped != Popped::Nothing;
         !it.is_ready && !std::mem::replace(&mut it.is_watched, true)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.all.len()
     }
 
     pub(super) fn is_popping(&self) -> bool {
@@ -126,15 +137,20 @@ impl Session {
 
     /// Makes a source ready again when its broker has a message, or after some time.
     pub(super) fn watch(&self, index: usize, source: &Source) {
+        let count = u32::try_from(self.sources.lock().len()).unwrap_or(u32::MAX);
+        let wait = match source.queue_id > 0 && !self.pops_in_order(source) {
+            true => NOTIFY_PER_SOURCE.saturating_mul(count).max(NOTIFY_WITHIN),
+            false => NOTIFY_WITHIN,
+        };
         let call = Call::new(Request::Notify)
             .on(&source.topic, source.queue_id)
             .with("consumerGroup", &self.copies.group)
             .with("order", self.pops_in_order(source))
             .with("attemptId", self.client.new_key())
-            .with("pollTime", NOTIFY_WITHIN.as_millis())
+            .with("pollTime", wait.as_millis())
             // The broker would compare a time with its own clock.
             .with("bornTime", 0)
-            .waiting(NOTIFY_WITHIN);
+            .waiting(wait);
         let (own, begin) = (self.own.clone(), Instant::now());
         source.broker.send(&call, move |_| {
             let Some(session) = own.upgrade() else { return };
@@ -149,7 +165,7 @@ impl Session {
         });
     }
 
-    /// Adds the sources that the routes have now. Creates the group and its retry topic on their
+    /// Uses the sources that the routes have now. Creates the group and its retry topic on their
     /// brokers.
     pub(super) fn find_sources(&self) -> Result<()> {
         let (version, now) = (self.client.routes_changed.get(), Instant::now());
@@ -162,16 +178,25 @@ impl Session {
         }
         sources.routes_seen = Some((version, Some(now + LOOK_EVERY)));
         let name = |it: &Source| (it.broker.name.clone(), Arc::clone(&it.topic), it.queue_id);
+        drop(sources);
+        let (wanted, mut is_complete) = (self.wanted_sources()?, true);
+        let names: BTreeSet<_> = wanted.iter().map(name).collect();
+        let mut sources = self.sources.lock();
+        for it in sources.all.iter_mut().filter(|it| it.source.content == Content::Messages) {
+            it.is_wanted = names.contains(&name(&it.source));
+        }
         let mut known: BTreeSet<_> = sources.all.iter().map(|it| name(&it.source)).collect();
         drop(sources);
-        let mut is_complete = true;
-        for source in self.wanted_sources()?.into_iter().filter(|it| known.insert(name(it))) {
+        let mut with_group = BTreeSet::new();
+        for source in wanted.into_iter().filter(|it| known.insert(name(it))) {
             if source.broker.is_down() {
                 is_complete = false;
                 continue;
             }
             if source.content == Content::Copies {
-                self.client.ensure_group(&source.broker, &self.copies.group)?;
+                if with_group.insert(source.broker.name.clone()) {
+                    self.client.ensure_group(&source.broker, &self.copies.group)?;
+                }
                 self.client.ensure_queues(
                     &source.broker,
                     &source.topic,
@@ -180,6 +205,7 @@ impl Session {
             }
             self.sources.lock().all.push(Watched {
                 source,
+                is_wanted: true,
                 is_ready: true,
                 is_popping: false,
                 is_watched: false,
@@ -200,7 +226,11 @@ impl Session {
         let own = [(&*copies, Content::Copies), (&*inherited, Content::Inherited)];
         let mut wanted = Vec::new();
         for (topic, content) in subscribed.chain(own) {
-            let Some(route) = self.client.route(topic)? else { continue };
+            let Some(route) = self.client.route(topic)? else {
+                // An operator has deleted it, and an append can create it again.
+                (content == Content::Messages).then(|| self.client.await_route(topic));
+                continue;
+            };
             // The id of a queue with retries is their priority.
             let is_by_queue = route.has_priorities || content != Content::Messages;
             // The highest priority is first, so the topic of copies grows in one step.

@@ -7,7 +7,9 @@
 mod completions;
 mod ends;
 mod outgoing;
+mod router;
 mod sender;
+mod target;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,15 +19,18 @@ use std::time::Instant;
 use completions::Completions;
 pub(super) use ends::End;
 use ends::Ends;
-pub(super) use outgoing::{Encoder, Outgoing, PROPERTY_ATTEMPTS, PROPERTY_PRODUCER_GROUP};
+pub(super) use outgoing::{
+    Encoder, Outgoing, PROPERTY_ATTEMPTS, PROPERTY_ORIGIN_GROUP, PROPERTY_PRODUCER_GROUP,
+    is_of_record,
+};
 use parking_lot::Mutex;
+use router::Router;
 use sender::Sender;
+use target::Selector;
+pub(super) use target::Target;
 
-use super::client::{Client, Peer, Queue, Route, Slot};
-use crate::files::codec::java_hash;
-use crate::log::commit_log::{check_queue_id, check_topic};
+use super::client::{Client, Peer, Slot};
 use crate::log::flush::CompletionSink;
-use crate::log::writer::ANY_QUEUE;
 use crate::runtime::error::{Error, Result};
 use crate::sys::sync::Condvar;
 use crate::types::message::{EncodedBatch, Message};
@@ -41,6 +46,7 @@ pub(super) struct Producer {
     pub(super) client: Arc<Client>,
     pub(super) encoder: Encoder,
     own: Weak<Self>,
+    router: Router,
     senders: Mutex<HashMap<String, Arc<Sender>>>,
     completions: Completions,
     waiting: Mutex<Waiting>,
@@ -61,23 +67,21 @@ struct Waiting {
     is_closed: bool,
 }
 
-/// A message on its way to a queue.
-pub(super) struct Entry {
-    pub(super) message: Outgoing,
-    pub(super) target: Target,
+/// A message on its way to a queue, or with a [`Selector`] while that is not chosen.
+struct Entry<To = Target> {
+    message: Outgoing,
+    target: To,
     /// Set when an earlier message of the same call has failed.
     is_cancelled: Option<Arc<AtomicBool>>,
     done: Done,
     epoch: u64,
 }
 
-#[derive(Debug, Clone)]
-pub(super) struct Target {
-    pub(super) queue: Queue,
-    /// The number of the queue in its route.
-    number: i32,
-    /// Whether another broker will do if this one takes nothing.
-    is_movable: bool,
+impl<From> Entry<From> {
+    fn to<To>(self, target: To) -> Entry<To> {
+        let Self { message, is_cancelled, done, epoch, .. } = self;
+        Entry { message, target, is_cancelled, done, epoch }
+    }
 }
 
 enum Done {
@@ -92,6 +96,7 @@ impl Producer {
             client: Arc::clone(client),
             encoder,
             own: Weak::clone(own),
+            router: Router::new(),
             senders: Mutex::default(),
             completions,
             waiting: Mutex::default(),
@@ -125,6 +130,21 @@ impl Producer {
         answered.and(queued)
     }
 
+    /// Like [`Self::append_all`]. Also tells which messages after a failed one are stored.
+    pub(super) fn append_each(
+        &self,
+        messages: Vec<(Outgoing, Target)>,
+    ) -> Vec<Result<AppendResult>> {
+        let is_cancelled = Arc::<AtomicBool>::default();
+        let add = |(message, target)| {
+            let slot = Slot::new();
+            let done = Done::Slot(Arc::clone(&slot));
+            self.add(message, target, Some(Arc::clone(&is_cancelled)), done).map(|()| slot)
+        };
+        let slots: Vec<_> = messages.into_iter().map(add).collect();
+        slots.into_iter().map(|slot| self.client.wait(&*slot?)).collect()
+    }
+
     pub(super) fn append_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
         self.client.check()?;
         let message = self.encoder.batch(&self.client, batch)?;
@@ -138,16 +158,23 @@ impl Producer {
         self.client.wait(&slot)
     }
 
-    /// Begins an append, whose result goes to `sink`.
+    /// Begins an append, whose result goes to `sink`. This makes no request.
     pub(super) fn submit(
         &self,
         message: &Message<'_>,
         sink: &Arc<dyn CompletionSink>,
         token: u64,
     ) -> Result<()> {
-        let (message, target) = self.prepare(message)?;
+        let (encoded, selector) =
+            self.counted(|| Ok((self.encode(message)?, Selector::of(message)?)))?;
         self.completions.start()?;
-        self.add(message, target, None, Done::Sink(Arc::clone(sink), token))
+        let done = Done::Sink(Arc::clone(sink), token);
+        let route = self.client.known_route(message.topic);
+        let route = route.filter(|_| !self.router.has(message.topic));
+        match route.and_then(|route| selector.choose(&route)) {
+            Some(target) => self.add(encoded, target, None, done),
+            None => self.admit(encoded, selector, None, done).map(|it| self.route_later(it, None)),
+        }
     }
 
     /// Gives `sink` the result of an append that is complete.
@@ -169,46 +196,29 @@ impl Producer {
     }
 
     pub(super) fn prepare(&self, message: &Message<'_>) -> Result<(Outgoing, Target)> {
+        self.counted(|| Ok((self.encode(message)?, self.target_of(message)?)))
+    }
+
+    fn encode(&self, message: &Message<'_>) -> Result<Outgoing> {
+        self.encoder.message(&self.client, message, &[])
+    }
+
+    /// Makes the checks of a message, and counts it if it is refused.
+    fn counted<T>(&self, checks: impl FnOnce() -> Result<T>) -> Result<T> {
         self.client.check()?;
-        let encoded = self.encoder.message(&self.client, message, &[]);
-        let prepared = encoded.and_then(|encoded| Ok((encoded, self.target_of(message)?)));
-        prepared.inspect_err(|_| {
+        checks().inspect_err(|_| {
             self.refused.fetch_add(1, Ordering::Relaxed);
         })
     }
 
-    /// Chooses the queue of a message. Creates its topic if necessary.
+    /// Chooses the queue of a message, after those of earlier ones. Creates its topic if necessary.
     pub(super) fn target_of(&self, message: &Message<'_>) -> Result<Target> {
-        let Message { topic, queue_id, priority, .. } = *message;
-        check_topic(topic)?;
-        let is_free = queue_id == ANY_QUEUE || priority > 0;
-        if !is_free {
-            check_queue_id(queue_id)?;
-        }
-        let choose = |route: &Route| match is_free {
-            _ if priority > 0 && !route.has_priorities => None,
-            true => Target::choose(route, priority, message.keys.first().copied()),
-            false => Target::at(route, queue_id),
-        };
-        // Another program may have changed the topic a moment ago.
-        let target = match choose(&*self.client.ensure_topic(topic)?) {
-            None => self.client.fresh_route(topic)?.and_then(|route| choose(&route)),
-            chosen => chosen,
-        };
-        target.ok_or_else(|| match is_free {
-            true if priority > 0 => Error::new(
-                Status::InvalidArgument,
-                format!("topic {topic:?} has no priorities: create it with priorities"),
-            ),
-            true => {
-                Error::new(Status::NotWriteable, format!("no broker takes messages of {topic}"))
-            }
-            false => Error::new(Status::QueueIdIllegal, format!("{topic} has no queue {queue_id}"))
-                .advise("on a cluster, give the topic its queues with create_topic"),
-        })
+        let selector = Selector::of(message)?;
+        self.router.wait_for(message.topic, self)?;
+        selector.find(&self.client, message.topic)
     }
 
-    /// Waits until there is room, and gives the message to its sender.
+    /// Gives the message to its sender.
     fn add(
         &self,
         message: Outgoing,
@@ -217,6 +227,17 @@ impl Producer {
         done: Done,
     ) -> Result<()> {
         let sender = self.sender(&target.queue.broker)?;
+        self.admit(message, target, is_cancelled, done).map(|entry| sender.add(entry))
+    }
+
+    /// Waits until there is room. The entry must get to [`Self::finish`].
+    fn admit<To>(
+        &self,
+        message: Outgoing,
+        target: To,
+        is_cancelled: Option<Arc<AtomicBool>>,
+        done: Done,
+    ) -> Result<Entry<To>> {
         let mut waiting = self.waiting.lock();
         // Each waiting message is answered or fails in time.
         while waiting.bytes > MAX_WAITING_BYTES && !waiting.is_closed {
@@ -228,9 +249,7 @@ impl Producer {
         let epoch = waiting.epoch;
         waiting.bytes += message.size_bytes();
         *waiting.epochs.entry(epoch).or_default() += 1;
-        drop(waiting);
-        sender.add(Entry { message, target, is_cancelled, done, epoch });
-        Ok(())
+        Ok(Entry { message, target, is_cancelled, done, epoch })
     }
 
     /// Waits until the messages so far are answered or have failed.
@@ -260,27 +279,17 @@ impl Producer {
     }
 
     /// Gives a message to another broker of its topic. Returns it if there is none that is up.
-    fn move_elsewhere(&self, mut entry: Entry) -> Option<Entry> {
-        let Target { queue, is_movable: true, .. } = &entry.target else { return Some(entry) };
-        let other = self.client.known_route(&entry.message.topic).and_then(|route| {
-            let fits = |other: &Queue| {
-                other.is_writable
-                    && !other.broker.is_down()
-                    && other.broker.name != queue.broker.name
-                    && (other.id == queue.id || !route.has_priorities)
-            };
-            Target::in_turn(&route, fits)
-        });
+    fn move_elsewhere(&self, entry: Entry) -> Option<Entry> {
+        let route = self.client.known_route(&entry.message.topic);
+        let other = route.and_then(|route| entry.target.elsewhere(&route));
         let sender = other.as_ref().and_then(|other| self.sender(&other.queue.broker).ok());
         let (Some(other), Some(sender)) = (other, sender) else { return Some(entry) };
-        // It moves only once, so that its time limit holds.
-        entry.target = other.fixed();
-        sender.add(entry);
+        sender.add(entry.to(other));
         None
     }
 
     /// Tells the caller what has become of a message.
-    fn finish(&self, entry: Entry, result: Result<AppendResult>) {
+    fn finish<To>(&self, entry: Entry<To>, result: Result<AppendResult>) {
         let bytes = entry.message.size_bytes();
         match &result {
             Ok(placed) => {
@@ -327,41 +336,5 @@ impl Producer {
         let [messages, bytes, refused] =
             [&self.messages, &self.bytes, &self.refused].map(|it| it.load(Ordering::Relaxed));
         StoreStats { messages, bytes, refused, ..StoreStats::default() }
-    }
-}
-
-impl Target {
-    pub(super) fn at(route: &Route, number: i32) -> Option<Self> {
-        Some(Self { queue: route.queue(number)?.clone(), number, is_movable: false })
-    }
-
-    /// The same queue, but for a message that must not go to another broker.
-    pub(super) fn fixed(self) -> Self {
-        Self { is_movable: false, ..self }
-    }
-
-    /// Messages with one key get one queue. The others take turns, on brokers that are up.
-    fn choose(route: &Route, priority: u32, key: Option<&str>) -> Option<Self> {
-        let highest = route.queues.iter().filter(|it| it.is_writable).map(|it| it.id).max()?;
-        let level = i32::try_from(priority).unwrap_or(i32::MAX).min(highest);
-        let fits =
-            |queue: &Queue| queue.is_writable && (!route.has_priorities || queue.id == level);
-        match key {
-            Some(key) => Self::nth(route, java_hash(key).unsigned_abs() as usize, fits),
-            None => Self::in_turn(route, |queue| fits(queue) && !queue.broker.is_down())
-                .or_else(|| Self::in_turn(route, fits)),
-        }
-    }
-
-    fn in_turn(route: &Route, fits: impl Fn(&Queue) -> bool) -> Option<Self> {
-        let target = Self::nth(route, route.turn.fetch_add(1, Ordering::Relaxed), fits)?;
-        Some(Self { is_movable: true, ..target })
-    }
-
-    /// Counts through the queues that fit, again and again.
-    fn nth(route: &Route, index: usize, fits: impl Fn(&Queue) -> bool) -> Option<Self> {
-        let fitting = || route.numbered().filter(|(_, queue)| fits(queue));
-        let (number, _) = fitting().nth(index.checked_rem(fitting().count())?)?;
-        Self::at(route, number)
     }
 }

@@ -7,9 +7,10 @@ use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::batch::{BatchItems, encode_batch_item};
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::{
-    MAX_PROPERTIES_BYTES, PROPERTY_DELAY, PROPERTY_DELIVER_MS, PROPERTY_EXPIRES, PROPERTY_PRIORITY,
-    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_SENDER, PROPERTY_TRANSACTION_PREPARED,
-    PROPERTY_UNIQUE_KEY, PropertyIter, PropertySource,
+    MAX_PROPERTIES_BYTES, PROPERTY_CANCELS, PROPERTY_DELAY, PROPERTY_DELIVER_MS, PROPERTY_DUE,
+    PROPERTY_EXPIRES, PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
+    PROPERTY_ROLLED, PROPERTY_SENDER, PROPERTY_TRANSACTION_PREPARED, PROPERTY_UNIQUE_KEY,
+    PropertyIter, PropertySource,
 };
 use crate::files::codec::record::sys_flag;
 use crate::log::commit_log::{RecordBuilder, check_topic, properties_of, waits};
@@ -23,11 +24,26 @@ use crate::types::status::Status;
 /// The number of failed attempts in the copy of a job. Its record also counts crashes.
 pub(in crate::cluster) const PROPERTY_ATTEMPTS: &str = "CAIRN_ATTEMPTS";
 pub(in crate::cluster) const PROPERTY_PRODUCER_GROUP: &str = "PGROUP";
-/// Properties that describe one record, and not the message. So do those of the timer.
-const OF_A_RECORD: [&str; 10] = [
+/// From RocketMQ 5.5 on, the group for which a broker has copied a message after its lease.
+pub(in crate::cluster) const PROPERTY_ORIGIN_GROUP: &str = "ORIGIN_GROUP";
+const PROPERTY_CLUSTER: &str = "CLUSTER";
+/// Properties that describe one record, and not the message. A broker sets them or acts on them.
+const OF_A_RECORD: [&str; 22] = [
     "POP_CK",
     "1ST_POP_TIME",
-    "CLUSTER",
+    PROPERTY_CLUSTER,
+    "MSG_REGION",
+    "TRACE_ON",
+    PROPERTY_ORIGIN_GROUP,
+    "TIMER_DELAY_LEVEL",
+    "TIMER_DELAY_MS",
+    "TIMER_DELAY_SEC",
+    "TIMER_DEQUEUE_MS",
+    "TIMER_ENQUEUE_MS",
+    PROPERTY_CANCELS,
+    PROPERTY_DELIVER_MS,
+    PROPERTY_DUE,
+    PROPERTY_ROLLED,
     PROPERTY_ATTEMPTS,
     PROPERTY_DELAY,
     PROPERTY_PRODUCER_GROUP,
@@ -90,6 +106,7 @@ impl Encoder {
         check_topic(message.topic)?;
         self.builder.check(message, &mut self.builder.message(message, message.topic, 0))?;
         let own = own_properties(message);
+        check_names(&own.iter().map(|(name, _)| name.as_bytes()).collect::<Vec<_>>())?;
         let encoded = self.copy(client, &Message { properties: &own, ..*message }, more)?;
         check_size(encoded.properties.len(), MAX_BYTES_OF_MESSAGE).map(|()| encoded)
     }
@@ -118,9 +135,8 @@ impl Encoder {
             end.map(|end| (PROPERTY_EXPIRES, end.to_string())),
             (message.priority > 0).then(|| (PROPERTY_PRIORITY, message.priority.to_string())),
         ];
-        let is_kept = |name: &str| !OF_A_RECORD.contains(&name) && !name.starts_with("TIMER_");
-        let mut pairs: Vec<_> =
-            message.properties.iter().copied().filter(|it| is_kept(it.0)).collect();
+        let mut pairs = message.properties.to_vec();
+        pairs.retain(|(name, _)| !is_of_record(name));
         pairs.extend(added.iter().flatten().map(|(name, value)| (*name, &**value)));
         pairs.extend(given.is_none().then_some((PROPERTY_UNIQUE_KEY, &*key)));
         pairs.extend(more);
@@ -146,6 +162,11 @@ impl Encoder {
                 && !message.topic.starts_with(RETRY_TOPIC_PREFIX),
             key,
         })
+    }
+
+    /// For how many milliseconds a message waits because of its delay level.
+    pub(in crate::cluster) fn level_ms(&self, message: &Message<'_>) -> Result<i64> {
+        Ok(self.builder.wait_ms(self.builder.level(message, message.topic)?))
     }
 
     /// The delay level of a message for the broker, and its time. The broker does not know levels
@@ -180,6 +201,7 @@ impl Encoder {
             let mut properties = Vec::new();
             source.encode(&mut properties);
             check_size(properties.len(), MAX_BYTES_OF_MESSAGE)?;
+            check_names(&PropertyIter::new(&properties).map(|(name, _)| name).collect::<Vec<_>>())?;
             encode_batch_item(&mut body, item.flag, item.body, &properties)?;
         }
         let head = self.copy(client, &Message { body: &[], ..*shared }, &[])?;
@@ -194,6 +216,26 @@ fn encode(source: &PropertySource<'_>) -> Result<String> {
     source.encode(&mut bytes);
     check_size(bytes.len(), MAX_BYTES_OF_COPY)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+pub(in crate::cluster) fn is_of_record(property: &str) -> bool {
+    OF_A_RECORD.contains(&property)
+}
+
+/// Refuses a property that would not arrive. A program can pass on all properties of a message that
+/// it has read, and these are then left out.
+fn check_names(names: &[&[u8]]) -> Result<()> {
+    let has = |name: &str| names.contains(&name.as_bytes());
+    let is_passed_on = has(PROPERTY_CLUSTER) && has(PROPERTY_UNIQUE_KEY)
+        || has(PROPERTY_REAL_TOPIC) && has(PROPERTY_REAL_QUEUE_ID);
+    // As in a directory, `DELAY` sets the delay level.
+    match OF_A_RECORD.iter().find(|name| **name != PROPERTY_DELAY && has(name)) {
+        Some(name) if !is_passed_on => {
+            let what = format!("a broker would drop or overwrite the property {name}");
+            Err(Error::new(Status::PropertiesIllegal, what).advise("give it another name"))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn check_size(bytes: usize, most: usize) -> Result<()> {
@@ -242,7 +284,8 @@ impl Outgoing {
         Ok(Call::new(if is_batch { Request::SendBatch } else { Request::Send })
             .with("a", group)
             .with("b", &self.topic)
-            .with("c", "TBW102")
+            // With `TBW102` as its model, a broker would create a missing topic in another form.
+            .with("c", &self.topic)
             .with("d", queue_id + 1)
             .with("e", queue_id)
             .with("f", self.sys_flag)

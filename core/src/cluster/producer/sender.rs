@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use super::router::not_stored;
 use super::{End, Entry, Producer};
-use crate::cluster::client::{Answer, Peer, RETRY_AFTER, code, now_ms};
+use crate::cluster::client::{Answer, Outcome, Peer, RETRY_AFTER, now_ms};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};
 use crate::types::offset::{AppendResult, QueueOffset, decode_offset_message_id};
@@ -138,7 +139,27 @@ impl Lanes {
 
     fn settle(&self, key: &LaneKey, lane: &mut Lane, answer: Result<Answer>) {
         let sent = std::mem::take(&mut lane.sent);
-        match answer.and_then(|answer| positions(&answer, &sent)) {
+        let unknown = |error: Error| error.advise("the message may or may not be stored");
+        let stored = match Outcome::of(answer) {
+            Outcome::Stored(answer, late) => positions(&answer, &sent)
+                .map(|placed| (placed, late))
+                .map_err(|error| unknown(error.with_status(Status::OutcomeUnknown))),
+            Outcome::NotStored(error) if error.status() == Status::BrokerUnavailable => {
+                sent.into_iter().rev().for_each(|entry| lane.queued.push_front(entry));
+                return self.postpone(lane, &error);
+            }
+            Outcome::NoQueue(error) => {
+                let entries = sent.into_iter().chain(lane.queued.drain(..));
+                return entries.for_each(|entry| self.route_again(entry, &error));
+            }
+            Outcome::NotStored(error) => Err(error),
+            Outcome::Unknown(error) => {
+                // A search for the messages then waits for the broker's index.
+                self.producer.undispatched.raise(&self.broker.name, End::UNKNOWN);
+                Err(unknown(error))
+            }
+        };
+        match stored {
             Ok((placed, late)) => {
                 lane.refused = None;
                 if let Some((entry, placed)) = sent.last().zip(placed.last()) {
@@ -150,17 +171,17 @@ impl Lanes {
                     self.producer.finish(entry, late.map_or(Ok(placed), Err));
                 }
             }
-            Err(error) if error.status() == Status::BrokerUnavailable => {
-                sent.into_iter().rev().for_each(|entry| lane.queued.push_front(entry));
-                self.postpone(lane, &error);
-            }
             Err(error) => {
-                let error = match error.status() {
-                    Status::OutcomeUnknown => error.advise("the message may or may not be stored"),
-                    _ => error,
-                };
                 sent.into_iter().for_each(|entry| self.producer.finish(entry, Err(error.clone())));
             }
+        }
+    }
+
+    /// An operator has deleted the topic, or lowered the number of its queues.
+    fn route_again(&self, entry: Entry, cause: &Error) {
+        match entry.target.selector {
+            Some(selector) => self.producer.route_later(entry.to(selector), Some(&self.broker)),
+            None => self.producer.finish(entry, Err(not_stored(cause))),
         }
     }
 
@@ -172,35 +193,19 @@ impl Lanes {
         lane.queued = staying.collect();
         lane.refused = Some((since, now + RETRY_AFTER));
         if now - since >= self.producer.client.timeout {
-            let error = cause.clone().advise("the message was not stored");
-            lane.queued.drain(..).for_each(|entry| self.producer.finish(entry, Err(error.clone())));
+            let fail = |entry| self.producer.finish(entry, Err(not_stored(cause)));
+            lane.queued.drain(..).for_each(fail);
         }
     }
 }
 
-/// Where the broker has stored the messages, and why they are not as safe as it wants them to be.
-fn positions(answer: &Answer, sent: &[Entry]) -> Result<(Vec<AppendResult>, Option<Error>)> {
-    let late = |status, what| Some(Error::new(status, what));
-    let late = match answer.code() {
-        code::SUCCESS => None,
-        code::FLUSH_DISK_TIMEOUT => late(Status::FlushTimeout, "the broker's sync took too long"),
-        code::SLAVE_NOT_AVAILABLE => late(Status::NotEnoughReplicas, "the broker has no slave"),
-        code::FLUSH_SLAVE_TIMEOUT => late(Status::ReplicaTimeout, "the broker's slave is late"),
-        code::SYSTEM_ERROR if answer.remark().starts_with("in-sync replicas not enough") => {
-            return Err(answer.refusal().with_status(Status::BrokerUnavailable));
-        }
-        // This can be an exception after the message was stored.
-        code::SYSTEM_ERROR if !answer.remark().contains("timer message") => {
-            return Err(answer.refusal().with_status(Status::OutcomeUnknown));
-        }
-        _ => return Err(answer.refusal()),
-    };
-    let unknown = |error: Error| error.with_status(Status::OutcomeUnknown);
-    let mut offset: u64 = answer.number("queueOffset").map_err(unknown)?;
+/// Where the broker has stored the messages.
+fn positions(answer: &Answer, sent: &[Entry]) -> Result<Vec<AppendResult>> {
+    let mut offset: u64 = answer.number("queueOffset")?;
     let (mut ids, now_ms) = (answer.text("msgId").split(','), now_ms());
     let position = |entry: &Entry| {
         let id = ids.next().and_then(decode_offset_message_id);
-        let (store_host, physical_offset) = id.ok_or_else(|| unknown(answer.malformed("msgId")))?;
+        let (store_host, physical_offset) = id.ok_or_else(|| answer.malformed("msgId"))?;
         let (queue_offset, message_count) = (QueueOffset::new(offset), entry.message.count());
         offset = offset.saturating_add(message_count.into());
         Ok(AppendResult {
@@ -214,5 +219,5 @@ fn positions(answer: &Answer, sent: &[Entry]) -> Result<(Vec<AppendResult>, Opti
             is_repeated: false,
         })
     };
-    Ok((sent.iter().map(position).collect::<Result<_>>()?, late))
+    sent.iter().map(position).collect()
 }

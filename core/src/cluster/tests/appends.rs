@@ -185,10 +185,12 @@ fn closing_waits_until_a_run_of_a_series_has_freed_its_lock() {
     }]);
     let route = json!({ "brokerDatas": listed, "queueDatas": listed });
     broker.on(&[Request::Route], move |_| Reply::body(&route));
+    broker.on(&[Request::Topic], move |_| Reply::body(&listed[0]));
     let is_locked = Arc::<AtomicBool>::default();
     let locks = Arc::clone(&is_locked);
-    broker.on(&[Request::Lock], move |_| {
-        locks.store(true, Ordering::SeqCst);
+    broker.on(&[Request::Lock], move |count| {
+        // The first lock is for the list of the topic's series.
+        locks.store(count > 0, Ordering::SeqCst);
         std::thread::sleep(Duration::from_millis(200));
         Reply::body(&json!({ "lockOKMQSet": [{}] }))
     });
@@ -196,5 +198,80 @@ fn closing_waits_until_a_run_of_a_series_has_freed_its_lock() {
     store.every("1s", "tick", &job("a")).unwrap();
     wait_until(|| is_locked.load(Ordering::SeqCst));
     store.close().unwrap();
-    assert_eq!([Request::Lock, Request::Unlock].map(|it| broker.seen(it).len()), [1, 1]);
+    assert_eq!([Request::Lock, Request::Unlock].map(|it| broker.seen(it).len()), [2, 2]);
+}
+
+#[test]
+fn a_key_keeps_its_queue_when_the_name_server_forgets_a_master() {
+    let [first, second] = [(); 2].map(|()| Broker::start());
+    first.state.lock().brokers.push(("b", second.address.clone()));
+    // The hash of "a" is odd, and that of "b" is even.
+    let queues = |timeout_ms| {
+        let store = open(&first.address, timeout_ms);
+        [["a"], ["b"]].map(|keys| store.append(&job("job").keys(&keys)).map(|it| it.queue_id))
+    };
+    assert_eq!(queues(LONG_MS).map(Result::unwrap), [1, 0]);
+    first.state.lock().brokers.pop();
+    let [absent, present] = queues(2000);
+    assert!(absent.unwrap_err().to_string().contains("no master of the broker b"));
+    assert_eq!(present.unwrap(), 0);
+}
+
+#[test]
+fn a_name_server_that_knows_nothing_is_passed_over() {
+    let [restarted, broker] = [(); 2].map(|()| Broker::start());
+    restarted.state.lock().brokers.clear();
+    open(&format!("{},{}", restarted.address, broker.address), LONG_MS).append(&job("a")).unwrap();
+    assert_eq!(restarted.seen(Request::SetValue).len(), 1);
+}
+
+#[test]
+fn an_error_names_the_broker_that_cannot_be_reached() {
+    let name_server = Broker::start();
+    name_server.state.lock().brokers = vec![("a", NOWHERE.to_owned())];
+    name_server.on(&[Request::Route], |_| Reply::code(17));
+    let error = open(&name_server.address, 2000).append(&job("a")).unwrap_err();
+    assert_eq!(error.status(), Status::BrokerUnavailable);
+    assert!(error.to_string().contains(NOWHERE), "{error}");
+}
+
+#[test]
+fn an_append_that_does_not_wait_makes_no_request_and_keeps_its_turn() {
+    let broker = Broker::start();
+    let store = open(&broker.address, LONG_MS);
+    // The broker is silent meanwhile.
+    let state = broker.state.lock();
+    let futures = ["a", "b"].map(|body| store.append_async(&job(body)).unwrap());
+    drop(state);
+    store.append(&job("c")).unwrap();
+    futures.into_iter().for_each(|future| assert!(future.wait().is_ok()));
+    assert_eq!(broker.stored(), ["a", "b", "c"]);
+}
+
+#[test]
+fn a_message_for_a_deleted_topic_is_routed_once_more() {
+    let broker = Broker::start();
+    broker.on(SENDS, |count| if count == 1 { Reply::Usual } else { Reply::code(17) });
+    let store = open(&broker.address, LONG_MS);
+    store.append(&job("a")).unwrap();
+    assert_eq!(store.append(&job("b")).unwrap_err().status(), Status::BrokerRefused);
+    assert_eq!((broker.stored(), broker.seen(Request::Send).len()), (vec!["a".into()], 4));
+}
+
+#[test]
+fn a_wrong_file_for_tls_fails_the_opening() {
+    let (broker, directory) = (Broker::start(), tempfile::tempdir().unwrap());
+    let empty = directory.path().join("empty.pem");
+    std::fs::write(&empty, "").unwrap();
+    let empty = empty.display();
+    for (query, status) in [
+        (format!("tls_ca_file={empty}"), Status::InvalidArgument),
+        (format!("tls_ca_file={empty}.missing"), Status::PathNotFound),
+        (format!("tls_verify=false&tls_key_file={empty}"), Status::InvalidArgument),
+    ] {
+        let address = format!("rocketmq://{}?tls=true&{query}", broker.address);
+        let error = Store::open(address, &StoreOptions::default()).unwrap_err();
+        assert_eq!(error.status(), status, "{error}");
+    }
+    assert!(broker.seen(Request::Brokers).is_empty());
 }

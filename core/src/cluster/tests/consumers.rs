@@ -115,6 +115,58 @@ fn a_job_is_not_acknowledged_before_its_retry_is_stored() {
 }
 
 #[test]
+fn a_retry_whose_slave_is_late_is_stored() {
+    let broker = broker_with(handle(1), record());
+    let placed = json!({ "msgId": "7F00000100002A9F0000000000000007", "queueOffset": "3" });
+    broker.on(&[Request::Send], move |_| Reply::With(12, placed.clone(), Vec::new()));
+    let store = open(&broker.address, 60_000);
+    let consumer = join(&store);
+    assert!(consumer.retry_later(&next(&consumer)).unwrap());
+    consumer.commit().unwrap();
+    assert_eq!([Request::Send, Request::Acknowledge].map(|it| broker.seen(it).len()), [1, 1]);
+}
+
+#[test]
+fn the_consumer_repeats_a_retry_whose_answer_was_lost_and_that_it_cannot_find() {
+    let broker = broker_with(handle(1), record());
+    broker.on(&[Request::Send], |count| if count == 0 { Reply::Close } else { Reply::Usual });
+    broker.on(&[Request::State], |_| Reply::code(16));
+    let store = open(&broker.address, 60_000);
+    let consumer = join(&store);
+    let error = consumer.retry_later(&next(&consumer)).unwrap_err();
+    assert_eq!(error.status(), Status::OutcomeUnknown);
+    wait_until(|| !broker.seen(Request::Acknowledge).is_empty());
+    assert_eq!([Request::Search, Request::Send].map(|it| broker.seen(it).len()), [3, 2]);
+}
+
+#[test]
+fn a_deferred_retry_does_not_wait_for_the_broker_but_a_commit_does() {
+    let broker = broker_with(handle(1), record());
+    let store = open(&broker.address, 60_000);
+    let consumer = join(&store);
+    consumer.defer_endings();
+    let failed = next(&consumer);
+    // The broker is silent meanwhile.
+    let state = broker.state.lock();
+    assert!(consumer.retry_later(&failed).unwrap() && !consumer.acknowledge(&failed));
+    drop(state);
+    consumer.commit().unwrap();
+    assert_eq!((broker.stored().len(), broker.seen(Request::Acknowledge).len()), (1, 1));
+}
+
+#[test]
+fn a_poll_outlasts_a_paused_group_and_an_exception_of_the_broker() {
+    let (broker, record) = (Broker::start(), record());
+    broker.on(&[Request::Pop], move |count| match count {
+        0 => Reply::code(16),
+        1 => Reply::code(1),
+        _ => Reply::With(0, handle(1), record.clone()),
+    });
+    let store = open(&broker.address, 60_000);
+    assert_eq!(next(&join(&store)).message().body(), b"a job");
+}
+
+#[test]
 fn the_acknowledgement_has_the_handle_of_the_last_renewal() {
     let broker = broker_with(handle(1), record());
     broker.on(&[Request::Hide], |_| Reply::fields(handle(77)));

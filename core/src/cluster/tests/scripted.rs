@@ -1,6 +1,7 @@
 //! A broker that is also a name server. Each topic has one queue on each broker that it lists. A
 //! script can replace any answer.
 
+use std::collections::HashMap;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use std::thread::JoinHandle;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
+use crate::cluster::queues::SERIES_TOPIC;
 use crate::files::codec::batch::BatchItems;
 use crate::replication::remoting::{Command, Request};
 
@@ -47,6 +49,8 @@ pub(super) struct State {
     pub(super) brokers: Vec<(&'static str, String)>,
     /// The bodies of the stored messages.
     pub(super) stored: Vec<String>,
+    /// The key-value table of a name server.
+    values: HashMap<String, Value>,
     requests: Vec<Command>,
     scripts: Vec<(Vec<i64>, usize, Script)>,
 }
@@ -148,6 +152,10 @@ fn serve(mut socket: &TcpStream, state: &Mutex<State>) -> Option<()> {
     socket.write_all(&bytes).ok()
 }
 
+fn is_unused(topic: &Value, brokers: &[Value]) -> bool {
+    brokers.is_empty() || topic == "%RETRY%g" || topic == SERIES_TOPIC
+}
+
 impl State {
     fn work(&mut self, request: &Command) -> Reply {
         let is = |kind: Request| request.code() == Some(kind as i64);
@@ -161,11 +169,18 @@ impl State {
         if is(Request::Brokers) {
             let table = brokers.into_iter().map(|it| (it["brokerName"].to_string(), it));
             Reply::body(&json!({ "brokerAddrTable": table.collect::<Value>() }))
-        } else if is(Request::Route) && request.fields()["topic"] == "%RETRY%g" {
+        } else if is(Request::Route) && is_unused(&request.fields()["topic"], &brokers) {
             Reply::code(17)
         } else if is(Request::Route) {
             Reply::body(&json!({ "brokerDatas": brokers, "queueDatas": brokers }))
-        } else if is(Request::Topic) {
+        } else if is(Request::SetValue) {
+            let fields = request.fields();
+            self.values.insert(fields["key"].to_string(), fields["value"].clone());
+            Reply::code(0)
+        } else if is(Request::Value) {
+            let value = self.values.get(&request.fields()["key"].to_string());
+            value.map_or(Reply::code(22), |value| Reply::fields(json!({ "value": value })))
+        } else if is(Request::Topic) || is(Request::Group) {
             Reply::body(&queues)
         } else if is(Request::Send) {
             self.store([&*request.body])

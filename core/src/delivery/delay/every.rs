@@ -58,11 +58,23 @@ const OF_FIELDS: [&str; 10] = [
 /// `"CRON_TZ=Europe/Berlin 0 9 * * *"`. Without one, the schedule means the local time zone of the
 /// call, also if the machine gets another one later. The text has at most 4096 bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Schedule(String);
+pub struct Schedule {
+    text: String,
+    local_zone: Option<String>,
+}
+
+impl Schedule {
+    /// Names the zone that counts as the local one, for a runtime that has its own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_local_zone(self, name: &str) -> Self {
+        Self { local_zone: Some(name.to_owned()), ..self }
+    }
+}
 
 impl From<&str> for Schedule {
     fn from(text: &str) -> Self {
-        Self(text.to_owned())
+        Self { text: text.to_owned(), local_zone: None }
     }
 }
 
@@ -72,7 +84,7 @@ impl From<Duration> for Schedule {
         let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)];
         let unit = units.into_iter().find(|(_, size)| ms > 0 && ms % size == 0);
         let (unit, size) = unit.unwrap_or(("ms", 1));
-        Self(format!("{}{unit}", ms / size))
+        Self { text: format!("{}{unit}", ms / size), local_zone: None }
     }
 }
 
@@ -91,18 +103,18 @@ enum Times {
 }
 
 impl Recurrence {
-    pub(crate) fn new(Schedule(text): &Schedule) -> Result<Self> {
+    pub(crate) fn new(Schedule { text, local_zone }: &Schedule) -> Result<Self> {
         if text.len() > MAX_SCHEDULE_BYTES {
             return Err(Error::new(Status::InvalidArgument, "the schedule is too long")
                 .expected(format!("at most {MAX_SCHEDULE_BYTES} bytes"), text.len()));
         }
-        Self::read(text, zone_named)
+        Self::read(text, local_zone.as_deref(), zone_named)
     }
 
     /// Reads the property of a waiting message. If this machine does not know the time zone, this
     /// logs an error, and the series continues in UTC. Otherwise it would end for good.
     pub(crate) fn of_property(text: &str) -> Result<Self> {
-        let recurrence = Self::read(text, |name| {
+        let recurrence = Self::read(text, None, |name| {
             zone_named(name).or_else(|error| {
                 tracing::error!(%error, text, "a recurring message comes as if it were in UTC");
                 Ok(TimeZone::UTC)
@@ -112,7 +124,11 @@ impl Recurrence {
         Ok(Self { text: text.to_owned(), ..recurrence })
     }
 
-    fn read(text: &str, zone_named: impl Fn(&str) -> Result<TimeZone>) -> Result<Self> {
+    fn read(
+        text: &str,
+        local: Option<&str>,
+        zone_named: impl Fn(&str) -> Result<TimeZone>,
+    ) -> Result<Self> {
         let words: Vec<&str> = text.split_whitespace().collect();
         let zone_before = words.first().and_then(|word| zone::assigned(word));
         let words = &words[usize::from(zone_before.is_some())..];
@@ -125,7 +141,7 @@ impl Recurrence {
         let (fields, rest) = cron::split_fields(words);
         let cron = CronExpression::parse(fields).map_err(|why| illegal(text, &why))?;
         let zone = match (zone_before, rest) {
-            (None, []) => local_zone()?,
+            (None, []) => local.map_or_else(local_zone, &zone_named)?,
             (Some(name), []) | (None, &[name]) => zone_named(name)?,
             _ => return Err(illegal(text, "it has more than the fields and one time zone")),
         };
@@ -139,7 +155,7 @@ impl Recurrence {
             let what = "the interval of a recurring message is too short";
             return Err(Error::new(Status::InvalidArgument, what).expected("at least 1s", text));
         }
-        Ok(Self { text: Schedule::from(interval).0, times: Times::Interval(ms) })
+        Ok(Self { text: Schedule::from(interval).text, times: Times::Interval(ms) })
     }
 
     /// When the message after the one that was due at `due_ms` is due, in milliseconds since 1970.
@@ -171,14 +187,11 @@ impl Recurrence {
     pub(crate) fn has_made(&self, record: &RecordView<'_>, message: &Message<'_>) -> bool {
         let number = |name| record.property(name).and_then(|text| text.parse::<i64>().ok());
         let expires = number(PROPERTY_EXPIRES).zip(number(PROPERTY_DELIVER_MS));
-        let is_own = |name: &[u8]| {
-            let mut others = TIMER_PROPERTIES.iter().chain(&OF_FIELDS);
-            !others.any(|other| other.as_bytes() == name)
-        };
-        let mut stored: Vec<_> = record.properties().filter(|(name, _)| is_own(name)).collect();
+        let mut stored: Vec<_> =
+            record.properties().filter(|(name, _)| is_own_property(name)).collect();
         let given = message.properties.iter();
         let given = given.map(|(name, value)| (name.as_bytes(), value.as_bytes()));
-        let mut given: Vec<_> = given.filter(|(name, _)| is_own(name)).collect();
+        let mut given: Vec<_> = given.filter(|(name, _)| is_own_property(name)).collect();
         stored.sort_unstable();
         given.sort_unstable();
         stored == given
@@ -191,6 +204,11 @@ impl Recurrence {
             && number(PROPERTY_PRIORITY).unwrap_or(0) == i64::from(message.priority)
             && expires.map(|(end_ms, due_ms)| end_ms - due_ms) == message.expires.map(milliseconds)
     }
+}
+
+/// Whether the run of a series has this property because the program has set it.
+pub(crate) fn is_own_property(name: &[u8]) -> bool {
+    !TIMER_PROPERTIES.iter().chain(&OF_FIELDS).any(|other| other.as_bytes() == name)
 }
 
 fn illegal(text: &str, why: &str) -> Error {

@@ -20,12 +20,14 @@ mod timer;
 
 pub(crate) use append::real_queue;
 pub(crate) use every::Recurrence;
+#[cfg(feature = "cluster")]
+pub(crate) use every::is_own_property;
 pub use every::{Schedule, check_local_time_zone};
 pub(crate) use list::{ScheduleReader, Scheduled};
 pub(crate) use live::LiveBytes;
 pub use query::{DelayQuery, DelayedMessage, DelayedMessages};
 pub(crate) use service::ScheduleMessageService;
-pub(crate) use timer::{SeriesBy, cancel, every, take_timer_state, timer_state};
+pub(crate) use timer::{SeriesBy, cancel, deliver_now, every, take_timer_state, timer_state};
 
 /// How many delayed messages were delivered or skipped since the store was opened.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

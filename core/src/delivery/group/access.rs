@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::groups::{Group, Groups};
 use super::history::{Crashes, existed_before};
-use super::position::{MessageState, Position};
+use super::position::{Attempts, MessageState, Position};
 use super::retry::{Deliveries, Retry};
 use super::state::{GroupState, QueueKey};
 use crate::log::commit_log::MessageView;
@@ -29,6 +29,8 @@ pub(crate) struct QueueAccess<'g> {
     /// Otherwise the position as it was saved.
     saved: Position,
     has_changed: bool,
+    /// Whether a change has ended the backoff of an orderly queue.
+    has_freed: bool,
     /// The copies of ready messages with crashes: queue, queue offset, and the crashes.
     crashed: Vec<(QueueKey, u64, Crashes)>,
 }
@@ -57,6 +59,16 @@ impl QueueAccess<'_> {
     /// The unacknowledged messages, sorted.
     pub(crate) fn running(&self) -> Vec<Range<u64>> {
         self.position().running().collect()
+    }
+
+    /// The queue offsets of the messages that have failed in an orderly queue, sorted.
+    pub(super) fn failed(&self) -> Vec<u64> {
+        self.position().failed().collect()
+    }
+
+    pub(super) fn attempts(&self, offset: u64) -> Attempts {
+        let process_of = |member| self.active.as_ref()?.0.process_of(member);
+        self.position().attempts_at(offset, process_of)
     }
 
     /// Whether a running message cannot move now.
@@ -103,7 +115,14 @@ impl QueueAccess<'_> {
 
     /// Marks the ready messages in a range as done. This survives the process at once.
     pub(crate) fn finish(&mut self, offsets: Range<u64>) {
-        self.change(|position| position.skip(offsets));
+        self.skip(offsets);
+    }
+
+    /// Like [`Self::finish`]. Returns the number of these messages.
+    pub(crate) fn skip(&mut self, offsets: Range<u64>) -> u64 {
+        let mut count = 0;
+        self.change(|position| count = position.skip(offsets));
+        count
     }
 
     /// Appends a copy of a ready message, and marks the message as done. A kill leaves one of them.
@@ -122,7 +141,12 @@ impl QueueAccess<'_> {
 
     fn change(&mut self, change: impl FnOnce(&mut Position)) {
         if let Some((state, place)) = &mut self.active {
+            let was_held_up = state.is_held_up(*place);
             state.change(*place, change);
+            if was_held_up && !state.is_held_up(*place) {
+                state.wake();
+                self.has_freed = true;
+            }
         } else {
             if !self.has_changed {
                 let (live, (group, topic, queue_id)) = (self.groups.live.as_ref(), self.name);
@@ -158,15 +182,17 @@ impl Groups {
             active: state.as_deref_mut().zip(place),
             saved: next.map(resume).unwrap_or_default(),
             has_changed: false,
+            has_freed: false,
             crashed: Vec::new(),
         };
         let outcome = work(&mut access);
-        let QueueAccess { saved, has_changed, crashed, .. } = access;
+        let QueueAccess { saved, has_changed, has_freed, crashed, .. } = access;
         if has_changed && place.is_none() {
             let next = QueueOffset::new(saved.committed());
             self.offsets.keep(group, topic, queue_id, next, saved.ahead());
         }
         drop(state);
+        all.get(group).filter(|_| has_freed).inspect(|group| group.wake_tasks());
         drop(all);
         if has_changed {
             self.changed();
@@ -194,11 +220,7 @@ impl Groups {
             for (queue_id, range) in self.queues.ranges_of(topic) {
                 self.with_queue(&group, topic, queue_id, |queue| queue.finish(0..range.end.get()));
             }
-            let all = self.active.lock();
-            if all.get(&group).is_none_or(|group| !group.state.lock().has_begun(topic)) {
-                self.offsets.remove_topic(&group, topic);
-                self.live.iter().for_each(|live| live.forget_topic(&group, topic));
-            }
+            self.remove_topic(&group, topic);
         }
         self.changed();
     }

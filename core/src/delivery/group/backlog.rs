@@ -4,24 +4,34 @@
 //! So a count first reads which records have ended, and only then which records the log has. It can
 //! find a moving job twice, but it cannot miss one.
 //!
+//! The modules below also list these jobs.
+//!
 //! The queues of a topic are counted by their offsets. Only retries and dead letters are read,
 //! because only their records tell their topic.
 
 mod contents;
+mod lists;
+mod located;
 mod moved;
 mod positions;
+mod selection;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
 pub(super) use contents::Contents;
+pub use located::{JobInfo, JobPage};
+pub(crate) use located::{Located, LocatedPage, until_read};
 pub(crate) use moved::MovedJob;
 pub(super) use positions::without;
 pub(crate) use positions::{Positions, SavedPositions};
+pub(crate) use selection::Selection;
 
-use super::retry::{first_topic, has_failed_jobs_of, is_of_failed_messages};
-use crate::files::codec::pop::pop_retry_topics;
-use crate::files::codec::properties::PROPERTY_REAL_TOPIC;
+use super::retry::{
+    first_topic, has_failed_jobs_of, is_of_failed_messages, queued_ms, topics_with_jobs,
+};
+use crate::files::codec::properties::{PROPERTY_REAL_TOPIC, PROPERTY_RESULT};
 use crate::files::mapped::MappedFileQueue;
 use crate::files::state::consumer_offsets::check_group;
 use crate::indexes::consume_queue::ConsumeQueues;
@@ -31,7 +41,7 @@ use crate::runtime::error::Result;
 use crate::types::jobs::{Backlog, GroupBacklog};
 use crate::types::names::{
     CHECK_MAX_TIME_TOPIC, DEAD_LETTER_TOPIC_PREFIX, LIGHT_QUEUE_PREFIX, SCHEDULE_TOPIC,
-    SYSTEM_TOPIC_PREFIX, cluster_retry_topic, group_of_retries, topics_of_failed,
+    SYSTEM_TOPIC_PREFIX, group_of_retries,
 };
 use positions::{Consumed, GroupPositions};
 
@@ -88,16 +98,16 @@ impl JobSource<'_> {
         for (group, positions) in &groups {
             counts.insert(&**group, self.count_queues(&contents, group, positions)?);
         }
-        if let Some((group, topic)) = group.zip(topic)
-            && !positions.offsets().consumers_of(topic).iter().any(|other| other == group)
-        {
-            let moved = self.moved_for_others(&positions, group, topic)?.len() as u64;
+        if let Some((group, topic)) = group.zip(topic) {
+            let moved = self.moved_for_new_group(&positions, group, topic)?.len() as u64;
             counts.entry(group).or_default().entry(topic.to_owned()).or_default().ready += moved;
         }
         let scheduled = self.count_scheduled(timed, &mut counts)?;
+        let offsets = positions.offsets();
         let row = |group: Option<&str>, topic: String, counts: Backlog| {
             let scheduled = counts.scheduled + scheduled.get(&topic).unwrap_or(&0);
-            let counts = Backlog { scheduled, ..counts };
+            let paused = group.is_some_and(|group| offsets.paused(group).has(&topic));
+            let counts = Backlog { scheduled, paused, ..counts };
             GroupBacklog { group: group.map(str::to_owned), topic, counts }
         };
         let mut rows = Vec::new();
@@ -107,7 +117,8 @@ impl JobSource<'_> {
         if group.is_none() {
             let consumed: BTreeSet<_> = groups.values().flat_map(BTreeMap::keys).collect();
             let all: BTreeSet<_> = contents.topics().chain(scheduled.keys()).collect();
-            for topic in all.difference(&consumed).filter(|topic| is_of_program(topic)) {
+            let has_jobs = |topic: &str| is_of_program(topic) && !has_results(&contents, topic);
+            for topic in all.difference(&consumed).filter(|topic| has_jobs(topic)) {
                 let counts = self.count_topic(&contents, topic, &BTreeMap::new())?;
                 let row = row(None, (*topic).clone(), counts);
                 rows.extend((row.counts.unfinished() > 0).then_some(row));
@@ -171,13 +182,15 @@ impl JobSource<'_> {
                     let is_running = !is_dead && consumed.is_running(message.queue_offset().get());
                     // A job that is withdrawn while it runs still finishes.
                     if is_running || !is_withdrawn {
-                        let of_topic = counts.entry(first_topic(group, topic, message));
-                        let Backlog { ready, running, dead, .. } = of_topic.or_default();
-                        *match (is_dead, is_running) {
-                            (true, _) => dead,
-                            (false, true) => running,
-                            (false, false) => ready,
-                        } += 1;
+                        let counts = counts.entry(first_topic(group, topic, message)).or_default();
+                        match (is_dead, is_running) {
+                            (true, _) => counts.dead += 1,
+                            (false, true) => counts.running += 1,
+                            (false, false) => {
+                                counts.ready += 1;
+                                self.note_age(counts, message);
+                            }
+                        }
                     }
                     Ok(())
                 })?;
@@ -186,7 +199,13 @@ impl JobSource<'_> {
         Ok(counts)
     }
 
-    /// Counts the jobs in the queues of a topic, without reading them.
+    fn note_age(&self, counts: &mut Backlog, ready: &MessageView) {
+        let age_ms = self.jobs.parts.jumps.age_ms(ready.physical_offset().get(), queued_ms(ready));
+        let age = Duration::from_millis(age_ms.try_into().unwrap_or(0));
+        counts.oldest_ready_age = counts.oldest_ready_age.max(age);
+    }
+
+    /// Counts the jobs in the queues of a topic. Reads only the first ready one of each.
     fn count_topic(
         &self,
         contents: &Contents<'_>,
@@ -199,8 +218,15 @@ impl JobSource<'_> {
             let consumed = queues.get(&queue_id).unwrap_or(Consumed::NOTHING);
             counts.running += length(&consumed.running);
             let ready = without(without([range], &consumed.done), &consumed.running);
-            if !ready.is_empty() {
-                counts.ready += length(&without(ready, &self.jobs.withdrawn_in(topic, queue_id)?));
+            if ready.is_empty() {
+                continue;
+            }
+            let ready = without(ready, &self.jobs.withdrawn_in(topic, queue_id)?);
+            counts.ready += length(&ready);
+            let first = Vec::from_iter(ready.first().map(|it| it.start..it.start + 1));
+            // Damage does not change the counts.
+            if let Some(Ok(first)) = contents.messages(topic, queue_id, first).next() {
+                self.note_age(&mut counts, &first);
             }
         }
         Ok(counts)
@@ -249,10 +275,15 @@ impl JobSource<'_> {
     }
 }
 
-/// The topics in whose queues a group can have jobs that were first appended to `topic`.
-fn topics_with_jobs(group: &str, topic: &str) -> Vec<String> {
-    let of_pop = [topic, &cluster_retry_topic(group)].map(|it| pop_retry_topics(group, it));
-    topics_of_failed(group).chain(of_pop.into_iter().flatten()).chain([topic.to_owned()]).collect()
+/// Whether the newest message in each queue of a topic is a result.
+fn has_results(contents: &Contents<'_>, topic: &str) -> bool {
+    let mut queues = contents.ranges(topic).filter(|(_, range)| !range.is_empty()).peekable();
+    queues.peek().is_some()
+        && queues.all(|(queue_id, _)| {
+            contents
+                .newest(topic, queue_id)
+                .is_some_and(|it| it.property(PROPERTY_RESULT).is_some())
+        })
 }
 
 /// Whether a program appends to a topic, and not the store or a broker.

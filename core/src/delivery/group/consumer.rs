@@ -50,6 +50,8 @@ macro_rules! methods {
             fn give_back(&self, delivery: &Delivery) -> bool;
             /// Ends all polls, also later ones. Delivered messages can still be acknowledged.
             fn stop_polls(&self);
+            /// Like [`Consumer::defer_endings`].
+            fn defer_endings(&self) {}
         }
     };
 }
@@ -57,6 +59,13 @@ macro_rules! methods {
 impl Consumer {
     pub(crate) fn new(member: Arc<dyn Member>) -> Self {
         Self { readiness: OnceLock::new(), member }
+    }
+
+    /// For a consumer in an event loop. On a cluster, a retry, a dead letter and giving back then
+    /// return before the broker knows, as an acknowledgement does.
+    #[doc(hidden)]
+    pub fn defer_endings(&self) {
+        self.member.defer_endings();
     }
 
     /// Ends all polls, also later ones. Delivered messages can still be acknowledged.
@@ -128,7 +137,7 @@ impl Consumer {
     /// Acknowledges a message: marks it as done. Returns false if the consumer no longer holds it,
     /// because it timed out or was acknowledged before, or if the store was closed.
     pub fn acknowledge(&self, delivery: &Delivery) -> bool {
-        self.member.acknowledge(delivery)
+        delivery.note_end(self.member.acknowledge(delivery))
     }
 
     /// Schedules a redelivery of a message that could not be processed now.
@@ -148,7 +157,7 @@ impl Consumer {
     /// Those of [`Store::append`](crate::Store::append): the message cannot be appended to the
     /// retry or dead-letter topic. It stays unacknowledged.
     pub fn retry_later(&self, delivery: &Delivery) -> Result<bool> {
-        self.member.retry_later(delivery)
+        self.member.retry_later(delivery).map(|was_held| delivery.note_end(was_held))
     }
 
     /// Like [`Consumer::retry_later`], for the messages of one call of a listener. If a message
@@ -167,7 +176,7 @@ impl Consumer {
     ///
     /// Returns false if the consumer no longer holds the message.
     pub fn give_back(&self, delivery: &Delivery) -> bool {
-        self.member.give_back(delivery)
+        delivery.note_end(self.member.give_back(delivery))
     }
 }
 

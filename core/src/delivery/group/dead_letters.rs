@@ -11,10 +11,11 @@ use super::retry::{Retry, first_id, first_topic};
 use super::{Groups, MessageState};
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{MessageView, read_at};
-use crate::log::jobs::JobProperties;
+use crate::log::jobs::{Identity, JobProperties};
 use crate::log::writer::Writer;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;
+use crate::types::row_id::RowId;
 use crate::types::status::Status;
 
 /// The length of the shortest message id.
@@ -27,6 +28,16 @@ enum Ended {
     /// Retention may have moved it.
     Earlier,
     Stays,
+}
+
+/// The dead letters that a call means.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Which<'a> {
+    All,
+    /// Those whose jobs were first appended to a topic.
+    Of(&'a str),
+    /// Those of the job that has a record with this id.
+    Id(&'a str),
 }
 
 /// The dead letters of one group.
@@ -88,21 +99,20 @@ impl<'a> DeadLetters<'a> {
         Ok(all.saturating_sub(left))
     }
 
-    pub(crate) fn has(&self, groups: &Groups, id: &str) -> Result<bool> {
-        check_id(id)?;
-        let mut is_found = false;
+    pub(crate) fn count(&self, groups: &Groups, which: Which<'_>) -> Result<u64> {
+        let (is_meant, mut count) = (self.matcher(which)?, 0);
         self.for_each(&groups, |letter, is_purged| {
-            is_found |= !is_purged && self.has_id(letter, id);
+            count += u64::from(!is_purged && is_meant(letter));
             Ok(())
         })?;
-        Ok(is_found)
+        Ok(count)
     }
 
-    /// Retries the dead letters with an id, or all. Returns their number. One whose unique key an
-    /// unfinished job has stays.
-    pub(crate) fn retry(&self, groups: &Groups, writer: &Writer, id: Option<&str>) -> Result<u64> {
+    /// Retries dead letters, and returns their number. One whose unique key an unfinished job has
+    /// stays.
+    pub(crate) fn retry(&self, groups: &Groups, writer: &Writer, which: Which<'_>) -> Result<u64> {
         let (jobs, mut staying) = (self.source.jobs, BTreeSet::new());
-        let count = self.remove(groups, id, |letter| {
+        let count = self.remove(groups, which, |letter| {
             let record = letter.record();
             if !JobProperties::of(&record).is_exclusive() {
                 return self.end(groups, letter, Some(writer));
@@ -116,7 +126,7 @@ impl<'a> DeadLetters<'a> {
                 false => self.end(groups, letter, Some(writer)),
             })
         })?;
-        if !staying.is_empty() && id.is_some() && count == 0 {
+        if !staying.is_empty() && matches!(which, Which::Id(_)) && count == 0 {
             let what = "an unfinished job has the unique key of this dead letter";
             return Err(Error::new(Status::InvalidArgument, what)
                 .advise("retry it when that job is finished, or delete it"));
@@ -128,25 +138,23 @@ impl<'a> DeadLetters<'a> {
         Ok(count)
     }
 
-    /// Deletes the dead letters with an id. Returns their number.
-    pub(crate) fn delete(&self, groups: &Groups, id: &str) -> Result<u64> {
-        self.remove(groups, Some(id), |letter| self.end(groups, letter, None))
+    /// Deletes dead letters, and returns their number.
+    pub(crate) fn delete(&self, groups: &Groups, which: Which<'_>) -> Result<u64> {
+        self.remove(groups, which, |letter| self.end(groups, letter, None))
     }
 
-    /// Calls `end` with each dead letter that has an id, or with all. Returns how many it has
-    /// ended.
+    /// Calls `end` with each dead letter that is meant. Returns how many it has ended.
     fn remove(
         &self,
         groups: &Groups,
-        id: Option<&str>,
+        which: Which<'_>,
         mut end: impl FnMut(&MessageView) -> Result<Ended>,
     ) -> Result<u64> {
-        id.map_or(Ok(()), check_id)?;
-        let mut count = 0;
+        let (is_meant, mut count) = (self.matcher(which)?, 0);
         for _ in 0..MAX_COUNTS {
             let (log_min, mut has_moved) = (self.source.log.min_offset(), false);
             self.for_each(&groups, |letter, is_purged| {
-                if id.is_none_or(|id| self.has_id(letter, id)) {
+                if is_meant(letter) {
                     let ended =
                         if is_purged { self.end(groups, letter, None) } else { end(letter) }?;
                     has_moved |= ended == Ended::Earlier;
@@ -155,7 +163,7 @@ impl<'a> DeadLetters<'a> {
                 Ok(())
             })?;
             let is_complete = !has_moved && log_min == self.source.log.min_offset();
-            if is_complete || id.is_some() && count > 0 {
+            if is_complete || matches!(which, Which::Id(_)) && count > 0 {
                 break;
             }
         }
@@ -189,14 +197,29 @@ impl<'a> DeadLetters<'a> {
         })
     }
 
-    fn has_id(&self, letter: &MessageView, id: &str) -> bool {
-        first_id(&self.topic, letter).eq_ignore_ascii_case(id)
+    fn matcher(&self, which: Which<'_>) -> Result<impl Fn(&MessageView) -> bool> {
+        let mut job_ids = BTreeSet::new();
+        if let Which::Id(id) = which {
+            check_id(id)?;
+            let records = self.source.jobs.with(|table| table.records_with(id))?;
+            // A job with a delay level can have two ids.
+            job_ids.extend(records.iter().map(|it| Identity::of(&it.record()).id));
+        }
+        Ok(move |letter: &MessageView| match which {
+            Which::All => true,
+            Which::Of(topic) => first_topic(self.group, &self.topic, letter) == topic,
+            Which::Id(id) => {
+                first_id(&self.topic, letter).eq_ignore_ascii_case(id)
+                    || job_ids.contains(&Identity::of(&letter.record()).id)
+            }
+        })
     }
 }
 
 /// Also accepts the ids of RocketMQ's clients, which the dead letters of a broker can have.
 fn check_id(id: &str) -> Result<()> {
-    if id.len() >= ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+    let is_row = RowId::parse(id.as_bytes()).is_some();
+    if is_row || id.len() >= ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Ok(());
     }
     Err(Error::new(Status::InvalidArgument, "this is no id of a job")

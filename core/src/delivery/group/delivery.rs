@@ -1,24 +1,25 @@
 //! The messages that consumers get.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use super::backoff::Failure;
+use super::causes::chain;
+use super::errors::{MAX_ERROR_BYTES, Reason};
 use super::options::MAX_PAUSE_MS;
 use super::retry::{first_id, first_topic, is_copy_of_delivered};
 use super::state::{Address, QueueKey};
-use crate::files::codec::properties::{NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR};
 use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;
 use crate::runtime::error::{Error, Result};
+use crate::runtime::service::Signal;
+use crate::types::names::is_retry_topic;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
-/// The most bytes that are kept of an error.
-const MAX_ERROR_BYTES: usize = 1024;
 /// The most errors that a consumer keeps. Those of messages that it acknowledges are never taken.
 const MAX_ERRORS: usize = 4096;
 
@@ -42,11 +43,21 @@ pub struct Delivery {
 pub(super) struct Way {
     pub(super) queue: Arc<QueueKey>,
     receiver: Arc<Receiver>,
+    /// Set if a listener has the messages.
+    watch: OnceLock<Watch>,
+}
+
+/// What the loop of a listener learns about the timeouts of its messages.
+#[derive(Debug)]
+struct Watch {
+    /// The timeouts that the program has changed, by queue offset. `None` if the attempt is over.
+    changed: Mutex<BTreeMap<u64, Option<Instant>>>,
+    watcher: Arc<Signal>,
 }
 
 impl Way {
     pub(super) fn new(queue: Arc<QueueKey>, receiver: &Arc<Receiver>) -> Arc<Self> {
-        Arc::new(Self { queue, receiver: Arc::clone(receiver) })
+        Arc::new(Self { queue, receiver: Arc::clone(receiver), watch: OnceLock::new() })
     }
 }
 
@@ -127,7 +138,8 @@ impl Delivery {
     }
 
     fn end(&self, call: impl FnOnce(&dyn Leaseholder) -> Result<bool>) -> Result<bool> {
-        self.way.receiver.consumer.upgrade().map_or(Ok(false), |consumer| call(&*consumer))
+        let consumer = self.way.receiver.consumer.upgrade();
+        consumer.map_or(Ok(false), |consumer| call(&*consumer)).map(|it| self.note_end(it))
     }
 
     /// Extends the visibility timeout of the message to this time from now. This replaces the time
@@ -138,7 +150,41 @@ impl Delivery {
     #[must_use = "the message may no longer be running"]
     pub fn extend(&self, time: Duration) -> bool {
         let consumer = self.way.receiver.consumer.upgrade();
-        consumer.is_some_and(|consumer| consumer.extend(&self.receipt(), time))
+        let is_held = consumer.is_some_and(|consumer| consumer.extend(&self.receipt(), time));
+        if let Some(watch) = self.way.watch.get().filter(|_| is_held) {
+            let until = Instant::now() + time.min(Duration::from_millis(MAX_PAUSE_MS));
+            watch.changed.lock().insert(self.offset, Some(until));
+            watch.watcher.wakeup();
+        }
+        is_held
+    }
+
+    /// From now on, [`Delivery::due`] follows what the program does, and `watcher` is woken by an
+    /// extension.
+    pub(super) fn watch(&self, watcher: &Arc<Signal>) {
+        let watch = || Watch { changed: Mutex::default(), watcher: Arc::clone(watcher) };
+        self.way.watch.get_or_init(watch);
+    }
+
+    /// Notes whether a call of the program has ended the attempt, and returns that.
+    pub(super) fn note_end(&self, has_ended: bool) -> bool {
+        if let Some(watch) = self.way.watch.get().filter(|_| has_ended) {
+            watch.changed.lock().insert(self.offset, None);
+        }
+        has_ended
+    }
+
+    /// The end of the visibility timeout, which is `usual` unless the program has changed it.
+    pub(super) fn due(&self, usual: Option<Instant>) -> Option<Instant> {
+        let changed = |watch: &Watch| watch.changed.lock().get(&self.offset).copied();
+        self.way.watch.get().and_then(changed).unwrap_or(usual)
+    }
+
+    /// Whether this is a delivery of the same job as an earlier one.
+    pub(super) fn repeats(&self, earlier: &Self) -> bool {
+        (self.offset, &self.way.queue) == (earlier.offset, &earlier.way.queue)
+            || (self.reconsume_times() > 0 || is_retry_topic(&self.way.queue.0))
+                && self.id() == earlier.id()
     }
 
     /// Tells the group whether work on the message has started. A message that has not started is
@@ -155,17 +201,45 @@ impl Delivery {
         consumer.is_some_and(|consumer| consumer.set_started(&self.receipt(), is_started))
     }
 
+    /// Whether the job was [cancelled](crate::Store::cancel_job) or purged since its delivery. Ask
+    /// between the steps of long work, and stop if it was. The job is not retried, however the
+    /// attempt ends.
+    ///
+    /// In a client of a shared store, each call asks the leader. On a cluster it is always false.
+    #[must_use]
+    pub fn is_cancelled(&self) -> bool {
+        self.way.receiver.consumer.upgrade().is_some_and(|consumer| consumer.is_cancelled(self))
+    }
+
     /// Records why this attempt fails. Call it before you ask for a retry. The retry or the dead
     /// letter then has the first 1024 bytes of the text, as
     /// [`PROPERTY_ERROR`](crate::PROPERTY_ERROR). The panic of a listener is recorded without this
     /// call.
     pub fn note_error(&self, error: &str) {
-        self.way.receiver.note_error(self.message.physical_offset(), error);
+        self.note_reason(Reason::new(error, ""));
     }
 
-    /// The error that was noted.
-    pub(crate) fn error(&self) -> Option<String> {
-        self.way.receiver.errors.lock().get(&self.message.physical_offset()).cloned()
+    /// Like [`Delivery::note_error`], for the texts of an exception and its causes, and for its
+    /// traceback.
+    #[doc(hidden)]
+    pub fn note_exception(&self, causes: &[String], traceback: &str) {
+        self.note_reason(Reason::new(&chain(causes, MAX_ERROR_BYTES), traceback));
+    }
+
+    pub(crate) fn note_reason(&self, reason: Reason) {
+        let (mut reasons, offset) =
+            (self.way.receiver.reasons.lock(), self.message.physical_offset());
+        reasons.remove(&offset);
+        if reasons.len() >= MAX_ERRORS {
+            reasons.pop_first();
+        }
+        reasons.extend((!reason.text.is_empty()).then_some((offset, reason)));
+    }
+
+    /// What was noted.
+    pub(crate) fn reason(&self) -> Reason {
+        let reasons = self.way.receiver.reasons.lock();
+        reasons.get(&self.message.physical_offset()).cloned().unwrap_or_default()
     }
 
     /// Call this when the try has ended. The next one can fail for another reason.
@@ -180,24 +254,12 @@ pub(crate) struct Receiver {
     group: Arc<str>,
     consumer: Weak<dyn Leaseholder>,
     /// Why messages fail. They are here, so that a message without an error costs nothing more.
-    errors: Mutex<BTreeMap<PhysicalOffset, String>>,
+    reasons: Mutex<BTreeMap<PhysicalOffset, Reason>>,
 }
 
 impl Receiver {
     pub(crate) fn new(group: Arc<str>, consumer: Weak<dyn Leaseholder>) -> Arc<Self> {
-        Arc::new(Self { group, consumer, errors: Mutex::default() })
-    }
-
-    /// Like [`Delivery::note_error`].
-    pub(crate) fn note_error(&self, message: PhysicalOffset, error: &str) {
-        let illegal = [0, NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR].map(char::from);
-        let error = error[..error.floor_char_boundary(MAX_ERROR_BYTES)].replace(illegal, " ");
-        let mut errors = self.errors.lock();
-        errors.remove(&message);
-        if errors.len() >= MAX_ERRORS {
-            errors.pop_first();
-        }
-        errors.extend((!error.is_empty()).then_some((message, error)));
+        Arc::new(Self { group, consumer, reasons: Mutex::default() })
     }
 
     pub(crate) fn group(&self) -> &str {
@@ -216,6 +278,8 @@ pub(crate) trait Leaseholder: std::fmt::Debug + Send + Sync {
     fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool>;
     /// Like [`Delivery::give_back`].
     fn release(&self, delivery: &Delivery) -> bool;
+    /// Like [`Delivery::is_cancelled`], also after the attempt.
+    fn is_cancelled(&self, delivery: &Delivery) -> bool;
 }
 
 /// A message that a consumer got, without its content. The numbers after the queue are those that

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::backoff::{Failure, Outcome};
 use super::delivery::{Delivery, Leaseholder, Receipt};
+use super::errors::Reason;
 use super::history::TIMED_OUT;
 use super::membership::{Membership, PAUSE_AFTER_ERROR, offset_in};
 use super::options::{ConsumeMode, ConsumeOrder};
@@ -13,6 +14,7 @@ use super::state::Address;
 use crate::delivery::filter::Filter;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Result;
+use crate::types::jobs::JobError;
 
 /// How long a message is postponed if its backoff has no delay of its own.
 const POSTPONEMENT: Duration = Duration::from_secs(10);
@@ -43,13 +45,17 @@ impl Membership {
         };
         let held: Vec<_> = deliveries.iter().filter(is_held).collect();
         let Some(first) = held.first() else { return Ok(false) };
-        let (mut failed, mut pause) = (Vec::new(), None);
+        let (mut failed, mut errors, mut pause) = (Vec::new(), Vec::new(), None);
         for delivery in &held {
+            // A withdrawn job leaves its queue, and no dead letter is appended for it.
+            let is_withdrawn = self.writer.jobs()?.is_withdrawn(&delivery.message.record())?;
+            let failure = if is_withdrawn { Failure::GiveUp } else { failure };
             match self.backoff.outcome(failure, delivery.reconsume_times()) {
                 Outcome::DeadLetter => drop(self.send_back(delivery, Outcome::DeadLetter)?),
                 Outcome::Retry(delay) => {
+                    errors.push((delivery.offset, self.error_of(delivery)));
                     delivery.forget_error();
-                    failed.push(delivery.offset);
+                    failed.push((delivery.offset, delivery.tries));
                     pause = pause.or(delay);
                 }
             }
@@ -57,7 +63,10 @@ impl Membership {
         // The messages after the first failed one must wait, too.
         let until = pause.map(|pause| self.now() + pause);
         let mut state = group.state.lock();
-        state.change(first.queue_index, |position| position.fail(id, first.offset, &failed));
+        state.change(first.queue_index, |position| {
+            position.fail(id, first.offset, &failed);
+            position.note_errors(errors);
+        });
         if let Some(until) = until {
             state.pause(first.queue_index, until);
         }
@@ -76,11 +85,14 @@ impl Membership {
         if began != Some(true) {
             return Ok(false);
         }
-        let error = delivery.error();
-        let sent =
-            self.append_failed((place, offset), &delivery.message, outcome, error.as_deref());
+        let error = self.error_of(delivery);
+        let sent = self.append_failed((place, offset), &delivery.message, outcome, error);
         self.end_return(place, offset, epoch, sent.is_ok());
         sent.inspect(|()| delivery.forget_error()).map(|()| true)
+    }
+
+    fn error_of(&self, delivery: &Delivery) -> JobError {
+        delivery.reason().into_error(delivery.reconsume_times(), self.reading.clock.wall_ms())
     }
 
     /// Appends nothing for a job that was cancelled or purged while it ran.
@@ -89,14 +101,18 @@ impl Membership {
         (place, offset): (usize, u64),
         job: &MessageView,
         outcome: Outcome,
-        error: Option<&str>,
+        error: JobError,
     ) -> Result<()> {
         let mut wanted = vec![job];
         self.writer.jobs()?.take_withdrawn(&mut wanted, |job| job.record())?;
         let log_end = Some(self.writer.log.queue().published());
-        self.group.state.lock().change(place, |position| position.note_return(offset, log_end));
+        let earlier = self.group.state.lock().change(place, |position| {
+            position.note_return(offset, log_end);
+            position.errors_of(offset).to_vec()
+        });
+        let errors: Vec<_> = earlier.into_iter().flatten().chain([error]).collect();
         let retry = Retry { group: &self.group.name };
-        wanted.into_iter().try_for_each(|job| retry.send_back(&*self.writer, job, outcome, error))
+        wanted.into_iter().try_for_each(|job| retry.send_back(&*self.writer, job, outcome, &errors))
     }
 
     fn end_return(&self, place: usize, offset: u64, epoch: u32, arrived: bool) {
@@ -148,19 +164,19 @@ impl Membership {
     pub(super) fn send_back_overdue(&self) -> Result<Option<Duration>> {
         self.writer.check_readable()?;
         let looked = self.now();
-        let overdue = self.group.state.lock().begin_returns(looked);
+        let mut state = self.group.state.lock();
+        state.extend_after_pause(|| self.groups.pauses.has_recent().then_some(looked));
+        let overdue = state.begin_returns(looked);
+        drop(state);
         let mut failure = None;
         for message in overdue {
             let batch = self.read_batch(&message.key, message.offset, 1, &Filter::all());
             let sent = batch.and_then(|batch| match batch.messages().first() {
                 Some(view) if offset_in(&message.key, view) == message.offset => {
                     let outcome = self.backoff.outcome(Failure::Retry, view.reconsume_times());
-                    self.append_failed(
-                        (message.place, message.offset),
-                        view,
-                        outcome,
-                        Some(TIMED_OUT),
-                    )
+                    let error = Reason::new(TIMED_OUT, "")
+                        .into_error(view.reconsume_times(), self.reading.clock.wall_ms());
+                    self.append_failed((message.place, message.offset), view, outcome, error)
                 }
                 // Retention removed it.
                 _ => Ok(()),
@@ -210,5 +226,10 @@ impl Leaseholder for Membership {
 
     fn release(&self, delivery: &Delivery) -> bool {
         self.writer.check_readable().is_ok() && self.release_at(delivery.address())
+    }
+
+    fn is_cancelled(&self, delivery: &Delivery) -> bool {
+        let jobs = self.writer.check_readable().and_then(|()| self.writer.jobs());
+        jobs.and_then(|jobs| jobs.is_withdrawn(&delivery.message.record())).unwrap_or(false)
     }
 }

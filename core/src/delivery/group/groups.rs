@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use super::isolation::Process;
 use super::options::{ConsumeMode, ConsumerOptions, StartFrom};
+use super::pauses::Pauses;
 use super::position::{MemberId, Position};
 use super::rate::both_times;
 use super::state::{GroupState, Joining, Moved, QueueKey};
@@ -88,6 +89,12 @@ impl LogSync {
 /// The groups that have members, by name.
 pub(super) type Active = HashMap<String, Arc<Group>>;
 
+/// A listener whose timeouts a simulation notices.
+#[cfg(test)]
+pub(super) trait TimesOut: std::fmt::Debug + Send + Sync {
+    fn time_out(&self) -> Result<()>;
+}
+
 /// The groups and topics of an open store, and their files.
 #[derive(Debug)]
 pub(crate) struct Groups {
@@ -105,8 +112,12 @@ pub(crate) struct Groups {
     processes: Mutex<HashMap<Option<u64>, Weak<Process>>>,
     signal: Arc<Signal>,
     is_ending: AtomicBool,
+    pub(crate) pauses: Pauses,
     /// Threads that close the store.
     closers: Mutex<Vec<ThreadId>>,
+    /// The listeners whose timeouts a simulation notices, in place of their threads.
+    #[cfg(test)]
+    pub(super) manual_listeners: std::sync::OnceLock<Mutex<Vec<Weak<dyn TimesOut>>>>,
 }
 
 impl Groups {
@@ -131,7 +142,10 @@ impl Groups {
             processes,
             signal,
             is_ending,
+            pauses: Pauses::default(),
             closers,
+            #[cfg(test)]
+            manual_listeners: std::sync::OnceLock::new(),
         };
         groups.fit_offsets();
         groups
@@ -181,6 +195,11 @@ impl Groups {
     /// The settings of the topics. First adds all queues that have had a message.
     pub(crate) fn topics(&self) -> &Topics {
         self.add_to_topics(self.queues.all());
+        &self.topics
+    }
+
+    /// The settings of the topics, without the queues that are new.
+    pub(crate) fn settings(&self) -> &Topics {
         &self.topics
     }
 
@@ -255,7 +274,9 @@ impl Groups {
     ) -> Result<(Arc<Group>, MemberId)> {
         let keeps_offsets = options.mode == ConsumeMode::Clustering;
         let made = || {
-            let (state, read_ended, changed) = (Mutex::default(), Condvar::new(), Arc::default());
+            let mut state = GroupState::default();
+            state.set_paused(self.offsets.paused(name));
+            let (state, read_ended, changed) = (Mutex::new(state), Condvar::new(), Arc::default());
             Arc::new(Group { name: name.into(), keeps_offsets, state, read_ended, changed })
         };
         let mut active = self.active.lock();
@@ -309,6 +330,16 @@ impl Groups {
         for (topic, filter) in &options.subscriptions {
             has_changed |= self.offsets.set_orderly(group, topic, state.is_orderly(topic));
             if writer.options.retention_rule == RetentionRule::Jobs && !is_retry_topic(topic) {
+                let is_named = |known: &String| {
+                    let text = Filter::with_identity(known).map(|it| it.to_string());
+                    text.is_ok_and(|text| text.trim() == options.forget_filter.trim())
+                        && !options.forget_filter.is_empty()
+                        && *known != filter.identity()
+                };
+                for known in self.offsets.filters(group, topic).into_iter().filter(is_named) {
+                    has_changed |= self.offsets.remove_filter(group, topic, &known);
+                    state.forget_filters(topic);
+                }
                 has_changed |= self.offsets.add_filter(group, topic, filter.identity());
                 let known = self.offsets.filters(group, topic).into_iter();
                 let others = known.filter(|text| *text != filter.identity());
@@ -579,6 +610,17 @@ impl Groups {
         let topics = self.topics().persist();
         let offsets = self.offsets.persist_after(|| self.log.sync());
         topics.and(offsets).map(|_| ())
+    }
+
+    #[cfg(test)]
+    pub(crate) fn time_out_by_hand(&self) {
+        self.manual_listeners.get_or_init(Mutex::default);
+    }
+
+    #[cfg(test)]
+    pub(crate) fn send_back_overdue(&self) -> Result<()> {
+        let all = self.manual_listeners.get().map(|all| all.lock().clone()).unwrap_or_default();
+        all.iter().filter_map(Weak::upgrade).try_for_each(|it| it.time_out())
     }
 
     #[cfg(test)]

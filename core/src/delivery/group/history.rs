@@ -38,6 +38,11 @@ pub(super) fn existed_before(message: &MessageView, offset: u64) -> bool {
     }
 }
 
+/// The number of crashes in an item that [`History::to_save`] returns.
+pub(super) fn saved_count(word: i32) -> u16 {
+    u16::try_from(word >> COUNT_SHIFT).unwrap_or(0)
+}
+
 /// Why a message is delivered again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cause {
@@ -97,8 +102,7 @@ impl History {
     /// `saved` has the messages that are not done, as [`Self::to_save`] returns them.
     pub(super) fn resume(delivered: u64, saved: impl Iterator<Item = (u64, i32)>) -> Self {
         let mark = |(offset, word): (u64, i32)| {
-            let count = u16::try_from(word >> COUNT_SHIFT).unwrap_or(0);
-            let crashes = Crashes { count, is_timeout: word & IS_TIMEOUT != 0 };
+            let crashes = Crashes { count: saved_count(word), is_timeout: word & IS_TIMEOUT != 0 };
             (offset, Mark { crashes, is_orphan: word & IS_RUNNING != 0 })
         };
         Self { marks: saved.map(mark).collect(), resumed: delivered, delivered }

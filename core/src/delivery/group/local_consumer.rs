@@ -13,7 +13,7 @@ use super::interrupts::Interrupts;
 use super::isolation::CrashLimit;
 use super::membership::{Membership, PAUSE_AFTER_ERROR};
 use super::moved::MovedJobs;
-use super::options::{ConsumeMode, ConsumeOrder, ConsumerOptions};
+use super::options::{ConsumeMode, ConsumerOptions};
 use super::state::{Awaited, Joining, Next, Purpose};
 use super::wake::{ConsumerWait, Polled};
 use crate::delivery::dispatch::Dispatcher;
@@ -78,12 +78,10 @@ impl LocalConsumer {
             let retries = groups.retry_topics(group, options.subscriptions.keys());
             options.subscriptions.extend(retries.into_iter().map(|topic| (topic, Filter::all())));
         }
-        // An orderly listener has no time limit, because a redelivery would break the order. With
-        // broadcasting there is no other member that could get the message. In a shared store, a
-        // consumer with `auto_extend` must show that its process runs.
+        // In a shared store, a consumer with `auto_extend` must show that its process runs.
         let has_timeout = options.consume_timeout_ms > 0
             && (!options.auto_extend || session.is_some())
-            && (!is_listener || is_clustering && options.order == ConsumeOrder::Concurrent);
+            && (!is_listener || options.timeout_of_listener().is_some());
         let timeout = Duration::from_millis(options.consume_timeout_ms);
         let backoff = Backoff::new(&options, &writer.options)?;
         let crash_limit = (options.max_crashes > 0)
@@ -101,6 +99,7 @@ impl LocalConsumer {
             crash_limit,
             consume_timeout: has_timeout.then_some(timeout),
             stall_timeout: (!timeout.is_zero()).then_some(timeout),
+            auto_extend: options.auto_extend,
             is_listener,
             process,
         };
@@ -126,7 +125,13 @@ impl LocalConsumer {
             closed: AtomicBool::new(false),
             left: AtomicBool::new(false),
         };
-        if is_listener && has_timeout {
+        let has_thread = is_listener && has_timeout;
+        #[cfg(test)]
+        let has_thread = has_thread && {
+            let manual = groups.manual_listeners.get();
+            manual.map(|all| all.lock().push(Arc::downgrade(&consumer.member) as _)).is_none()
+        };
+        if has_thread {
             consumer.timeouts = Some(consumer.start_timeouts(timeout)?);
         }
         consumer.find_queues();
@@ -156,14 +161,13 @@ impl LocalConsumer {
         let mut state = member.group.state.lock();
         let known_place = state.place(&known)?;
         let known_epoch = state.position(known_place)?.epoch();
-        let (place, epoch, tries) =
-            state.claim(member.id, &key, &offsets, one.tries, member.now())?;
+        let (place, epoch) = state.claim(member.id, &key, &offsets, one.tries, member.now())?;
         if is_copy {
             let copy = ((place, offset, epoch), message.physical_offset());
             state.forward((known_place, one.offset, known_epoch), copy);
         }
         member.unlock(state);
-        Some(Receipt { queue_index: known_place as u64, epoch: known_epoch, tries, ..one.clone() })
+        Some(Receipt { queue_index: known_place as u64, epoch: known_epoch, ..one.clone() })
     }
 
     /// The newest copy of a job that retention has moved to the retry topic of the group.
@@ -187,7 +191,9 @@ impl LocalConsumer {
             let Some(place) = state.place(&queue) else { continue };
             if is_broadcasting {
                 state.change(place, |position| position.store(number));
-            } else if let Some(until) = now.checked_add(Duration::from_millis(number)) {
+            } else if let Some(until) = now.checked_add(Duration::from_millis(number))
+                && state.position(place).is_some_and(|at| at.failed().next().is_some())
+            {
                 state.pause(place, until);
             }
         }

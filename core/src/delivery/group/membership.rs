@@ -106,6 +106,7 @@ impl Membership {
     /// that have stalled by now.
     pub(super) fn round(&self, now: Instant) -> Vec<Step> {
         let mut state = self.group.state.lock();
+        state.extend_after_pause(|| self.groups.pauses.has_recent().then(|| self.now()));
         // `now` can be from before a long wait.
         let stalled = if state.has_several() { state.review(self.now()) } else { Vec::new() };
         let round = state.round(self.id, now);
@@ -149,6 +150,11 @@ impl Membership {
             });
             let found = found.collect();
             let read = Read { epoch: turn.epoch, range: start..end, found };
+            let passed = messages.iter().zip(&read.found).find(|(_, (_, is_mine))| !is_mine);
+            let absent = passed.and_then(|(job, _)| {
+                let topic = first_topic(&self.group.name, &turn.key.0, job);
+                state.absent_filter(&topic, job).map(|filter| (topic, filter.to_string()))
+            });
             let was_full = state.is_full(turn.place);
             let taken = state.end_turn(self.id, &turn, &read, now);
             turn.lease = None;
@@ -158,6 +164,11 @@ impl Membership {
                 .then(|| state.turn_at(self.id, turn.place, turn.purpose, now));
             self.unlock(state);
             self.group.read_ended.notify_all();
+            if let Some((topic, filter)) = absent {
+                let what = "jobs wait for a filter that no consumer of the group has any more; \
+                            start such a consumer, or give a consumer its text as forget_filter";
+                tracing::warn!(group = &*self.group.name, topic, filter, "{what}");
+            }
             if is_full && !was_full {
                 let ((topic, queue_id), group) = (&*turn.key, &*self.group.name);
                 let what = "nobody reads on until consumers with other filters take their messages";
@@ -344,9 +355,13 @@ impl Membership {
     fn is_for_me(&self, state: &GroupState, turn: &Turn, message: &MessageView) -> bool {
         let topic = &*turn.key.0;
         if !is_retry_topic(topic) {
-            return turn.kept_for.is_empty() || turn.filter.matches(message);
+            let is_wanted = turn.kept_for.is_empty() || turn.filter.matches(message);
+            return is_wanted && !state.paused().has(topic);
         }
         let first = first_topic(&self.group.name, topic, message);
+        if state.paused().has(&first) {
+            return false;
+        }
         first == topic
             || state.is_for(self.id, &first, message)
             || !state.has_begun(&first) && !self.groups.offsets.has_begun(&self.group.name, &first)
@@ -385,5 +400,12 @@ fn end_of(batch: &QueueBatch, start: u64) -> u64 {
         | ReadOutcome::OffsetOverflowOne
         | ReadOutcome::OffsetOverflowBadly => start,
         _ => u64::try_from(batch.next_offset()).map_or(start, |next| next.max(start)),
+    }
+}
+
+#[cfg(test)]
+impl super::groups::TimesOut for Membership {
+    fn time_out(&self) -> Result<()> {
+        self.send_back_overdue().map(drop)
     }
 }

@@ -92,6 +92,8 @@ struct World {
     restarts: Vec<u32>,
     /// Until when no member reads each queue.
     paused: Vec<Instant>,
+    /// Whether each queue has had a backoff. That ends with its failed messages.
+    has_failed: Vec<bool>,
     /// On their way to the retry topic.
     returning: Vec<Got>,
     now: Instant,
@@ -122,6 +124,7 @@ impl World {
             ahead: vec![Ahead::default(); 2],
             restarts: vec![0; 2],
             paused: vec![now; 2],
+            has_failed: vec![false; 2],
             returning: Vec::new(),
             now,
         };
@@ -180,6 +183,7 @@ impl World {
             crash_limit: None,
             consume_timeout: (!is_listener || order == ConsumeOrder::Concurrent).then_some(TIMEOUT),
             stall_timeout: Some(TIMEOUT),
+            auto_extend: false,
             is_listener,
             process: 1,
         };
@@ -310,7 +314,9 @@ impl World {
             Next::Nothing => return true,
         };
         let queue = turn.key.1 as usize;
-        assert!(self.paused[queue] <= self.now, "queue {queue} pauses");
+        let is_over = self.queues[queue].iter().all(|it| it.is_done || it.tries == 0);
+        let may_continue = self.paused[queue] <= self.now || self.has_failed[queue] && is_over;
+        assert!(may_continue, "queue {queue} pauses");
         let is_next = |message: &Message| self.may_have(id, message.tag) && self.is_free(message);
         let next = self.queues[queue].iter().position(is_next);
         assert!(next.is_none_or(|next| turn.free.start <= next as u64), "{next:?} comes first");
@@ -486,7 +492,7 @@ impl World {
             }
             let is_held = position.holds(id, got.offset, got.epoch);
             if is_held {
-                position.fail(id, got.offset, &[got.offset]);
+                position.fail(id, got.offset, &[(got.offset, i32::MAX)]);
             }
             is_held
         });
@@ -504,7 +510,7 @@ impl World {
         for message in messages {
             message.holder = message.holder.filter(|(holder, _)| *holder != id);
         }
-        self.paused[got.queue] = self.now + PAUSE;
+        (self.paused[got.queue], self.has_failed[got.queue]) = (self.now + PAUSE, true);
         self.group.pause(got.queue, self.now + PAUSE);
     }
 

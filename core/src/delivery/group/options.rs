@@ -157,6 +157,9 @@ consumer_options! {
     /// Lets the consumer read all queues of its topics, so that it never idles while a message is
     /// ready. Otherwise the consumers of a group divide the queues. The preset `jobs` turns it on.
     competing: bool = false, value::switch;
+    /// In a job queue, jobs wait for each filter that their group has had. The group forgets the
+    /// one with this text, as the log names it, for the consumer's topics.
+    forget_filter: String = String::new(), value::text;
     /// How many messages one poll returns at most, whatever the program asks for. 0 means no limit.
     /// The preset `jobs` chooses 1, except for listeners.
     max_per_poll: usize = 0, value::count;
@@ -268,6 +271,14 @@ impl ConsumerOptions {
         self
     }
 
+    /// The visibility timeout of a listener. An orderly one has none, because a redelivery would
+    /// break the order. With broadcasting there is no other member that could get the message.
+    pub(crate) fn timeout_of_listener(&self) -> Option<Duration> {
+        let is_plain =
+            (self.mode, self.order) == (ConsumeMode::Clustering, ConsumeOrder::Concurrent);
+        Some(Duration::from_millis(self.consume_timeout_ms)).filter(|it| is_plain && !it.is_zero())
+    }
+
     /// How many messages a poll returns at most that asks for so many.
     pub(crate) fn per_poll(&self, asked: usize) -> usize {
         if self.max_per_poll == 0 { asked } else { asked.min(self.max_per_poll) }
@@ -364,6 +375,12 @@ impl Value for u64 {}
 impl Value for usize {}
 impl Value for ConsumeMode {}
 impl Value for ConsumeOrder {}
+
+impl Value for String {
+    fn text(&self) -> String {
+        self.clone()
+    }
+}
 
 impl Value for StartFrom {
     fn text(&self) -> String {

@@ -9,6 +9,8 @@
 //! 4. Whatever is done is stored at once where it survives the process ([`LivePosition`]). So are
 //!    the failed attempts of messages in an orderly queue, and the [`History`].
 
+mod attempts;
+mod passed;
 mod prefetched;
 mod returns;
 
@@ -18,11 +20,13 @@ use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::Instant;
 
+pub(crate) use self::attempts::Attempts;
 use super::by_offset::ByOffset;
 use super::history::{Cause, Crashes, History};
 use super::isolation::Lease;
 use crate::files::state::consumer_offsets::Ahead;
 use crate::files::state::{Counts, LivePosition, Return};
+use crate::types::jobs::JobError;
 
 /// A member of a group, in the order of joining.
 pub(super) type MemberId = u64;
@@ -41,6 +45,8 @@ pub(super) struct Position {
     waiting: BTreeMap<u64, Waiting>,
     /// How often messages have failed. See [`Ahead::attempts`].
     attempts: BTreeMap<u64, i32>,
+    /// Why they have failed, by their first queue offsets. This is not saved.
+    errors: BTreeMap<u64, Vec<JobError>>,
     history: History,
     /// See [`Ahead::recent`].
     recent: Vec<(u64, i32)>,
@@ -286,17 +292,20 @@ impl Position {
         self.epoch
     }
 
-    /// Marks the messages in a range as done, except those that a member has.
-    pub(super) fn skip(&mut self, offsets: Range<u64>) {
+    /// Marks the messages in a range as done, except those that a member has. Returns how many
+    /// were ready.
+    pub(super) fn skip(&mut self, offsets: Range<u64>) -> u64 {
         self.read_to(offsets.end);
-        let mut at = offsets.start;
+        let (mut at, mut count) = (offsets.start, 0);
         while at < offsets.end {
             if let Some(skipped) = self.cut_waiting(&(at..offsets.end)) {
                 self.save_done(at..skipped.end);
+                count += skipped.end - at;
             }
             let behind = self.waiting.range(at + 1..).next();
             at = behind.map_or(offsets.end, |(start, _)| *start);
         }
+        count
     }
 
     /// Lets the messages up to a queue offset wait, as far as no member has read them.
@@ -519,25 +528,16 @@ impl Position {
         taken
     }
 
-    /// Lets messages wait for another member, in one range with those before them if possible.
-    fn keep(&mut self, start: u64, kept: Waiting) {
-        let before = self.waiting.range_mut(..start).next_back().map(|(_, range)| range);
-        match before.filter(|it| it.end == start && it.is_kept && it.passed_by == kept.passed_by) {
-            Some(before) => before.end = kept.end,
-            None => drop(self.waiting.insert(start, kept)),
-        }
-    }
-
-    /// Gives a message to a member that got it from an earlier writer of the store. Returns how
-    /// often it failed before: `tries`, or the group's own count if that is larger. `None` if the
-    /// message is done, or if another member has it. `holder` gets the crashes of the message.
+    /// Gives a message to a member that got it from an earlier writer of the store. `tries` is how
+    /// often it failed before that. `None` if the message is done, or if another member has it.
+    /// `holder` gets the crashes of the message.
     pub(super) fn claim(
         &mut self,
         offsets: &Range<u64>,
         holder: impl FnOnce(Crashes) -> Holder,
         interest: InterestId,
         tries: i32,
-    ) -> Option<i32> {
+    ) -> Option<()> {
         self.read_to(offsets.end);
         self.take_waiting(offsets, interest)?;
         let holder = holder(self.history.claim(offsets.start));
@@ -547,7 +547,7 @@ impl Position {
             self.attempts.insert(last_of(offsets.end), tries);
             self.save_attempts();
         }
-        Some(self.attempts_of(offsets))
+        Some(())
     }
 
     fn hold(&mut self, offsets: &Range<u64>, holder: Holder) {
@@ -579,38 +579,6 @@ impl Position {
             self.waiting.insert(offsets.end, found.clone());
         }
         Some(Waiting { end: offsets.end.min(found.end), ..found })
-    }
-
-    /// Notes that this interest does not want the messages that wait in a range. Drops those that
-    /// no interest wants.
-    fn pass(&mut self, range: &Range<u64>, interest: InterestId, interests: &[InterestId]) {
-        let mut at = range.start;
-        while at < range.end {
-            if let Some(mut waiting) = self.take_waiting(&(at..range.end), interest) {
-                let end = waiting.end;
-                waiting.passed_by.push(interest);
-                if waiting.is_wanted(interests) {
-                    self.waiting.insert(at, waiting);
-                }
-                at = end;
-            } else {
-                let behind = self.waiting.range(at + 1..range.end).next();
-                at = behind.map_or(range.end, |(start, _)| *start);
-            }
-        }
-    }
-
-    /// Drops waiting messages that no member wants any more. Members read the others again that are
-    /// kept.
-    pub(super) fn skip_unwanted(&mut self, interests: &[InterestId]) {
-        if interests.is_empty() {
-            return;
-        }
-        self.waiting.retain(|_, range| range.passed_by.is_empty() || range.is_wanted(interests));
-        for range in self.waiting.values_mut().filter(|range| range.is_kept) {
-            range.passed_by.clear();
-        }
-        self.looked.clear();
     }
 
     /// Marks a message as done. Returns false if the member does not hold it.
@@ -654,17 +622,27 @@ impl Position {
         is_held
     }
 
+    /// Extends the visibility timeouts of a member that end before `due`.
+    pub(super) fn extend_all(&mut self, member: MemberId, due: Option<Instant>) {
+        let is_short = |it: &InHand| it.holder.member == member && it.holder.due < due;
+        let short = self.in_hand.iter().filter(|(_, message)| is_short(message));
+        for (offset, epoch) in short.map(|(at, it)| (at, it.epoch)).collect::<Vec<_>>() {
+            self.extend(member, offset, epoch, due);
+        }
+    }
+
     /// Releases the member's unacknowledged messages from this offset on, for redelivery in their
-    /// order. Those in `failed` have one more failed attempt.
-    pub(super) fn fail(&mut self, member: MemberId, from: u64, failed: &[u64]) {
+    /// order. `failed` has the offsets of those with one more failed attempt, each with its count
+    /// at its delivery. An earlier leader can have counted this attempt already.
+    pub(super) fn fail(&mut self, member: MemberId, from: u64, failed: &[(u64, i32)]) {
         let is_behind = |offset, message: &InHand| {
             message.holder.member == member && offset >= from && !message.goes_back
         };
         let mut has_failed = false;
-        for offset in failed {
+        for (offset, before) in failed {
             if let Some(message) = self.in_hand.get(*offset).filter(|one| is_behind(*offset, one)) {
                 let count = self.attempts.entry(last_of(message.end)).or_default();
-                (*count, has_failed) = (count.saturating_add(1), true);
+                (*count, has_failed) = (count.saturating_add(i32::from(*count <= *before)), true);
             }
         }
         self.wait_where(Cause::Release, is_behind);

@@ -1,31 +1,14 @@
 //! Calls a listener with the messages of a consumer, on threads of its own.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::consumer::Consumer;
 use super::delivery::Delivery;
-use crate::runtime::error::{Error, Result};
+use super::listener::{ConsumeStatus, ListenerLoop, ListenerState};
+use crate::runtime::error::Result;
 use crate::runtime::service::{ServiceThread, Signal, catch_panic};
-use crate::types::status::Status;
-
-/// How long one poll waits.
-const POLL: Duration = Duration::from_secs(3600);
-/// The backoff of a thread whose poll failed, or whose listener gave messages back. It would
-/// otherwise get the same again at once.
-const PAUSE: Duration = Duration::from_millis(100);
-
-/// The result of a call of a listener.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ConsumeStatus {
-    /// All of them are done.
-    Success,
-    /// Redeliver them later, as [`Consumer::retry_later`] does.
-    RetryLater,
-    /// Redeliver them at once, as [`Consumer::give_back`] does, because the program stops. This
-    /// does not count as a failed attempt.
-    GiveBack,
-}
 
 /// Receives the messages of a [`PushConsumer`]. A closure `Fn(&[Delivery]) -> ConsumeStatus` is a
 /// listener, too.
@@ -43,51 +26,39 @@ impl<F: Fn(&[Delivery]) -> ConsumeStatus + Send + Sync> MessageListener for F {
     }
 }
 
-/// How a [`PushConsumer`] calls its listener.
-#[derive(Debug, Clone, Copy)]
-pub struct PushOptions {
-    /// How many threads call the listener. From 1 to 1024; default 4.
-    pub threads: usize,
-    /// The maximum number of messages in one call. At least 1; default 1.
-    pub max_batch: usize,
-}
-
-impl Default for PushOptions {
-    fn default() -> Self {
-        Self { threads: 4, max_batch: 1 }
-    }
-}
-
 /// A consumer that calls a listener with its messages. Dropping it closes it.
 #[derive(Debug)]
 pub struct PushConsumer {
-    consumer: Arc<Consumer>,
+    calls: Arc<ListenerLoop>,
     threads: Vec<ServiceThread>,
+    /// Whether [`PushConsumer::close_within`] has given up.
+    is_abandoned: AtomicBool,
 }
 
 impl PushConsumer {
     pub(crate) fn start(
-        consumer: Consumer,
-        listener: Arc<dyn MessageListener>,
-        options: PushOptions,
+        calls: ListenerLoop,
+        listener: &Arc<dyn MessageListener>,
+        threads: usize,
     ) -> Result<Self> {
-        if !(1..=1024).contains(&options.threads) || options.max_batch == 0 {
-            let what = "the push options are out of their limits";
-            let expected = "1 to 1024 threads and batches of at least 1 message";
-            let found = format!("{} threads, batches of {}", options.threads, options.max_batch);
-            return Err(Error::new(Status::InvalidArgument, what).expected(expected, found));
-        }
-        let mut push = Self { consumer: Arc::new(consumer), threads: Vec::new() };
-        for number in 0..options.threads {
-            let consumer = Arc::clone(&push.consumer);
-            let listener = Arc::clone(&listener);
-            let body = move |signal: &Signal| {
-                serve(&consumer, &*listener, options.max_batch, signal);
+        let (calls, is_abandoned) = (Arc::new(calls), AtomicBool::new(false));
+        let mut push = Self { calls, threads: Vec::new(), is_abandoned };
+        let on_panic = |message: String| tracing::error!(message, "a push consumer panicked");
+        for number in 0..threads {
+            let (calls, listener) = (Arc::clone(&push.calls), Arc::clone(listener));
+            let body = move |_: &Signal| {
+                catch_panic(|| serve(&calls, number, &*listener)).unwrap_or_else(on_panic);
+                calls.end_thread(number);
             };
-            let on_panic = |message: String| tracing::error!(message, "a push consumer panicked");
             let name = format!("cairn-consume-{number}");
-            push.threads.push(ServiceThread::start_for_program(
-                &name,
+            let thread = ServiceThread::start_for_program(&name, Arc::default(), body, on_panic);
+            push.threads.push(thread?);
+        }
+        if push.calls.has_timeout() {
+            let calls = Arc::clone(&push.calls);
+            let body = move |_: &Signal| while calls.next_overdue().is_some() {};
+            push.threads.push(ServiceThread::start(
+                "cairn-overdue",
                 Arc::default(),
                 body,
                 on_panic,
@@ -99,84 +70,80 @@ impl PushConsumer {
     /// The consumer that gets the messages.
     #[must_use]
     pub fn consumer(&self) -> &Consumer {
-        &self.consumer
+        self.calls.consumer()
     }
 
-    /// Waits until running calls of the listener have returned, then leaves the group. If the
-    /// listener itself calls it, it does not wait, and the consumer leaves the group when it is
-    /// dropped or closed again.
+    /// What the threads are doing.
+    #[must_use]
+    pub fn state(&self) -> ListenerState {
+        self.calls.state()
+    }
+
+    /// Begins no further call of the listener, and returns at once. The consumer leaves the group
+    /// after the last running call.
+    pub fn stop(&self) {
+        self.calls.stop();
+    }
+
+    /// Stops, and waits until running calls of the listener have returned. If the listener itself
+    /// calls it, it does not wait.
     pub fn close(&self) {
-        for thread in &self.threads {
-            thread.stop();
+        self.stop();
+        if !self.is_called_by_listener() {
+            self.threads.iter().for_each(ServiceThread::stop_and_join);
+            self.consumer().close();
         }
-        self.consumer.stop_polls();
-        if self.threads.iter().any(ServiceThread::is_current) {
-            return;
+    }
+
+    /// Like [`PushConsumer::close`], but waits at most `limit`. Returns false if calls still run.
+    /// The consumer has then left the group, which redelivers their messages, and dropping it does
+    /// not wait for them.
+    #[must_use = "calls of the listener may still run"]
+    pub fn close_within(&self, limit: Duration) -> bool {
+        self.stop();
+        if self.is_called_by_listener() {
+            return false;
         }
-        for thread in &self.threads {
-            thread.stop_and_join();
-        }
-        self.consumer.close();
+        let is_idle = self.calls.wait_for_end(limit) || self.state().busy_threads == 0;
+        self.is_abandoned.fetch_or(!is_idle, Ordering::Relaxed);
+        self.consumer().close();
+        is_idle
+    }
+
+    fn is_called_by_listener(&self) -> bool {
+        self.threads.iter().any(ServiceThread::is_current)
     }
 }
 
 impl Drop for PushConsumer {
     fn drop(&mut self) {
         // In a forked child, the threads and the membership belong to the parent.
-        if !self.consumer.is_in_child() {
-            self.close();
+        if self.consumer().is_in_child() {
+            return;
         }
+        if *self.is_abandoned.get_mut() || self.is_called_by_listener() {
+            self.threads.iter().for_each(ServiceThread::detach);
+        }
+        self.close();
     }
 }
 
-fn serve(consumer: &Consumer, listener: &dyn MessageListener, max_batch: usize, signal: &Signal) {
-    // A queue that cannot be read is retried every second. Log its error only once.
-    let mut told = None;
-    while !consumer.is_at_end() {
-        match consumer.poll(max_batch, POLL) {
-            Ok(deliveries) if deliveries.is_empty() => {}
-            Ok(deliveries) => {
-                if answer(consumer, listener, &deliveries) == ConsumeStatus::GiveBack {
-                    signal.rest(PAUSE);
-                }
-            }
-            Err(error) if error.status() == Status::StoreClosed => return,
+fn serve(calls: &ListenerLoop, thread: usize, listener: &dyn MessageListener) {
+    let group = calls.consumer().group();
+    while let Some(next) = calls.next(thread).transpose() {
+        let deliveries = match next {
+            Ok(deliveries) => deliveries,
             Err(error) => {
-                let error = Some(error.to_string());
-                if error != told {
-                    tracing::error!(error, group = consumer.group(), "messages cannot be read");
-                    told = error;
-                }
-                signal.rest(PAUSE);
+                tracing::error!(%error, group, "messages cannot be read");
+                continue;
             }
+        };
+        let status = catch_panic(|| listener.consume(&deliveries)).unwrap_or_else(|message| {
+            tracing::error!(message, group, "a message listener panicked");
+            calls.status_after(thread, (&[message], ""), false)
+        });
+        if let Err(error) = calls.finish(thread, status) {
+            tracing::error!(%error, group, "a message cannot go to the retry topic");
         }
     }
-}
-
-fn answer(
-    consumer: &Consumer,
-    listener: &dyn MessageListener,
-    deliveries: &[Delivery],
-) -> ConsumeStatus {
-    let status = catch_panic(|| listener.consume(deliveries)).unwrap_or_else(|message| {
-        tracing::error!(message, group = consumer.group(), "a message listener panicked");
-        deliveries.iter().for_each(|delivery| delivery.note_error(&message));
-        ConsumeStatus::RetryLater
-    });
-    match status {
-        ConsumeStatus::Success => deliveries.iter().for_each(|delivery| {
-            consumer.acknowledge(delivery);
-        }),
-        ConsumeStatus::GiveBack => deliveries.iter().for_each(|delivery| {
-            consumer.give_back(delivery);
-        }),
-        ConsumeStatus::RetryLater => {
-            if let Err(error) = consumer.retry_all_later(deliveries) {
-                // The group gets them again.
-                let group = consumer.group();
-                tracing::error!(%error, group, "a message cannot go to the retry topic");
-            }
-        }
-    }
-    status
 }

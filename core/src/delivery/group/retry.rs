@@ -10,14 +10,16 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::backoff::{DEFAULT_TRIES, FIRST_LEVEL, Outcome};
+use super::errors::{self, errors_of};
 use crate::files::codec::batch::{BatchItem, BatchItems};
-use crate::files::codec::pop::pop_origin;
+use crate::files::codec::pop::{pop_origin, pop_retry_topics};
 use crate::files::codec::properties::{
-    PROPERTY_DELAY, PROPERTY_DELIVERED, PROPERTY_ERROR, PROPERTY_EXPIRES, PROPERTY_INNER_BASE,
-    PROPERTY_INNER_NUM, PROPERTY_JOB, PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_MOVED,
-    PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
-    PROPERTY_RECORD_CRC, PROPERTY_RETRY_TOPIC, PROPERTY_SENDER, PROPERTY_STORED,
-    PROPERTY_TRANSACTION_PREPARED, PROPERTY_UNIQUE, PROPERTY_WAIT, PropertyIter, TIMER_PROPERTIES,
+    PROPERTY_DELAY, PROPERTY_DELIVERED, PROPERTY_ERROR, PROPERTY_ERRORS, PROPERTY_EXPIRES,
+    PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_JOB, PROPERTY_LIGHT_QUEUE_OFFSETS,
+    PROPERTY_MOVED, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID,
+    PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_RETRY_TOPIC, PROPERTY_SENDER,
+    PROPERTY_STORED, PROPERTY_TRANSACTION_PREPARED, PROPERTY_UNIQUE, PROPERTY_WAIT, PropertyIter,
+    TIMER_PROPERTIES,
 };
 use crate::files::codec::record::sys_flag;
 use crate::files::codec::{QueueKind, RecordView};
@@ -26,9 +28,11 @@ use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;
 use crate::log::writer::Writer;
 use crate::runtime::error::{Error, Result};
+use crate::types::jobs::JobError;
 use crate::types::message::{Due, Message};
 use crate::types::names::{
-    DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, group_of_failed, is_retry_topic,
+    DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, cluster_retry_topic, group_of_failed,
+    is_retry_topic, topics_of_failed,
 };
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
@@ -103,6 +107,20 @@ pub(crate) fn has_failed_jobs_of(group: &str, topic: &str) -> bool {
     group_of_failed(topic) == Some(group) || pop_origin(group, topic).is_some()
 }
 
+/// The topics in whose queues a group can have jobs that were first appended to `topic`.
+pub(super) fn topics_with_jobs(group: &str, topic: &str) -> Vec<String> {
+    let of_pop = [topic, &cluster_retry_topic(group)].map(|it| pop_retry_topics(group, it));
+    let own = (!has_failed_jobs_of(group, topic)).then(|| topic.to_owned());
+    topics_of_failed(group).chain(of_pop.into_iter().flatten()).chain(own).collect()
+}
+
+/// Since when the job in a record has been in a queue, also if retention has moved it.
+pub(super) fn queued_ms(message: &MessageView) -> i64 {
+    let is_copy = message.property(PROPERTY_MOVED).is_some();
+    let first_ms = message.property(PROPERTY_STORED).filter(|_| is_copy);
+    first_ms.and_then(|text| text.parse().ok()).unwrap_or_else(|| message.store_timestamp_ms())
+}
+
 /// Whether retention has moved a message to a retry topic before its first failure.
 pub(super) fn is_moved_unfailed(message: &MessageView) -> bool {
     message.reconsume_times() == 0 && message.property(PROPERTY_MOVED).is_some()
@@ -123,8 +141,8 @@ struct Destination<'e> {
     wait: Option<Wait>,
     /// The number of failed attempts of the message.
     attempts: i32,
-    /// Why the last attempt failed, if the program has said it.
-    error: Option<&'e str>,
+    /// The attempts that have failed since the record of the message was stored.
+    errors: &'e [JobError],
     /// `None` unless retention moves the message.
     moved: Option<Deliveries>,
     /// The queue of its first topic, if the message comes from the retry topic of another group.
@@ -143,8 +161,8 @@ pub(crate) enum Deliveries {
 impl Destination<'_> {
     /// The retry topic, without a delay.
     fn retry(attempts: i32) -> Self {
-        let (wait, error, moved, source) = Default::default();
-        Self { prefix: RETRY_TOPIC_PREFIX, wait, attempts, error, moved, source }
+        let (wait, errors, moved, source) = Default::default();
+        Self { prefix: RETRY_TOPIC_PREFIX, wait, attempts, errors, moved, source }
     }
 }
 
@@ -204,10 +222,10 @@ impl Retry<'_> {
         writer: &dyn CopyLog,
         message: &MessageView,
         outcome: Outcome,
-        error: Option<&str>,
+        errors: &[JobError],
     ) -> Result<()> {
         let attempts = message.reconsume_times();
-        let mut to = Destination { error, ..Destination::retry(attempts.saturating_add(1)) };
+        let mut to = Destination { errors, ..Destination::retry(attempts.saturating_add(1)) };
         let level = Wait::Level(FIRST_LEVEL.saturating_add(attempts));
         match outcome {
             Outcome::Retry(delay) => to.wait = Some(delay.map_or(level, Wait::Time)),
@@ -336,7 +354,7 @@ impl Retry<'_> {
     }
 
     /// Appends a copy of one message. If its own properties leave no room for the others, the copy
-    /// goes without its error and its first id, then also without a delay, and then without its
+    /// goes without its errors and its first id, then also without a delay, and then without its
     /// first topic. Only if it still does not fit, it loses properties of its own.
     fn put_one(
         &self,
@@ -375,8 +393,7 @@ impl Retry<'_> {
         let priority = (priority != named).then(|| priority.to_string());
         let is_left_out = |name: &str| match name {
             PROPERTY_EXPIRES => !can_expire,
-            PROPERTY_ERROR => to.moved.is_none(),
-            PROPERTY_STORED => to.moved.is_none() || was_forwarded,
+            PROPERTY_ERROR | PROPERTY_STORED => to.moved.is_none() || was_forwarded,
             PROPERTY_PRIORITY => priority.is_some(),
             _ => LEFT_OUT.contains(&name),
         };
@@ -394,10 +411,16 @@ impl Retry<'_> {
         let has = |wanted: &str| kept.iter().any(|(name, _)| name == wanted);
         let mut properties: Vec<(&str, &str)> =
             kept.iter().map(|(name, value)| (&**name, &**value)).collect();
-        let stored_ms =
-            (to.moved.is_some() && was_forwarded).then(|| message.store_timestamp_ms().to_string());
-        let is_note =
-            |name: &str| [PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_JOB, PROPERTY_ERROR].contains(&name);
+        let moves_first = to.moved.is_some()
+            && (was_forwarded || !has(PROPERTY_STORED) && !is_moved_unfailed(message));
+        let stored_ms = moves_first.then(|| message.store_timestamp_ms().to_string());
+        let mut history = if was_forwarded { Vec::new() } else { errors_of(message) };
+        to.errors.iter().for_each(|error| errors::add(&mut history, error.clone()));
+        let history = errors::encode(&history);
+        let is_note = |name: &str| {
+            [PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_JOB, PROPERTY_ERROR, PROPERTY_ERRORS]
+                .contains(&name)
+        };
         properties.extend(priority.as_deref().map(|priority| (PROPERTY_PRIORITY, priority)));
         if !has(PROPERTY_RETRY_TOPIC) {
             properties.push((PROPERTY_RETRY_TOPIC, &first_topic));
@@ -417,7 +440,9 @@ impl Retry<'_> {
             properties.push((PROPERTY_JOB, &job_id));
         }
         properties.extend(stored_ms.as_deref().map(|time| (PROPERTY_STORED, time)));
-        properties.extend(to.error.map(|error| (PROPERTY_ERROR, error)));
+        let newest = to.errors.last().filter(|error| !error.text.is_empty());
+        properties.extend(newest.map(|error| (PROPERTY_ERROR, &*error.text)));
+        properties.extend(history.as_deref().map(|history| (PROPERTY_ERRORS, history)));
         loop {
             let mut again = Message::new(topic, item.body).properties(&properties);
             again.queue_id = queue_id;

@@ -10,10 +10,13 @@
 //!    queue.
 //! 4. A member that has stalled leaves its queues to the members with an equal filter.
 //! 5. The jobs that retention has moved out of a queue count as its beginning.
+//! 6. No member reads the queues of a paused topic. Its retries wait, and others pass them.
 
+mod filters;
 mod group_limits;
 mod moves;
 mod stall;
+mod steering;
 mod turn;
 
 use std::cmp::Reverse;
@@ -38,8 +41,7 @@ use super::position::{Holder, InterestId, MemberId, Position};
 use super::rate::Rate;
 use crate::delivery::filter::Filter;
 use crate::files::state::RetryQueue;
-use crate::files::state::consumer_offsets::Ahead;
-use crate::log::commit_log::MessageView;
+use crate::files::state::consumer_offsets::{Ahead, Paused};
 use crate::runtime::error::Error;
 use crate::types::names::is_retry_topic;
 
@@ -72,6 +74,7 @@ pub(super) struct Joining {
     pub(super) consume_timeout: Option<Duration>,
     /// The member can stall if it is not active for so long. `None` for never.
     pub(super) stall_timeout: Option<Duration>,
+    pub(super) auto_extend: bool,
     pub(super) is_listener: bool,
     /// The id of its process.
     pub(super) process: u32,
@@ -142,11 +145,14 @@ struct Queue {
     /// The interests of all members that read this queue, and of those that left a moment ago.
     interests: Vec<InterestId>,
     is_being_read: bool,
+    /// The end of the backoff after a failure.
     paused_until: Option<Instant>,
     /// The error of the last read, if it failed.
     error: Option<Error>,
     /// Whether its offset has changed since [`GroupState::take_moved`].
     has_moved: bool,
+    /// Whether its topic was taken away from the group. It keeps its index, which receipts name.
+    is_removed: bool,
 }
 
 impl Queue {
@@ -184,6 +190,9 @@ pub(super) struct GroupState {
     former: Vec<Former>,
     /// For each topic, the filters whose messages wait, however long no member has them.
     filters: BTreeMap<String, Vec<Filter>>,
+    /// The topics of which the log has said that jobs wait for such a filter.
+    unattended: HashSet<String>,
+    paused: Paused,
     next_member: MemberId,
     /// The filters of all members so far, as text. The index of a text is its [`InterestId`].
     interests: Vec<String>,
@@ -294,13 +303,6 @@ impl GroupState {
         wants.any(|it| it.order == ConsumeOrder::Orderly && it.topics.contains_key(topic))
     }
 
-    /// Keeps the messages of a topic that one of these filters wants, until a member takes them.
-    pub(super) fn keep_for(&mut self, topic: &str, filters: Vec<Filter>) {
-        if filters.len() > 1 {
-            self.filters.insert(topic.to_owned(), filters);
-        }
-    }
-
     pub(super) fn position(&self, place: usize) -> Option<&Position> {
         self.queues.get(place).map(|queue| &queue.position)
     }
@@ -376,6 +378,7 @@ impl GroupState {
             paused_until: None,
             error: None,
             has_moved: true,
+            is_removed: false,
         });
         self.note_move();
     }
@@ -479,8 +482,7 @@ impl GroupState {
     }
 
     /// Gives a message to a member that got it from an earlier writer of the store. Returns the
-    /// place of the queue, its epoch, and how often the message failed before. `None` if the member
-    /// cannot have the message.
+    /// place of the queue and its epoch. `None` if the member cannot have the message.
     pub(super) fn claim(
         &mut self,
         member: MemberId,
@@ -488,7 +490,7 @@ impl GroupState {
         offsets: &Range<u64>,
         tries: i32,
         now: Instant,
-    ) -> Option<(usize, u32, i32)> {
+    ) -> Option<(usize, u32)> {
         let (state, place) = (self.members.get(&member)?, self.place(key)?);
         let interest = *state.interests.get(&key.0)?;
         let holder = |crashes| {
@@ -497,11 +499,11 @@ impl GroupState {
             state.holder(member, lease, now)
         };
         let queue = self.queues.get_mut(place)?;
-        let tries = queue.position.claim(offsets, holder, interest, tries)?;
+        queue.position.claim(offsets, holder, interest, tries)?;
         let epoch = queue.position.epoch();
         queue.has_moved = true;
         self.note_move();
-        Some((place, epoch, tries))
+        Some((place, epoch))
     }
 
     /// Whether so many messages of a queue wait for other members that no member reads new ones.
@@ -570,6 +572,14 @@ impl GroupState {
         refusal.is_some_and(|refusal| refusal.must_be_logged(now))
     }
 
+    /// Gives the messages of members with `auto_extend` a new timeout, if `resumed` gives a time.
+    pub(super) fn extend_after_pause(&mut self, resumed: impl Fn() -> Option<Instant>) {
+        for (id, member) in self.members.iter().filter(|(_, one)| one.wants.auto_extend) {
+            let Some(now) = resumed() else { return };
+            self.queues.iter_mut().for_each(|it| it.position.extend_all(*id, member.due(now)));
+        }
+    }
+
     /// Returns the messages that listeners have held for too long. The caller appends them
     /// to the retry topic.
     pub(super) fn begin_returns(&mut self, now: Instant) -> Vec<Overdue> {
@@ -580,28 +590,6 @@ impl GroupState {
             }
         }
         overdue
-    }
-
-    /// Whether a member may get a message of the retry topic that was first in `topic`. It must
-    /// subscribe to that topic. Its filter must want the message, unless no other member's filter
-    /// does. Members that left a moment ago count, too, and the filters of [`Self::keep_for`].
-    pub(super) fn is_for(&self, member: MemberId, topic: &str, message: &MessageView) -> bool {
-        let wants = |topics: &BTreeMap<String, Filter>| {
-            topics.get(topic).is_some_and(|filter| filter.matches(message))
-        };
-        let own = self.members.get(&member).map(|member| &member.wants.topics);
-        own.filter(|topics| topics.contains_key(topic)).is_some_and(|own| {
-            let others = self.members.values().map(|other| &other.wants.topics);
-            let mut others = others.chain(self.former.iter().map(|former| &former.topics));
-            let mut kept_for = self.filters.get(topic).into_iter().flatten();
-            wants(own) || !others.any(wants) && !kept_for.any(|filter| filter.matches(message))
-        })
-    }
-
-    /// Whether a member subscribes to a topic with a filter that does not want a message.
-    pub(super) fn refuses(&self, member: MemberId, topic: &str, message: &MessageView) -> bool {
-        let filter = self.members.get(&member).and_then(|member| member.wants.topics.get(topic));
-        filter.is_some_and(|filter| !filter.matches(message))
     }
 
     /// The index of a queue in [`GroupState::queues`].
@@ -647,8 +635,14 @@ impl GroupState {
         self.reviews.is_due = true;
         let queue = self.queues.get_mut(place)?;
         queue.has_moved = true;
+        let has_failed = |queue: &Queue| queue.position.failed().next().is_some();
+        let is_in_backoff = queue.paused_until.is_some() && has_failed(queue);
         let changed = change(&mut queue.position);
         queue.position.save();
+        // A backoff ends with the messages that have caused it.
+        if is_in_backoff && !has_failed(queue) {
+            queue.paused_until = None;
+        }
         Some(changed)
     }
 
@@ -674,7 +668,7 @@ impl GroupState {
         if !std::mem::take(&mut self.has_moved) {
             return Vec::new();
         }
-        let moved = self.queues.iter_mut().filter(|queue| queue.has_moved);
+        let moved = self.queues.iter_mut().filter(|queue| queue.has_moved && !queue.is_removed);
         let position = |queue: &mut Queue| {
             queue.has_moved = false;
             let (next, ahead) = (queue.position.committed(), queue.position.ahead());

@@ -19,12 +19,13 @@ use parking_lot::Mutex;
 use super::gap::Lacking;
 use super::tail_poller::{LEAST_PAUSE, MAX_PAUSE, TailPoller};
 use super::{Follower, LeaderLog};
+use crate::files::codec::RecordView;
 use crate::files::codec::record::{CrcCheck, Parsed, parse};
 use crate::files::mapped::{FoundFile, MappedFile, MappedFileQueue, QueuePaths, list_files};
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, ReadableLog};
 use crate::indexes::index::Index;
 use crate::log::commit_log::last_shutdown::ends_in_zero;
-use crate::log::commit_log::{FollowLog, find_at, find_record, view};
+use crate::log::commit_log::{FollowLog, find_at, find_record};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::RemoteWriter;
 use crate::sys::disk::Access;
@@ -62,7 +63,7 @@ impl Follower {
         log: Arc<MappedFileQueue>,
         queues: Arc<ConsumeQueues>,
         index: Option<Arc<Index>>,
-        durable: u64,
+        (durable, spin): (u64, Duration),
     ) -> Self {
         let newest = log.last_used().map_or_else(|| log.min_offset(), |file| file.start());
         let near = durable.saturating_sub(SEARCHED_BYTES).max(newest);
@@ -81,6 +82,8 @@ impl Follower {
             index,
             listed,
             lacking,
+            spin,
+            spinning: Mutex::default(),
             poller: TailPoller::default(),
             exchanged,
             leader: OnceLock::new(),
@@ -220,30 +223,38 @@ impl Follower {
                 self.list(listed, LIST_SOON);
                 end = end.max(self.log.committed().get());
             }
-            let Some(next) = self.behind(end) else {
+            let Some(file) = self.log.find(end) else { break };
+            let before = end;
+            while let Some(next) = self.behind(&file, end) {
+                end = next;
+            }
+            if end > before {
+                self.log.follow_to(end);
+            }
+            if end < file.end() {
                 break;
-            };
-            end = next;
-            self.log.follow_to(end);
+            }
         }
     }
 
-    /// The end of the record or blank at a position. `None` if there is no complete one.
-    fn behind(&self, position: u64) -> Option<u64> {
-        let size = self.log.size_stored_at(position);
-        let pin = self.log.pin_stored(position, size).filter(|_| size > 0)?;
-        let end = position + u64::from(size);
+    /// The end of the record or blank at a position. `None` if the file has no complete one there.
+    fn behind(&self, file: &MappedFile, position: u64) -> Option<u64> {
+        let bytes = file.stored_at(position)?;
+        let end = position + bytes.len() as u64;
         // If a writer stores the size last, the whole record is there. RocketMQ and writers that
         // copy a buffer to the file do not. Their record is complete if another one follows. If
         // none follows, the CRC must be right. It may cover only the body, so the bytes after the
         // body must not end in zeros.
-        let last = self.log.size_stored_at(end) == 0;
+        let last = match end < file.end() {
+            true => file.size_stored_at(end) == 0,
+            false => self.log.size_stored_at(end) == 0,
+        };
         let crc = if last { CrcCheck::Verify } else { CrcCheck::Skip };
-        match parse(pin.bytes(), position, crc) {
-            Ok(Parsed::Record(layout)) if layout.size == size => {
-                Some(end).filter(|_| !last || !ends_in_zero(&view(&pin, layout)))
+        match parse(bytes, position, crc) {
+            Ok(Parsed::Record(layout)) if layout.size as usize == bytes.len() => {
+                Some(end).filter(|_| !last || !ends_in_zero(&RecordView::new(bytes, layout)))
             }
-            Ok(Parsed::Blank(_)) => Some(end).filter(|end| *end == pin.file().end()),
+            Ok(Parsed::Blank(_)) => Some(end).filter(|end| *end == file.end()),
             _ => None,
         }
     }
@@ -348,7 +359,22 @@ impl FollowLog for Follower {
     }
 
     fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool {
-        self.wait(deadline, || self.log.committed().get() > position || self.check().is_err())
+        let there = || self.log.committed().get() > position || self.check().is_err();
+        if !self.spin.is_zero() {
+            // A binding waits in slices, which share one time to spin.
+            let mut last = self.spinning.lock();
+            let (_, end) = match *last {
+                Some(known) if known.0 == position => known,
+                _ => *last.insert((position, Instant::now() + self.spin)),
+            };
+            drop(last);
+            let end = deadline.map_or(end, |deadline| deadline.min(end));
+            while !there() && !self.is_closed() && Instant::now() < end {
+                std::hint::spin_loop();
+                self.look();
+            }
+        }
+        self.wait(deadline, there)
     }
 
     fn check(&self) -> Result<()> {

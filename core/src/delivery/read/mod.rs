@@ -25,7 +25,7 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use gap::Lacking;
 use key::has_key;
@@ -35,7 +35,7 @@ use tail_poller::TailPoller;
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::filter::Filter;
 use crate::files::clock::Clock;
-use crate::files::codec::record::{CrcCheck, Parsed, parse};
+use crate::files::codec::record::{CrcCheck, Parsed, RecordLayout, parse, parse_usual};
 use crate::files::codec::{QueueKind, RecordView};
 use crate::files::mapped::{MappedFileQueue, Pin, QueuePaths};
 use crate::indexes::consume_queue::{
@@ -208,6 +208,10 @@ pub(crate) struct Follower {
     /// The time when the log's files were last listed. A thread holds this lock while it looks.
     listed: Mutex<Instant>,
     lacking: Lacking,
+    /// How long a wait for the log looks without a pause, before it sleeps.
+    spin: Duration,
+    /// The position of the last such wait, and when it stops spinning.
+    spinning: Mutex<Option<(u64, Instant)>>,
     poller: TailPoller,
     /// The time since which the files on disk belong to another log.
     exchanged: Mutex<Option<Instant>>,
@@ -480,14 +484,12 @@ impl Reading {
                 None => return Ok(None),
             },
         };
-        let parsed = parse(pin.bytes(), unit.physical_offset, self.crc);
-        check_pages(&pin, &parsed)?;
-        let layout = match parsed {
-            Ok(Parsed::Record(layout)) => layout,
-            Err(defect) if defect.is_of_crc() => {
-                return Err(defect_at(&pin, unit.physical_offset, defect));
-            }
-            _ => return Err(mismatch(queue, number, "a unit points to no record")),
+        let usual = parse_usual(pin.bytes(), unit.physical_offset, self.crc);
+        let layout = match usual.filter(|layout| pin.is_intact(layout.size as usize)) {
+            Some(layout) => layout,
+            None => self
+                .layout_at(&pin, unit.physical_offset)?
+                .ok_or_else(|| mismatch(queue, number, "a unit points to no record"))?,
         };
         let message = MessageView::new(pin, layout);
         if !belongs(&message.record(), queue, unit.index) || message.size_bytes() != unit.size_bytes
@@ -693,11 +695,17 @@ impl Reading {
         let Some(pin) = self.log.pin(offset) else {
             return Ok(None);
         };
+        Ok(self.layout_at(&pin, offset)?.map(|layout| MessageView::new(pin, layout)))
+    }
+
+    /// The layout of the record at the beginning of a pin. `None` if there is no record.
+    #[inline(never)]
+    fn layout_at(&self, pin: &Pin, offset: u64) -> Result<Option<RecordLayout>> {
         let parsed = parse(pin.bytes(), offset, self.crc);
-        check_pages(&pin, &parsed)?;
+        check_pages(pin, &parsed)?;
         match parsed {
-            Ok(Parsed::Record(layout)) => Ok(Some(MessageView::new(pin, layout))),
-            Err(defect) if defect.is_of_crc() => Err(defect_at(&pin, offset, defect)),
+            Ok(Parsed::Record(layout)) => Ok(Some(layout)),
+            Err(defect) if defect.is_of_crc() => Err(defect_at(pin, offset, defect)),
             _ => Ok(None),
         }
     }

@@ -1,17 +1,19 @@
 //! Reads a queue message by message, and waits for new ones.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-use super::{AnyQueues, ReadRequest, WaitFuture};
+use super::{AnyQueues, QueueBatch, ReadRequest, WaitFuture};
 use crate::delivery::filter::Filter;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Result;
 use crate::types::offset::QueueOffset;
 use crate::types::status::ReadOutcome;
 
-/// The most messages that one read fetches ahead.
-const READ_AHEAD: usize = 32;
+/// The least and the most messages that a read fetches ahead.
+const READ_AHEAD: RangeInclusive<usize> = 32..=512;
+const READ_AHEAD_BYTES: usize = 4 << 20;
 
 /// An iterator over the messages of a queue, which can wait for new ones.
 ///
@@ -28,6 +30,8 @@ pub struct Tail {
     position: i64,
     /// Messages that were read but not returned yet.
     ahead: VecDeque<MessageView>,
+    /// How many the next read asks for.
+    wanted: usize,
 }
 
 impl Tail {
@@ -39,8 +43,8 @@ impl Tail {
         filter: Filter,
     ) -> Self {
         let position = from.to_i64();
-        let topic = topic.to_owned();
-        Self { queues, topic, queue_id, filter, position, ahead: VecDeque::new() }
+        let (topic, wanted) = (topic.to_owned(), *READ_AHEAD.start());
+        Self { queues, topic, queue_id, filter, position, ahead: VecDeque::new(), wanted }
     }
 
     /// The queue offset after the last returned message. A later tail can resume there.
@@ -89,7 +93,8 @@ impl Tail {
     /// Reads more messages. False if there are none at present.
     pub(super) fn read_on(&mut self) -> Result<bool> {
         let request = ReadRequest::new(&self.topic, self.queue_id, self.position)
-            .max_messages(READ_AHEAD)
+            .max_messages(self.wanted)
+            .max_bytes(READ_AHEAD_BYTES)
             .filter(self.filter.clone());
         let batch = self.queues.read(&request)?;
         let moved = batch.next_offset() > self.position;
@@ -102,6 +107,7 @@ impl Tail {
             _ => {}
         }
         self.position = batch.next_offset();
+        self.wanted = batch.next_read_ahead();
         self.ahead.extend(batch.into_messages());
         Ok(true)
     }
@@ -110,6 +116,19 @@ impl Tail {
     pub(super) fn wait_async(&self) -> Result<WaitFuture> {
         let position = self.position.cast_unsigned();
         self.queues.wait_message_async(&self.topic, self.queue_id, position)
+    }
+}
+
+impl QueueBatch {
+    /// How many messages a tail reads after these. The number doubles only within one log file,
+    /// because messages that were read ahead keep their files.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn next_read_ahead(&self) -> usize {
+        let file = |message: &MessageView| message.place().file;
+        let (all, least) = (self.messages(), *READ_AHEAD.start());
+        let is_in_one = all.first().map(file) == all.last().map(file);
+        if is_in_one { (2 * all.len()).clamp(least, *READ_AHEAD.end()) } else { least }
     }
 }
 

@@ -269,6 +269,12 @@ impl ClockSteps {
         now_ms.saturating_sub(time_ms).saturating_sub(set_by_ms.max(0))
     }
 
+    /// What the wall clock would have shown at an earlier instant, had it been set as it is now.
+    pub(crate) fn wall_ms_at(&self, instant: std::time::Instant) -> i64 {
+        let age = self.clock.now().saturating_duration_since(instant);
+        self.clock.wall_ms().saturating_sub_unsigned(age.as_millis().try_into().unwrap_or(u64::MAX))
+    }
+
     /// When a new record was stored, by the clock as it was then. `stored_ms` is its store time.
     /// That is in the future if the clock was set back before. Then the record was stored just now.
     pub(crate) fn stored_ms(&self, offset: u64, stored_ms: i64) -> i64 {

@@ -6,7 +6,14 @@ use std::borrow::Cow;
 use super::decompress::decompress;
 use super::record::sys_flag;
 use crate::runtime::error::{Error, Result};
+use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
+
+/// Like [`RecordView::content`](crate::RecordView::content), for the copy of a body.
+#[doc(hidden)]
+pub fn content_of(body: &[u8], sys_flag: i32, offset: PhysicalOffset) -> Result<Cow<'_, [u8]>> {
+    content(body, sys_flag, None).map_err(|error| error.at_offset(offset.get()))
+}
 
 /// The content of a body, which is the body itself if it is not compressed. With
 /// `prefix_bytes`, at most this many bytes of it.

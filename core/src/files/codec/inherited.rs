@@ -1,11 +1,12 @@
 //! Properties that a message has only because a program copied them from another one.
 //!
 //! A program passes on the properties of a job, for a trace id say. The new message must get
-//! neither the identity nor the expiry of that job.
+//! neither the identity, nor the expiry, nor the attempts of that job.
 
 use super::properties::{
-    PROPERTY_BEGIN, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_EXPIRES, PROPERTY_FINISHES, PROPERTY_JOB,
-    PROPERTY_MOVED, PROPERTY_NOTE, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RULE,
+    PROPERTY_BEGIN, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_ERRORS, PROPERTY_EXPIRES,
+    PROPERTY_FINISHES, PROPERTY_JOB, PROPERTY_MOVED, PROPERTY_NOTE, PROPERTY_OUTBOX,
+    PROPERTY_OUTBOX_ID, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RULE,
     PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY, TIMER_PROPERTIES,
 };
 use crate::types::message::Message;
@@ -32,12 +33,12 @@ pub(crate) fn own_properties<'m>(message: &Message<'m>) -> Vec<(&'m str, &'m str
         [PROPERTY_DUE, PROPERTY_UNIQUE, PROPERTY_JOB, PROPERTY_RULE].into_iter().any(has);
     let is_own = |name: &str| match name {
         PROPERTY_JOB | PROPERTY_ENDS | PROPERTY_NOTE | PROPERTY_BEGIN | PROPERTY_MOVED => false,
-        // It concerns only the append that has it.
-        PROPERTY_FINISHES => false,
+        // They concern only the append that has them.
+        PROPERTY_FINISHES | PROPERTY_OUTBOX => false,
         PROPERTY_UNIQUE => message.topic == TIMER_TOPIC,
         PROPERTY_RULE => [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&message.topic),
         _ if is_record => true,
-        PROPERTY_EXPIRES => false,
+        PROPERTY_EXPIRES | PROPERTY_ERRORS | PROPERTY_OUTBOX_ID => false,
         PROPERTY_UNIQUE_KEY | PROPERTY_REAL_TOPIC | PROPERTY_REAL_QUEUE_ID => !is_of_job,
         _ => !TIMER_PROPERTIES.contains(&name),
     };

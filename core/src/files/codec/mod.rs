@@ -16,6 +16,7 @@ mod queue_kind;
 pub(crate) mod record;
 mod record_view;
 
+pub use content::content_of;
 pub use properties::PropertyIter;
 pub use queue_kind::QueueKind;
 pub(crate) use queue_kind::{BATCH_UNIT_BYTES, UNIT_BYTES};

@@ -88,6 +88,10 @@ pub(crate) const PROPERTY_ORIGIN_MESSAGE_ID: &str = "ORIGIN_MESSAGE_ID";
 pub(crate) const PROPERTY_STORED: &str = "CAIRN_STORED_MS";
 /// The property with the kind of a note for the job table.
 pub(crate) const PROPERTY_NOTE: &str = "CAIRN_NOTE";
+/// The property of a job from an outbox, with the id of its row.
+pub const PROPERTY_OUTBOX_ID: &str = "CAIRN_OUTBOX_ID";
+/// The property of such a job with the number of its outbox in this store.
+pub(crate) const PROPERTY_OUTBOX: &str = "CAIRN_OUTBOX";
 /// The properties with which the timer works. A new message has none from an earlier wait.
 pub(crate) const TIMER_PROPERTIES: [&str; 12] = [
     PROPERTY_OWN_DELAY,
@@ -110,15 +114,20 @@ pub const PROPERTY_RECORD_CRC: &str = "__CRC32#";
 pub(crate) const PROPERTY_LIGHT_QUEUE_OFFSETS: &str = "INNER_MULTI_QUEUE_OFFSET";
 /// The property of a retry or a dead letter that says why the last attempt failed.
 pub const PROPERTY_ERROR: &str = "CAIRN_ERROR";
+/// The property of a retry or a dead letter with the errors of its last attempts, as JSON.
+pub(crate) const PROPERTY_ERRORS: &str = "CAIRN_ERRORS";
 /// The property that marks an append as a part of finishing a job, such as its result. Such a
 /// message is not refused with [`Status::DiskUsageHigh`]. The value can be any text, and the store
 /// does not keep the property.
 pub const PROPERTY_FINISHES: &str = "CAIRN_FINISHES";
+/// The property that marks a message as a result, and no job. A topic without a group whose newest
+/// message has it is left out of the counts of jobs. The value can be any text.
+pub const PROPERTY_RESULT: &str = "CAIRN_RESULT";
 /// The property by which a process of a shared store finds the messages that it has sent.
 pub(crate) const PROPERTY_SENDER: &str = "__S";
 /// Properties that are not copied to another message, because they would act on it, too.
-const OF_ONE_MESSAGE: [&str; 4] =
-    [PROPERTY_DELAY, PROPERTY_WAIT, PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_SENDER];
+const OF_ONE_MESSAGE: [&str; 5] =
+    [PROPERTY_DELAY, PROPERTY_WAIT, PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_SENDER, PROPERTY_ERRORS];
 
 /// The length of the record CRC property: name, separator, ten digits, separator.
 pub(crate) const RECORD_CRC_BYTES: usize = RECORD_CRC_NAME.len() + RECORD_CRC_DIGITS + 1;
@@ -435,6 +444,7 @@ pub(super) fn record_crc_property(crc: u32) -> [u8; RECORD_CRC_BYTES] {
 }
 
 /// The checksum in the record CRC property. `None` if the properties do not end with one.
+#[inline(always)]
 pub(crate) fn appended_record_crc(properties: &[u8]) -> Option<u32> {
     let start = properties.len().checked_sub(RECORD_CRC_BYTES)?;
     let (before, last) = properties.split_at_checked(start)?;

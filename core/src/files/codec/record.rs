@@ -64,6 +64,7 @@ pub(crate) const MIN_RECORD_BYTES: usize = 91;
 pub(super) const CRC_BITS: u32 = 0x7FFF_FFFF;
 
 /// RocketMQ's CRC: CRC-32 with the top bit cleared, 0 for no bytes.
+#[inline]
 pub(crate) fn masked_crc(bytes: &[u8]) -> u32 {
     crc::sum(bytes) & CRC_BITS
 }
@@ -489,9 +490,29 @@ pub(crate) fn parse(
     Ok(Parsed::Record(layout))
 }
 
+/// Like [`parse`] for a usual record that is right. `None` for everything else, which needs
+/// [`parse`]. The result stays in registers, whereas the processor waits for that of [`parse`].
+#[inline(always)]
+pub(crate) fn parse_usual(
+    bytes: &[u8],
+    physical_offset: u64,
+    crc: CrcCheck,
+) -> Option<RecordLayout> {
+    let layout = usual_layout(bytes, physical_offset)?;
+    if crc == CrcCheck::Skip {
+        return Some(layout);
+    }
+    let record = bytes.get(..layout.size as usize)?;
+    let is_right = match appended_record_crc(record.get(layout.properties_start as usize..)?) {
+        Some(stored) => stored == masked_crc(&record[..record.len() - RECORD_CRC_BYTES]),
+        None => verify_crc(bytes, &{ layout }).is_ok(),
+    };
+    is_right.then_some(layout)
+}
+
 /// The layout of a usual record, which is complete, V1, and has IPv4 hosts. Nearly all records are
 /// usual. For all others this returns `None`, and the caller uses the slower [`parse_any`].
-#[inline]
+#[inline(always)]
 fn usual_layout(bytes: &[u8], physical_offset: u64) -> Option<RecordLayout> {
     let head = bytes.first_chunk::<HEAD_BYTES>()?;
     let word = |at: usize| u32::from_be_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);

@@ -293,6 +293,21 @@ fn usual_records_are_read_as_all_are() {
 /// Lengths that are too large for a signed field are illegal, even if everything else agrees with
 /// them.
 #[test]
+fn the_quick_check_takes_only_what_the_full_one_takes() {
+    for record_crc in [false, true] {
+        let good = encoded(&example(record_crc));
+        assert!(parse_usual(&good, 0, CrcCheck::Verify).is_some());
+        for (index, bit) in (0..good.len()).flat_map(|index| (0..8).map(move |bit| (index, bit))) {
+            let mut bytes = good.clone();
+            bytes[index] ^= 1 << bit;
+            if let Some(layout) = parse_usual(&bytes, 0, CrcCheck::Verify) {
+                assert_eq!(expect_layout(parse(&bytes, 0, CrcCheck::Verify)), layout);
+            }
+        }
+    }
+}
+
+#[test]
 fn lengths_beyond_their_fields_are_not_usual() {
     let refused = |mut bytes: Vec<u8>| {
         let size = bytes.len() as u32;

@@ -62,8 +62,17 @@ impl<'a> RecordView<'a> {
 
     /// The whole record as it is in the log.
     #[must_use]
+    #[inline]
     pub fn bytes(&self) -> &'a [u8] {
         self.bytes
+    }
+
+    /// The bytes before the body, and those after it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn around_body(&self) -> (&'a [u8], &'a [u8]) {
+        let end = self.layout.body_start + self.layout.body_bytes;
+        (self.slice(0, self.layout.body_start), self.slice(end, self.layout.size - end))
     }
 
     /// The size of the record, in bytes.
@@ -159,6 +168,7 @@ impl<'a> RecordView<'a> {
 
     /// The body as it is stored. [`RecordView::content`] decompresses it.
     #[must_use]
+    #[inline]
     pub fn body(&self) -> &'a [u8] {
         self.slice(self.layout.body_start, self.layout.body_bytes)
     }

@@ -28,6 +28,8 @@ use crate::types::status::Status;
 pub(crate) struct MappedFile {
     disk: Arc<dyn Disk>,
     path: PathBuf,
+    /// No other mapping of this process has had it.
+    number: u64,
     start: u64,
     region: Region,
     handle: Mutex<Option<Arc<dyn DiskFile>>>,
@@ -91,9 +93,11 @@ impl MappedFile {
         region: Region,
         handle: Option<Arc<dyn DiskFile>>,
     ) -> Self {
+        static MADE: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
         Self {
             disk: Arc::clone(disk),
             path,
+            number: MADE.fetch_add(1, Ordering::Relaxed),
             start,
             region,
             handle: Mutex::new(handle),
@@ -110,6 +114,22 @@ impl MappedFile {
     /// The physical offset of the first byte.
     pub(crate) fn start(&self) -> u64 {
         self.start
+    }
+
+    /// The record size that is stored at a physical offset, even after the readable end. 0 if there
+    /// is no record.
+    #[inline]
+    pub(crate) fn size_stored_at(&self, position: u64) -> u32 {
+        self.region.stored_last(self.index(position)).map_or(0, u32::from_be_bytes)
+    }
+
+    /// The bytes of a record whose size another process has stored. `None` if there is no size, or
+    /// if the file is too short for it.
+    #[inline]
+    pub(crate) fn stored_at(&self, position: u64) -> Option<&[u8]> {
+        let (start, size) = (self.index(position), self.size_stored_at(position) as usize);
+        let bytes = published(&self.region, start..start.checked_add(size)?);
+        Some(bytes).filter(|bytes| !bytes.is_empty())
     }
 
     pub(crate) fn size_bytes(&self) -> u64 {
@@ -318,6 +338,16 @@ fn map(file: &dyn DiskFile, path: &Path, size_bytes: u64, access: Access) -> Res
 /// The distance between the bytes that are being read and the bytes to fetch.
 const FETCH_DISTANCE_BYTES: usize = 4096;
 
+/// Where a record is in memory.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Place {
+    /// A number that no other mapping of this process has had.
+    pub file: u64,
+    /// The index of the record in the mapping.
+    pub index: usize,
+}
+
 /// Readable bytes of one file. They stay readable as long as the pin exists, even if the store is
 /// closed or the file removed.
 #[derive(Debug, Clone)]
@@ -347,6 +377,12 @@ impl Pin {
         published(&self.file.region, self.range.clone())
     }
 
+    /// Whether [`Pin::check`] succeeds.
+    #[inline(always)]
+    pub(crate) fn is_intact(&self, length: usize) -> bool {
+        !self.file.region.lost(self.range.start..self.range.start + length.min(self.range.len()))
+    }
+
     /// Fails if some of the first `length` bytes were missing when they were read.
     #[inline(always)]
     pub(crate) fn check(&self, length: usize) -> Result<()> {
@@ -357,6 +393,12 @@ impl Pin {
 
     pub(crate) fn file(&self) -> &MappedFile {
         &self.file
+    }
+
+    /// Where the pin begins.
+    #[inline]
+    pub(crate) fn place(&self) -> Place {
+        Place { file: self.file.number, index: self.range.start }
     }
 
     /// The rest of the pin from a physical offset on. `None` if the pin does not contain this

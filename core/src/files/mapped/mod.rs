@@ -23,6 +23,7 @@ mod region_writer;
 mod staging;
 mod transient_pool;
 
+pub use mapped_file::Place;
 pub(crate) use mapped_file::{MappedFile, Pin};
 pub(crate) use queue::{
     FoundFile, MappedFileQueue, QueuePaths, WritesHeld, is_left_by_system, list_files, list_parts,

@@ -347,10 +347,7 @@ impl MappedFileQueue {
     /// The record size that is stored at a physical offset, even after the readable end. 0 if there
     /// is no record.
     pub(crate) fn size_stored_at(&self, position: u64) -> u32 {
-        let file = self.find(position);
-        let start = |file: &MappedFile| usize::try_from(position - file.start()).ok();
-        let bytes = file.and_then(|file| file.region().stored_last(start(&file)?));
-        bytes.map_or(0, u32::from_be_bytes)
+        self.find(position).map_or(0, |file| file.size_stored_at(position))
     }
 
     /// The newest file that begins with a record. It avoids the mappings: on a full tmpfs, they
@@ -364,14 +361,6 @@ impl MappedFileQueue {
             }
         };
         self.files().into_iter().rfind(is_used)
-    }
-
-    /// A record that another process stored after the readable end. `None` if it does not fit into
-    /// its file.
-    pub(crate) fn pin_stored(&self, position: u64, size: u32) -> Option<Pin> {
-        let end = position.checked_add(u64::from(size))?;
-        let file = self.find(position).filter(|file| end <= file.end())?;
-        Some(Pin::new(file, position, end))
     }
 
     /// Fails if the newest file lost bytes after the readable end. Zeros there would not prove that

@@ -1,6 +1,7 @@
 //! `config/consumerOffset.json`: how far each group has consumed each queue.
 
 mod ahead;
+mod paused;
 mod subscriptions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +12,7 @@ use serde_json::{Map, Value};
 
 pub(crate) use self::ahead::Ahead;
 use self::ahead::AheadTable;
+pub(crate) use self::paused::Paused;
 use self::subscriptions::Subscriptions;
 use super::live::{Left, LivePosition, LivePositions, Return};
 use super::{Content, LOG_END, NOTES, State, file_functions, json};
@@ -29,6 +31,8 @@ const BEGUN: &str = "begun";
 const UNTRACKED: &str = "untrackedBefore";
 /// In cairnlog's own field: the groups whose consumers had different filters for a topic.
 const MIXED: &str = "mixed";
+/// In cairnlog's own field: the paused topics of each group.
+const PAUSED: &str = "paused";
 /// The file in which a broker with `enableLmq` keeps the offsets.
 const LIGHT_FILE: &str = "lmqConsumerOffset.json";
 /// The offsets of groups of light queues. Each such topic has one queue.
@@ -73,6 +77,7 @@ pub(super) struct OffsetTable {
     /// The groups whose consumers had different filters for a topic.
     mixed: BTreeSet<String>,
     subscriptions: Subscriptions,
+    paused: BTreeMap<String, BTreeSet<String>>,
     /// See [`ConsumerOffsets::untracked_before`].
     untracked: BTreeMap<String, u64>,
     ahead: AheadTable,
@@ -143,6 +148,7 @@ impl Content for OffsetTable {
             subscriptions: Subscriptions::decode(&notes, &begun),
             begun,
             mixed: serde_json::from_value(note(MIXED)).unwrap_or_default(),
+            paused: serde_json::from_value(note(PAUSED)).unwrap_or_default(),
             untracked: serde_json::from_value(note(UNTRACKED)).unwrap_or_default(),
             ahead: AheadTable::decode(&notes),
             processes: BTreeMap::new(),
@@ -182,6 +188,9 @@ impl Content for OffsetTable {
             notes.insert(MIXED.to_owned(), serde_json::json!(self.mixed));
         }
         self.subscriptions.encode(&mut notes);
+        if !self.paused.is_empty() {
+            notes.insert(PAUSED.to_owned(), serde_json::json!(self.paused));
+        }
         if !self.untracked.is_empty() {
             notes.insert(UNTRACKED.to_owned(), serde_json::json!(self.untracked));
         }
@@ -504,6 +513,7 @@ impl ConsumerOffsets {
 
     /// Forgets a group. Returns whether it was known.
     pub(crate) fn remove_group(&self, group: &str) -> bool {
+        self.resume(group, None);
         self.0.change(|table| {
             table.mixed.remove(group);
             table.untracked.remove(group);

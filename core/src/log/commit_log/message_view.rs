@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use crate::files::codec::record::RecordLayout;
 use crate::files::codec::{PropertyIter, RecordView};
-use crate::files::mapped::{MappedFile, Pin};
+use crate::files::mapped::{MappedFile, Pin, Place};
 use crate::runtime::error::Result;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 
@@ -54,6 +54,28 @@ impl MessageView {
     /// The log file that contains the record.
     pub(crate) fn file(&self) -> &MappedFile {
         self.pin.file()
+    }
+
+    /// Where the record is in memory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn place(&self) -> Place {
+        self.pin.place()
+    }
+
+    /// The address and the length of the whole mapping. Only records that were read may be used.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn mapping(&self) -> (*mut u8, usize) {
+        let region = self.file().region();
+        (region.base().as_ptr(), region.len())
+    }
+
+    /// Whether only views keep the bytes: their file is deleted, or they have come from a broker.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_file_deleted(&self) -> bool {
+        matches!(self.file().path().try_exists(), Ok(false))
     }
 
     /// The record, whose fields borrow from this view.

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::message_view::MessageView;
+use super::message_view::{MessageView, view};
 use super::walk::{Cursor, LogItem, NoRecord, Walk, check_pages, defect_at};
 use crate::files::codec::RecordView;
-use crate::files::codec::record::{CrcCheck, Parsed, parse};
-use crate::files::mapped::{MappedFileQueue, Pin};
+use crate::files::codec::record::{CrcCheck, Parsed, RecordLayout, parse};
+use crate::files::mapped::{MappedFileQueue, Pin, Place};
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
@@ -212,6 +212,11 @@ impl Scan {
     }
 
     fn step(&mut self) -> Option<Result<MessageView>> {
+        self.step_with(MessageView::holding)
+    }
+
+    #[inline(always)]
+    fn step_with<R>(&mut self, mut take: impl FnMut(&Pin, RecordLayout) -> R) -> Option<Result<R>> {
         loop {
             let Self { queue, follower, .. } = self;
             let pin = |at| {
@@ -220,7 +225,7 @@ impl Scan {
                     queue.pin(at)
                 })
             };
-            let (pin, reason) = match self.cursor.read(pin, MessageView::holding) {
+            let (pin, reason) = match self.cursor.read(pin, &mut take) {
                 Some(Ok(message)) => {
                     self.on_boundary = true;
                     return Some(Ok(message));
@@ -270,6 +275,37 @@ impl Iterator for Scan {
     }
 }
 
+/// Shows records to `see` from a physical offset on, until it returns false or the log ends.
+/// Returns where to continue, which is the record that `see` has refused.
+#[inline(always)]
+fn walk_log(
+    queue: &Arc<MappedFileQueue>,
+    (from, crc): (PhysicalOffset, CrcCheck),
+    mut see: impl FnMut(&Pin, RecordLayout) -> bool,
+) -> Result<PhysicalOffset> {
+    let (mut scan, mut end) = (open_scan(queue, from, crc)?, None);
+    loop {
+        match scan.step_with(&mut see) {
+            Some(Ok(true)) => end = Some(scan.offset()),
+            Some(Err(error)) if end.is_none() => return Err(error),
+            // The good messages come first. The next read reports the damage.
+            Some(Ok(false) | Err(_)) => return Ok(end.unwrap_or(from)),
+            None => return Ok(end.unwrap_or(scan.offset())),
+        }
+    }
+}
+
+/// Like [`walk_log`], for a caller that keeps no message. That saves two atomic operations.
+#[inline(always)]
+pub(crate) fn visit_log(
+    queue: &Arc<MappedFileQueue>,
+    from: PhysicalOffset,
+    crc: CrcCheck,
+    mut see: impl FnMut(RecordView<'_>, Place) -> bool,
+) -> Result<PhysicalOffset> {
+    walk_log(queue, (from, crc), |pin, layout| see(view(pin, layout), pin.place()))
+}
+
 /// Reads messages from a physical offset on. Returns at most `max_messages`, and at most
 /// `max_bytes` of records, but always the first message.
 pub(crate) fn read_log(
@@ -278,28 +314,16 @@ pub(crate) fn read_log(
     (max_messages, max_bytes): (usize, usize),
     crc: CrcCheck,
 ) -> Result<Batch> {
-    let mut scan = open_scan(queue, from, crc)?;
-    let mut messages = Vec::new();
-    let mut bytes = 0usize;
-    let mut next_offset = from;
-    while messages.len() < max_messages {
-        match scan.next() {
-            None => break,
-            Some(Err(error)) if messages.is_empty() => return Err(error),
-            // Return the good messages first. The next read reports the damage.
-            Some(Err(_)) => break,
-            Some(Ok(message)) => {
-                bytes = bytes.saturating_add(message.size_bytes() as usize);
-                if !messages.is_empty() && bytes > max_bytes {
-                    break;
-                }
-                next_offset = message.end_offset();
-                messages.push(message);
-            }
-        }
-    }
-    if messages.is_empty() {
-        next_offset = scan.offset();
-    }
+    let (mut messages, mut bytes) = (Vec::new(), 0usize);
+    let take = |pin: &Pin, layout: RecordLayout| {
+        bytes = bytes.saturating_add(layout.size as usize);
+        let fits = messages.is_empty() || messages.len() < max_messages && bytes <= max_bytes;
+        messages.extend(fits.then(|| MessageView::holding(pin, layout)));
+        fits
+    };
+    let next_offset = match max_messages {
+        0 => check_range(queue, from).map(|()| from)?,
+        _ => walk_log(queue, (from, crc), take)?,
+    };
     Ok(Batch { messages, next_offset })
 }

@@ -4,7 +4,9 @@ use std::ops::Range;
 
 use super::message_view::{MessageView, view};
 use crate::files::codec::RecordView;
-use crate::files::codec::record::{BLANK_BYTES, CrcCheck, Defect, Parsed, RecordLayout, parse};
+use crate::files::codec::record::{
+    BLANK_BYTES, CrcCheck, Defect, Parsed, RecordLayout, parse, parse_usual,
+};
 use crate::files::mapped::{MappedFile, MappedFileQueue, Pin};
 use crate::log::checkpoint::Notes;
 use crate::runtime::error::{Error, OrFail, Result};
@@ -67,26 +69,36 @@ impl Cursor {
             self.pin = pin(at);
         }
         let rest = self.pin.as_mut()?;
-        let parsed = parse(rest.bytes(), at, self.crc);
-        let reason = match (check_pages(rest, &parsed), parsed) {
-            (Ok(()), Ok(Parsed::Record(layout))) => {
-                let size = layout.size as usize;
-                let taken = take(rest, layout);
-                self.position += size as u64;
-                if self.crc == CrcCheck::Verify || size <= SMALL_RECORD_BYTES {
-                    // Most bytes are read, so the processor can load the next ones now.
-                    rest.fetch_ahead(size);
-                }
-                if !rest.advance(size) {
-                    self.pin = None;
-                }
-                return Some(Ok(taken));
-            }
-            (Ok(()), Ok(Parsed::Blank(size))) => NoRecord::Blank(size),
-            (Ok(()), Err(defect)) => NoRecord::Defect(defect),
-            (Err(error), _) => NoRecord::Unreadable(error),
+        let usual = parse_usual(rest.bytes(), at, self.crc);
+        let layout = match usual.filter(|layout| rest.is_intact(layout.size as usize)) {
+            Some(layout) => layout,
+            None => match read_any(rest, at, self.crc) {
+                Ok(layout) => layout,
+                Err(reason) => return Some(Err(Box::new((self.pin.take()?, reason)))),
+            },
         };
-        Some(Err(Box::new((self.pin.take()?, reason))))
+        let size = layout.size as usize;
+        let taken = take(rest, layout);
+        self.position += size as u64;
+        if self.crc == CrcCheck::Verify || size <= SMALL_RECORD_BYTES {
+            // Most bytes are read, so the processor can load the next ones now.
+            rest.fetch_ahead(size);
+        }
+        if !rest.advance(size) {
+            self.pin = None;
+        }
+        Some(Ok(taken))
+    }
+}
+
+/// Reads the record at the beginning of a pin, or finds out why there is none.
+#[inline(never)]
+fn read_any(pin: &Pin, at: u64, crc: CrcCheck) -> std::result::Result<RecordLayout, NoRecord> {
+    let parsed = parse(pin.bytes(), at, crc);
+    check_pages(pin, &parsed).map_err(NoRecord::Unreadable)?;
+    match parsed.map_err(NoRecord::Defect)? {
+        Parsed::Record(layout) => Ok(layout),
+        Parsed::Blank(size) => Err(NoRecord::Blank(size)),
     }
 }
 

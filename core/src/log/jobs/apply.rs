@@ -9,7 +9,9 @@ use std::sync::LazyLock;
 
 use memchr::memmem::Finder;
 
-use super::record::{CLOCK_NOTE, JobProperties, KEYS_NOTE, Rule, SECOND_MARKER, WITHDRAWAL_NOTE};
+use super::record::{
+    CLOCK_NOTE, JobProperties, KEYS_NOTE, OUTBOX_NOTE, Rule, SECOND_MARKER, WITHDRAWAL_NOTE,
+};
 use super::table::{Job, QueuedRecord, ROWS_AT_ONCE, Table, broker_hash, kind, word_of};
 use crate::files::clock::{HeldClock, Jump};
 use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_DUE, PROPERTY_RETRY_TOPIC};
@@ -85,6 +87,7 @@ impl Table {
             Some(Ok(CLOCK_NOTE)) => return self.apply_clock_note(record),
             Some(Ok(KEYS_NOTE)) => return self.apply_keys_note(record),
             Some(Ok(WITHDRAWAL_NOTE)) => return self.apply_withdrawal(record),
+            Some(Ok(OUTBOX_NOTE)) => return self.apply_outbox_note(record),
             Some(_) => return Ok(()),
             None => {}
         }

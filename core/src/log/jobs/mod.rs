@@ -1,5 +1,5 @@
 //! The job table: which jobs wait for their time, which unique keys are taken, where the records of
-//! a job are, and which jobs are withdrawn.
+//! a job are, which jobs are withdrawn, and which rows of outboxes are relayed.
 //!
 //! 1. *The table follows from the log.* It changes by applying records in their order (`apply.rs`),
 //!    in a writer, a slave, a reader and after a crash alike. The exceptions are a job whose
@@ -20,6 +20,7 @@ mod apply;
 mod level_queues;
 mod levels;
 mod manifest;
+mod outboxes;
 mod record;
 mod replay;
 mod states;
@@ -34,11 +35,13 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock, Weak};
 
 pub(crate) use level_queues::{Levels, level_of};
+pub(crate) use outboxes::{OutboxNote, RelayedRow};
 use parking_lot::Mutex;
 pub(crate) use record::{
-    CLOCK_NOTE, FILE_NOTE, Identity, JobProperties, KEYS_NOTE, Rule, SECOND_MARKER, WITHDRAWAL_NOTE,
+    CLOCK_NOTE, FILE_NOTE, Identity, JobProperties, KEYS_NOTE, OUTBOX_NOTE, Rule, SECOND_MARKER,
+    WITHDRAWAL_NOTE,
 };
-pub(crate) use states::{GroupStates, RecordState};
+pub(crate) use states::{GroupStates, RecordState, check_id};
 use table::Summary;
 pub(crate) use table::{Job, Table, TableSnapshot};
 pub(crate) use withdrawn::Withdrawal;

@@ -6,8 +6,9 @@ use std::net::SocketAddr;
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_DELAY, PROPERTY_DELIVER_MS, PROPERTY_DUE,
     PROPERTY_ENDS, PROPERTY_EVERY, PROPERTY_JOB, PROPERTY_KEYS, PROPERTY_MOVED, PROPERTY_NOTE,
-    PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_OWN_DELAY, PROPERTY_REAL_TOPIC, PROPERTY_RETRY_TOPIC,
-    PROPERTY_ROLLED, PROPERTY_RULE, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY,
+    PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_OUTBOX, PROPERTY_OUTBOX_ID, PROPERTY_OWN_DELAY,
+    PROPERTY_REAL_TOPIC, PROPERTY_RETRY_TOPIC, PROPERTY_ROLLED, PROPERTY_RULE, PROPERTY_UNIQUE,
+    PROPERTY_UNIQUE_KEY,
 };
 use crate::files::codec::{PropertyIter, RecordView};
 use crate::options::delay_levels::TIMER_PRECISION_MS;
@@ -23,6 +24,8 @@ pub(crate) const CLOCK_NOTE: &str = "clock";
 pub(crate) const KEYS_NOTE: &str = "keys";
 /// The same in a record that withdraws a job, or all jobs of a topic.
 pub(crate) const WITHDRAWAL_NOTE: &str = "withdrawal";
+/// The same in a record about the rows of an outbox.
+pub(crate) const OUTBOX_NOTE: &str = "outbox";
 /// The same in a record that only makes a rebuild read its log file.
 pub(crate) const FILE_NOTE: &str = "file";
 
@@ -108,9 +111,18 @@ pub(crate) struct JobProperties<'a> {
     origin_id: Option<&'a [u8]>,
     pub(crate) is_moved: bool,
     pub(super) level: Option<&'a [u8]>,
+    pub(super) row_id: Option<&'a [u8]>,
+    pub(super) outbox: Option<u64>,
 }
 
-fn number<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
+fn number<T: std::str::FromStr + TryFrom<u64>>(text: &[u8]) -> Option<T> {
+    if (1..19).contains(&text.len()) && text.iter().all(u8::is_ascii_digit) {
+        return text
+            .iter()
+            .fold(0, |sum, digit| sum * 10 + u64::from(digit - b'0'))
+            .try_into()
+            .ok();
+    }
     str::from_utf8(text).ok()?.parse().ok()
 }
 
@@ -118,30 +130,34 @@ impl<'a> JobProperties<'a> {
     pub(crate) fn of(record: &RecordView<'a>) -> Self {
         let mut found = Self::default();
         for (name, value) in PropertyIter::new(record.own_properties_raw()) {
-            match str::from_utf8(name).unwrap_or_default() {
-                PROPERTY_DUE => found.out_ms = number(value),
-                PROPERTY_DELIVER_MS => found.deliver_ms = number(value),
-                PROPERTY_REAL_TOPIC => found.real_topic = Some(value),
-                PROPERTY_UNIQUE_KEY => found.broker_key = Some(value),
-                PROPERTY_CALLER_KEY => found.caller_key = Some(value),
-                PROPERTY_KEYS => found.keys = value,
-                PROPERTY_JOB => found.id = Some(value),
-                PROPERTY_EVERY => found.every = Some(value),
-                PROPERTY_UNIQUE => {
+            // To check that a name is text would take as long as all the rest.
+            let is = |known: &str| name == known.as_bytes();
+            match () {
+                () if is(PROPERTY_DUE) => found.out_ms = number(value),
+                () if is(PROPERTY_DELIVER_MS) => found.deliver_ms = number(value),
+                () if is(PROPERTY_REAL_TOPIC) => found.real_topic = Some(value),
+                () if is(PROPERTY_UNIQUE_KEY) => found.broker_key = Some(value),
+                () if is(PROPERTY_CALLER_KEY) => found.caller_key = Some(value),
+                () if is(PROPERTY_KEYS) => found.keys = value,
+                () if is(PROPERTY_JOB) => found.id = Some(value),
+                () if is(PROPERTY_EVERY) => found.every = Some(value),
+                () if is(PROPERTY_UNIQUE) => {
                     let mut parts = value.split(|byte| *byte == b'+').map(number);
                     found.unique = parts.next().flatten().zip(parts.next().flatten());
                 }
-                PROPERTY_ENDS => found.ends = number(value),
-                PROPERTY_CANCELS => found.cancels = Some(value),
-                PROPERTY_NOTE => found.note = Some(value),
-                PROPERTY_ROLLED => found.rolls = Some(number(value).unwrap_or(0)),
-                PROPERTY_OWN_DELAY => found.has_delay = true,
-                PROPERTY_RULE => found.rule = Rule::named(value),
-                PROPERTY_RETRY_TOPIC => found.retry_topic = Some(value),
-                PROPERTY_ORIGIN_MESSAGE_ID => found.origin_id = Some(value),
-                PROPERTY_MOVED => found.is_moved = true,
-                PROPERTY_DELAY => found.level = Some(value),
-                _ => {}
+                () if is(PROPERTY_ENDS) => found.ends = number(value),
+                () if is(PROPERTY_CANCELS) => found.cancels = Some(value),
+                () if is(PROPERTY_NOTE) => found.note = Some(value),
+                () if is(PROPERTY_ROLLED) => found.rolls = Some(number(value).unwrap_or(0)),
+                () if is(PROPERTY_OWN_DELAY) => found.has_delay = true,
+                () if is(PROPERTY_RULE) => found.rule = Rule::named(value),
+                () if is(PROPERTY_RETRY_TOPIC) => found.retry_topic = Some(value),
+                () if is(PROPERTY_ORIGIN_MESSAGE_ID) => found.origin_id = Some(value),
+                () if is(PROPERTY_MOVED) => found.is_moved = true,
+                () if is(PROPERTY_DELAY) => found.level = Some(value),
+                () if is(PROPERTY_OUTBOX_ID) => found.row_id = Some(value),
+                () if is(PROPERTY_OUTBOX) => found.outbox = number(value),
+                () => {}
             }
         }
         found
@@ -181,9 +197,7 @@ impl<'a> JobProperties<'a> {
     pub(super) fn held_key(&self, record: &RecordView<'_>) -> Option<(Rule, &'a [u8])> {
         match (self.rule, self.every) {
             (_, Some(_)) if record.topic_bytes() == TIMER_TOPIC.as_bytes() => None,
-            (_, Some(_)) | (Some(Rule::NoOverlap), _) => {
-                Some((Rule::NoOverlap, self.keys().next()?))
-            }
+            (_, Some(_)) | (Some(Rule::NoOverlap), _) => Some((Rule::NoOverlap, self.first_key()?)),
             (Some(Rule::UntilFinished), _) => Some((Rule::UntilFinished, self.unique_key()?)),
             (Some(Rule::Debounce) | None, None) => None,
         }
@@ -215,6 +229,10 @@ impl<'a> JobProperties<'a> {
         self.keys.split(|byte| *byte == b' ').filter(|key| !key.is_empty())
     }
 
+    pub(super) fn first_key(&self) -> Option<&'a [u8]> {
+        self.keys().next()
+    }
+
     /// Everything by which a program can find the job, except its id.
     pub(crate) fn names(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         self.keys().chain(self.broker_key).chain(self.caller_key)
@@ -222,7 +240,7 @@ impl<'a> JobProperties<'a> {
 
     /// The key of the series to which the job belongs.
     pub(crate) fn series(&self) -> Option<&'a [u8]> {
-        self.every.and_then(|_| self.keys().next())
+        self.every.and_then(|_| self.first_key())
     }
 
     /// The physical offset in the id of the job, if the record is not its first one.

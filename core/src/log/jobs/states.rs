@@ -2,23 +2,34 @@
 //! are done.
 
 use std::ops::Range;
-use std::slice;
 use std::sync::{Arc, Weak};
 
 use super::Jobs;
 use super::apply::hash_in;
 use super::record::{Identity, JobProperties, Rule};
-use super::table::Table;
+use super::table::{Table, kind};
 use crate::files::codec::RecordView;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::{Error, Result};
 use crate::types::jobs::JobState;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
-use crate::types::offset::{AppendResult, PhysicalOffset};
+use crate::types::offset::{AppendResult, PhysicalOffset, decode_offset_message_id};
+use crate::types::row_id::RowId;
 use crate::types::status::Status;
 
 /// The states in which a job is unfinished. If its records differ, the first of these counts.
 const UNFINISHED: [JobState; 3] = [JobState::Running, JobState::Ready, JobState::Scheduled];
+
+/// Fails if a text cannot be the id of a job.
+pub(crate) fn check_id(id: &str) -> Result<()> {
+    let is_row = || RowId::parse(id.as_bytes()).map(drop);
+    decode_offset_message_id(id).map(drop).or_else(is_row).ok_or_else(|| {
+        Error::new(Status::InvalidArgument, "this is no id of a job").expected(
+            "an address and an offset in 32 or 56 hexadecimal digits, or a UUID",
+            format!("{id:?}"),
+        )
+    })
+}
 
 /// What the consumer groups know about the messages in queues.
 pub(crate) trait GroupStates: Send + Sync {
@@ -64,18 +75,21 @@ impl Jobs {
         groups.ok_or_else(|| Error::new(Status::StoreClosed, "the store was closed"))
     }
 
-    /// The state of a job in a group.
+    /// The record that tells the state of a job in a group. `id` is the message id of any of its
+    /// records. `None` if the job is unknown.
     pub(crate) fn state_in_group(
         &self,
         table: &mut Table,
-        id: u64,
+        id: &str,
         group: &str,
-    ) -> Result<JobState> {
-        let group = Some(group.to_owned());
-        let found = self.states(table, id, slice::from_ref(&group))?;
-        let has = |state: &JobState| found.iter().any(|one| one.state == *state);
-        let open = UNFINISHED.into_iter().chain([JobState::Dead]).find(has);
-        Ok(open.or(found.last().map(|last| last.state)).unwrap_or(JobState::Unknown))
+    ) -> Result<Option<RecordState>> {
+        check_id(id)?;
+        let Some(id) = table.find_id(id)? else { return Ok(None) };
+        let mut found = self.states(table, id, &[Some(group.to_owned())])?;
+        let place = |state| found.iter().rposition(|one| one.state == state);
+        let open = UNFINISHED.into_iter().chain([JobState::Dead]).find_map(place);
+        found.truncate(open.map_or(usize::MAX, |at| at + 1));
+        Ok(found.pop().filter(|one| one.state != JobState::Unknown))
     }
 
     /// The states of the records of a job in all groups of its topic.
@@ -210,8 +224,13 @@ impl Jobs {
 impl Table {
     /// The state of the job whose newest record is this one, which waits or has waited.
     fn state_of_waiting(&self, record: &RecordView<'_>) -> Result<JobState> {
-        if self.at(record.physical_offset().get())?.is_some() {
+        let offset = record.physical_offset().get();
+        if self.at(offset)?.is_some() {
             return Ok(JobState::Scheduled);
+        }
+        // A withdrawal that names a retry ends only this record.
+        if !self.live_entries(kind::WITHDRAWN, &[offset])?.is_empty() {
+            return Ok(JobState::Cancelled);
         }
         let properties = JobProperties::of(record);
         if record.topic() == SCHEDULE_TOPIC && properties.rule != Some(Rule::Debounce) {

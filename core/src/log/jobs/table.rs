@@ -65,6 +65,12 @@ pub(super) mod kind {
     pub(in super::super) const PURGED_UNITS: u8 = 15;
     /// For the row of a delay level: queue id, queue offset and physical offset of its record.
     pub(in super::super) const LEVEL: u8 = 16;
+    /// The two halves of the id of a row of an outbox, and a record of its job or a note with it.
+    pub(in super::super) const ROW_ID: u8 = 17;
+    /// Number of an outbox, 0, and the first record of a relayed job or a note with rows.
+    pub(in super::super) const RELAYED: u8 = 18;
+    /// Number of an outbox, the physical offset before which its rows are deleted, its newest note.
+    pub(in super::super) const OUTBOX: u8 = 19;
 }
 
 /// The details of a row have this flag, its size in 31 bits, the next two flags, and its topic.
@@ -288,6 +294,8 @@ pub(crate) struct Table {
     pub(super) limited_with: Option<Vec<Jump>>,
     /// After a failed flush: how full the memtable must be for the next attempt.
     flush_above: usize,
+    /// Rows that are being delivered, by physical offset. Their deliveries look them up next.
+    delivering: BTreeMap<u64, Job>,
 }
 
 impl Table {
@@ -302,6 +310,7 @@ impl Table {
             is_incomplete: false,
             limited_with: None,
             flush_above: 0,
+            delivering: BTreeMap::new(),
         }
     }
 
@@ -330,7 +339,18 @@ impl Table {
 
     /// The job whose record is at a physical offset, if it waits.
     pub(crate) fn at(&self, offset: u64) -> Result<Option<Job>> {
+        if let Some(job) = self.delivering.get(&offset) {
+            return Ok(Some(*job));
+        }
         self.by_offset(offset..offset.saturating_add(1)).next().transpose()
+    }
+
+    /// The first rows that are due, for their delivery.
+    pub(crate) fn take_turn(&mut self, now_ms: i64, most: usize) -> Result<Vec<Job>> {
+        let due = self.by_due().take_while(|job| !job.as_ref().is_ok_and(|it| it.due_ms > now_ms));
+        let jobs: Vec<Job> = due.take(most).collect::<Result<_>>()?;
+        self.delivering = jobs.iter().map(|job| (job.offset, *job)).collect();
+        Ok(jobs)
     }
 
     pub(crate) fn by_offset(&self, offsets: Range<u64>) -> impl Iterator<Item = Result<Job>> {
@@ -339,8 +359,20 @@ impl Table {
 
     /// All jobs, in the order in which they are due.
     pub(crate) fn by_due(&self) -> impl Iterator<Item = Result<Job>> {
-        let all = Entry(kind::DUE, [word_of(self.earliest_ms), 0, 0])..=Entry(kind::DUE, [!0; 3]);
+        self.by_due_from((i64::MIN, 0))
+    }
+
+    /// Like [`Self::by_due`], from a due time and a physical offset on.
+    pub(crate) fn by_due_from(&self, from: (i64, u64)) -> impl Iterator<Item = Result<Job>> {
+        let (due_ms, offset) = from.max((self.earliest_ms, 0));
+        let all = Entry(kind::DUE, [word_of(due_ms), offset, 0])..=Entry(kind::DUE, [!0; 3]);
         self.set.content().range(all).map(|entry| entry.map(Job::of))
+    }
+
+    /// The waiting runs of all series.
+    pub(crate) fn runs(&self) -> Result<Vec<Job>> {
+        let entries = self.entries(kind::SERIES, &[])?.into_iter();
+        entries.filter_map(|Entry(_, [_, _, offset])| self.at(offset).transpose()).collect()
     }
 
     /// When the next job is due.
@@ -444,6 +476,7 @@ impl Table {
     /// the entries of its names stay until they are [garbage](is_garbage).
     pub(super) fn remove(&mut self, job: Job) -> Result<u64> {
         let first = self.first_offset(&job)?;
+        self.delivering.remove(&job.offset);
         job.entries().into_iter().chain(id_entries(job, first)).for_each(|it| self.set.remove(it));
         if let Some(message) = find_at(&self.log, job.offset) {
             let record = message.record();
@@ -463,6 +496,7 @@ impl Table {
     }
 
     pub(super) fn set_due(&mut self, job: Job, due_ms: i64) {
+        self.delivering.remove(&job.offset);
         job.entries().into_iter().for_each(|entry| self.set.remove(entry));
         Job { due_ms, ..job }.entries().into_iter().for_each(|entry| self.set.insert(entry));
         self.earliest_ms = self.earliest_ms.min(due_ms);

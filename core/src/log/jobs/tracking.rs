@@ -5,14 +5,17 @@
 //! entry for each record of that job. So it lasts exactly as long as the log has one of them.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
-use super::record::{JobProperties, Rule};
+use super::record::{Identity, JobProperties, Rule};
 use super::table::{Table, kind};
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::indexes::sorted_set::Entry;
 use crate::log::commit_log::{MessageView, find_at};
 use crate::runtime::error::Result;
 use crate::types::names::{HALF_TOPIC, OP_TOPIC, SCHEDULE_TOPIC};
+use crate::types::offset::{PhysicalOffset, decode_offset_message_id};
+use crate::types::row_id::RowId;
 
 fn holder_hash(topic: &str, rule: Rule, key: &[u8]) -> u64 {
     fnv_1a(&[topic.as_bytes(), b"+", rule.name().as_bytes(), b"+", key])
@@ -40,6 +43,7 @@ impl Table {
         if let Some(earlier) = earlier.filter(|earlier| *earlier < offset) {
             self.set.insert(Entry(kind::LATER, [earlier, 0, offset]));
         }
+        self.track_row(offset, properties, earlier.is_none());
         if let Some((rule, key)) = properties.held_key(record) {
             let hash = holder_hash(identity.topic, rule, key);
             if named.is_none() || properties.every.is_some() {
@@ -48,6 +52,14 @@ impl Table {
                 holders.into_iter().for_each(|entry| self.set.remove(entry));
             }
             self.set.insert(Entry(kind::HOLDER, [hash, identity.id, offset]));
+        } else if let Some(key) = properties.first_key()
+            && (identity.group.is_some() || properties.is_moved)
+        {
+            // The retry or the copy of a run that may overlap does not name its series.
+            let hash = holder_hash(identity.topic, Rule::NoOverlap, key);
+            if !self.entries(kind::HOLDER, &[hash, identity.id])?.is_empty() {
+                self.set.insert(Entry(kind::HOLDER, [hash, identity.id, offset]));
+            }
         }
         self.extend_withdrawal(record, &identity)
     }
@@ -82,12 +94,40 @@ impl Table {
         Ok(records)
     }
 
+    /// The store host and the physical offset that a message id has, or that the id of a row leads
+    /// to.
+    pub(crate) fn decode_id(&self, id: &str) -> Result<Option<(SocketAddr, PhysicalOffset)>> {
+        let Some(row) = RowId::parse(id.as_bytes()) else {
+            return Ok(decode_offset_message_id(id));
+        };
+        let job = self.relayed(row)?.map(|row| row.job).filter(|job| *job < u64::MAX);
+        let Some(job) = job else { return Ok(None) };
+        let host = self.records_of(job)?.first().map(|oldest| Identity::of(&oldest.record()).host);
+        Ok(host.map(|host| (host, PhysicalOffset::new(job))))
+    }
+
+    /// The physical offset in the id of the job that has a record with this id.
+    pub(crate) fn find_id(&self, id: &str) -> Result<Option<u64>> {
+        let Some((host, offset)) = self.decode_id(id)? else { return Ok(None) };
+        let records = self.records_of(offset.get())?;
+        Ok(records.first().and_then(|oldest| {
+            let identity = Identity::of(&oldest.record());
+            [identity.host, oldest.store_host()].contains(&host).then_some(identity.id)
+        }))
+    }
+
+    /// Like [`Self::records_of`], for the message id of any of them.
+    pub(crate) fn records_with(&self, id: &str) -> Result<Vec<MessageView>> {
+        self.find_id(id)?.map_or(Ok(Vec::new()), |first| self.records_of(first))
+    }
+
     /// The ids of the jobs that hold a key if they are unfinished. There are several if a dead
     /// letter was retried after the next job had taken the key.
     pub(super) fn holders(&self, topic: &str, rule: Rule, key: &[u8]) -> Result<BTreeSet<u64>> {
         let holds = |message: MessageView| {
             let (record, properties) = (message.record(), JobProperties::of(&message.record()));
-            properties.held_key(&record) == Some((rule, key))
+            let of_series = || Some((Rule::NoOverlap, properties.first_key()?));
+            properties.held_key(&record).or_else(of_series) == Some((rule, key))
                 && properties.identity(&record).topic == topic
         };
         let entries = self.entries(kind::HOLDER, &[holder_hash(topic, rule, key)])?.into_iter();

@@ -31,7 +31,8 @@ pub(crate) struct Withdrawal {
     pub(crate) topic: String,
     /// For a purge, the physical offset before which all jobs are withdrawn. Otherwise 0.
     pub(crate) before: u64,
-    /// The ids that the records of a cancelled job have.
+    /// The ids that the records of a cancelled job have, or the physical offsets of waiting
+    /// retries, whose jobs continue in other groups.
     pub(crate) ids: Vec<u64>,
     /// The unique key that this job frees.
     pub(crate) key: Option<String>,

@@ -10,8 +10,8 @@ use crate::files::codec::properties::{
 use crate::indexes::consume_queue::without_queues;
 use crate::log::commit_log::find_at;
 use crate::log::jobs::{
-    CLOCK_NOTE, FILE_NOTE, Job, JobProperties, Jobs, SECOND_MARKER, Table, WITHDRAWAL_NOTE,
-    Withdrawal,
+    CLOCK_NOTE, FILE_NOTE, Job, JobProperties, Jobs, OUTBOX_NOTE, OutboxNote, SECOND_MARKER, Table,
+    WITHDRAWAL_NOTE, Withdrawal,
 };
 use crate::options::delay_levels::timer_interval;
 use crate::runtime::error::Result;
@@ -109,6 +109,10 @@ impl Writer {
         ];
         properties.extend(sender.map(|sender| (PROPERTY_SENDER, sender)));
         self.write_to_timer(&Message::new(TIMER_TOPIC, body).properties(&properties))
+    }
+
+    pub(crate) fn write_outbox_note(&self, note: &OutboxNote, now_ms: i64) -> Result<()> {
+        note.encode().iter().try_for_each(|body| self.write_note(OUTBOX_NOTE, body, now_ms))
     }
 
     /// Writes the note of a withdrawal, with the mark of `sender`.

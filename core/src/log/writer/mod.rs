@@ -439,7 +439,12 @@ impl Writer {
     /// Whether the append of a message waits for its sync or for slaves.
     #[inline]
     fn waits(&self, message: &Message<'_>) -> bool {
-        (self.syncs_appends() || self.acknowledged.copies.are_needed()) && waits(message)
+        self.appends_wait() && waits(message)
+    }
+
+    #[inline]
+    pub(crate) fn appends_wait(&self) -> bool {
+        self.syncs_appends() || self.acknowledged.copies.are_needed()
     }
 
     /// Waits until a message that is in the log can be acknowledged.

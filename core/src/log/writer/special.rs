@@ -5,8 +5,8 @@ use super::{ANY_QUEUE, Writer};
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_EVERY,
-    PROPERTY_EXPIRES, PROPERTY_JOB, PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
-    PROPERTY_RULE, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY, TIMER_PROPERTIES,
+    PROPERTY_EXPIRES, PROPERTY_JOB, PROPERTY_OUTBOX_ID, PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID,
+    PROPERTY_REAL_TOPIC, PROPERTY_RULE, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY, TIMER_PROPERTIES,
 };
 use crate::files::codec::record::sys_flag;
 use crate::log::commit_log::{RecordBuilder, check_queue_id, check_topic};
@@ -43,12 +43,33 @@ impl Writer {
             true => own_properties(message),
             false => message.properties.to_vec(),
         };
-        let message = Message { topic, queue_id, properties: &properties, ..*message };
+        self.write_own(builder, Message { topic, queue_id, properties: &properties, ..*message })
+    }
+
+    /// Writes the job of a row of an outbox. The caller has chosen its properties, and waits for
+    /// the sync.
+    pub(crate) fn write_relayed(&self, message: &Message<'_>) -> Result<AppendResult> {
+        self.timed(|| {
+            let (topic, queue_id) = self.queue_of(message)?;
+            self.write_own(&self.builder, Message { topic, queue_id, ..*message })
+        })
+    }
+
+    /// Fails if an append would refuse a new message for what it is.
+    pub(crate) fn check_new(&self, message: &Message<'_>) -> Result<()> {
+        check_message(&self.builder, message)?;
+        self.checked_special(&self.builder, message).map(drop)
+    }
+
+    /// Like [`Self::write_special`], for a message that has inherited no properties.
+    fn write_own(&self, builder: &RecordBuilder, message: Message<'_>) -> Result<AppendResult> {
+        let Message { topic, queue_id, .. } = message;
         if !message.is_special() {
             // The copy of a record can be the delivery of a job that was copied before it.
-            let is_delivery = properties.iter().any(|(name, _)| *name == PROPERTY_DUE);
+            let is_delivery = message.properties.iter().any(|(name, _)| *name == PROPERTY_DUE);
+            let concerns_table = is_delivery || is_relayed(builder, &message);
             return match builder.level(&message, topic)? {
-                0 => self.noting(builder, topic, is_delivery, || {
+                0 => self.noting(builder, topic, concerns_table, || {
                     self.write_now(builder, &message, topic, queue_id)
                 }),
                 level => {
@@ -145,7 +166,7 @@ impl Writer {
         let is_kept = |name: &str| match name {
             // A retry keeps the id of its job.
             PROPERTY_JOB => true,
-            PROPERTY_EXPIRES => false,
+            PROPERTY_EXPIRES => is_relayed(builder, message) && end.is_none(),
             PROPERTY_PRIORITY => priority == 0,
             PROPERTY_UNIQUE_KEY | PROPERTY_REAL_TOPIC | PROPERTY_REAL_QUEUE_ID => {
                 unique_key.is_none()
@@ -167,7 +188,7 @@ impl Writer {
             return self.write_level(builder, &plain, (topic, queue_id), level, now_ms);
         }
         let write = || self.write_now(builder, &plain, topic, queue_id);
-        self.noting(builder, topic, unique_key.is_some(), write)
+        self.noting(builder, topic, unique_key.is_some() || is_relayed(builder, message), write)
     }
 
     /// Writes a message that waits in RocketMQ's timer, with these properties.
@@ -197,6 +218,11 @@ impl Writer {
         let new_record = builder.timed(&message, (topic, queue_id), &own_delay)?;
         self.for_jobs(|| self.write_waiting(&new_record, (TIMER_TOPIC, 0), topic, queue_id))
     }
+}
+
+/// Whether this is the first record of a job from an outbox.
+fn is_relayed(builder: &RecordBuilder, message: &Message<'_>) -> bool {
+    builder.are_new() && message.properties.iter().any(|(name, _)| *name == PROPERTY_OUTBOX_ID)
 }
 
 /// Checks whether the special settings of a message fit together.

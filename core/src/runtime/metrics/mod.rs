@@ -7,10 +7,24 @@ mod histogram;
 mod prometheus;
 mod recorder;
 
+use std::time::Duration;
+
 pub use histogram::Histogram;
 pub(crate) use recorder::{Measured, Recorder, RemoteWriter, is_metrics, read_file};
 
 use crate::types::status::Status;
+
+/// The rows in the table of an [`Outbox`](crate::Outbox).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OutboxMetrics {
+    /// The rows that wait for a relay.
+    pub waiting: u64,
+    /// The rows that the store has refused. Their column `error` says why.
+    pub refused: u64,
+    /// For how long the oldest row has waited. Zero if none waits.
+    pub oldest_age: Duration,
+}
 
 /// The metrics of a store since it was opened. Times are in nanoseconds.
 ///
@@ -49,8 +63,7 @@ pub struct Metrics {
     pub bytes: u64,
     /// Append calls that stored nothing.
     pub refused: u64,
-    /// The failure after which the store refuses writes.
-    #[doc(hidden)]
+    /// The status of the failure after which the store refuses writes.
     pub fenced: Option<Status>,
 }
 

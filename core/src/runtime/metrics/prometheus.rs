@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::{Histogram, Metrics};
+use super::{Histogram, Metrics, OutboxMetrics};
 use crate::types::jobs::{GroupBacklog, JobState};
 
 /// The powers of two, in nanoseconds, up to which durations are counted.
@@ -34,28 +34,56 @@ impl Metrics {
         text.counter("messages", "Messages that were appended", self.messages);
         text.counter("bytes", "Bytes of their records", self.bytes);
         text.counter("refused", "Append calls that stored nothing", self.refused);
+        text.begin("cairnlog_fenced", "1 if the store refuses writes after a failure", "gauge");
+        text.value("cairnlog_fenced", "", u8::from(self.fenced.is_some()));
         text.text
     }
 }
 
 impl GroupBacklog {
-    /// The gauge `cairnlog_jobs`, with the labels `store`, `group`, `topic` and `state`.
+    /// The gauges of jobs, with the labels `store`, `group` and `topic`.
     pub(crate) fn to_prometheus(backlogs: &[Self], store: &str) -> String {
         let (name, mut text) = ("cairnlog_jobs", Text::new(store));
         text.begin(name, "Jobs that are not finished, by their state", "gauge");
-        for Self { group, topic, counts } in backlogs {
+        let rows = backlogs.iter().map(|Self { group, topic, counts }| {
             let (group, topic) = (escaped(group.as_deref().unwrap_or_default()), escaped(topic));
+            (format!(",group=\"{group}\",topic=\"{topic}\""), counts)
+        });
+        let rows: Vec<_> = rows.collect();
+        for (labels, counts) in &rows {
             for (state, count) in [
                 (JobState::Ready, counts.ready),
                 (JobState::Running, counts.running),
                 (JobState::Scheduled, counts.scheduled),
                 (JobState::Dead, counts.dead),
             ] {
-                let state = state.name();
-                let labels = format!(",group=\"{group}\",topic=\"{topic}\",state=\"{state}\"");
-                text.value(name, &labels, count);
+                text.value(name, &format!("{labels},state=\"{}\"", state.name()), count);
             }
         }
+        let name = "cairnlog_oldest_ready_job_seconds";
+        text.begin(name, "For how long the oldest ready job has been ready", "gauge");
+        for (labels, counts) in &rows {
+            text.value(name, labels, counts.oldest_ready_age.as_secs_f64());
+        }
+        let name = "cairnlog_paused";
+        text.begin(name, "Whether the group gets no jobs of the topic", "gauge");
+        rows.iter().for_each(|(labels, counts)| text.value(name, labels, u8::from(counts.paused)));
+        text.text
+    }
+}
+
+impl OutboxMetrics {
+    /// The metrics in the text format of Prometheus, with the label `store`. It can be added to the
+    /// text of [`Metrics::to_prometheus`].
+    #[must_use]
+    pub fn to_prometheus(&self, store: &str) -> String {
+        let (name, mut text) = ("cairnlog_outbox_rows", Text::new(store));
+        text.begin(name, "Rows in the table of the outbox, by their state", "gauge");
+        text.value(name, ",state=\"waiting\"", self.waiting);
+        text.value(name, ",state=\"refused\"", self.refused);
+        let name = "cairnlog_outbox_oldest_row_seconds";
+        text.begin(name, "For how long the oldest row has waited for a relay", "gauge");
+        text.value(name, "", self.oldest_age.as_secs_f64());
         text.text
     }
 }

@@ -1,5 +1,7 @@
 //! Consumer groups.
 
+use std::time::Duration;
+
 use super::Shared;
 use crate::backend::Consuming;
 use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress};
@@ -9,6 +11,7 @@ use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::transport::Limit;
 use crate::types::jobs::GroupBacklog;
 use crate::types::offset::QueueOffset;
+use crate::types::status::Status;
 
 impl Shared {
     /// The calls of a leader that knows what the consumers of this process have acknowledged.
@@ -82,13 +85,22 @@ impl Consuming for Shared {
     }
 
     fn backlogs(&self, group: Option<&str>, topic: Option<&str>) -> Result<Vec<GroupBacklog>> {
-        self.ask_about_groups()?.backlogs(group, topic)
+        let ask = self.ask_about_groups()?;
+        let whole = |(mut row, (age_ms, paused)): (GroupBacklog, _)| {
+            (row.counts.oldest_ready_age, row.counts.paused) =
+                (Duration::from_millis(age_ms), paused);
+            row
+        };
+        match ask.whole_backlogs(group, topic) {
+            Err(error) if error.status() == Status::Unsupported => ask.backlogs(group, topic),
+            rows => Ok(rows?.into_iter().map(whole).collect()),
+        }
     }
 }
 
 /// Repeats a call that removes something until a leader answers. Returns whether there was such a
 /// thing. After a failover, that is so if it was there before the first call.
-fn remove(was_there: bool, call: impl Fn() -> Result<Outcome<bool>>) -> Result<bool> {
+pub(super) fn remove(was_there: bool, call: impl Fn() -> Result<Outcome<bool>>) -> Result<bool> {
     let mut is_lost = false;
     loop {
         match call()? {

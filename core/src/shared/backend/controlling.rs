@@ -42,6 +42,11 @@ impl Controlling for Shared {
         self.count_cancelled(|sender| ask.cancel_ready(sender, topic, key))
     }
 
+    fn cancel_job(&self, id: &str) -> Result<bool> {
+        let ask = self.ask_about_groups()?;
+        Ok(self.count_cancelled(|sender| ask.cancel_job(sender, id))? > 0)
+    }
+
     fn purge_topic(&self, topic: &str) -> Result<()> {
         self.ask_about_groups()?.purge_topic(topic)
     }

@@ -3,11 +3,15 @@
 mod appending;
 mod consuming;
 mod controlling;
+mod listing;
 mod maintaining;
+mod relaying;
 mod scheduling;
+mod steering;
 mod transacting;
 mod waiting;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -74,6 +78,8 @@ pub(crate) struct Shared {
     appending: RecursiveRwLock<()>,
     /// The last transactions that this process has ended, by their half messages.
     ended: Mutex<transacting::Ended>,
+    /// The topics of which the leader has said that they have priorities.
+    with_priorities: Mutex<BTreeSet<String>>,
     /// The counters when they were last asked for.
     stats: Mutex<StoreStats>,
     /// `close` locks this until it is done. So a second call waits for the outcome of the first.
@@ -184,6 +190,7 @@ impl Shared {
             closed_as_leader: AtomicBool::new(false),
             appending: RecursiveRwLock::default(),
             ended: Mutex::default(),
+            with_priorities: Mutex::default(),
             stats: Mutex::default(),
             ending: Mutex::new(Ending { mark, outcome: None }),
         }))
@@ -255,6 +262,15 @@ impl Backend for Shared {
 
     fn is_written_here(&self) -> bool {
         self.election().service().is_some()
+    }
+
+    fn appends_wait(&self) -> bool {
+        self.own_engine().is_none_or(Backend::appends_wait)
+    }
+
+    /// A leader that is fenced resigns, and the next one recovers the store.
+    fn failure(&self) -> Option<Error> {
+        self.election().leader()?.service.engine().failure()
     }
 
     fn stats(&self) -> StoreStats {

@@ -133,9 +133,7 @@ impl ClientConsumer {
     /// Call this before a message goes back to its queue.
     fn doubt_later(&self, key: &MessageKey) {
         if self.options.order == ConsumeOrder::Orderly {
-            let end = (key.0.clone(), key.1, u64::MAX);
-            let mut messages = self.messages.lock();
-            messages.held.range_mut(key..=&end).for_each(|(_, held)| held.is_in_doubt = true);
+            self.messages.lock().doubt_from(key);
         }
     }
 
@@ -501,7 +499,7 @@ impl ClientConsumer {
                     was_held |= self.find_retries(since, &all)?;
                 }
                 let with_error = |(key, one): &(MessageKey, &Delivery)| {
-                    Some((self.receipt(key, one.lease())?, one.error()))
+                    Some((self.receipt(key, one.lease())?, self.reason_for_leader(one)))
                 };
                 let failed: Vec<_> = all.iter().filter_map(with_error).collect();
                 if failed.is_empty() {
@@ -511,8 +509,11 @@ impl ClientConsumer {
                 let since = view.end_before(Limit::NONE)?;
                 match ask.retry(member, failed, failure)? {
                     Outcome::Answered(answer) => {
-                        let pause = pause.clone().filter(|_| answer == Some(true));
-                        self.messages.lock().pauses.extend(pause);
+                        if let Some((key, until)) = pause.filter(|_| answer == Some(true)) {
+                            let mut messages = self.messages.lock();
+                            messages.pauses.insert((key.0.clone(), key.1), until);
+                            messages.forget_doubted_from(key);
+                        }
                         return Ok(answer);
                     }
                     Outcome::Lost => lost_since = Some(since),
@@ -531,12 +532,12 @@ impl ClientConsumer {
         retried.and_then(|was_held| view.sync_if_wanted().map(|()| was_held))
     }
 
-    /// The orderly queue that pauses if these messages fail now, and until when.
-    fn pause_after(
+    /// The message at which an orderly queue pauses if these fail now, and until when.
+    fn pause_after<'a>(
         &self,
-        failed: &[(MessageKey, &Delivery)],
+        failed: &'a [(MessageKey, &Delivery)],
         failure: Failure,
-    ) -> Option<((String, i32), Instant)> {
+    ) -> Option<(&'a MessageKey, Instant)> {
         let ConsumerOptions { order, mode, .. } = self.options;
         if (order, mode) != (ConsumeOrder::Orderly, ConsumeMode::Clustering) {
             return None;
@@ -544,7 +545,7 @@ impl ClientConsumer {
         failed.iter().find_map(|(key, one)| {
             self.receipt(key, one.lease())?;
             let pause = Backoff::least_pause(&self.options, failure, one.reconsume_times())?;
-            Some(((key.0.clone(), key.1), self.election().now() + pause))
+            Some((key, self.election().now() + pause))
         })
     }
 
@@ -622,6 +623,10 @@ impl Leaseholder for ClientConsumer {
 
     fn set_started(&self, receipt: &Receipt, is_started: bool) -> bool {
         self.set_started_at(&key_of(receipt), receipt.queue_index, is_started)
+    }
+
+    fn is_cancelled(&self, delivery: &Delivery) -> bool {
+        self.is_usable() && self.ask_if_cancelled(&delivery.receipt())
     }
 }
 
@@ -716,6 +721,9 @@ impl Member for ClientConsumer {
             |ask, member, all| ask.release(member, all),
             false,
         );
+        if was_held {
+            self.messages.lock().forget_doubted_from(&key);
+        }
         self.around.released.count_up();
         was_held
     }

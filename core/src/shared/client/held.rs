@@ -66,6 +66,18 @@ impl Messages {
         self.held.remove(key)
     }
 
+    /// Call this before an orderly queue may go back to a message.
+    pub(super) fn doubt_from(&mut self, key: &MessageKey) {
+        let end = (key.0.clone(), key.1, u64::MAX);
+        self.held.range_mut(key..=&end).for_each(|(_, held)| held.is_in_doubt = true);
+    }
+
+    /// Call this when it has gone back. The next leader must not get claims for later messages.
+    pub(super) fn forget_doubted_from(&mut self, key: &MessageKey) {
+        let end = (key.0.clone(), key.1, u64::MAX);
+        self.held.extract_if(key.clone()..=end, |_, held| held.is_in_doubt).for_each(drop);
+    }
+
     /// Call this when the leader knows that these messages are done.
     pub(super) fn confirm(&mut self, done: &[Receipt]) {
         for receipt in done {

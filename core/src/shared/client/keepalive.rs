@@ -57,6 +57,7 @@ impl Keepalive {
     fn step(&self, signal: &Signal, has_joined: &mut bool) -> Result<()> {
         let election = &*self.view.election;
         let (leader, link) = (election.leader(), self.attachment.link());
+        leader.inspect(|it| it.service.engine().cleaner.tell(&self.view.reader.follower));
         if leader.is_some_and(|leader| leader.service.must_resign()) {
             *has_joined = false;
             if let Err(error) = election.resign() {
@@ -87,6 +88,7 @@ impl Keepalive {
         // Otherwise a deleted file would keep its disk space.
         self.view.reader.follower.look_at_files();
         if let (Some(leader), Ok(path)) = (election.leader(), election.directory().path()) {
+            leader.service.engine().all_groups().iter().for_each(|it| it.pauses.beat());
             leader.keep_socket(&path)?;
             leader.service.drop_ended_settings()?;
         }

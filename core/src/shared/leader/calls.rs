@@ -5,16 +5,23 @@
 //!
 //! - `repeated`: the next leader is asked. Doing the work twice must change nothing.
 //! - `looked_up`: the caller gets [`Outcome::Lost`], and must find out what was done.
+//!
+//! The number of a call also tells from which protocol on a leader knows it (`greeting.rs`).
 
 use super::members::{Found, Joined, Joining, MemberEpoch, Polling};
-use super::service::{DelayedOffsets, Service};
-use crate::backend::{Appending, Consuming, Controlling, Maintaining, Positions, Transacting};
-use crate::delivery::group::{Failure, GroupProgress, Receipt};
+use super::service::{DelayedOffsets, Service, WholeBacklog};
+use crate::backend::{
+    Appending, Consuming, Controlling, Listing, Maintaining, OutboxRow, Positions, Relayed,
+    Relaying, Steering, Transacting,
+};
+use crate::delivery::group::backlog::{Located, LocatedPage};
+use crate::delivery::group::{Failure, GroupProgress, Reason, Receipt};
 use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
+use crate::engine::Change;
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::shared::transport::{Fields, Frame, MessageBytes, Sender, Wire, malformed};
-use crate::types::jobs::{GroupBacklog, JobState};
+use crate::types::jobs::{GroupBacklog, JobSet, JobState, SeriesInfo, WorkerInfo};
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
 
@@ -125,7 +132,7 @@ calls! {
     repeated 31 members.poll(member: MemberEpoch, polling: Polling) -> Option<Found>;
     repeated 32 members.acknowledge(member: MemberEpoch, receipts: Vec<Receipt>) -> Option<bool>;
     repeated 33 members.release(member: MemberEpoch, receipts: Vec<Receipt>) -> Option<bool>;
-    looked_up 34 members.retry(member: MemberEpoch, failed: Vec<(Receipt, Option<String>)>,
+    looked_up 34 members.retry(member: MemberEpoch, failed: Vec<(Receipt, Reason)>,
         failure: Option<Failure>) -> Option<bool>;
     repeated 35 members.extend(member: MemberEpoch, receipt: Receipt, time_ms: u64) -> Option<bool>;
     repeated 36 members.assigned(member: MemberEpoch) -> Option<Vec<(String, i32)>>;
@@ -163,4 +170,27 @@ calls! {
     looked_up 71 without_offers.retry_dead_letter(group: &str, id: &str) -> bool;
     looked_up 72 without_offers.delete_dead_letter(group: &str, id: &str) -> bool;
     repeated 73 engine.has_dead_letter(group: &str, id: &str) -> bool;
+
+    repeated 76 service.whole_backlogs(group: Option<&str>, topic: Option<&str>)
+        -> Vec<WholeBacklog>;
+    repeated 77 settled.locate_page(group: &str, topic: &str, set: JobSet, cursor: Option<&str>,
+        limit: u32) -> LocatedPage;
+    repeated 78 settled.locate_job(group: &str, id: &str) -> Option<Located>;
+    repeated 79 engine.series(topic: Option<&str>) -> Vec<SeriesInfo>;
+    repeated 80 settled.workers(group: &str) -> Vec<WorkerInfo>;
+    repeated 81 engine.is_cancelled(record: PhysicalOffset, job: u64) -> bool;
+    looked_up 82 service.cancel_job(sender: Sender, id: &str) -> u64;
+
+    repeated 90 without_offers.pause(group: &str, topic: Option<&str>) -> ();
+    repeated 91 engine.resume(group: &str, topic: Option<&str>) -> ();
+    looked_up 92 service.run_now(sender: Sender, group: &str, id: &str) -> bool;
+    looked_up 93 service.run_series_now(sender: Sender, topic: &str, key: &str) -> bool;
+    looked_up 94 settled.change_jobs(group: &str, topic: &str, what: (JobSet, Change),
+        only_counts: bool) -> u64;
+    repeated 95 engine.consumes(group: &str, topic: &str) -> bool;
+    looked_up 96 settled.unsubscribe(group: &str, topic: &str) -> bool;
+
+    repeated 100 service.check_job(message: MessageBytes) -> i64;
+    repeated 101 engine.add_outbox() -> String;
+    repeated 102 engine.relay(outbox: &str, mark: Option<u64>, rows: Vec<OutboxRow<'_>>) -> Relayed;
 }

@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use super::offers::{Offers, Prefetcher};
 use crate::backend::Backend;
 use crate::delivery::group::{
-    ConsumerOptions, Delivery, Failure, LocalConsumer, Member, OfQueue, Origin, Receipt,
+    ConsumerOptions, Delivery, Failure, LocalConsumer, Member, OfQueue, Origin, Reason, Receipt,
 };
 use crate::engine::Engine;
 use crate::files::lock::has_other_consumer;
@@ -309,12 +309,12 @@ impl ClientMembers {
     pub(crate) fn retry(
         &self,
         member: MemberEpoch,
-        failed: Vec<(Receipt, Option<String>)>,
+        failed: Vec<(Receipt, Reason)>,
         failure: Option<Failure>,
     ) -> Result<Option<bool>> {
         let Some(member) = self.find_settled(member) else { return Ok(None) };
         let mut deliveries = Vec::new();
-        for (receipt, error) in &failed {
+        for (receipt, reason) in &failed {
             // A retry is a copy of the message.
             let message = match self.engine.readable().read_at(member.record_of(receipt)) {
                 // Retention can have deleted the record of an attempt that is over.
@@ -322,7 +322,7 @@ impl ClientMembers {
                 read => read?,
             };
             let delivery = Delivery::new(message, member.receiver(), receipt);
-            delivery.note_error(error.as_deref().unwrap_or_default());
+            delivery.note_reason(reason.clone());
             deliveries.push(delivery);
         }
         let retried = match (&*deliveries, failure) {

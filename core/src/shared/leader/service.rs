@@ -9,7 +9,9 @@ use parking_lot::Mutex;
 
 use super::members::ClientMembers;
 use super::offers::Pause;
-use crate::backend::{Appending, Appends, Backend, Consuming, Positions, Scheduling, Waiting};
+use crate::backend::{
+    Appending, Appends, Backend, Consuming, Positions, Relaying, Scheduling, Waiting,
+};
 use crate::delivery::delay::{DelayQuery, Recurrence};
 use crate::engine::Engine;
 use crate::log::writer::{Caller, Pending};
@@ -18,7 +20,10 @@ use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
 use crate::shared::settings::{self, OwnOptions};
 use crate::shared::temporary;
-use crate::shared::transport::{AnswerWhen, Appended, GathererWaker, MessageBytes, Sender};
+use crate::shared::transport::{
+    AnswerWhen, Appended, GathererWaker, MessageBytes, Sender, milliseconds,
+};
+use crate::types::jobs::GroupBacklog;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
 
@@ -34,6 +39,9 @@ pub(super) struct OwnAppends {
 
 /// The number of waiting messages, and the time and the physical offset of the first ones.
 pub(crate) type DelayedOffsets = (u64, Vec<(i64, u64)>);
+
+/// Counts, with the age of the oldest ready job in milliseconds, and whether the topic is paused.
+pub(crate) type WholeBacklog = (GroupBacklog, (u64, bool));
 
 #[derive(Debug)]
 pub(crate) struct Service {
@@ -267,6 +275,34 @@ impl Service {
 
     pub(crate) fn cancel_ready(&self, sender: Sender, topic: &str, key: &str) -> Result<u64> {
         self.settled().cancel_ready_for(Some(&sender.value()), topic, key)
+    }
+
+    pub(crate) fn cancel_job(&self, sender: Sender, id: &str) -> Result<u64> {
+        self.settled().cancel_job_for(Some(&sender.value()), id)
+    }
+
+    pub(crate) fn run_now(&self, sender: Sender, group: &str, id: &str) -> Result<bool> {
+        self.settled().run_now_for(Some(&sender.value()), group, id)
+    }
+
+    pub(crate) fn run_series_now(&self, sender: Sender, topic: &str, key: &str) -> Result<bool> {
+        self.settled().run_series_now_for(Some(&sender.value()), topic, key)
+    }
+
+    pub(crate) fn whole_backlogs(
+        &self,
+        group: Option<&str>,
+        topic: Option<&str>,
+    ) -> Result<Vec<WholeBacklog>> {
+        let whole = |row: GroupBacklog| {
+            let rest = (milliseconds(row.counts.oldest_ready_age), row.counts.paused);
+            (row, rest)
+        };
+        Ok(self.settled().backlogs(group, topic)?.into_iter().map(whole).collect())
+    }
+
+    pub(crate) fn check_job(&self, message: MessageBytes) -> Result<i64> {
+        message.read(|message| self.engine.check_job(message))
     }
 
     pub(crate) fn every(

@@ -18,6 +18,10 @@ impl Shared {
         eventually("this process leads", || self.election().service().is_some());
         self.election().service().unwrap().engine()
     }
+
+    pub(crate) fn hold_back_election(&self) -> impl Sized {
+        self.election().hold_back()
+    }
 }
 
 fn options() -> StoreOptions {

@@ -31,6 +31,8 @@ pub(crate) enum Line {
 pub(super) struct Connection {
     pub(super) line: Line,
     pub(super) link: Link,
+    /// 0 before the greeting.
+    pub(super) protocol: u32,
     pub(super) has_ended: bool,
     inbox: Inbox,
     /// Only for [`Line::Appends`], and only where processes can share memory.
@@ -45,7 +47,17 @@ pub(super) struct Connection {
 impl Connection {
     pub(super) fn new(link: Link) -> Self {
         let (has_ended, inbox, seat, mailbox, answer, requests) = Default::default();
-        Self { line: Line::Calls, link, has_ended, inbox, seat, mailbox, answer, requests }
+        Self {
+            line: Line::Calls,
+            link,
+            protocol: 0,
+            has_ended,
+            inbox,
+            seat,
+            mailbox,
+            answer,
+            requests,
+        }
     }
 
     /// Makes this a connection for [`Line::Appends`].

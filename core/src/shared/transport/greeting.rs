@@ -12,8 +12,13 @@ use crate::types::status::Status;
 const HELLO: u8 = 0;
 /// From this protocol on, a leader knows temporary settings. Version 0.1.0 speaks protocol 6.
 pub(crate) const WITH_TEMPORARY_SETTINGS: u32 = 7;
-/// From this protocol on, a leader knows the call `set_started`.
-pub(crate) const WITH_STARTS: u32 = 7;
+/// From this protocol on, the error of a retry can have a traceback.
+pub(crate) const WITH_TRACEBACKS: u32 = 7;
+
+/// The first protocol that has the request with a number.
+pub(super) fn protocol_of(request: u8) -> u32 {
+    if request < 75 { 6 } else { 7 }
+}
 
 /// What a process says about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]

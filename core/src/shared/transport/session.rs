@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::appends::Sender;
 use super::connection::{Connection, Line};
-use super::greeting::Greeting;
+use super::greeting::{Greeting, protocol_of};
 use super::link::Link;
 use super::patience::{Limit, Patience, Stalls};
 use super::wire::{Frame, Wire};
@@ -105,11 +105,11 @@ impl Session {
 
     /// Makes sure that a leader answers.
     pub(crate) fn connect(&self, limit: Limit) -> Asked<()> {
-        self.greet(limit).map(|(connection, _)| self.keep(connection))
+        self.greet(limit).map(|connection| self.keep(connection))
     }
 
-    /// Opens a connection, and also returns its protocol.
-    fn greet(&self, limit: Limit) -> Asked<(Connection, u32)> {
+    /// Opens a connection, and agrees on its protocol.
+    fn greet(&self, limit: Limit) -> Asked<Connection> {
         let directory = &self.stalls.directory;
         let unreachable = |source| {
             let error = Error::io("cannot connect to the leader of the store", source);
@@ -124,9 +124,9 @@ impl Session {
             answer => answer,
         };
         let agreed = own.check(answer?, || patience.leader());
-        agreed
-            .map(|protocol| (connection, protocol))
-            .map_err(|error| NoAnswer::Refused(error.at_path(directory.name())))
+        connection.protocol =
+            agreed.map_err(|error| NoAnswer::Refused(error.at_path(directory.name())))?;
+        Ok(connection)
     }
 
     /// Keeps a connection for the next request.
@@ -144,7 +144,7 @@ impl Session {
             return Ok(idle.swap_remove(at));
         }
         drop(idle);
-        let (mut connection, patience) = (self.greet(limit)?.0, self.patience(limit));
+        let (mut connection, patience) = (self.greet(limit)?, self.patience(limit));
         if line == Line::Appends {
             patience.wait_for(connection.link.process());
             let gathered = connection.turn_to_appends(|| patience.goes_on());
@@ -161,6 +161,13 @@ impl Session {
         limit: Limit,
     ) -> Asked<Result<T>> {
         let mut connection = self.take(line, limit)?;
+        let number = request.fields().first().filter(|_| line == Line::Calls);
+        if number.is_some_and(|number| connection.protocol < protocol_of(*number)) {
+            self.keep(connection);
+            let what =
+                "the leader of the store has an earlier version of cairnlog, without this call";
+            return Ok(Err(Error::new(Status::Unsupported, what).advise("upgrade all processes")));
+        }
         let answer = self.exchange(&mut connection, request, &self.patience(limit))?;
         self.keep(connection);
         #[cfg(test)]
@@ -187,9 +194,9 @@ impl Session {
         request: impl FnOnce(u32) -> Frame,
         limit: Limit,
     ) -> Asked<Result<(T, Link)>> {
-        let (mut connection, protocol) = self.greet(limit)?;
-        let answer =
-            self.exchange(&mut connection, &mut request(protocol), &self.patience(limit))?;
+        let mut connection = self.greet(limit)?;
+        let mut request = request(connection.protocol);
+        let answer = self.exchange(&mut connection, &mut request, &self.patience(limit))?;
         Ok(answer.map(|answer| (answer, connection.link)))
     }
 

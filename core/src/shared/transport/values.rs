@@ -4,13 +4,17 @@ use std::time::Duration;
 
 use super::milliseconds;
 use super::wire::{Fields, Frame, Wire, choices, structs};
-use crate::backend::Positions;
+use crate::backend::{OutboxRow, Positions, Relayed};
 use crate::delivery::filter::Filter;
-use crate::delivery::group::{ConsumerOptions, Failure, GroupProgress, Receipt};
+use crate::delivery::group::backlog::{Located, LocatedPage};
+use crate::delivery::group::{ConsumerOptions, Failure, GroupProgress, Reason, Receipt};
 use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
+use crate::engine::Change;
 use crate::retention::RemovedFiles;
 use crate::runtime::error::Result;
-use crate::types::jobs::{Backlog, GroupBacklog, JobState};
+use crate::types::jobs::{
+    Backlog, GroupBacklog, JobError, JobSet, JobState, SeriesInfo, WorkerInfo,
+};
 use crate::types::offset::AppendResult;
 use crate::types::stats::{StoreStats, TopicStats};
 
@@ -19,25 +23,71 @@ structs! {
         physical_offset, size_bytes, queue_offset, queue_id, message_count, store_timestamp_ms,
         store_host, is_repeated,
     }
-    Backlog { ready, running, scheduled, dead }
     CountedCheck { message, half, times }
     GroupBacklog { group, topic, counts }
     GroupProgress { topic, queue_id, committed, min_offset, max_offset }
+    JobError { attempt, time_ms, text, traceback }
+    Located { offset, id, topic, state, due_ms, is_withdrawn, tries, errors, crashes, running }
+    LocatedPage { jobs, cursor }
     Positions { end, durable, dispatched }
     Receipt {
         topic, queue_id, offset, queue_index, epoch, tries, was_delivered, physical_offset, job,
     }
+    Relayed { done, refused, count, mark, failure }
     RemovedFiles { files, bytes }
+    SeriesInfo { topic, key, schedule, next_run_ms, id, overlap }
     StoreStats {
         messages, bytes, refused, syncs, append_latency_counts, append_latency_max_ms,
         delayed_delivered, delayed_undeliverable, expired, topics,
     }
     TopicStats { topic, messages, bytes }
+    WorkerInfo { process, topics, running }
 }
 
 choices! {
+    Change { Retry, Delete }
+    JobSet { Ready, Running, Scheduled, Retrying, Dead }
     JobState { Unknown, Scheduled, Ready, Running, Finished, Dead, Cancelled }
     TransactionAnswer { Commit, Rollback, Unknown }
+}
+
+impl<'a> Wire<'a> for OutboxRow<'a> {
+    fn put(&self, frame: &mut Frame) {
+        frame.put(&((self.id, self.topic), (self.body, self.options)));
+    }
+
+    fn take(fields: &mut Fields<'a>) -> Result<Self> {
+        let ((id, topic), (body, options)) = fields.take()?;
+        Ok(Self { id, topic, body, options })
+    }
+}
+
+/// Only the counts, as in protocol 6.
+impl Wire<'_> for Backlog {
+    fn put(&self, frame: &mut Frame) {
+        frame.put(&((self.ready, self.running), (self.scheduled, self.dead)));
+    }
+
+    fn take(fields: &mut Fields<'_>) -> Result<Self> {
+        let ((ready, running), (scheduled, dead)) = fields.take()?;
+        Ok(Self { ready, running, scheduled, dead, ..Self::default() })
+    }
+}
+
+/// One text, as in protocol 6. A traceback follows after a zero byte.
+impl Wire<'_> for Reason {
+    fn put(&self, frame: &mut Frame) {
+        let Self { text, traceback } = self;
+        let whole =
+            if traceback.is_empty() { text.clone() } else { format!("{text}\0{traceback}") };
+        frame.put(&Some(whole).filter(|_| !text.is_empty()));
+    }
+
+    fn take(fields: &mut Fields<'_>) -> Result<Self> {
+        let whole = fields.take::<Option<&str>>()?.unwrap_or_default();
+        let (text, traceback) = whole.split_once('\0').unwrap_or((whole, ""));
+        Ok(Self::new(text, traceback))
+    }
 }
 
 impl Wire<'_> for Failure {

@@ -12,6 +12,14 @@ pub(crate) fn descriptor_limit() -> usize {
     limit.and_then(|most| usize::try_from(most).ok()).unwrap_or(usize::MAX)
 }
 
+/// The stack that the main thread of a program has, and with glibc each thread: `ulimit -s`. At
+/// least that of a thread of Rust.
+pub(crate) fn ordinary_stack_bytes() -> usize {
+    let of_rust = std::env::var("RUST_MIN_STACK").ok().and_then(|text| text.parse().ok());
+    let limit = getrlimit(Resource::Stack).current.and_then(|most| usize::try_from(most).ok());
+    limit.unwrap_or(8 << 20).min(1 << 30).max(of_rust.unwrap_or(2 << 20))
+}
+
 /// If the process has nearly as many memory mappings as it may have, returns that limit.
 pub(crate) fn reached_mapping_limit() -> Option<usize> {
     Os::reached_mapping_limit()

@@ -31,7 +31,9 @@ pub(crate) use event::Descriptor;
 pub use event::Event;
 pub(crate) use handed::{SharedMemory, new_memory, receive_files, send_files};
 pub(super) use kernel::{Kernel, Os, Waiters};
-pub(crate) use limits::{check_file_limit, descriptor_limit, reached_mapping_limit};
+pub(crate) use limits::{
+    check_file_limit, descriptor_limit, ordinary_stack_bytes, reached_mapping_limit,
+};
 pub(crate) use lock::{
     FileLock, LAST_BYTE, LockRefused, has_open, is_other_byte_locked, lock_length,
 };

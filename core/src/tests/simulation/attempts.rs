@@ -2,7 +2,7 @@
 
 use super::failure::{Checked, ensure};
 use super::model::{State, Wait};
-use super::plan::{Answer, How, LEVELS, STOP, Setup, Span, Stop};
+use super::plan::{Answer, How, LEVELS, STOP, Setup, Span, Stop, group_of};
 use super::run::{Held, Run};
 
 /// What a worker notes before it fails a job.
@@ -52,30 +52,39 @@ impl Run {
         ensure!(has_job || !is_taken, "a worker answers for a job that it has lost", "{}", text());
         let is_overdue = attempt.is_overdue(elapsed_ms);
         ensure!(is_taken || !has_job || is_overdue, "a worker loses its job", "{}", text());
-        let attempt = &mut self.model.attempts[index];
         if !is_taken {
             if has_job {
                 // A leader can have taken this before its answer was lost.
-                attempt.crash(answer != Answer::SetStarted(false));
+                self.model.attempts[index].crash(answer != Answer::SetStarted(false));
             }
             return Ok(());
         }
         match answer {
-            Answer::Acknowledge => attempt.finish(),
-            Answer::GiveBack => attempt.release(),
+            Answer::Acknowledge => self.model.attempts[index].finish(),
+            Answer::GiveBack => {
+                self.model.attempts[index].release();
+                self.release_later(&held);
+            }
             Answer::Extend(time) => {
                 let until_ms = self.setup.deadline_ms(held.worker, elapsed_ms, time);
-                attempt.state = State::Running { worker: held.worker, until_ms };
-                self.held.push(Held { is_extended: true, ..held });
+                self.model.attempts[index].state = State::Running { worker: held.worker, until_ms };
+                let fails_at_ms = self.setup.failure_ms(held.worker, elapsed_ms, time);
+                self.held.push(Held { is_extended: true, fails_at_ms, ..held });
                 return Ok(());
             }
             Answer::SetStarted(is_started) => {
-                attempt.is_started = is_started;
+                self.model.attempts[index].is_started = is_started;
                 self.held.push(held);
                 return Ok(());
             }
-            _ => self.fail(index, answer)?,
+            _ if self.stays_in_queue(&held, answer) => self.fail_in_order(&held, answer),
+            _ if self.setup.is_orderly(group_of(held.worker)) => {
+                self.release_later(&held);
+                self.fail(index, Answer::GiveUp);
+            }
+            _ => self.fail(index, answer),
         }
+        self.observe()?;
         // The automatic answer at the end of a block must do nothing.
         let is_taken = self.call(&held, Answer::Acknowledge)?;
         ensure!(!is_taken, "a delivery takes a second answer", "after {answer:?}");
@@ -94,11 +103,20 @@ impl Run {
         let Some(held) = held.get(nth % held.len().max(1)) else { return Ok(()) };
         let is_taken = self.machine.kill_during(readings, || self.call(held, answer))?;
         ensure!(is_taken, "a worker loses its job", "{answer:?}");
-        let (index, end) = (held.attempt, self.end());
+        let (index, end, stays) = (held.attempt, self.end(), self.stays_in_queue(held, answer));
+        let is_orderly = self.setup.is_orderly(group_of(held.worker));
         self.end_process(Stop { how: How::Kill, ..STOP })?;
         self.open()?;
-        if self.store().recovery_report().end_offset.get() >= end {
-            self.fail(index, answer)?;
+        if is_orderly {
+            // The answer can have released this job and those after it.
+            let running = self.model.attempts.iter_mut().filter(|it| it.is_running());
+            running.filter(|it| !it.is_withdrawn).for_each(|attempt| attempt.crash(false));
+        }
+        if stays {
+            self.model.attempts[index].tries.add(false);
+        } else if self.store().recovery_report().end_offset.get() >= end {
+            self.fail(index, if is_orderly { Answer::GiveUp } else { answer });
+            self.observe()?;
         }
         self.model.end_process(How::Kill);
         self.audit_after("a kill in an answer", |_, _| false).map(drop)
@@ -122,7 +140,7 @@ impl Run {
     }
 
     /// Adds the retry or the dead letter of an attempt that has failed.
-    fn fail(&mut self, index: usize, answer: Answer) -> Checked {
+    pub(super) fn fail(&mut self, index: usize, answer: Answer) {
         let (attempt, retries) = (&mut self.model.attempts[index], self.setup.retries);
         let failures = attempt.failures;
         if attempt.is_withdrawn {
@@ -138,6 +156,5 @@ impl Run {
             due.latest_ms += jitter_ms;
             self.model.retry(index, failures + 1, wait, due);
         }
-        self.observe()
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::failure::{Checked, ensure};
 use super::found::{Found, label_of, scheduled_in};
 use super::model::{Attempt, Model, State};
-use super::plan::GROUPS;
+use super::plan::{GROUPS, SUBSCRIPTIONS, TOPICS};
 use super::polls::subscribed;
 use super::run::Run;
 use crate::{Consumer, Filter, StartFrom, Store};
@@ -34,8 +34,14 @@ impl Attempt {
     }
 }
 
-/// A consumer that gets all jobs of a group.
+/// A consumer that gets all jobs of a group, in a copy of the store.
 pub(super) fn auditor(store: &Store, group: usize) -> Checked<Consumer> {
+    if SUBSCRIPTIONS[group]
+        .iter()
+        .any(|topic| store.backlog(GROUPS[group], TOPICS[*topic]).is_ok_and(|it| it.paused))
+    {
+        store.resume(GROUPS[group], None)?;
+    }
     let mut options = subscribed(group, &Filter::all());
     options.start_from = StartFrom::First;
     options.set("max_crashes", "0")?;

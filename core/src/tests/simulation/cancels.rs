@@ -10,7 +10,7 @@ use crate::DelayQuery;
 
 impl Attempt {
     /// Cancels the attempt. One that runs may finish.
-    fn withdraw(&mut self) {
+    pub(super) fn withdraw(&mut self) {
         if (self.source, self.alerted) == (Source::DeadLetters, Done::No) {
             self.alerted = Done::Maybe;
         }
@@ -103,10 +103,10 @@ impl Run {
         let jobs = self.model.jobs.iter().enumerate();
         let jobs = jobs.filter(|(_, job)| job.topic == topic && job.has_key(key));
         let jobs: Vec<_> = jobs.map(|(index, _)| index).collect();
-        self.cancel_ready(topic, KEYS[key], &jobs)
+        self.cancel_ready(Some(topic), KEYS[key], &jobs)
     }
 
-    pub(super) fn cancel_ready_by_id(&mut self, nth: usize) -> Checked {
+    pub(super) fn cancel_ready_by_id(&mut self, nth: usize, names_topic: bool) -> Checked {
         let Some(job) = self.nth_job(nth) else { return Ok(()) };
         let own = self.model.jobs[job].clone();
         let Some(id) = &own.id else { return Ok(()) };
@@ -114,7 +114,7 @@ impl Run {
             true => self.scheduled_jobs(|other| other.is_run_like(&own)),
             false => vec![job],
         };
-        self.cancel_ready(own.topic, id, &jobs)
+        self.cancel_ready(names_topic.then_some(own.topic), id, &jobs)
     }
 
     /// The nth job from the end.
@@ -123,9 +123,12 @@ impl Run {
         (count > 0).then(|| count - 1 - nth % count)
     }
 
-    /// Cancels with a key or an id, which names these jobs.
-    fn cancel_ready(&mut self, topic: usize, name: &str, jobs: &[usize]) -> Checked {
-        let count = self.caller().cancel_ready(TOPICS[topic], name)?;
+    /// Cancels with a key or an id, which names these jobs. Without a topic, calls `cancel_job`.
+    fn cancel_ready(&mut self, topic: Option<usize>, name: &str, jobs: &[usize]) -> Checked {
+        let count = match topic {
+            Some(topic) => self.caller().cancel_ready(TOPICS[topic], name)?,
+            None => self.caller().cancel_job(name)?.into(),
+        };
         self.transcript.note(Seen::Text(format!("cancel_ready: {count}")));
         let texts: Vec<_> = jobs.iter().map(|job| self.model.describe(*job)).collect();
         let mut expected = Between::default();
@@ -137,7 +140,10 @@ impl Run {
             let is_sure = !left.clone().any(Attempt::is_running)
                 && left.clone().any(|it| !it.may_be_expired)
                 && !model.has_successor(job);
-            if left.clone().any(waits) {
+            if topic.is_none() && left.clone().next().is_some() {
+                let is_sure = left.clone().any(|it| !it.may_be_expired && !it.is_withdrawn);
+                expected = Between { least: expected.least.max(is_sure.into()), most: 1 };
+            } else if left.clone().any(waits) {
                 expected.add(is_sure);
             }
             // A group that begins later gets a job that the others have finished.
@@ -189,6 +195,7 @@ impl Run {
         let was_there = self.caller().delete_topic(name)?;
         ensure!(was_there || jobs.is_empty(), "delete_topic does not find a topic", "{name}");
         self.withdraw_topic(topic);
+        self.paused.retain(|(_, paused)| *paused != Some(topic));
         self.has_priority_topic &= name != PRIORITY_TOPIC;
         let topics = self.store().topics()?;
         ensure!(!topics.iter().any(|it| it == name), "a deleted topic is listed", "{topics:?}");

@@ -21,7 +21,7 @@ type LookUps = BTreeMap<(usize, usize), Vec<String>>;
 impl Run {
     pub(super) fn compare(&self) -> Checked {
         self.check_backlogs(|group, topic| self.caller().backlog(group, topic))?;
-        self.check_scheduled()?;
+        self.check_scheduled().and_then(|()| self.check_pages())?;
         let mut look_ups = LookUps::new();
         for (index, job) in self.model.jobs.iter().enumerate() {
             let Some(id) = &job.id else { continue };
@@ -52,6 +52,10 @@ impl Run {
         if let Some(key) = job.key.filter(|_| !model.is_scheduled(index)) {
             let labels = look_ups.entry((job.topic, key)).or_default();
             if labels.is_empty() {
+                if self.setup.is_sync {
+                    // A delivery reaches the index when a thread has synced it.
+                    store.flush()?;
+                }
                 let found =
                     store.query_key(TOPICS[job.topic], KEYS[key], 0, i64::MAX, usize::MAX)?;
                 labels.extend(found.iter().map(label_of));
@@ -93,6 +97,8 @@ impl Run {
     }
 
     fn check_backlog(&self, group: usize, topic: usize, backlog: Backlog) -> Checked {
+        let is_right = backlog.paused == self.is_paused(group, topic);
+        ensure!(is_right, "a pause is shown wrong", "{group} {topic}: {backlog:?}");
         let counts = [backlog.ready, backlog.running, backlog.scheduled, backlog.dead];
         let attempts = self.model.select(|it, job| (it.group, job.topic) == (group, topic));
         let shown: Vec<_> =
@@ -126,6 +132,11 @@ impl Run {
 
     fn check_state(&self, group: usize, job: usize, id: &str) -> Checked {
         let state = self.caller().job_state(GROUPS[group], id)?;
+        let found =
+            self.caller().job(GROUPS[group], id)?.map(|it| (it.state, label_of(&it.message)));
+        let expected =
+            (state != JobState::Unknown).then(|| (state, self.model.jobs[job].label.clone()));
+        ensure!(found == expected, "a job is shown wrong", "{found:?} for {expected:?}");
         let attempts = self.model.attempts_of(job).filter(|it| it.group == group);
         let live = attempts.clone().filter(|it| it.is_live());
         let mut allowed: Vec<_> = live.clone().flat_map(|attempt| self.shown(attempt)).collect();

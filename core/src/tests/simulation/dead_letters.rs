@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::failure::{Checked, ensure};
 use super::model::{Attempt, Between, Done, Job, Source, State, Wait};
-use super::plan::{GROUPS, Kind};
+use super::plan::{GROUPS, Kind, Set, TOPICS};
 use super::run::Run;
 use crate::{Consumer, ConsumerOptions, Filter, StartFrom, Status, Store};
 
@@ -82,10 +82,15 @@ impl Run {
         Ok(())
     }
 
-    pub(super) fn retry_dead_letters(&mut self, group: usize) -> Checked {
+    pub(super) fn retry_dead_letters(&mut self, group: usize, topic: Option<usize>) -> Checked {
         self.store().dispatch_all()?;
-        let dead = self.model.select(|it, _| (it.group, it.state) == (group, State::Dead));
-        let count = self.caller().retry_dead_letters(GROUPS[group])?;
+        let dead = self.model.select(|it, job| {
+            (it.group, it.state) == (group, State::Dead) && topic.is_none_or(|it| it == job.topic)
+        });
+        let count = match topic {
+            Some(topic) => self.caller().retry_jobs(GROUPS[group], TOPICS[topic], Set::Dead)?,
+            None => self.caller().retry_dead_letters(GROUPS[group])?,
+        };
         let (letters, mut left) = (self.store().dead_letters(GROUPS[group])?, Vec::new());
         for &index in &dead {
             let job = self.model.attempts[index].job;

@@ -9,6 +9,7 @@ use super::model::{Attempt, Place, Source, State, Wait};
 use super::plan::TOPICS;
 use super::run::Run;
 use super::time::Keeps;
+use crate::delivery::group::TIMED_OUT;
 use crate::files::codec::properties::PROPERTY_MOVED;
 use crate::{MessageView, PROPERTY_ERROR, PhysicalOffset};
 
@@ -137,7 +138,13 @@ impl Run {
             format!("{error:?}: {}", job.map(|job| model.describe(job)).unwrap_or_default())
         };
         if let Some(index) = expected {
-            ensure!(error.as_deref() == Some(ERROR), "a dead letter lacks its error", "{}", text());
+            let is_own = |it: &str| it == ERROR || self.setup.has_listeners && it == TIMED_OUT;
+            ensure!(
+                error.as_deref().is_some_and(is_own),
+                "a dead letter lacks its error",
+                "{}",
+                text()
+            );
             let own = model.attempts_of(model.attempts[index].job);
             let mut failed =
                 own.filter(|it| (it.group, it.state) == (letter.group, State::Finished));

@@ -12,16 +12,16 @@ use crate::shared::{APPEND, Call, NEXT_LOSS};
 
 /// A process beside the leader.
 pub(super) struct Client {
-    store: Store,
+    store: Rc<Store>,
     /// Otherwise they are in the leader, which was a client when they joined.
     has_workers: bool,
-    /// Whether the leader has closed during the present operation.
+    /// Whether the leader has ended during the present operation.
     leads: Rc<Cell<bool>>,
 }
 
 impl Client {
     pub(super) fn as_leader(&self) -> Option<&Store> {
-        self.leads.get().then_some(&self.store)
+        self.leads.get().then_some(&*self.store)
     }
 }
 
@@ -40,6 +40,11 @@ fn request_of(op: Op) -> Option<u8> {
             Call::cancel
         }
         Op::CancelReady(..) | Op::CancelReadyId(_) => Call::cancel_ready,
+        Op::CancelJob(_) => Call::cancel_job,
+        Op::Pause(..) => Call::pause,
+        Op::Resume(..) => Call::resume,
+        Op::RunNow(_) => Call::run_now,
+        Op::RetryJobs(..) | Op::DeleteJobs(..) => Call::change_jobs,
         Op::RetryDead(_) => Call::retry_dead_letter,
         Op::DeleteDead(_) => Call::delete_dead_letter,
         Op::RetryAllDead(_) => Call::retry_dead_letters,
@@ -53,7 +58,7 @@ fn request_of(op: Op) -> Option<u8> {
 impl Run {
     pub(super) fn open_client(&mut self, has_workers: bool) -> Checked {
         if self.setup.is_shared {
-            let (store, leads) = (self.machine.open_client()?, Rc::default());
+            let (store, leads) = (Rc::new(self.machine.open_client()?), Rc::default());
             self.client = Some(Client { store, has_workers, leads });
         }
         Ok(())
@@ -65,12 +70,12 @@ impl Run {
 
     /// The process that makes the calls of programs and operators.
     pub(super) fn caller(&self) -> &Store {
-        self.client.as_ref().map_or_else(|| self.store(), |client| &client.store)
+        self.client.as_ref().map_or_else(|| self.store(), |client| &*client.store)
     }
 
     pub(super) fn process_of_workers(&self) -> &Store {
         let client = self.client.as_ref().filter(|client| client.has_workers);
-        client.map_or_else(|| self.store(), |client| &client.store)
+        client.map_or_else(|| self.store(), |client| &*client.store)
     }
 
     /// Waits until the leader knows the acknowledgements of the workers.
@@ -84,35 +89,42 @@ impl Run {
         if let Some((client, request)) = client.zip(request_of(op)) {
             // The client goes by the last end of the log for 0.1 s of real time.
             let _ = client.store.durable_offset();
-            let (leader, leads) = (self.store.clone().unwrap(), Rc::clone(&client.leads));
-            let close = move || {
-                leader.close().unwrap();
-                leads.set(true);
-            };
-            NEXT_LOSS.set(Some((request, Box::new(close))));
+            NEXT_LOSS.set(Some((request, Box::new(self.end_of_leader(client)))));
         }
     }
 
-    pub(super) fn close_leader(&mut self) -> Checked {
-        let Some(client) = &self.client else { return Ok(()) };
-        let leads = Rc::clone(&client.leads);
+    /// What ends the leader. A kill leaves the files as they were before it closed the store.
+    fn end_of_leader(&self, client: &Client) -> impl FnOnce() + use<> {
+        let (leader, leads) = (self.store.clone().unwrap(), Rc::clone(&client.leads));
+        let (successor, disk) = (Rc::clone(&client.store), self.machine.disk());
+        let is_killed = self.setup.kills_leaders && client.has_workers;
+        move || {
+            let _election = successor.hold_back_election();
+            let crash = is_killed.then(|| disk.crash());
+            leader.close().unwrap();
+            crash.into_iter().for_each(|crash| disk.kill(crash));
+            leads.set(true);
+        }
+    }
+
+    pub(super) fn end_leader(&mut self) {
+        let Some(client) = &self.client else { return };
+        let end = self.end_of_leader(client);
         if !client.has_workers {
             (0..WORKERS).for_each(|worker| self.leave(worker));
         }
-        self.store().close()?;
-        leads.set(true);
-        Ok(())
+        end();
     }
 
-    /// If the leader has closed, lets the client take its place, and opens another client.
+    /// If the leader has ended, lets the client take its place, and opens another client.
     pub(super) fn end_failover(&mut self) -> Checked {
         NEXT_LOSS.take();
         let Some(client) = self.client.take_if(|client| client.leads.get()) else { return Ok(()) };
         self.machine.set_full(&client.store, self.is_full);
-        self.store = Some(Rc::new(client.store));
+        self.store = Some(client.store);
         self.workers.iter().flatten().for_each(|worker| drop(worker.assigned()));
         let elapsed_ms = self.model.time.elapsed_ms;
-        for held in self.held.iter().filter(|held| !held.is_late) {
+        for held in self.held.iter_mut().filter(|held| !held.is_late) {
             let attempt = &mut self.model.attempts[held.attempt];
             if attempt.is_overdue(elapsed_ms) {
                 attempt.crash(false);
@@ -120,6 +132,8 @@ impl Run {
                 && !held.is_extended
             {
                 *until_ms = self.setup.deadline_ms(held.worker, elapsed_ms, self.setup.timeout);
+                held.fails_at_ms =
+                    self.setup.failure_ms(held.worker, elapsed_ms, self.setup.timeout);
             }
         }
         self.model.doubt_starts(|_| true);

@@ -70,7 +70,7 @@ impl Found {
     pub(super) fn of(group: usize, delivery: &Delivery, state: State) -> Self {
         let (label, id) = (label_of(delivery.message()), delivery.id());
         let is_copy = delivery.message().topic() != delivery.topic();
-        Self { group, label, id, failures: delivery.reconsume_times(), state, is_copy }
+        Self { group, label, id, failures: delivery.message().reconsume_times(), state, is_copy }
     }
 
     /// Whether this can be an attempt of the model, apart from its state.

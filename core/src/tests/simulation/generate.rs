@@ -2,7 +2,7 @@
 
 use super::known_faults::without_ttls_behind_filters;
 use super::plan::Span::{Days, Hours, Secs};
-use super::plan::{Answer, How, JOB, Job, Kind, Op, Repeat, Rule, STOP, Series, Stop, When};
+use super::plan::{Answer, How, JOB, Job, Kind, Op, Repeat, Rule, STOP, Series, Set, Stop, When};
 use super::seeds::Plan;
 use super::swarm::Generator;
 
@@ -28,6 +28,12 @@ const OPS: &[(usize, u64, Make)] = &[
     (1, 20, |it| Op::CancelRun(it.below(4))),
     (2, 35, |it| Op::CancelReady(it.topic(), it.key())),
     (2, 35, |it| Op::CancelReadyId(it.below(6))),
+    (1, 25, |it| Op::CancelJob(it.below(6))),
+    (3, 25, pause),
+    (2, 25, |it| Op::RunNow(it.below(6))),
+    (3, 25, change_jobs),
+    (1, 10, |_| Op::RunSeries),
+    (1, 15, |it| Op::Unsubscribe(it.below(2), it.below(2))),
     (2, 35, |it| Op::RetryDead(it.below(4))),
     (1, 35, |it| Op::DeleteDead(it.below(4))),
     (1, 25, |it| Op::RetryAllDead(it.below(2))),
@@ -206,6 +212,19 @@ const THEMES: &[&[Make]] = &[
         |_| Op::Promote,
         any,
     ],
+    // An operator who steers jobs that fail and move.
+    &[
+        |it| Op::Burst(2, it.job()),
+        |it| Op::Work(it.worker(), Answer::RetryLater),
+        poll,
+        reply,
+        pause,
+        change_jobs,
+        |it| it.pick(&[Op::RunNow, Op::CancelJob])(it.below(6)),
+        |it| it.pick(&[Op::Fill(4), Op::Tidy, Op::Compare, Op::LoseAnswer]),
+        |it| it.pick(&[Op::Fill(4), Op::Tidy, Op::Compare, Op::LoseAnswer]),
+        any,
+    ],
     // Runs that overlap.
     &[|it| Op::Every(it.series()), |_| Op::WaitForNext, |_| Op::WaitForNext, poll, reply, any],
 ];
@@ -231,6 +250,9 @@ pub(super) fn plan_of(seed: u64) -> Plan {
         ops.splice(..0, [Op::Poll(0, 1), Op::Poll(1, 1)]);
     }
     // At the end, all jobs that are left must come.
+    if ops.iter().any(|op| matches!(op, Op::Pause(..))) {
+        ops.extend([Op::Compare, Op::Resume(0, None), Op::Resume(1, None)]);
+    }
     ops.extend([Op::List, Op::Compare, Op::WaitForNext, Op::WaitForNext, Op::Wait(Days(6))]);
     ops.push(Op::Wait(Days(900)));
     ops.extend(it.percent(25).then_some(Op::Audit));
@@ -241,6 +263,14 @@ pub(super) fn plan_of(seed: u64) -> Plan {
 
 fn any(it: &mut Generator) -> Op {
     it.pick(OPS).2(it)
+}
+
+fn pause(it: &mut Generator) -> Op {
+    it.pick(&[Op::Pause, Op::Resume])(it.below(2), it.pick(&[None, Some(0), Some(0), Some(1)]))
+}
+
+fn change_jobs(it: &mut Generator) -> Op {
+    it.pick(&[Op::RetryJobs, Op::DeleteJobs])(it.below(2), it.pick(&[0, 0, 1]), it.pick(Set::ALL))
 }
 
 fn commit_offset(it: &mut Generator) -> Op {

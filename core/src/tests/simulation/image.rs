@@ -80,9 +80,15 @@ impl Content {
         left
     }
 
-    fn write(&self, path: &Path) {
-        let file = File::create(path).unwrap();
-        for (start, page) in &self.pages {
+    /// Changes only the pages that differ, because a client can have mapped the file.
+    fn write(&self, path: &Path, old: Option<&Self>) {
+        let file = File::options().write(true).create(true).truncate(false).open(path).unwrap();
+        let old = old.map(|old| &old.pages);
+        for start in old.iter().flat_map(|it| it.keys()).filter(|it| !self.pages.contains_key(it)) {
+            file.write_all_at(&ZEROS, *start).unwrap();
+        }
+        let is_new = |(start, page): &(&u64, _)| old.is_none_or(|it| it.get(start) != Some(*page));
+        for (start, page) in self.pages.iter().filter(is_new) {
             file.write_all_at(page, *start).unwrap();
         }
         file.set_len(self.length).unwrap();
@@ -144,7 +150,7 @@ impl Image {
         for (path, content) in &self.files {
             if found.files.get(path) != Some(content) {
                 fs::create_dir_all(path.parent().unwrap()).unwrap();
-                content.write(path);
+                content.write(path, found.files.get(path));
             }
         }
     }

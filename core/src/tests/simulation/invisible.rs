@@ -34,6 +34,8 @@ pub(super) struct Transcript {
     has_freed: bool,
     /// The attempts that can have changed their place in their queue.
     unordered: BTreeSet<usize>,
+    /// Those of them that ran when they moved. They can also overtake.
+    moved_running: BTreeSet<usize>,
 }
 
 impl Transcript {
@@ -80,6 +82,7 @@ impl Run {
             State::Running { .. } => true,
             _ => false,
         }));
+        self.transcript.moved_running.extend(model.select(|it, _| it.is_running()));
     }
 
     /// Notes what the store says about its unfinished jobs after an operation.
@@ -88,6 +91,7 @@ impl Run {
         // Retention ends expired jobs earlier than a poll.
         let has_expired = has_freed && self.model.attempts.iter().any(|it| it.may_be_expired);
         self.transcript.is_open &= !op.shows_retention() && !has_expired;
+        self.transcript.is_open &= !(has_freed && self.has_delay_of_earlier_boot(op));
         if !self.transcript.is_open {
             return Ok(());
         }
@@ -120,7 +124,9 @@ pub(super) fn compare(setup: Setup, ops: &[Op], first: &Transcript, step: &mut u
             _ if one == other => continue,
             // Different queues have no order, and a poll need not read more than one.
             (Seen::Delivery(_, queue), Seen::Delivery(_, other)) if queue != other => break,
-            (Seen::Delivery(..), Seen::Delivery(passed, _)) if first.unordered.contains(passed) => {
+            (Seen::Delivery(early, _), Seen::Delivery(passed, _))
+                if first.unordered.contains(passed) || first.moved_running.contains(early) =>
+            {
                 break;
             }
             (Seen::Delivery(..), Seen::EndOfPoll) | (Seen::EndOfPoll, Seen::Delivery(..)) => break,

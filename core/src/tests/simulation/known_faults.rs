@@ -30,6 +30,12 @@ impl Model {
 }
 
 impl Run {
+    /// When the clock is set, a delay from before a reboot follows it. Its copy keeps its length.
+    pub(super) fn has_delay_of_earlier_boot(&self, op: Op) -> bool {
+        let mut windows = self.model.waiting().map(|it| self.model.time.window(it.due));
+        matches!(op, Op::SetClock(_)) && windows.any(|it| it.earliest_ms < it.latest_ms)
+    }
+
     /// A suspect that was cancelled while it ran lets less urgent jobs overtake once.
     pub(super) fn has_withdrawn_suspect(&self, group: usize) -> bool {
         let all = self.model.attempts.iter().filter(|it| it.group == group && it.is_withdrawn);
@@ -38,9 +44,12 @@ impl Run {
     }
 
     /// If the queues and the job table of a plain log are both rebuilt, and the log has no record
-    /// of the timer any more, a delivered job is not found by the id of a deleted record.
+    /// of the timer any more, a delivered job is not found by the id of a deleted record. A shared
+    /// store builds a table for such a look-up if none was saved.
     pub(super) fn forget_ids_of_deleted_records(&mut self, stop: Stop) {
-        if self.setup.keeps_jobs() || !(stop.deletes_queues && stop.deletes_jobs) {
+        if self.setup.keeps_jobs()
+            || !(stop.deletes_queues && (stop.deletes_jobs || self.setup.is_shared))
+        {
             return;
         }
         for job in 0..self.model.jobs.len() {

@@ -51,6 +51,10 @@ impl Machine {
         Self { directory, options, boot_id: 1, disk, clock: Arc::new(VirtualClock::new()) }
     }
 
+    pub(super) fn disk(&self) -> CrashDisk {
+        self.disk.clone()
+    }
+
     fn store_path(&self) -> PathBuf {
         self.directory.path().join("store")
     }

@@ -186,6 +186,8 @@ pub(super) struct Attempt {
     pub(super) group: usize,
     /// `reconsume_times`. 0 for a dead letter.
     pub(super) failures: i32,
+    /// How often it has failed in an orderly queue, which appends no retries.
+    pub(super) tries: Between,
     pub(super) source: Source,
     pub(super) state: State,
     pub(super) wait: Wait,
@@ -325,6 +327,7 @@ impl Model {
             job,
             group,
             failures: 0,
+            tries: Between::default(),
             source: Source::Topic,
             state: State::Scheduled,
             wait,

@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+pub(super) use crate::JobSet as Set;
+
 pub(super) const TOPICS: [&str; 3] = ["mails", "texts", PRIORITY_TOPIC];
 pub(super) const PRIORITY_TOPIC: &str = "urgent";
 pub(super) const FILLER_TOPIC: &str = "logs";
@@ -105,6 +107,12 @@ with_defaults! {
         is_sync: bool = false,
         /// Whether the first and the second worker of each group want only one of two tags.
         has_filters: bool = false,
+        /// Whether the first group is orderly. It begins before the first job.
+        has_orderly: bool = false,
+        /// Whether the first worker of each group is a listener.
+        has_listeners: bool = false,
+        /// Whether a leader without workers is killed, instead of closing the store.
+        kills_leaders: bool = false,
         /// `max_total_bytes`, in log files.
         max_files: u64 = 0,
         dedup_window: Span = Span::Hours(1),
@@ -309,6 +317,20 @@ pub(super) enum Op {
     CancelReady(usize, usize),
     /// `cancel_ready` with the id of the nth job from the end.
     CancelReadyId(usize),
+    /// `cancel_job` with the id of the nth job from the end.
+    CancelJob(usize),
+    /// Pauses a group, or the first or second of its topics.
+    Pause(usize, Option<usize>),
+    Resume(usize, Option<usize>),
+    /// `run_now` with the nth scheduled attempt. Without any, it names a job that does not wait.
+    RunNow(usize),
+    /// `retry_jobs` with a group and the first or second of its topics.
+    RetryJobs(usize, usize, Set),
+    DeleteJobs(usize, usize, Set),
+    /// In a copy of the store, each series has an extra run.
+    RunSeries,
+    /// In a copy of the store, a group loses the first or second of its topics.
+    Unsubscribe(usize, usize),
     /// Retries the nth dead letter. Without any, it names a job that is not dead.
     RetryDead(usize),
     DeleteDead(usize),
@@ -354,9 +376,9 @@ pub(super) enum Op {
     /// Makes or continues a backup.
     Backup,
     Restart(Stop),
-    /// The leader of a shared store closes it.
+    /// The leader of a shared store ends.
     Failover,
-    /// The leader does the work of the next operation, and closes the store before it answers.
+    /// The leader does the work of the next operation, and ends before it answers.
     LoseAnswer,
     /// A slave copies this percentage of what it lacks.
     Copy(u64),

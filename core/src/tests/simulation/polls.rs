@@ -10,7 +10,7 @@ use super::model::{Attempt, Done, Job, Start, State};
 use super::plan::{GROUPS, Profile, SETUP, SUBSCRIPTIONS, Setup, TAGS, WORKERS, group_of};
 use super::plan::{Span, TOPICS};
 use super::run::{Held, Run};
-use crate::{ConsumerOptions, Delivery, Filter, StartFrom};
+use crate::{ConsumeOrder, ConsumerOptions, Delivery, Filter, StartFrom};
 
 /// For so long after a suspect had to wait, its process may get no other job.
 const DRAIN: Span = Span::Secs(1);
@@ -37,6 +37,9 @@ impl Setup {
             .map(Span::duration)
             .collect();
         options.retry_jitter_per_cent = self.jitter_per_cent;
+        if self.is_orderly(group_of(worker)) {
+            options.order = ConsumeOrder::Orderly;
+        }
         options.auto_extend = self.extends(worker);
         options.group_max_in_flight = self.in_flight[worker / 2];
         if let Some((count, period)) = self.rate {
@@ -48,7 +51,7 @@ impl Setup {
         };
         let names = ["competing", "max_per_poll", "max_crashes"];
         for ((name, text), preset) in names.into_iter().zip(texts(self)).zip(texts(SETUP)) {
-            if self.profile != Profile::Preset || text != preset {
+            if self.profile != Profile::Preset || text != preset || self.is_listener(worker) {
                 options.set(name, &text)?;
             }
         }
@@ -78,7 +81,8 @@ impl Setup {
 
     /// When a job of a worker times out, if it gets this time from `now_ms` on.
     pub(super) fn deadline_ms(self, worker: usize, now_ms: i64, time: Span) -> i64 {
-        if self.timeout.ms() == 0 || self.extends(worker) { i64::MAX } else { now_ms + time.ms() }
+        let is_exempt = self.timeout.ms() == 0 || self.extends(worker) || self.is_listener(worker);
+        if is_exempt { i64::MAX } else { now_ms + time.ms() }
     }
 
     /// Whether a job with so many crashes runs alone.
@@ -100,8 +104,12 @@ impl Run {
                 self.model.doubt_starts(|other| other == group);
             }
             let join = |worker| -> Checked<_> {
-                let options = self.setup.worker_options(worker)?;
-                Ok(self.process_of_workers().consumer(GROUPS[group], options)?)
+                let (store, options) =
+                    (self.process_of_workers(), self.setup.worker_options(worker)?);
+                Ok(match self.setup.is_listener(worker) {
+                    true => store.consumer_for_listener(GROUPS[group], options)?,
+                    false => store.consumer(GROUPS[group], options)?,
+                })
             };
             let is_new =
                 SUBSCRIPTIONS[group].iter().any(|it| !self.model.begun.contains(&(group, *it)));
@@ -120,6 +128,7 @@ impl Run {
     pub(super) fn leave(&mut self, worker: usize) {
         self.held.retain(|held| held.worker != worker);
         self.workers[worker] = None;
+        self.doubt_pauses(worker);
         let elapsed_ms = self.model.time.elapsed_ms;
         for attempt in &mut self.model.attempts {
             match attempt.state {
@@ -152,7 +161,9 @@ impl Run {
         if count == 0 {
             self.check_idle(worker)?;
         }
-        deliveries.into_iter().try_for_each(|delivery| self.take(worker, delivery))?;
+        for (nth, delivery) in deliveries.into_iter().enumerate() {
+            self.take(worker, delivery, nth == 0)?;
+        }
         if count > 0 {
             self.transcript.note(Seen::EndOfPoll);
         }
@@ -161,7 +172,7 @@ impl Run {
     }
 
     /// The attempts of a group as a poll finds them, with their indexes.
-    fn polled(&self, group: usize) -> impl Iterator<Item = (usize, Attempt)> + Clone {
+    pub(super) fn polled(&self, group: usize) -> impl Iterator<Item = (usize, Attempt)> + Clone {
         let all = self.model.attempts.iter().enumerate().filter(move |(_, it)| it.group == group);
         all.map(|(index, attempt)| (index, attempt.after_timeout(self.model.time.elapsed_ms)))
     }
@@ -200,7 +211,7 @@ impl Run {
     }
 
     /// Whether an attempt is surely ready, and a worker of its group wants it.
-    fn is_for(&self, worker: usize, attempt: &Attempt) -> bool {
+    pub(super) fn is_for(&self, worker: usize, attempt: &Attempt) -> bool {
         attempt.state == State::Ready
             && !attempt.may_be_expired
             && self.setup.wants(worker, &self.model.jobs[attempt.job])
@@ -212,12 +223,14 @@ impl Run {
         if !self.reads_all(group) || self.is_at_limit(group, false) || drains {
             return Ok(());
         }
-        let Some((_, ready)) = self.polled(group).find(|(_, it)| self.is_for(worker, it)) else {
+        let is_open = |it: &Attempt| it.group == group && !self.is_held_up(it, false);
+        let ready = self.polled(group).find(|(_, it)| self.is_for(worker, it) && is_open(it));
+        let Some((_, ready)) = ready else {
             // The poll has skipped these.
-            let setup = self.setup;
-            for index in self.model.select(|it, job| {
-                it.group == group && it.may_be_expired && setup.wants(worker, job)
-            }) {
+            for index in self
+                .model
+                .select(|it, job| it.may_be_expired && is_open(it) && self.setup.wants(worker, job))
+            {
                 self.model.attempts[index].finish();
             }
             return Ok(());
@@ -230,7 +243,7 @@ impl Run {
     }
 
     /// Checks a delivery, and gives it to the model.
-    fn take(&mut self, worker: usize, delivery: Delivery) -> Checked {
+    fn take(&mut self, worker: usize, delivery: Delivery, is_first: bool) -> Checked {
         let (group, model) = (group_of(worker), &self.model);
         let found = Found::of(group, &delivery, State::Ready);
         let meant = self
@@ -243,6 +256,7 @@ impl Run {
             .min_by_key(|(_, it)| (is_other(it), it.may_be_expired, it.crashes.least))
             .ok_or_else(|| found.unexpected(model, "a poll"))?;
         self.check_delivery(worker, &attempt, &delivery)?;
+        self.check_order(worker, (&attempt, &delivery), is_first)?;
         let elapsed_ms = model.time.elapsed_ms;
         let until_ms = self.setup.deadline_ms(worker, elapsed_ms, self.setup.timeout);
         (attempt.state, attempt.is_started) = (State::Running { worker, until_ms }, true);
@@ -265,6 +279,7 @@ impl Run {
             delivery,
             is_late: false,
             is_extended: false,
+            fails_at_ms: self.setup.failure_ms(worker, elapsed_ms, self.setup.timeout),
         });
         Ok(())
     }
@@ -273,6 +288,7 @@ impl Run {
         let (setup, model, group) = (self.setup, &self.model, attempt.group);
         let (job, text) = (&model.jobs[attempt.job], || model.describe(attempt.job));
         ensure!(!model.is_expired(attempt), "a worker gets an expired job", "{}", text());
+        ensure!(!self.is_paused(group, job.topic), "a worker gets a paused job", "{}", text());
         ensure!(delivery.topic() == TOPICS[job.topic], "a job has another topic", "{}", text());
         ensure!(setup.wants(worker, job), "a worker gets a job of another filter", "{}", text());
         if delivery.is_redelivery() {
@@ -292,6 +308,7 @@ impl Run {
             let overtakes = self.is_for(worker, &other)
                 && model.jobs[other.job].priority > job.priority
                 && !setup.is_suspect(other.crashes.most.max(attempt.crashes.most))
+                && !self.is_held_up(&other, false)
                 && !self.has_withdrawn_suspect(group);
             ensure!(!overtakes, "a job overtakes a more urgent one", "{}", both());
         }

@@ -7,8 +7,8 @@ use std::rc::Rc;
 
 use super::failure::{Checked, ensure};
 use super::found::label_of;
-use super::model::{Attempt, Done, Model, State};
-use super::plan::{How, Stop};
+use super::model::{Attempt, Done, Model, Source, State};
+use super::plan::{How, Stop, WORKERS};
 use super::run::Run;
 
 impl Model {
@@ -32,6 +32,7 @@ impl Run {
         if stop.cuts_power() || stop.how == How::Restore {
             self.slave = None;
         }
+        (0..WORKERS).for_each(|worker| self.doubt_pauses(worker));
         let workers =
             (std::mem::take(&mut self.held), std::mem::take(&mut self.workers), self.client.take());
         let store = self.store.take().and_then(Rc::into_inner).expect("the store is open");
@@ -107,6 +108,7 @@ impl Run {
             let doubt = |done| if done == Done::Unsaved { Done::Maybe } else { done };
             (attempt.taken, attempt.alerted) = (doubt(last.taken), doubt(last.alerted));
             attempt.deliveries = last.deliveries;
+            (attempt.tries.least, attempt.tries.most) = (0, last.tries.most);
             if attempt.place.take_if(|place| place.end > end).is_some() {
                 (attempt.expiry, attempt.alerted) = (None, Done::No);
                 attempt.taken = if attempt.taken == Done::No { Done::No } else { Done::Maybe };
@@ -146,7 +148,12 @@ impl Run {
         let all = self.find_all()?;
         for found in all.iter().filter(|found| found.is_adopted(after).is_none()) {
             let is_it = |index: &usize| found.is(after, *index) && allows(*index, found.state);
-            if let Some(at) = missing.iter().position(is_it) {
+            // A dead letter that was retried looks like the first attempt, but for its topic.
+            let is_there = |index: &usize| {
+                is_it(index) && found.is_copy == (after.attempts[*index].source != Source::Topic)
+            };
+            let at = missing.iter().position(is_there).or(missing.iter().position(is_it));
+            if let Some(at) = at {
                 self.model.attempts[missing.remove(at)].state = found.state;
             } else {
                 return Err(found.unexpected(after, "after a power failure, the store"));

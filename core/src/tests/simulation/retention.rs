@@ -142,7 +142,10 @@ impl Run {
         self.end_step();
         self.retain(Rule::Round)?;
         let model = &self.model;
-        let cannot_move = |it: &Attempt| it.is_running() && it.is_withdrawn;
+        let is_orderly = |it: &Attempt| self.setup.is_orderly(it.group) && it.place.is_some();
+        let cannot_move = |it: &Attempt| {
+            it.is_running() && it.is_withdrawn || it.is_unfinished() && is_orderly(it)
+        };
         if !self.setup.keeps_jobs() || !self.frees_files || model.attempts.iter().any(cannot_move) {
             return Ok(());
         }

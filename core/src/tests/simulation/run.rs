@@ -1,5 +1,6 @@
 //! Runs a plan on a store and on the model. The other files add the operations to [`Run`].
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use super::failover::Client;
@@ -7,6 +8,7 @@ use super::failure::Checked;
 use super::invisible::Transcript;
 use super::machine::Machine;
 use super::model::Model;
+use super::orderly::Pause;
 use super::plan::{Op, Profile, Setup, WORKERS};
 use crate::files::clock::Clock;
 use crate::replication::ManualSlave;
@@ -22,11 +24,16 @@ pub(super) struct Held {
     /// Whether the attempt was delivered again since.
     pub(super) is_late: bool,
     pub(super) is_extended: bool,
+    /// For a listener, the [`Time::elapsed_ms`](super::time::Time) at which the attempt fails.
+    pub(super) fails_at_ms: i64,
 }
 
 pub(super) struct Run {
     pub(super) held: Vec<Held>,
     pub(super) workers: [Option<Consumer>; WORKERS],
+    pub(super) pauses: Vec<Pause>,
+    /// The paused groups, each with a topic or for all.
+    pub(super) paused: BTreeSet<(usize, Option<usize>)>,
     pub(super) slave: Option<ManualSlave>,
     /// `None` unless the store is shared.
     pub(super) client: Option<Client>,
@@ -106,6 +113,8 @@ impl Run {
         let mut run = Self {
             held: Vec::new(),
             workers: Default::default(),
+            pauses: Vec::new(),
+            paused: BTreeSet::new(),
             slave: None,
             client: None,
             store: None,
@@ -125,7 +134,11 @@ impl Run {
             serial: 0,
         };
         run.model.time.now_ms = run.machine.clock.wall_ms();
-        run.open().map(|()| run)
+        run.open()?;
+        if setup.has_orderly {
+            run.join(0)?;
+        }
+        Ok(run)
     }
 
     /// Opens the store in all its processes.
@@ -156,10 +169,18 @@ impl Run {
             Op::CancelIdElsewhere(nth) => self.cancel_by_id(nth, false)?,
             Op::CancelRun(nth) => self.cancel_listed_run(nth)?,
             Op::CancelReady(topic, key) => self.cancel_ready_by_key(topic, key)?,
-            Op::CancelReadyId(nth) => self.cancel_ready_by_id(nth)?,
+            Op::CancelReadyId(nth) => self.cancel_ready_by_id(nth, true)?,
+            Op::CancelJob(nth) => self.cancel_ready_by_id(nth, false)?,
+            Op::Pause(group, nth) => self.set_paused(group, nth, true)?,
+            Op::Resume(group, nth) => self.set_paused(group, nth, false)?,
+            Op::RunNow(nth) => self.run_now(nth)?,
+            Op::RetryJobs(group, nth, set) => self.retry_jobs(group, nth, set)?,
+            Op::DeleteJobs(group, nth, set) => self.delete_jobs(group, nth, set)?,
+            Op::RunSeries => self.run_series()?,
+            Op::Unsubscribe(group, nth) => self.unsubscribe(group, nth)?,
             Op::RetryDead(nth) => self.end_dead_letter(nth, true)?,
             Op::DeleteDead(nth) => self.end_dead_letter(nth, false)?,
-            Op::RetryAllDead(group) => self.retry_dead_letters(group)?,
+            Op::RetryAllDead(group) => self.retry_dead_letters(group, None)?,
             Op::Alert => self.alert()?,
             Op::CommitOffset(group, topic, queue) => self.commit_offset(group, topic, queue)?,
             Op::Purge(topic) => self.purge(topic)?,
@@ -201,13 +222,14 @@ impl Run {
             Op::Drain => self.drain()?,
             Op::Backup => self.machine.back_up()?,
             Op::Restart(stop) => self.restart(stop)?,
-            Op::Failover => self.close_leader()?,
+            Op::Failover => self.end_leader(),
             Op::LoseAnswer => {}
             Op::Copy(percent) => self.copy_to_slave(percent)?,
             Op::Follow => self.follow_master()?,
             Op::Promote => self.promote()?,
         }
         self.end_failover()?;
+        self.time_out_listeners()?;
         if !self.setup.dispatches_late {
             self.store().dispatch_all()?;
         }

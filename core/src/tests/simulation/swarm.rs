@@ -66,6 +66,11 @@ enum Variant {
     GiveBack,
     Extend,
     NotStarted,
+    Orderly,
+    /// Only seeds with both variants have an orderly group, because its jobs do not move.
+    RarelyOrderly,
+    Listener,
+    KilledLeader,
 }
 
 pub(super) struct Generator {
@@ -121,9 +126,13 @@ impl Generator {
         chosen
     }
 
+    fn has(&self, variant: Variant) -> bool {
+        self.variants >> variant as u32 & 1 == 1
+    }
+
     /// True with this probability if the seed has the variant, and otherwise never.
     fn uses(&mut self, variant: Variant, percent: u64) -> bool {
-        self.variants >> variant as u32 & 1 == 1 && self.percent(percent)
+        self.has(variant) && self.percent(percent)
     }
 
     pub(super) fn span(&mut self) -> Span {
@@ -183,6 +192,9 @@ impl Generator {
             dispatches_late: self.percent(30),
             always_compares: self.percent(15),
             runs_twice: self.percent(60),
+            has_orderly: self.has(Variant::Orderly) && self.has(Variant::RarelyOrderly),
+            has_listeners: self.has(Variant::Listener),
+            kills_leaders: self.has(Variant::KilledLeader),
         }
     }
 

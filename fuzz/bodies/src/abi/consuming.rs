@@ -3,10 +3,12 @@
 use std::ptr::null_mut;
 use std::sync::atomic::Ordering;
 
+use c::calls::*;
 use c::consumer::*;
 use c::consumer_options::*;
 use c::groups::*;
 use c::push::*;
+use c::results::*;
 use cairnlog_fuzz_abi as c;
 
 use super::args::Buffer;

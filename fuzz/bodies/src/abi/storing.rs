@@ -5,13 +5,14 @@ use std::sync::atomic::Ordering;
 
 use c::append::*;
 use c::batch_items::*;
+use c::calls::*;
 use c::error::cairn_error;
 use c::log::*;
 use c::message::*;
 use c::options::*;
 use c::queue::*;
 use c::recovery::*;
-use c::retention::*;
+use c::results::*;
 use c::stats::*;
 use c::status::cairn_status;
 use c::store::*;
@@ -383,7 +384,7 @@ pub(super) fn store_facts(world: &mut World, input: &mut Input<'_>) {
     let _ = (call!(cairn_store_is_reader, store), call!(cairn_store_is_closed, store));
     let _ = call!(cairn_store_segment_size_bytes, store);
     let error = world.out_error(input);
-    let status = call!(c::queue_read::cairn_store_check_dispatch, store, error);
+    let status = call!(cairn_store_check_dispatch, store, error);
     world.settle(status);
 }
 

@@ -1,6 +1,7 @@
 //! Checks that `Native.java` is what the table of native methods gives. With `BLESS=1`
 //! (`make generated`), the test writes the file first.
 
+use super::calls::CALLS;
 use super::{ABI_VERSION, Entry, FORMAT_VERSION, NATIVES, abi_version_of};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../src/main/java/io/cairnlog/Native.java");
@@ -40,7 +41,8 @@ fn declaration(signature: &str) -> String {
 
 #[test]
 fn the_class_in_java() {
-    let methods: Vec<String> = NATIVES.iter().map(|entry| declaration(entry.signature)).collect();
+    let methods: Vec<String> =
+        NATIVES.iter().chain(CALLS).map(|entry| declaration(entry.signature)).collect();
     let expected = format!(
         "// `make generated` writes this file from the table in java/native/src/natives.rs.
 package io.cairnlog;
@@ -75,6 +77,7 @@ fn the_abi_version_follows_signatures_and_formats() {
     for other in ["f(b: jint, a: jint)", "f(a: jint, b: jlong)", "f(a: jint, b: jint) -> jint"] {
         assert_ne!(version, of(other), "{other}");
     }
-    assert_ne!(ABI_VERSION, abi_version_of(FORMAT_VERSION + 1, NATIVES));
-    assert_ne!(ABI_VERSION, abi_version_of(FORMAT_VERSION, &NATIVES[..NATIVES.len() - 1]));
+    let whole = abi_version_of(FORMAT_VERSION, NATIVES);
+    assert_ne!(whole, abi_version_of(FORMAT_VERSION + 1, NATIVES));
+    assert_ne!(whole, abi_version_of(FORMAT_VERSION, &NATIVES[..NATIVES.len() - 1]));
 }

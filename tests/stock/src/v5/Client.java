@@ -81,6 +81,7 @@ public final class Client {
         DefaultMQProducer producer = new DefaultMQProducer("stock");
         producer.setNamesrvAddr(nameServer);
         producer.setSendMsgTimeout(60_000);
+        producer.setMqClientApiTimeout(60_000);
         producer.start();
         return producer;
     }
@@ -138,6 +139,7 @@ public final class Client {
         }
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group);
         consumer.setNamesrvAddr(nameServer);
+        consumer.setMqClientApiTimeout(60_000);
         consumer.setClientRebalance(!pops);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.subscribe(topic, "*");

@@ -5,7 +5,6 @@ use crate::log::jobs::{Job, JobProperties, Table};
 use crate::log::writer::Writer;
 use crate::runtime::error::Result;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, is_retry_topic};
-use crate::types::offset::decode_offset_message_id;
 
 /// The runs whose ids stand for their series.
 #[derive(Debug, Clone, Copy)]
@@ -42,7 +41,7 @@ fn with_id(
     (topic, id): (&str, &str),
     series_by: SeriesBy,
 ) -> Result<Vec<Job>> {
-    let Some((host, offset)) = decode_offset_message_id(id) else { return Ok(Vec::new()) };
+    let Some((host, offset)) = table.decode_id(id)? else { return Ok(Vec::new()) };
     let waiting = table.with_id(offset.get())?.into_iter();
     let mut records: Vec<_> =
         waiting.filter_map(|job| find_at(writer.log.queue(), job.offset)).collect();

@@ -1,4 +1,5 @@
-//! Appends waiting jobs and unique keys again before retention deletes their log files.
+//! Appends waiting jobs, unique keys and the rows of outboxes again before retention deletes their
+//! log files.
 
 use std::time::Duration;
 
@@ -9,14 +10,17 @@ use crate::files::codec::properties::{
     PROPERTY_BEGIN, PROPERTY_ENDS, PROPERTY_JOB, PROPERTY_OWN_DELAY, PROPERTY_ROLLED, with_values,
 };
 use crate::log::commit_log::read_at;
-use crate::log::jobs::{Job, JobProperties, KEYS_NOTE, Table};
+use crate::log::jobs::{Job, JobProperties, KEYS_NOTE, OutboxNote, Table};
 use crate::log::writer::Writer;
 use crate::options::delay_levels::{encode_own_delay, with_begin};
 use crate::runtime::error::Result;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
-/// Adds the jobs that wait and the keys that count.
+/// What an outbox or one of its rows takes in a note, about.
+const OUTBOX_BYTES: u64 = 64;
+
+/// Adds the jobs that wait, the keys that count, and the unconfirmed rows.
 pub(in crate::delivery::delay) fn add_live(writer: &Writer, live: &mut LiveBytes) -> Result<()> {
     let before = live.clone();
     if !writer.jobs()?.may_have_before(live.end()) {
@@ -30,12 +34,16 @@ pub(in crate::delivery::delay) fn add_live(writer: &Writer, live: &mut LiveBytes
         for key in table.live_keys(0..live.end(), now_ms) {
             key.map(|(offset, bytes)| live.add_key(offset, bytes))?;
         }
+        for (outbox, note) in table.outboxes()? {
+            let records = table.unconfirmed_records(outbox)?.into_iter().chain([note]);
+            records.for_each(|offset| live.add_key(offset, OUTBOX_BYTES));
+        }
         Ok(())
     })
 }
 
-/// Appends the jobs and keys again whose records begin before a physical offset. The copies may not
-/// be durable yet.
+/// Appends again what is live in the records before a physical offset. The copies may not be
+/// durable yet.
 pub(in crate::delivery::delay) fn keep_before(writer: &Writer, end: u64) -> Result<()> {
     if !writer.jobs()?.may_have_before(end) {
         return Ok(());
@@ -56,7 +64,16 @@ pub(in crate::delivery::delay) fn keep_before(writer: &Writer, end: u64) -> Resu
             writer.write_note(KEYS_NOTE, &body, now_ms).map(|()| Some(next))
         })?;
     }
-    Ok(())
+    writer.with_jobs(|table, now_ms| {
+        for (outbox, note) in table.outboxes()? {
+            if table.unconfirmed_records(outbox)?.into_iter().chain([note]).any(|at| at < end) {
+                // The new notes have all unconfirmed rows, so they replace all earlier records.
+                let (confirmed, rows) = (table.summary.position, table.unconfirmed(outbox)?);
+                writer.write_outbox_note(&OutboxNote { outbox, confirmed, rows }, now_ms)?;
+            }
+        }
+        Ok(())
+    })
 }
 
 fn copy(writer: &Writer, table: &Table, job: Job, now_ms: i64) -> Result<()> {

@@ -102,9 +102,8 @@ impl Timer {
         if first_ms > now_ms {
             return Ok(Some(first_ms.abs_diff(now_ms)));
         }
-        let due = table.by_due().take_while(|job| !job.as_ref().is_ok_and(|it| it.due_ms > now_ms));
-        for job in due.take(JOBS_PER_TURN).collect::<Result<Vec<_>>>()? {
-            match deliver_job(writer, table, job, now_ms) {
+        for job in table.take_turn(now_ms, JOBS_PER_TURN)? {
+            match deliver_job(writer, table, job, (now_ms, None)) {
                 Ok(is_delivered) => {
                     self.delivered.fetch_add(is_delivered.into(), Ordering::Relaxed)
                 }
@@ -148,8 +147,13 @@ pub(super) fn close(writer: &Writer) -> Result<()> {
 }
 
 /// Appends a job to its queue. A series gets its next run first. Returns false for a run that is
-/// skipped instead.
-fn deliver_job(writer: &Writer, table: &mut Table, job: Job, now_ms: i64) -> Result<bool> {
+/// skipped instead. The delivery gets the mark of `sender`.
+fn deliver_job(
+    writer: &Writer,
+    table: &mut Table,
+    job: Job,
+    (now_ms, sender): (i64, Option<&str>),
+) -> Result<bool> {
     let message = read_at(writer.log.queue(), PhysicalOffset::new(job.offset))?;
     let record = message.record();
     let properties = JobProperties::of(&record);
@@ -162,9 +166,9 @@ fn deliver_job(writer: &Writer, table: &mut Table, job: Job, now_ms: i64) -> Res
     let id = table.id_of(job, &record, &properties)?;
     let times = moved_times(table, &record, &properties, job.due_ms)?;
     let mut changes: Vec<_> = times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))).collect();
-    let dropped =
-        [PROPERTY_OWN_DELAY, PROPERTY_BEGIN, PROPERTY_SENDER, PROPERTY_ENDS, PROPERTY_CALLER_KEY];
+    let dropped = [PROPERTY_OWN_DELAY, PROPERTY_BEGIN, PROPERTY_ENDS, PROPERTY_CALLER_KEY];
     changes.extend(dropped.map(|name| (name, None)));
+    changes.push((PROPERTY_SENDER, sender.map(str::as_bytes)));
     changes.extend(properties.caller_key.map(|key| (PROPERTY_UNIQUE_KEY, Some(key))));
     let id = gets_id(writer, job, &properties).then_some(id.as_bytes());
     changes.extend(id.map(|id| (PROPERTY_JOB, Some(id))));
@@ -172,6 +176,30 @@ fn deliver_job(writer: &Writer, table: &mut Table, job: Job, now_ms: i64) -> Res
         writer.for_jobs(|| deliver(writer, &message, properties))
     })?;
     writer.after_async_append().map(|()| true)
+}
+
+/// Delivers a job before its time. For the run of a series, delivers one more run instead. The
+/// first record gets the mark of `sender`. Does not wait for a sync.
+pub(crate) fn deliver_now(
+    writer: &Writer,
+    table: &mut Table,
+    (job, record): (Job, &RecordView<'_>),
+    (now_ms, sender): (i64, Option<&str>),
+) -> Result<()> {
+    let properties = JobProperties::of(record);
+    if series::would_overlap(writer, table, &properties)? {
+        let what = "the last run of the series is unfinished, and its runs must not overlap";
+        return Err(Error::new(Status::InvalidArgument, what));
+    }
+    if properties.every.is_none() || job.due_ms <= now_ms {
+        let mut job = job;
+        job.due_ms = job.due_ms.min(now_ms);
+        return deliver_job(writer, table, job, (now_ms, sender)).map(drop);
+    }
+    let extra = series::append_run(writer, table, record, now_ms, (now_ms, sender))?;
+    writer.jobs()?.read_new_records(table)?;
+    let extra = table.at(extra.physical_offset.get())?;
+    extra.map_or(Ok(()), |extra| deliver_job(writer, table, extra, (now_ms, None)).map(drop))
 }
 
 /// Whether the delivery of a job gets its id. In a plain log, that of a delay level has the bytes

@@ -38,7 +38,7 @@ pub(crate) fn every(
         let (mut same, mut others) = runs_of(writer, table, recurrence, &message)?;
         // A run that is due would have come, had the store been open.
         while let Some(due) = others.first().filter(|job| job.due_ms <= now_ms) {
-            deliver_job(writer, table, *due, now_ms)?;
+            deliver_job(writer, table, *due, (now_ms, None))?;
             writer.jobs()?.read_new_records(table)?;
             (same, others) = runs_of(writer, table, recurrence, &message)?;
         }
@@ -105,17 +105,27 @@ pub(super) fn append_next_run(
     }) else {
         return Ok(());
     };
+    append_run(writer, table, record, next_ms, (now_ms, None)).map(drop)
+}
+
+/// Appends a run like the one in a record, with another time and the mark of `sender`.
+pub(super) fn append_run(
+    writer: &Writer,
+    table: &Table,
+    record: &RecordView<'_>,
+    due_ms: i64,
+    (now_ms, sender): (i64, Option<&str>),
+) -> Result<AppendResult> {
     writer.check()?;
     let key = writer.keys.next(now_ms);
-    let times = moved_times(table, record, &properties, next_ms)?;
+    let times = moved_times(table, record, &JobProperties::of(record), due_ms)?;
     let mut changes: Vec<_> = times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))).collect();
-    let dropped = [PROPERTY_ROLLED, PROPERTY_SENDER, PROPERTY_JOB, PROPERTY_ENDS];
-    changes.extend(dropped.map(|name| (name, None)));
+    changes.extend([PROPERTY_ROLLED, PROPERTY_JOB, PROPERTY_ENDS].map(|name| (name, None)));
+    changes.push((PROPERTY_SENDER, sender.map(str::as_bytes)));
     changes.push((PROPERTY_UNIQUE_KEY, Some(key.as_bytes())));
     with_room(record, &changes, |properties| {
         let copy = writer.builder.copy(record, properties, TIMER_TOPIC, 0)?;
         let fields = RecordFields { born_timestamp_ms: None, ..*copy.fields() };
         writer.write_records(&[NewRecord::new(fields)?], TIMER_TOPIC, 0, 1)
     })
-    .map(|_| ())
 }

@@ -12,6 +12,9 @@ use crate::log::commit_log::{LogItem, MessageView, Walk, find_at, read_at};
 use crate::runtime::error::Result;
 use crate::types::offset::PhysicalOffset;
 
+/// The units of a queue are read in blocks of this many.
+const UNITS_AT_ONCE: u64 = 256;
+
 /// The queues as they were at one moment, and the records that the log has got since.
 pub(crate) struct Contents<'a> {
     source: JobSource<'a>,
@@ -26,9 +29,11 @@ pub(crate) struct Contents<'a> {
 #[derive(Default)]
 struct Queue {
     range: Range<u64>,
-    /// The queue offsets and physical offsets of the retries or dead letters that were found in the
-    /// log. The files of the queue may lack them.
+    /// The queue offsets and physical offsets of the records that were found in the log. The files
+    /// of the queue may lack them. A count of all topics needs only the first one of a program's.
     in_log: Vec<(u64, u64)>,
+    /// The physical offset of the last record that was found in the log.
+    last_in_log: Option<u64>,
 }
 
 impl<'a> Contents<'a> {
@@ -37,7 +42,7 @@ impl<'a> Contents<'a> {
         let has_all_topics = topics.is_none();
         let with_queues = |topic: String| {
             let queues = source.queues.of_topic(&topic).into_iter();
-            let queue = |files: &ConsumeQueue| Queue { range: files.range(), in_log: Vec::new() };
+            let queue = |files: &ConsumeQueue| Queue { range: files.range(), ..Queue::default() };
             (topic, queues.map(|files| (files.queue_id(), queue(&files))).collect())
         };
         let topics = topics.unwrap_or_else(|| source.queues.topics());
@@ -77,13 +82,14 @@ impl<'a> Contents<'a> {
             self.queues.insert(topic.to_string(), BTreeMap::new());
         }
         let Some(queues) = self.queues.get_mut(&*topic) else { return };
-        let Queue { range, in_log } = queues.entry(queue_id).or_default();
+        let Queue { range, in_log, last_in_log } = queues.entry(queue_id).or_default();
+        *last_in_log = Some(offset);
         let end = start + u64::from(record.message_count_in(&topic));
         *range = match range.is_empty() {
             true => start..end,
             false => range.start.min(start)..range.end.max(end),
         };
-        if is_of_failed_messages(&topic) {
+        if !self.has_all_topics || in_log.is_empty() || is_of_failed_messages(&topic) {
             in_log.push((start, offset));
         }
     }
@@ -98,33 +104,83 @@ impl<'a> Contents<'a> {
         queues.map(|(queue_id, queue)| (*queue_id, queue.range.clone()))
     }
 
-    /// The retries or dead letters with these queue offsets. Leaves out those that retention has
-    /// deleted.
-    pub(crate) fn messages(
+    /// The physical offsets of the records with these queue offsets, in their order. Reads only as
+    /// many units as the caller takes.
+    pub(super) fn physical_offsets(
         &self,
         topic: &str,
         queue_id: i32,
         ranges: Vec<Range<u64>>,
-    ) -> impl Iterator<Item = Result<MessageView>> {
+    ) -> impl Iterator<Item = Result<u64>> + use<'_> {
         let queue = self.queues.get(topic).and_then(|queues| queues.get(&queue_id));
         let in_log = queue.map_or(&[][..], |queue| &queue.in_log);
         let files_end = in_log.first().map_or(u64::MAX, |(first, _)| *first);
         let files = self.source.queues.find(topic, queue_id);
-        let offsets = ranges.into_iter().flat_map(move |Range { start, end }| {
+        let blocks = ranges.into_iter().flat_map(|range| {
+            let end = range.end;
+            range.step_by(UNITS_AT_ONCE as usize).map(move |at| at..end.min(at + UNITS_AT_ONCE))
+        });
+        let offsets = blocks.flat_map(move |Range { start, end }| {
             let units = files.iter().flat_map(|files| files.units(start..end.min(files_end)));
             let from_files = units.map(|unit| Ok(unit?.physical_offset));
             let later = in_log.iter().skip(in_log.partition_point(|(index, _)| *index < start));
             let from_log = later.take_while(|(index, _)| *index < end).map(|(_, at)| Ok(*at));
             from_files.chain(from_log).collect::<Vec<Result<u64>>>()
         });
+        // An inner batch can be in two blocks.
+        let mut last = None;
+        offsets
+            .filter(move |found| found.as_ref().map_or(true, |at| last.replace(*at) != Some(*at)))
+    }
+
+    /// The queue offset of the first record in a range that does not begin before a physical
+    /// offset.
+    pub(super) fn first_from(
+        &self,
+        (topic, queue_id): (&str, i32),
+        Range { mut start, mut end }: Range<u64>,
+        physical_offset: u64,
+    ) -> Result<u64> {
+        while start < end {
+            let middle = start.midpoint(end);
+            let later = std::iter::once(middle..end).collect();
+            let found = self.physical_offsets(topic, queue_id, later).next().transpose()?;
+            match found.is_some_and(|at| at < physical_offset) {
+                true => start = middle + 1,
+                false => end = middle,
+            }
+        }
+        Ok(start)
+    }
+
+    /// The messages with these queue offsets. Leaves out those that retention has deleted.
+    pub(crate) fn messages(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        ranges: Vec<Range<u64>>,
+    ) -> impl Iterator<Item = Result<MessageView>> {
+        let offsets = self.physical_offsets(topic, queue_id, ranges);
+        offsets.filter_map(|offset| offset.and_then(|at| self.message_at(at)).transpose())
+    }
+
+    /// The last message of a queue, if it can be read.
+    pub(super) fn newest(&self, topic: &str, queue_id: i32) -> Option<MessageView> {
+        let Queue { range, last_in_log, .. } = self.queues.get(topic)?.get(&queue_id)?;
+        let last = std::iter::once(range.end.checked_sub(1)?..range.end).collect();
+        let in_files = || self.physical_offsets(topic, queue_id, last).next()?.ok();
+        self.message_at(last_in_log.or_else(in_files)?).ok()?
+    }
+
+    /// `None` if retention has deleted the record.
+    pub(super) fn message_at(&self, offset: u64) -> Result<Option<MessageView>> {
         let log = self.source.log;
-        let message = move |offset| match find_at(log, offset) {
+        match find_at(log, offset) {
             // This call names the damage.
             None if offset >= log.min_offset() => {
                 read_at(log, PhysicalOffset::new(offset)).map(Some)
             }
             found => Ok(found),
-        };
-        offsets.filter_map(move |offset| offset.and_then(message).transpose())
+        }
     }
 }

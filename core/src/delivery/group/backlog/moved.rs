@@ -90,6 +90,19 @@ impl JobSource<'_> {
         Ok(lacking)
     }
 
+    /// The moved jobs that a group would get when it begins with a topic. None after that.
+    pub(super) fn moved_for_new_group(
+        &self,
+        positions: &impl Positions,
+        group: &str,
+        topic: &str,
+    ) -> Result<Vec<MovedJob>> {
+        match positions.offsets().consumers_of(topic).iter().any(|other| other == group) {
+            true => Ok(Vec::new()),
+            false => self.moved_for_others(positions, group, topic),
+        }
+    }
+
     /// Whether the queue of a topic still has the record of which a copy was first made.
     fn has_original(&self, topic: &str, copy: &MessageView) -> bool {
         let named = copy.property(PROPERTY_ORIGIN_MESSAGE_ID);

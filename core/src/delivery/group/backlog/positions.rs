@@ -4,19 +4,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::Contents;
+use crate::delivery::group::history::saved_count;
+use crate::delivery::group::position::Attempts;
 use crate::delivery::group::{Groups, has_failed_jobs_of};
+use crate::files::codec::RecordView;
 use crate::files::state::ConsumerOffsets;
+use crate::log::jobs::GroupStates;
+use crate::types::jobs::JobState;
 use crate::types::names::{SYSTEM_GROUP_PREFIX, topics_of_failed};
 
-/// The position of a group in one queue. Both lists have queue offsets, and are sorted.
+/// The position of a group in one queue. The lists have queue offsets, and are sorted.
 #[derive(Debug)]
 pub(crate) struct Consumed {
     pub(crate) done: Vec<Range<u64>>,
     pub(super) running: Vec<Range<u64>>,
+    /// The messages that have failed in an orderly queue.
+    pub(super) failed: Vec<u64>,
 }
 
 impl Consumed {
-    pub(super) const NOTHING: &Self = &Self { done: Vec::new(), running: Vec::new() };
+    pub(super) const NOTHING: &Self =
+        &Self { done: Vec::new(), running: Vec::new(), failed: Vec::new() };
 
     pub(super) fn is_running(&self, offset: u64) -> bool {
         let after = self.running.partition_point(|run| run.end <= offset);
@@ -32,6 +40,7 @@ pub(crate) trait Positions {
     /// Tells which groups there are, and which topics they consume.
     fn offsets(&self) -> &ConsumerOffsets;
     fn consumed(&self, group: &str, topic: &str, queue_id: i32) -> Consumed;
+    fn attempts(&self, group: &str, topic: &str, queue_id: i32, offset: u64) -> Attempts;
 }
 
 impl Positions for &Groups {
@@ -44,7 +53,12 @@ impl Positions for &Groups {
         self.with_queue(group, topic, queue_id, |queue| Consumed {
             done: std::iter::once(0..queue.next()).chain(queue.done()).collect(),
             running: queue.running(),
+            failed: queue.failed(),
         })
+    }
+
+    fn attempts(&self, group: &str, topic: &str, queue_id: i32, offset: u64) -> Attempts {
+        self.with_queue(group, topic, queue_id, |queue| queue.attempts(offset))
     }
 }
 
@@ -67,7 +81,31 @@ impl Positions for SavedPositions {
         let done: Vec<_> = std::iter::once(0..next).chain(done).collect();
         let is_consumed =
             self.is_open && !self.offsets.processes(group, topic, queue_id).is_empty();
-        Consumed { running: without(is_consumed.then_some(0..ahead.delivered), &done), done }
+        let running = without(is_consumed.then_some(0..ahead.delivered), &done);
+        let failed = ahead.attempts.iter().filter(|(_, tries)| *tries > 0).map(|(at, _)| *at);
+        Consumed { running, done, failed: failed.collect() }
+    }
+
+    fn attempts(&self, group: &str, topic: &str, queue_id: i32, offset: u64) -> Attempts {
+        let ahead = self.offsets.ahead(group, topic, queue_id);
+        let of = |list: &[(u64, i32)]| list.iter().find(|it| it.0 == offset).map_or(0, |it| it.1);
+        let (tries, crashes) = (of(&ahead.attempts), saved_count(of(&ahead.crashes)));
+        Attempts { tries, crashes, ..Attempts::default() }
+    }
+}
+
+impl GroupStates for SavedPositions {
+    fn groups_of(&self, topic: &str) -> Vec<String> {
+        self.offsets.consumers_of(topic)
+    }
+
+    fn state_of(&self, group: &str, record: &RecordView<'_>) -> JobState {
+        let consumed = self.consumed(group, &record.topic(), record.queue_id());
+        match record.queue_offset().get() {
+            offset if consumed.is_running(offset) => JobState::Running,
+            offset if consumed.done.iter().any(|run| run.contains(&offset)) => JobState::Finished,
+            _ => JobState::Ready,
+        }
     }
 }
 

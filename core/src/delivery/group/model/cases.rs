@@ -130,7 +130,7 @@ fn a_claim_takes_the_larger_count_of_attempts() {
         let id = world.join(2, ConsumeOrder::Orderly, false);
         world.group.take_moved();
         let found = world.group.claim(id, &(TOPIC.to_owned(), 0), &(1..2), claimed, world.now);
-        assert_eq!(found, Some((0, 0, expected)));
+        assert_eq!(found, Some((0, 0)));
         assert_eq!(world.group.take_moved()[0].ahead.attempts, [(1, expected)]);
     }
 }

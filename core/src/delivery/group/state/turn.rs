@@ -154,6 +154,9 @@ impl GroupState {
             return Next::Busy;
         }
         queue.position.expire(now);
+        if self.paused.has(queue.source().map_or(&*queue.key.0, |(topic, _)| topic)) {
+            return Next::Nothing;
+        }
         let mut room = queue.position.room(member, state.wants.max_in_hand);
         if room == 0 || state.is_full() && !state.wants.is_listener {
             state.full_since.get_or_insert(now);

@@ -93,4 +93,12 @@ impl ConsumerOffsets {
         let key = key_of(group, topic);
         self.0.change(|table| table.subscriptions.filters.entry(key).or_default().insert(filter))
     }
+
+    /// Returns whether the group had the filter.
+    pub(crate) fn remove_filter(&self, group: &str, topic: &str, filter: &str) -> bool {
+        let key = key_of(group, topic);
+        self.0.change(|table| {
+            table.subscriptions.filters.get_mut(&key).is_some_and(|all| all.remove(filter))
+        })
+    }
 }

@@ -1,18 +1,19 @@
-//! What a consumer tells the leader about its unacknowledged messages: their timeouts, and whether
-//! they have started.
+//! What a consumer tells the leader about its unacknowledged messages: their timeouts, whether
+//! they have started, and why they fail.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::ClientConsumer;
-use crate::delivery::group::{ConsumeMode, ConsumeOrder, Receipt};
+use crate::delivery::group::{ConsumeMode, ConsumeOrder, Delivery, Reason, Receipt};
 use crate::runtime::error::Result;
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::shared::client::held::{Held, MessageKey};
 use crate::shared::election::Asking;
 use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::leader::members::MemberEpoch;
-use crate::shared::transport::{Limit, WITH_STARTS, milliseconds};
+use crate::shared::transport::{Limit, WITH_TRACEBACKS, milliseconds};
+use crate::types::status::Status;
 
 /// How often in a visibility timeout `auto_extend` looks at the messages.
 const BEATS: u32 = 5;
@@ -87,19 +88,33 @@ impl ClientConsumer {
         was_held.unwrap_or(false)
     }
 
-    /// Returns `None` if the consumer must join another leader, which can be too old for this call.
+    /// False also if the leader is stalled, or of an earlier version.
+    pub(super) fn ask_if_cancelled(&self, receipt: &Receipt) -> bool {
+        let ask = self.election().ask_within(Limit::now());
+        ask.is_cancelled(receipt.physical_offset, receipt.job).unwrap_or(false)
+    }
+
+    /// Why an attempt has failed, as far as the leader can store it.
+    pub(super) fn reason_for_leader(&self, delivery: &Delivery) -> Reason {
+        let (mut reason, protocol) = (delivery.reason(), self.around.attachment.protocol());
+        if self.election().service().is_none() && protocol < WITH_TRACEBACKS {
+            reason.traceback.clear();
+        }
+        reason
+    }
+
+    /// Returns `None` if the consumer must join another leader.
     pub(super) fn tell_started(
         &self,
         (ask, member): (Asking<'_>, MemberEpoch),
         receipt: Receipt,
         is_started: bool,
     ) -> Result<Option<bool>> {
-        if self.election().service().is_none() && self.around.attachment.protocol() < WITH_STARTS {
-            return Ok(Some(true));
+        match ask.set_started(member, receipt, is_started) {
+            Ok(Outcome::Answered(was_held)) => Ok(was_held),
+            Ok(Outcome::Lost) => Ok(None),
+            Err(error) if error.status() == Status::Unsupported => Ok(Some(true)),
+            Err(error) => Err(error),
         }
-        Ok(match ask.set_started(member, receipt, is_started)? {
-            Outcome::Answered(was_held) => was_held,
-            Outcome::Lost => None,
-        })
     }
 }

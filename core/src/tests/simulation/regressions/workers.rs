@@ -268,3 +268,109 @@ fn a_suspect_runs_after_it_has_moved_and_timed_out_beside_another_job() {
 fn remove_consumed_keeps_a_dead_letter_that_another_group_has_consumed() {
     check(SETUP, &[Append(JOB), Work(0, GiveUp), Fill(4), Alert, Retain(Consumed), Compare]);
 }
+
+#[test]
+fn a_run_that_has_moved_holds_back_a_series_that_replaces_its_own() {
+    check(
+        Setup { runs_twice: true, ..SETUP },
+        &[
+            Every(SERIES),
+            WaitForNext,
+            Every(Series { overlaps: false, ..SERIES }),
+            Fill(7),
+            Retain(Expired),
+            WaitForNext,
+        ],
+    );
+}
+
+#[test]
+fn a_shared_store_finds_a_delivered_job_after_its_queues_were_rebuilt() {
+    check(
+        Setup { is_shared: true, ..SETUP },
+        &[
+            Append(Job { when: After(Days(14)), ..JOB }),
+            Restart(Stop { pause: Days(25), ..STOP }),
+            Fill(4),
+            Tidy,
+            Restart(Stop { deletes_queues: true, ..KILL }),
+            Compare,
+        ],
+    );
+}
+
+#[test]
+fn an_orderly_queue_pauses_through_the_kill_of_its_leader() {
+    check(
+        Setup { is_shared: true, has_orderly: true, kills_leaders: true, ..SETUP },
+        &[Burst(2, JOB), Poll(0, 1), Reply(0, RetryLater), Failover, Poll(0, 1), Wait(Secs(15))],
+    );
+}
+
+#[test]
+fn the_job_of_a_listener_that_hangs_becomes_a_dead_letter() {
+    check(
+        Setup { has_listeners: true, retries: 0, ..SETUP },
+        &[Append(JOB), Poll(0, 1), Wait(Hours(1)), Reply(0, Acknowledge), RetryDead(0), Compare],
+    );
+}
+
+#[test]
+fn an_orderly_failure_counts_once_if_its_answer_is_lost() {
+    check(
+        Setup { is_shared: true, has_orderly: true, retries: 1, ..SETUP },
+        &[Append(JOB), Poll(0, 1), LoseAnswer, Reply(0, RetryLater), Wait(Secs(15)), Poll(0, 1)],
+    );
+}
+
+#[test]
+fn the_jobs_after_an_orderly_failure_are_not_claimed_from_the_next_leader() {
+    for answer in [RetryAfter(Days(25)), GiveBack] {
+        check(
+            Setup { is_shared: true, has_orderly: true, max_per_poll: 0, ..SETUP },
+            &[Burst(2, JOB), Poll(0, 3), Reply(0, answer), LoseAnswer, Append(JOB), Compare],
+        );
+    }
+}
+
+#[test]
+fn a_group_without_consumers_lists_the_jobs_that_have_moved() {
+    check(
+        Setup { has_filters: true, ..SETUP },
+        &[
+            Append(Job { tag: 1, ..JOB }),
+            Append(Job { padding_bytes: 12_000, ..JOB }),
+            Fill(4),
+            Poll(0, 1),
+            KillInReply(2, RetryLater, 3),
+            Tidy,
+            Compare,
+        ],
+    );
+}
+
+#[test]
+fn a_job_does_not_inherit_failed_attempts_with_properties() {
+    let copy = Append(Job { copies: true, ..JOB });
+    let failure = Reply(0, RetryAfter(Secs(1)));
+    check(SETUP, &[Append(JOB), Poll(1, 1), failure, Wait(Secs(15)), Poll(1, 1), copy, Compare]);
+}
+
+#[test]
+fn a_job_that_moves_does_not_inherit_failed_attempts_with_properties() {
+    check(
+        SETUP,
+        &[
+            Append(JOB),
+            Poll(0, 1),
+            Reply(0, RetryLater),
+            Tidy,
+            Poll(0, 1),
+            Fill(2),
+            Append(Job { copies: true, padding_bytes: 12_000, ..JOB }),
+            Fill(4),
+            Tidy,
+            Compare,
+        ],
+    );
+}

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import signal
+import subprocess
 import sys
 from argparse import ArgumentParser, BooleanOptionalAction
 from collections.abc import Callable
@@ -14,8 +16,13 @@ from django.utils import autoreload
 
 from ....errors import Error
 from ..._backend import TaskBackend
+from ..._child import ChildStartError
+from ..._forks import handle_signals
 from ..._interface import tasks
 from ..._worker import Worker
+
+_RELOAD_STATUS = 3
+"""Django's reloader ends with this status after a change of the code."""
 
 
 class Command(BaseCommand):
@@ -32,6 +39,14 @@ class Command(BaseCommand):
         parser.add_argument(
             "--concurrency", type=int, default=1, help="the number of threads; default: 1"
         )
+        parser.add_argument(
+            "--processes", type=int, help="the number of child processes, in place of threads"
+        )
+        parser.add_argument(
+            "--max-tasks-per-child",
+            type=int,
+            help="run all tasks in child processes, and replace each after so many tasks",
+        )
         parser.add_argument("--burst", action="store_true", help="stop when no task is ready")
         parser.add_argument(
             "--reload",
@@ -44,8 +59,11 @@ class Command(BaseCommand):
         """Checks the flags, and runs the worker."""
         backend = _backend_of(options["backend"])
         queues = _queues_of(backend, options["queues"])
-        if options["concurrency"] < 1:
-            raise CommandError("--concurrency must be at least 1.")
+        for name in ("concurrency", "processes", "max_tasks_per_child"):
+            if options[name] is not None and options[name] < 1:
+                raise CommandError(f"--{name.replace('_', '-')} must be at least 1.")
+        if options["processes"] and options["concurrency"] > 1:
+            raise CommandError("--processes and --concurrency exclude each other.")
         reloads = options["reload"]
         if reloads is None:
             reloads = settings.DEBUG and not options["burst"]
@@ -59,17 +77,22 @@ class Command(BaseCommand):
 
         def run() -> None:
             try:
-                backend.schedule_recurring()
-                worker = Worker(backend, queues, options["concurrency"], options["burst"])
+                worker = Worker(
+                    backend,
+                    queues,
+                    concurrency=options["processes"] or options["concurrency"],
+                    burst=options["burst"],
+                    uses_children=bool(options["processes"] or options["max_tasks_per_child"]),
+                    max_tasks_per_child=options["max_tasks_per_child"],
+                )
                 if not reloads:
                     _stop_at_signals(worker, say)
-                say(f"Running the tasks of: {', '.join(queues)}")
-                worker.run()
-            except Error as error:
+                worker.run(lambda: say(f"Running the tasks of: {', '.join(queues)}"))
+            except (Error, ChildStartError) as error:
                 raise CommandError(str(error)) from error
 
         if reloads:
-            autoreload.run_with_reloader(run)
+            _run_with_reloader(run)
         else:
             run()
 
@@ -97,5 +120,36 @@ def _stop_at_signals(worker: Worker, say: Callable[[str], None]) -> None:
         worker.stop()
         say("Stopping after the running tasks. Press Ctrl-C again to stop at once.")
 
+    handle_signals([signal.SIGTERM, signal.SIGINT], stop)
+
+
+def _run_with_reloader(run: Callable[[], None]) -> None:
+    """Django's own function would outlast an error, and would kill the worker at SIGTERM."""
+    if os.environ.get(autoreload.DJANGO_AUTORELOAD_ENV) != "true":
+        while (status := _run_again()) == _RELOAD_STATUS:
+            pass
+        sys.exit(status)
+    failures = []
+
+    def run_or_stop() -> None:
+        try:
+            run()
+        except CommandError as failure:
+            failures.append(failure)
+            os.kill(os.getpid(), signal.SIGTERM)
+
+    try:
+        autoreload.run_with_reloader(run_or_stop)
+    finally:
+        # A signal to all processes arrives twice, and must not cut the closing of the store short.
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+        if failures:
+            raise failures[0]
+
+
+def _run_again() -> int:
+    environment = {**os.environ, autoreload.DJANGO_AUTORELOAD_ENV: "true"}
+    worker = subprocess.Popen(autoreload.get_child_arguments(), env=environment, close_fds=False)
     for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, stop)
+        signal.signal(number, lambda *_: worker.terminate())
+    return worker.wait()

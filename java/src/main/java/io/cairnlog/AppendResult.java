@@ -14,6 +14,8 @@ public final class AppendResult {
   /** The size of one encoded result, in bytes. */
   static final int BYTES = 64;
 
+  private static final String DIGITS = "0123456789ABCDEF";
+
   private final long physicalOffset;
   private final long queueOffset;
   private final long storeTimestampMs;
@@ -55,17 +57,7 @@ public final class AppendResult {
     return List.copyOf(results);
   }
 
-  /** Reads an address: its length (4 or 16), the port, and a field of 16 bytes. */
-  static InetSocketAddress readHost(ByteBuffer from) {
-    byte[] address = new byte[from.getInt()];
-    int port = from.getInt();
-    int start = from.position();
-    from.get(address);
-    from.position(start + 16);
-    return host(address, port);
-  }
-
-  private static InetSocketAddress host(byte[] address, int port) {
+  static InetSocketAddress host(byte[] address, int port) {
     try {
       return new InetSocketAddress(InetAddress.getByAddress(address), port);
     } catch (UnknownHostException e) {
@@ -131,11 +123,16 @@ public final class AppendResult {
    * ReadableStore#findByMessageId} take it.
    */
   public String offsetMessageId() {
-    StringBuilder id = new StringBuilder();
-    for (byte part : hostAddress()) {
-      id.append(String.format("%02X", part));
+    return offsetMessageId(hostAddress(), hostPort, physicalOffset);
+  }
+
+  static String offsetMessageId(byte[] address, int port, long physicalOffset) {
+    ByteBuffer parts = ByteBuffer.allocate(address.length + 12);
+    StringBuilder id = new StringBuilder(56);
+    for (byte part : parts.put(address).putInt(port).putLong(physicalOffset).array()) {
+      id.append(DIGITS.charAt(part >> 4 & 15)).append(DIGITS.charAt(part & 15));
     }
-    return id.append(String.format("%08X%016X", hostPort, physicalOffset)).toString();
+    return id.toString();
   }
 
   /**

@@ -4,7 +4,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.Executor;
 
-/** Passes a message to the engine in one call, through the {@link Scratch} memory of the thread. */
+/** Passes a message to the engine in one call, through {@link Scratch} memory. */
 final class Appending {
   private Appending() {}
 
@@ -21,22 +21,22 @@ final class Appending {
   }
 
   static AppendResult append(Message message, Append append) {
-    Scratch scratch =
-        Scratch.withCapacity(Math.max(message.encodedBytes(), AppendResult.BYTES));
-    try {
+    try (Scratch scratch = scratchFor(message)) {
       message.write(scratch.buffer());
       append.call(scratch.address(), scratch.length(), scratch.capacity());
       scratch.buffer().clear();
       return AppendResult.read(scratch.buffer());
-    } finally {
-      scratch.release();
     }
   }
 
-  /** Waits for a future. A virtual thread then blocks no other one. */
-  static AppendResult join(CompletableFuture<AppendResult> future) {
+  private static Scratch scratchFor(Message message) {
+    return Scratch.withCapacity(Math.max(message.encodedBytes(), AppendResult.BYTES));
+  }
+
+  /** Appends and waits without a platform thread. No pool of the program completes the future. */
+  static AppendResult appendAndPark(Message message, AppendAsync append) {
     try {
-      return future.join();
+      return appendAsync(message, Runnable::run, append).join();
     } catch (CompletionException failed) {
       throw LentThreads.thrown(failed.getCause());
     }
@@ -44,20 +44,18 @@ final class Appending {
 
   static CompletableFuture<AppendResult> appendAsync(
       Message message, Executor executor, AppendAsync append) {
-    Scratch scratch =
-        Scratch.withCapacity(Math.max(message.encodedBytes(), AppendResult.BYTES));
-    CompletableFuture<AppendResult> future = new CompletableFuture<>();
-    message.write(scratch.buffer());
-    // Register the future first, because its completion can arrive before the call returns.
-    long token = Completions.expect(future, executor);
-    try {
-      append.call(scratch.address(), scratch.length(), scratch.capacity(), token);
-    } catch (Throwable refused) {
-      Completions.forget(token);
-      throw refused;
-    } finally {
-      scratch.release();
+    try (Scratch scratch = scratchFor(message)) {
+      CompletableFuture<AppendResult> future = new CompletableFuture<>();
+      message.write(scratch.buffer());
+      // Register the future first, because its completion can arrive before the call returns.
+      long token = Completions.expect(future, executor);
+      try {
+        append.call(scratch.address(), scratch.length(), scratch.capacity(), token);
+      } catch (Throwable refused) {
+        Completions.forget(token);
+        throw refused;
+      }
+      return future;
     }
-    return future;
   }
 }

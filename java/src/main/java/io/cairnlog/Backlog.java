@@ -1,51 +1,82 @@
+// `make generated` writes this file from bindings/table.py.
 package io.cairnlog;
 
 import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.Objects;
 
-/** How many jobs of one topic a group has in each state, from {@link ConsumerGroups#backlog}. */
+/** How many jobs of one topic a group has in each state. Two are equal if these counts are. */
 public final class Backlog {
   private final long ready;
   private final long running;
   private final long scheduled;
   private final long dead;
+  private final Duration oldestReadyAge;
+  private final boolean paused;
 
-  /** Reads the fields in the order in which jobs.rs writes them. */
   Backlog(ByteBuffer from) {
     ready = from.getLong();
     running = from.getLong();
     scheduled = from.getLong();
     dead = from.getLong();
+    oldestReadyAge = Duration.ofNanos(from.getLong());
+    paused = Wire.readFlag(from);
   }
 
   /**
-   * Returns how many jobs a consumer can get now. Jobs that the group's filters or an expiry will
-   * skip count, too.
+   * Returns the number of jobs that a consumer can get now. Jobs that the group's filters or a TTL
+   * will skip count, too.
    */
   public long ready() {
     return ready;
   }
 
-  /** Returns how many jobs consumers have, and have not acknowledged. */
+  /** Returns the number of jobs that consumers have not acknowledged yet. */
   public long running() {
     return running;
   }
 
-  /**
-   * Returns how many jobs are not due yet: delayed jobs, and retries in their backoff. A recurring
-   * job counts as one.
-   */
+  /** Returns the number of jobs that wait for their time or for a retry. A series counts as one. */
   public long scheduled() {
     return scheduled;
   }
 
-  /** Returns how many dead letters were neither retried nor deleted. */
+  /** Returns the number of dead letters that were neither retried nor deleted. */
   public long dead() {
     return dead;
   }
 
+  /** Returns the time for which the oldest ready job has been ready, or zero without one. */
+  public Duration oldestReadyAge() {
+    return oldestReadyAge;
+  }
+
+  /** Returns whether the group is paused, or this topic of it. */
+  public boolean paused() {
+    return paused;
+  }
+
+  @Override
+  public boolean equals(Object other) {
+    return other instanceof Backlog
+        && Objects.equals(ready, ((Backlog) other).ready)
+        && Objects.equals(running, ((Backlog) other).running)
+        && Objects.equals(scheduled, ((Backlog) other).scheduled)
+        && Objects.equals(dead, ((Backlog) other).dead);
+  }
+
+  @Override
+  public int hashCode() {
+    return Objects.hash(ready, running, scheduled, dead);
+  }
+
   @Override
   public String toString() {
-    return String.format(
-        "Backlog[ready=%s, running=%s, scheduled=%s, dead=%s]", ready, running, scheduled, dead);
+    return "Backlog[ready=" + ready
+        + ", running=" + running
+        + ", scheduled=" + scheduled
+        + ", dead=" + dead
+        + (paused ? ", paused=true" : "")
+        + "]";
   }
 }

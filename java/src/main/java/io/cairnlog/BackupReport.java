@@ -1,21 +1,23 @@
+// `make generated` writes this file from bindings/table.py.
 package io.cairnlog;
 
+import java.nio.ByteBuffer;
 import java.time.Duration;
 
-/** The result of {@link CairnStore#backup}. */
+/** What a backup has done. */
 public final class BackupReport {
   private final long minOffset;
   private final long endOffset;
   private final long bytesCopied;
   private final long filesRemoved;
-  private final long durationNanos;
+  private final Duration duration;
 
-  BackupReport(long[] figures) {
-    minOffset = figures[0];
-    endOffset = figures[1];
-    bytesCopied = figures[2];
-    filesRemoved = figures[3];
-    durationNanos = figures[4];
+  BackupReport(ByteBuffer from) {
+    minOffset = from.getLong();
+    endOffset = from.getLong();
+    bytesCopied = from.getLong();
+    filesRemoved = from.getLong();
+    duration = Duration.ofNanos(from.getLong());
   }
 
   /** Returns the physical offset at which the log of the copy begins. */
@@ -31,27 +33,31 @@ public final class BackupReport {
     return endOffset;
   }
 
-  /** Returns how many bytes were copied. An older copy needs only what is new. */
+  /** Returns the number of bytes that were copied. An older copy needs only what is new. */
   public long bytesCopied() {
     return bytesCopied;
   }
 
   /**
-   * Returns how many log files were removed from an older copy, because the store has removed them.
+   * Returns the number of log files that were removed from an older copy, because the store has
+   * removed them.
    */
   public long filesRemoved() {
     return filesRemoved;
   }
 
-  /** Returns how long the backup took. */
+  /** Returns the duration of the backup. */
   public Duration duration() {
-    return Duration.ofNanos(durationNanos);
+    return duration;
   }
 
   @Override
   public String toString() {
-    return String.format(
-        "BackupReport[minOffset=%s, endOffset=%s, bytesCopied=%s, filesRemoved=%s, duration=%s]",
-        minOffset, endOffset, bytesCopied, filesRemoved, duration());
+    return "BackupReport[minOffset=" + minOffset
+        + ", endOffset=" + endOffset
+        + ", bytesCopied=" + bytesCopied
+        + ", filesRemoved=" + filesRemoved
+        + ", duration=" + duration
+        + "]";
   }
 }

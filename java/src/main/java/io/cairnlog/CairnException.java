@@ -100,6 +100,11 @@ public class CairnException extends RuntimeException {
     return new Failure(statusCode, osCode, message, path, offset, appended).toException();
   }
 
+  /** Reads whether there is an error, and then the error. */
+  static Optional<CairnException> readOptional(ByteBuffer from) {
+    return Wire.readFlag(from) ? Optional.of(read(from.getInt(), from, false)) : Optional.empty();
+  }
+
   /** The fields of an exception. */
   static final class Failure {
     private final int statusCode;

@@ -2,6 +2,8 @@ package io.cairnlog;
 
 import java.nio.file.Path;
 import java.time.Duration;
+import java.time.ZoneId;
+import java.time.ZoneOffset;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
@@ -34,7 +36,8 @@ import java.util.concurrent.Executor;
  * removeConsumed}, {@link #removeBefore removeBefore}, {@link #backup backup}, {@link #promote
  * promote}
  * <li>The state of the store: {@link #positions positions}, {@link #stats stats}, {@link #metrics
- * metrics}, {@link #recoveryReport recoveryReport}, {@link #dispatchError dispatchError}
+ * metrics}, {@link #recoveryReport recoveryReport}, {@link #dispatchError dispatchError},
+ * {@link #failure failure}
  * <li>Finding messages, and reading in the order of the log: see {@link ReadableStore}
  * </ul>
  *
@@ -46,12 +49,12 @@ import java.util.concurrent.Executor;
  */
 public final class CairnStore extends ReadableStore {
   private final Executor completionExecutor;
-  private final boolean syncs;
+  private final boolean hasExitHook;
 
   private CairnStore(long store, Path directory, StoreOptions options) {
     super(store, directory, "store");
     this.completionExecutor = options.completionExecutor();
-    this.syncs = options.syncs();
+    this.hasExitHook = options.hasExitHook();
   }
 
   /**
@@ -127,9 +130,9 @@ public final class CairnStore extends ReadableStore {
   public static RecoveryReport planRecovery(Path directory, StoreOptions options) {
     NativeLoader.load();
     byte[] request = options.openRequest(directory);
+    RecoveryProgressListener listener = options.recoveryProgressListener();
     return new RecoveryReport(
-        EngineThread.during(
-            () -> Native.storePlanRecovery(request, options.recoveryProgressListener())));
+        Wire.reader(EngineThread.during(() -> Native.storePlanRecovery(request, listener))));
   }
 
   /**
@@ -154,7 +157,7 @@ public final class CairnStore extends ReadableStore {
     byte[] request = options.openRequest(directory);
     byte[] destinationBytes = Wire.utf8(destination.toString());
     return new BackupReport(
-        EngineThread.during(() -> Native.storeBackup(request, destinationBytes)));
+        Wire.reader(EngineThread.during(() -> Native.storeBackup(request, destinationBytes))));
   }
 
   /**
@@ -170,8 +173,10 @@ public final class CairnStore extends ReadableStore {
    *     that the message exceeds
    */
   public AppendResult append(Message message) {
-    if (waitsVirtually()) {
-      return Appending.join(appendAsync(message));
+    if (LentThreads.isVirtual() && appendsWait()) {
+      return isRemote()
+          ? call(store -> append(message))
+          : Appending.appendAndPark(message, this::submit);
     }
     long store = enter();
     try {
@@ -195,22 +200,14 @@ public final class CairnStore extends ReadableStore {
    *
    * @param schedule an interval of at least 1 second, such as {@code 10m} or {@code 1d}, or a cron
    *     expression of five fields, such as {@code 0 9 * * mon-fri}; a time zone can follow the
-   *     fields, as in {@code 0 9 * * * Europe/Berlin}; without one, they mean the local time zone
-   *     of this call
+   *     fields, as in {@code 0 9 * * * Europe/Berlin}; without one, they mean {@link
+   *     ZoneId#systemDefault} at this call
    * @param key the first key of each message
    * @param message the message, without a delay, a time and a unique key
    * @return the position of the scheduled message
    */
   public AppendResult every(String schedule, String key, Message message) {
-    byte[] scheduleBytes = Wire.utf8(schedule);
-    byte[] keyBytes = Wire.utf8(key);
-    return call(
-        store ->
-            Appending.append(
-                message,
-                (scratch, length, capacity) ->
-                    Native.storeEvery(
-                        store, scratch, length, capacity, scheduleBytes, keyBytes)));
+    return every(schedule, ZoneId.systemDefault(), key, message);
   }
 
   /**
@@ -222,9 +219,45 @@ public final class CairnStore extends ReadableStore {
     return every(interval.toMillis() + "ms", key, message);
   }
 
-  /** Whether an append here would block the thread that carries a virtual one. */
-  boolean waitsVirtually() {
-    return syncs && LentThreads.isVirtual();
+  /**
+   * Creates a recurring job, as {@link #every(String, String, Message)} does.
+   *
+   * @param zone the time zone of a cron expression that names none. An offset must be whole hours
+   */
+  public AppendResult every(String schedule, ZoneId zone, String key, Message message) {
+    byte[] scheduleBytes = Wire.utf8(schedule);
+    byte[] zoneBytes = Wire.utf8(nameOf(zone));
+    byte[] keyBytes = Wire.utf8(key);
+    return call(
+        store ->
+            Appending.append(
+                message,
+                (scratch, length, capacity) ->
+                    Native.storeEvery(
+                        store, scratch, length, capacity, scheduleBytes, zoneBytes, keyBytes)));
+  }
+
+  /** The name of a zone in the time zone database. Its names for offsets have the other sign. */
+  private static String nameOf(ZoneId zone) {
+    ZoneId plain = zone.normalized();
+    if (!(plain instanceof ZoneOffset) || ((ZoneOffset) plain).getTotalSeconds() % 3600 != 0) {
+      return zone.getId();
+    }
+    int hours = ((ZoneOffset) plain).getTotalSeconds() / 3600;
+    // The name of the machine's UTC stays, so that a series of an earlier version is the same.
+    if (hours == 0) {
+      return zone.getId().startsWith("Etc/") ? zone.getId() : "UTC";
+    }
+    return "Etc/GMT" + (hours > 0 ? "-" : "+") + Math.abs(hours);
+  }
+
+  /** Whether an append waits for a sync, for slaves or for another process. */
+  boolean appendsWait() {
+    return callHere(Native::storeAppendsWait);
+  }
+
+  boolean hasExitHook() {
+    return hasExitHook;
   }
 
   /**
@@ -239,13 +272,16 @@ public final class CairnStore extends ReadableStore {
    * @throws CairnException if the message is refused, as {@link #append}
    */
   public CompletableFuture<AppendResult> appendAsync(Message message) {
+    if (LentThreads.isVirtual() && isRemote()) {
+      return call(store -> appendAsync(message));
+    }
+    return Appending.appendAsync(message, completionExecutor, this::submit);
+  }
+
+  private void submit(long scratch, int length, int capacity, long token) {
     long store = enter();
     try {
-      return Appending.appendAsync(
-          message,
-          completionExecutor,
-          (scratch, length, capacity, token) ->
-              Native.storeAppendAsync(store, scratch, length, capacity, token));
+      Native.storeAppendAsync(store, scratch, length, capacity, token);
     } finally {
       leave();
     }
@@ -260,27 +296,21 @@ public final class CairnStore extends ReadableStore {
    *     of the messages that are in the log
    */
   public List<AppendResult> appendAll(List<Message> messages) {
-    return LentThreads.call(() -> appendAllHere(messages));
+    return call(store -> appendAll(store, messages));
   }
 
-  private List<AppendResult> appendAllHere(List<Message> messages) {
+  private static List<AppendResult> appendAll(long store, List<Message> messages) {
     long results = (long) messages.size() * AppendResult.BYTES;
     long request = 4;
     for (Message message : messages) {
       request += message.encodedBytes();
     }
-    long store = enter();
-    try {
-      Scratch scratch = Scratch.withCapacity(Math.max(request, results));
+    try (Scratch scratch = Scratch.withCapacity(Math.max(request, results))) {
       scratch.buffer().putInt(messages.size());
       messages.forEach(message -> message.write(scratch.buffer()));
       Native.storeAppendAll(store, scratch.address(), scratch.length(), scratch.capacity());
       scratch.buffer().clear().limit((int) results);
-      List<AppendResult> appended = AppendResult.readRemaining(scratch.buffer());
-      scratch.release();
-      return appended;
-    } finally {
-      leave();
+      return AppendResult.readRemaining(scratch.buffer());
     }
   }
 
@@ -292,7 +322,7 @@ public final class CairnStore extends ReadableStore {
    *     otherwise as {@link #append}
    */
   public AppendResult appendBatch(EncodedBatch batch) {
-    return LentThreads.call(() -> appendEncoded(batch, false));
+    return call(store -> appendEncoded(store, batch, false));
   }
 
   /**
@@ -304,55 +334,18 @@ public final class CairnStore extends ReadableStore {
    *     if the topic has single messages; otherwise as {@link #append}
    */
   public AppendResult appendInnerBatch(EncodedBatch batch) {
-    return LentThreads.call(() -> appendEncoded(batch, true));
+    return call(store -> appendEncoded(store, batch, true));
   }
 
-  private AppendResult appendEncoded(EncodedBatch batch, boolean inner) {
-    long store = enter();
-    try {
-      Scratch scratch =
-          Scratch.withCapacity(Math.max(batch.encodedBytes(), AppendResult.BYTES));
+  private static AppendResult appendEncoded(long store, EncodedBatch batch, boolean inner) {
+    long bytes = Math.max(batch.encodedBytes(), AppendResult.BYTES);
+    try (Scratch scratch = Scratch.withCapacity(bytes)) {
       batch.write(scratch.buffer());
       Native.storeAppendBatch(
           store, scratch.address(), scratch.length(), scratch.capacity(), inner);
       scratch.buffer().clear();
-      AppendResult result = AppendResult.read(scratch.buffer());
-      scratch.release();
-      return result;
-    } finally {
-      leave();
+      return AppendResult.read(scratch.buffer());
     }
-  }
-
-  /**
-   * Gives a topic a fixed number of queues, so that all consumers of a group get messages.
-   *
-   * <p>From now on, a message without {@link Message.Builder#queueId} goes to one of these queues:
-   * messages with the same first key to the same queue, and all others in turn. The number stays
-   * when the store is opened again, and a second call can change it.
-   *
-   * @param queueCount the number, from 1 to 1024
-   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the number is outside its limits;
-   *     another status if the name of the topic is not allowed
-   */
-  public void createTopic(String topic, int queueCount) {
-    byte[] topicBytes = Wire.utf8(topic);
-    run(store -> Native.storeCreateTopic(store, topicBytes, queueCount));
-  }
-
-  /**
-   * Gives a topic priorities, each with its own queue. All consumers of a group then read all these
-   * queues, the highest one first.
-   *
-   * <p>The priorities stay when the store is opened again, and a second call can change their
-   * number.
-   *
-   * @param priorities how many priorities messages can have, from 1 to 1024
-   * @throws CairnException as {@link #createTopic}
-   */
-  public void createPriorityTopic(String topic, int priorities) {
-    byte[] topicBytes = Wire.utf8(topic);
-    run(store -> Native.storeCreatePriorityTopic(store, topicBytes, priorities));
   }
 
   /**
@@ -370,18 +363,6 @@ public final class CairnStore extends ReadableStore {
   }
 
   /**
-   * Cancels the delayed messages of a topic that have this key and are not delivered yet. Consumers
-   * never get them.
-   *
-   * @param key one of the message's keys, or {@link MessageView#offsetMessageId}
-   * @return how many messages there were
-   * @throws CairnException as {@link #append}
-   */
-  public long cancel(String topic, String key) {
-    return cancel(topic, key, false);
-  }
-
-  /**
    * Cancels the jobs of a topic with this key or id, like {@link #cancel(String, String)}.
    *
    * @param ready whether to cancel also the jobs that are ready or wait for a retry, for all
@@ -389,32 +370,7 @@ public final class CairnStore extends ReadableStore {
    * @return how many jobs there were
    */
   public long cancel(String topic, String key, boolean ready) {
-    byte[] topicBytes = Wire.utf8(topic);
-    byte[] keyBytes = Wire.utf8(key);
-    return call(store -> Native.storeCancel(store, topicBytes, keyBytes, ready));
-  }
-
-  /**
-   * Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries and
-   * dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
-   *
-   * @throws CairnException as {@link #append}
-   */
-  public void purgeTopic(String topic) {
-    byte[] topicBytes = Wire.utf8(topic);
-    run(store -> Native.storePurgeTopic(store, topicBytes));
-  }
-
-  /**
-   * Purges a topic, and forgets it with its settings and the progress of its groups. A later append
-   * creates it again.
-   *
-   * @return false if there was no such topic
-   * @throws CairnException as {@link #append}
-   */
-  public boolean deleteTopic(String topic) {
-    byte[] topicBytes = Wire.utf8(topic);
-    return call(store -> Native.storeDeleteTopic(store, topicBytes));
+    return ready ? cancelReady(topic, key) : cancel(topic, key);
   }
 
   /** Returns the consumer groups of this store. */
@@ -438,40 +394,6 @@ public final class CairnStore extends ReadableStore {
   }
 
   /**
-   * Deletes log files that are older than {@link StoreOptions.Builder#fileReservedTimeHours}, and
-   * the oldest ones while the log is larger than {@link StoreOptions.Builder#maxTotalBytes}.
-   *
-   * <p>First syncs the log. Only whole files are deleted, the oldest first. The newest file stays,
-   * and so do files with messages that are not yet dispatched. Messages that you have read stay
-   * valid, and keep the disk space of their file in use.
-   *
-   * @throws StorageException if a file cannot be deleted; it stays, with all files after it
-   * @throws StoreFencedException if an earlier write or sync failed
-   */
-  public RemovedFiles removeExpired() {
-    return call(store -> new RemovedFiles(Native.storeRemoveExpired(store)));
-  }
-
-  /**
-   * Deletes the log files whose messages all groups have consumed. A file stays if it has a message
-   * of a topic that no group consumes. Otherwise like {@link #removeExpired}.
-   */
-  public RemovedFiles removeConsumed() {
-    return call(store -> new RemovedFiles(Native.storeRemoveConsumed(store)));
-  }
-
-  /**
-   * Deletes the log files that end at or before a physical offset. Otherwise like {@link
-   * #removeExpired}.
-   *
-   * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the offset is after the end of the
-   *     log
-   */
-  public RemovedFiles removeBefore(long physicalOffset) {
-    return call(store -> new RemovedFiles(Native.storeRemoveBefore(store, physicalOffset)));
-  }
-
-  /**
    * Waits until everything before a physical offset is in the queues and the key index.
    *
    * @param endOffset the physical offset, from {@link AppendResult#endOffset()}
@@ -481,24 +403,6 @@ public final class CairnStore extends ReadableStore {
    */
   public boolean waitDispatched(long endOffset, Duration limit) {
     return waitInSlices(limit, (store, ms) -> Native.storeWaitDispatched(store, endOffset, ms));
-  }
-
-  /**
-   * Returns the physical offset before which everything is in the queues and the key index. In a
-   * store without queues, this is the beginning of the log.
-   */
-  public long dispatchedOffset() {
-    return call(Native::storeDispatchedOffset);
-  }
-
-  /**
-   * Returns why new messages do not get into the queues, with {@link Status#DISPATCH_BLOCKED}.
-   * Empty if they do. The store tries again every second.
-   */
-  public Optional<CairnException> dispatchError() {
-    return Optional.ofNullable(call(Native::storeDispatchError))
-        .map(Wire::reader)
-        .map(described -> CairnException.read(described.getInt(), described, false));
   }
 
   /**
@@ -521,30 +425,12 @@ public final class CairnStore extends ReadableStore {
    *     again
    */
   public void flush() {
-    LentThreads.call(
-        () -> {
-          run(Native::storeFlush);
-          return null;
-        });
+    run(Native::storeFlush);
   }
 
   /** Returns the positions of the log. */
   public StorePositions positions() {
-    return call(store -> new StorePositions(Native.storePositions(store)));
-  }
-
-  /**
-   * Returns the queue offset of the next message that is appended to a queue. 0 for an unknown
-   * queue.
-   */
-  public long nextQueueOffset(String topic, int queueId) {
-    byte[] topicBytes = Wire.utf8(topic);
-    return call(store -> Native.storeNextQueueOffset(store, topicBytes, queueId));
-  }
-
-  /** Returns statistics of the store since it was opened. */
-  public StoreStats stats() {
-    return call(store -> new StoreStats(Native.storeStats(store)));
+    return callBriefly(store -> new StorePositions(Native.storePositions(store)));
   }
 
   /**
@@ -572,8 +458,298 @@ public final class CairnStore extends ReadableStore {
 
   /** Returns the result of opening the store. */
   public RecoveryReport recoveryReport() {
-    return call(store -> new RecoveryReport(Native.storeRecoveryReport(store)));
+    return new RecoveryReport(Wire.reader(callHere(Native::storeRecoveryReport)));
   }
+
+  // `make generated` writes from here on, from bindings/table.py.
+
+  /**
+   * Gives a topic a fixed number of queues, so that all consumers of a group get messages.
+   *
+   * <p>From now on, a message without a queue of its own goes to one of these: messages with the
+   * same first key to the same queue, and all others in turn. The number stays when the store is
+   * opened again, and a second call can change it.
+   *
+   * @param queueCount from 1 to 1024
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the number is outside its limits
+   */
+  public void createTopic(String topic, int queueCount) {
+    byte[] topicBytes = Wire.utf8(topic);
+    run(handle -> Native.storeCreateTopic(handle, topicBytes, queueCount));
+  }
+
+  /**
+   * Gives a topic priorities, each with its own queue. All consumers of a group then read all these
+   * queues, the highest one first.
+   *
+   * <p>The priorities stay when the store is opened again, and a second call can change their
+   * number.
+   *
+   * @param priorities how many priorities messages can have, from 1 to 1024
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the number is outside its limits
+   */
+  public void createPriorityTopic(String topic, int priorities) {
+    byte[] topicBytes = Wire.utf8(topic);
+    run(handle -> Native.storeCreatePriorityTopic(handle, topicBytes, priorities));
+  }
+
+  /**
+   * Looks up the end of a queue.
+   *
+   * @return the queue offset of the next message that is appended to it; 0 for an unknown queue
+   */
+  public long nextQueueOffset(String topic, int queueId) {
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] result = call(handle -> Native.storeNextQueueOffset(handle, topicBytes, queueId));
+    return Wire.reader(result).getLong();
+  }
+
+  /**
+   * Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries and
+   * dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
+   */
+  public void purgeTopic(String topic) {
+    byte[] topicBytes = Wire.utf8(topic);
+    run(handle -> Native.storePurgeTopic(handle, topicBytes));
+  }
+
+  /**
+   * Purges a topic, and forgets it with its settings and the progress of its groups. A later append
+   * creates it again.
+   *
+   * @return whether there was such a topic
+   */
+  public boolean deleteTopic(String topic) {
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] result = call(handle -> Native.storeDeleteTopic(handle, topicBytes));
+    return Wire.readFlag(Wire.reader(result));
+  }
+
+  /**
+   * Lets a group get no more jobs, until {@link CairnStore#resume}. Its consumers stay, and their
+   * running jobs finish. The pause holds in all processes, and is durable when this returns.
+   *
+   * <p>Scheduled jobs, retries and the runs of series still become ready, and TTLs still pass.
+   *
+   * @param topic one topic, or null for all
+   */
+  public void pause(String group, @Nullable String topic) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] topicBytes = topic == null ? null : Wire.utf8(topic);
+    run(handle -> Native.storePause(handle, groupBytes, topicBytes));
+  }
+
+  /** Calls {@link #pause(String, String)} with {@code topic} null. */
+  public void pause(String group) {
+    pause(group, null);
+  }
+
+  /**
+   * Ends the pause of one topic, or all pauses of a group. Without one, does nothing.
+   *
+   * @param topic one topic, or null for all
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if a topic is named, but the whole group
+   *     is paused
+   */
+  public void resume(String group, @Nullable String topic) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] topicBytes = topic == null ? null : Wire.utf8(topic);
+    run(handle -> Native.storeResume(handle, groupBytes, topicBytes));
+  }
+
+  /** Calls {@link #resume(String, String)} with {@code topic} null. */
+  public void resume(String group) {
+    resume(group, null);
+  }
+
+  /**
+   * Makes a scheduled job or a waiting retry ready now. A job that has not run yet becomes ready in
+   * all groups of its topic. For the next run of a series, this is {@link CairnStore#runSeriesNow}.
+   *
+   * @param id the id of the job, from the result of its append or from a delivery
+   * @return whether the job was waiting in this group
+   */
+  public boolean runNow(String group, String id) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] idBytes = Wire.utf8(id);
+    byte[] result = call(handle -> Native.storeRunNow(handle, groupBytes, idBytes));
+    return Wire.readFlag(Wire.reader(result));
+  }
+
+  /**
+   * Delivers one extra run of a series now. Its next run keeps its time.
+   *
+   * @param key the key of the series
+   * @return whether there is such a series
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the runs must not overlap, and the
+   *     last one is unfinished
+   */
+  public boolean runSeriesNow(String topic, String key) {
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] keyBytes = Wire.utf8(key);
+    byte[] result = call(handle -> Native.storeRunSeriesNow(handle, topicBytes, keyBytes));
+    return Wire.readFlag(Wire.reader(result));
+  }
+
+  /**
+   * Makes jobs ready that a group has waiting in a topic. The next poll finds them.
+   *
+   * <p>Dead letters get their full number of retries. Retrying jobs skip the rest of their backoff.
+   * Scheduled jobs are these, and also those with a delay or a time, which become ready in all
+   * groups. Series keep their times.
+   *
+   * @param state dead, retrying or scheduled
+   * @return how many there were
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if jobs in this state do not wait
+   */
+  public long retryJobs(String group, String topic, JobSet state) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] stateBytes = Wire.utf8(state.name());
+    byte[] result = call(
+        handle -> Native.storeRetryJobs(handle, groupBytes, topicBytes, stateBytes));
+    return Wire.reader(result).getLong();
+  }
+
+  /**
+   * Deletes some of the jobs that a group has in a topic, durably. Series stay, and other groups
+   * keep their jobs.
+   *
+   * <p>A scheduled job is cancelled. Any other one counts as finished, so a unique key with a time
+   * limit still counts.
+   *
+   * @param state ready, scheduled, retrying or dead
+   * @return how many there were
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the state is running; or it is ready,
+   *     and the group has never consumed the topic; or it is scheduled, and another group has
+   */
+  public long deleteJobs(String group, String topic, JobSet state) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] stateBytes = Wire.utf8(state.name());
+    byte[] result = call(
+        handle -> Native.storeDeleteJobs(handle, groupBytes, topicBytes, stateBytes));
+    return Wire.reader(result).getLong();
+  }
+
+  /**
+   * Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which can
+   * ask its delivery whether it is cancelled. The job is neither retried nor redelivered.
+   *
+   * @param id the id of the job, from the result of its append or from a delivery
+   * @return whether the job was unfinished
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the id is malformed
+   */
+  public boolean cancelJob(String id) {
+    byte[] idBytes = Wire.utf8(id);
+    byte[] result = call(handle -> Native.storeCancelJob(handle, idBytes));
+    return Wire.readFlag(Wire.reader(result));
+  }
+
+  /**
+   * Cancels the scheduled jobs of a topic that have a key. Consumers never get them.
+   *
+   * @param key one of the job's keys, its unique key, or its id
+   * @return how many there were
+   */
+  public long cancel(String topic, String key) {
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] keyBytes = Wire.utf8(key);
+    byte[] result = call(handle -> Native.storeCancel(handle, topicBytes, keyBytes));
+    return Wire.reader(result).getLong();
+  }
+
+  /**
+   * Like {@link CairnStore#cancel}, also for jobs that are ready or wait for a retry, in all
+   * groups.
+   *
+   * <p>A running job is not counted. It finishes, but is not retried. Dead letters stay.
+   *
+   * @param key one of the job's keys, its unique key, or its id
+   * @return how many there were
+   */
+  public long cancelReady(String topic, String key) {
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] keyBytes = Wire.utf8(key);
+    byte[] result = call(handle -> Native.storeCancelReady(handle, topicBytes, keyBytes));
+    return Wire.reader(result).getLong();
+  }
+
+  /**
+   * Deletes log files that are older than {@code file_reserved_time_hours}, and the oldest ones
+   * while the log is larger than {@code max_total_bytes}. It does this at any hour, also without
+   * {@code retention_enable}. The queues then begin later.
+   *
+   * <p>First syncs the log. Only whole files are deleted, the oldest first. The newest file stays,
+   * and so do files with messages that are not yet dispatched. Messages that you have read stay
+   * valid. If a file cannot be deleted, the call fails, and this file and all after it stay.
+   */
+  public RemovedFiles removeExpired() {
+    byte[] result = call(Native::storeRemoveExpired);
+    return new RemovedFiles(Wire.reader(result));
+  }
+
+  /**
+   * Deletes the log files whose messages all groups have consumed. A file stays if it has a message
+   * of a topic that no group consumes. Otherwise like {@link CairnStore#removeExpired}.
+   */
+  public RemovedFiles removeConsumed() {
+    byte[] result = call(Native::storeRemoveConsumed);
+    return new RemovedFiles(Wire.reader(result));
+  }
+
+  /**
+   * Deletes the log files that end at or before a physical offset. Otherwise like {@link
+   * CairnStore#removeExpired}.
+   *
+   * @param offset a physical offset
+   * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the offset is after the end of the
+   *     log
+   */
+  public RemovedFiles removeBefore(long offset) {
+    byte[] result = call(handle -> Native.storeRemoveBefore(handle, offset));
+    return new RemovedFiles(Wire.reader(result));
+  }
+
+  /** Takes the statistics of the store since it was opened. */
+  public StoreStats stats() {
+    byte[] result = call(Native::storeStats);
+    return new StoreStats(Wire.reader(result));
+  }
+
+  /**
+   * Tells how far the log is dispatched, so that consumers and look-ups by key find it.
+   *
+   * @return a physical offset; in a store without queues, the beginning of the log
+   */
+  public long dispatchedOffset() {
+    byte[] result = call(Native::storeDispatchedOffset);
+    return Wire.reader(result).getLong();
+  }
+
+  /**
+   * Tells why new messages do not get into the queues or the key index. No message is lost: the
+   * store tries again every second.
+   *
+   * @return an error with the status {@code DISPATCH_BLOCKED}, or empty if they do
+   */
+  public Optional<CairnException> dispatchError() {
+    byte[] result = call(Native::storeDispatchError);
+    return CairnException.readOptional(Wire.reader(result));
+  }
+
+  /**
+   * Tells why the store is fenced: it then refuses writes until it is opened again. A shared store
+   * opens itself again, so it is fenced only for a moment.
+   *
+   * @return the failure of a write or a sync, or empty if the store is not fenced
+   */
+  public Optional<CairnException> failure() {
+    byte[] result = call(Native::storeFailure);
+    return CairnException.readOptional(Wire.reader(result));
+  }
+
+  // `make generated` writes up to here.
 
   /**
    * Closes the store: makes everything durable, completes all futures, and releases the lock. Other
@@ -590,7 +766,8 @@ public final class CairnStore extends ReadableStore {
   public void close() {
     Checks.refuseToWait();
     try {
-      run(Native::storeStopListeners);
+      // This does not wait for the threads of other calls, which may all wait for a stalled leader.
+      LentThreads.run(() -> run(Native::storeStopListeners));
     } catch (StoreClosedException closed) {
       return;
     }

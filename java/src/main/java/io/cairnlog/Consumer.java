@@ -5,7 +5,10 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
+import java.util.Objects;
 import java.util.concurrent.CancellationException;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * A member of a consumer group that polls for messages.
@@ -19,22 +22,27 @@ public final class Consumer extends NativeHandle {
 
   private final ConsumerOptions options;
 
-  /** Guards {@link #interrupts}, so that it changes together with the engine's state. */
-  private final Object interrupting = new Object();
+  /**
+   * Guards {@link #interrupts}, so that it changes together with the engine's state. A virtual
+   * thread that waits for a monitor would block its carrier.
+   */
+  private final Lock interrupting = new ReentrantLock();
 
   /** The number of calls of {@link #interrupt}. */
   private long interrupts;
 
   Consumer(long consumer, CairnStore store, ConsumerOptions options) {
     super(new State(consumer, ExitHook::release, "consumer"));
-    ExitHook.add(consumer);
+    if (store.hasExitHook()) {
+      ExitHook.add(consumer);
+    }
     this.store = store;
     this.options = options;
   }
 
   /** Makes a call for which the store and this consumer must be open. */
   private <T> T callBoth(Call<T> call) {
-    return store.call(opened -> call(call));
+    return store.callBriefly(opened -> call(call));
   }
 
   /** Returns the name of the group. */
@@ -61,25 +69,24 @@ public final class Consumer extends NativeHandle {
    */
   public List<Delivery> poll(int max, Duration limit) {
     boolean wasInterrupted = Thread.currentThread().isInterrupted();
-    List<Delivery> found = pollQuietly(max, limit);
-    if (found.isEmpty() && wasInterrupted && !limit.isZero() && !limit.isNegative()) {
-      throw new CancellationException("the thread is interrupted, so it cannot wait for messages");
-    }
-    return found;
-  }
-
-  /** Like {@link #poll}, but returns nothing if the thread is interrupted. */
-  List<Delivery> pollQuietly(int max, Duration limit) {
     long before = interrupts();
     byte[] given = Waiting.inSlices(limit, milliseconds -> pollOnce(max, milliseconds, before));
-    if (given == null) {
-      return List.of();
+    if (given == null && wasInterrupted && Waiting.waits(limit)) {
+      throw new CancellationException("the thread is interrupted, so it cannot wait for messages");
     }
+    return given == null ? List.of() : deliveries(given);
+  }
+
+  /** Takes over the messages that the engine has given to this consumer. */
+  List<Delivery> deliveries(byte[] given) {
     ByteBuffer described = Wire.reader(given);
     MessageBatch batch = MessageBatch.take(described);
     List<Delivery> deliveries = new ArrayList<>(batch.size());
+    String topic = "";
     for (int index = 0; index < batch.size(); index++) {
-      deliveries.add(new Delivery(this, batch, index, described));
+      // A topic comes only if it is another one than that of the last delivery.
+      topic = Objects.requireNonNullElse(Wire.readOptionalText(described), topic);
+      deliveries.add(new Delivery(this, batch, index, topic, described));
     }
     return Collections.unmodifiableList(deliveries);
   }
@@ -103,8 +110,11 @@ public final class Consumer extends NativeHandle {
   }
 
   private long interrupts() {
-    synchronized (interrupting) {
+    interrupting.lock();
+    try {
       return interrupts;
+    } finally {
+      interrupting.unlock();
     }
   }
 
@@ -114,9 +124,12 @@ public final class Consumer extends NativeHandle {
    * thread is interrupted, so a running job is not disturbed.
    */
   public void interrupt() {
-    synchronized (interrupting) {
+    interrupting.lock();
+    try {
       store.run(opened -> run(Native::consumerInterrupt));
       interrupts++;
+    } finally {
+      interrupting.unlock();
     }
   }
 
@@ -129,7 +142,7 @@ public final class Consumer extends NativeHandle {
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if another consumer got the message
    */
   public boolean acknowledge(Delivery delivery) {
-    return callWith(delivery, Native::consumerAcknowledge);
+    return end(delivery, Native::consumerAcknowledge);
   }
 
   /**
@@ -148,7 +161,7 @@ public final class Consumer extends NativeHandle {
    *     unacknowledged
    */
   public boolean retryLater(Delivery delivery) {
-    return callWith(delivery, Native::consumerRetryLater);
+    return fail(delivery, Native::consumerRetryLater);
   }
 
   /**
@@ -160,7 +173,7 @@ public final class Consumer extends NativeHandle {
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if another consumer got the message
    */
   public boolean giveBack(Delivery delivery) {
-    return callWith(delivery, Native::consumerGiveBack);
+    return end(delivery, Native::consumerGiveBack);
   }
 
   boolean extend(Delivery delivery, long timeMs) {
@@ -169,18 +182,20 @@ public final class Consumer extends NativeHandle {
         (consumer, batch, index) -> Native.consumerExtend(consumer, batch, index, timeMs));
   }
 
-  /** Tells the group that all messages of one poll failed. */
-  void retryAllLater(List<Delivery> deliveries) {
-    callWith(
-        deliveries.get(0),
-        (consumer, batch, index) -> {
-          Native.consumerRetryAllLater(consumer, batch);
-          return true;
-        });
-  }
-
   interface Answer {
     boolean of(long consumer, long batch, int index);
+  }
+
+  /** Ends an attempt with a call that appends, and so can wait for a sync. */
+  boolean fail(Delivery delivery, Answer answer) {
+    return store.call(opened -> end(delivery, answer));
+  }
+
+  /** Ends an attempt. */
+  boolean end(Delivery delivery, Answer answer) {
+    boolean wasRunning = callWith(delivery, answer);
+    delivery.batch().endAttempt(delivery.index());
+    return wasRunning;
   }
 
   boolean callWith(Delivery delivery, Answer answer) {
@@ -192,7 +207,7 @@ public final class Consumer extends NativeHandle {
     MessageBatch batch = delivery.batch();
     return callBoth(
         consumer ->
-            batch.call(deliveries -> answer.of(consumer, deliveries, delivery.index())));
+            batch.callOr(given -> answer.of(consumer, given, delivery.index()), () -> false));
   }
 
   /**
@@ -206,7 +221,8 @@ public final class Consumer extends NativeHandle {
    */
   public boolean seek(String topic, int queueId, long offset) {
     byte[] topicBytes = Wire.utf8(topic);
-    return callBoth(consumer -> Native.consumerSeek(consumer, topicBytes, queueId, offset));
+    return store.call(
+        opened -> call(consumer -> Native.consumerSeek(consumer, topicBytes, queueId, offset)));
   }
 
   /**
@@ -224,11 +240,7 @@ public final class Consumer extends NativeHandle {
    */
   public List<TopicQueue> assigned() {
     ByteBuffer described = Wire.reader(callBoth(Native::consumerAssigned));
-    List<TopicQueue> queues = new ArrayList<>();
-    for (int left = described.getInt(); left > 0; left--) {
-      queues.add(new TopicQueue(Wire.readText(described), described.getInt()));
-    }
-    return Collections.unmodifiableList(queues);
+    return Wire.readList(described, one -> new TopicQueue(Wire.readText(one), one.getInt()));
   }
 
   /**
@@ -236,7 +248,7 @@ public final class Consumer extends NativeHandle {
    */
   @Override
   public void close() {
-    closeWith(Native::consumerClose);
+    LentThreads.run(() -> closeWith(Native::consumerClose));
   }
 
   @Override

@@ -1,10 +1,5 @@
 package io.cairnlog;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
-import java.nio.ByteBuffer;
-import java.util.ArrayList;
-import java.util.Collections;
 import java.util.List;
 import java.util.OptionalLong;
 
@@ -29,13 +24,8 @@ public final class ConsumerGroups {
    *     or in a store without queues; another status if the name of a topic is not allowed
    */
   public Consumer consumer(ConsumerOptions options) {
-    return consumer(options, false);
-  }
-
-  /** Joins a group. With {@code forListener}, an expired visibility timeout is a failed attempt. */
-  Consumer consumer(ConsumerOptions options, boolean forListener) {
     byte[] request = options.toBytes();
-    long consumer = store.call(handle -> Native.consumerOpen(handle, request, forListener));
+    long consumer = store.call(handle -> Native.consumerOpen(handle, request));
     return new Consumer(consumer, store, options);
   }
 
@@ -62,88 +52,31 @@ public final class ConsumerGroups {
     return PushConsumer.start(store, options, push, listener);
   }
 
-  /**
-   * Returns all groups that have an offset, sorted by name.
-   *
-   * @throws CairnException {@link Status#INVALID_ARGUMENT} in a store without queues
-   */
-  public List<String> names() {
-    return Wire.readTexts(store.call(Native::storeGroups));
-  }
+  // `make generated` writes from here on, from bindings/table.py.
 
   /**
-   * Returns how many jobs of a topic a group has in each state. A retry counts for the topic to
+   * Counts the jobs of a topic that a group has in each state. A retry counts for the topic to
    * which the job was first appended. A group that has had no consumer yet counts from the first
    * message, and this call does not create it.
-   *
-   * @throws CairnException as {@link #names}; another status if a name is not allowed
    */
   public Backlog backlog(String group, String topic) {
     byte[] groupBytes = Wire.utf8(group);
     byte[] topicBytes = Wire.utf8(topic);
-    return new Backlog(
-        Wire.reader(store.call(handle -> Native.storeBacklog(handle, groupBytes, topicBytes))));
+    byte[] result = store.call(handle -> Native.storeBacklog(handle, groupBytes, topicBytes));
+    return new Backlog(Wire.reader(result));
   }
 
   /**
-   * Returns the state of a job in a group.
+   * Looks up the state of a job in a group.
    *
-   * @param id {@link AppendResult#offsetMessageId} or {@link Delivery#id}
-   * @throws CairnException {@link Status#INVALID_ARGUMENT} for a malformed id; otherwise as {@link
-   *     #backlog}
+   * @param id the id of the job, from the result of its append or from a delivery
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the id is malformed
    */
   public JobState jobState(String group, String id) {
     byte[] groupBytes = Wire.utf8(group);
     byte[] idBytes = Wire.utf8(id);
-    byte[] name = store.call(handle -> Native.storeJobState(handle, groupBytes, idBytes));
-    return JobState.valueOf(new String(name, UTF_8));
-  }
-
-  /**
-   * Returns the progress of a group in each queue for which it has an offset. An unknown group has
-   * none.
-   *
-   * @throws CairnException as {@link #names}
-   */
-  public List<GroupProgress> progress(String group) {
-    byte[] groupBytes = Wire.utf8(group);
-    ByteBuffer described =
-        Wire.reader(store.call(handle -> Native.storeGroupProgress(handle, groupBytes)));
-    List<GroupProgress> queues = new ArrayList<>();
-    for (int left = described.getInt(); left > 0; left--) {
-      queues.add(new GroupProgress(described));
-    }
-    return Collections.unmodifiableList(queues);
-  }
-
-  /**
-   * Returns the queue offset at which a group resumes. Empty if the group has none.
-   *
-   * @throws CairnException as {@link #names}
-   */
-  public OptionalLong consumerOffset(String group, String topic, int queueId) {
-    byte[] groupBytes = Wire.utf8(group);
-    byte[] topicBytes = Wire.utf8(topic);
-    long index =
-        store.call(handle -> Native.storeConsumerOffset(handle, groupBytes, topicBytes, queueId));
-    return index < 0 ? OptionalLong.empty() : OptionalLong.of(index);
-  }
-
-  /**
-   * Sets the queue offset at which a group resumes. Use it if your program reads queues itself. If
-   * the offset is before that of the group, the messages from there on are redelivered to its
-   * consumers.
-   *
-   * @param offset the queue offset, at least 0. It is on disk within 5 seconds, or after {@link
-   *     #persistOffsets}
-   * @throws CairnException {@link Status#GROUP_ILLEGAL} if the name of the group is not allowed;
-   *     {@link Status#OFFSET_OUT_OF_RANGE} if the offset is after the end of the queue; otherwise
-   *     as {@link #names}
-   */
-  public void commitOffset(String group, String topic, int queueId, long offset) {
-    byte[] groupBytes = Wire.utf8(group);
-    byte[] topicBytes = Wire.utf8(topic);
-    store.run(handle -> Native.storeCommitOffset(handle, groupBytes, topicBytes, queueId, offset));
+    byte[] result = store.call(handle -> Native.storeJobState(handle, groupBytes, idBytes));
+    return JobState.valueOf(Wire.readText(Wire.reader(result)));
   }
 
   /**
@@ -151,61 +84,126 @@ public final class ConsumerGroups {
    * get them.
    *
    * @return how many there were since the last call
-   * @throws CairnException as {@link #names}, and as {@link CairnStore#append}
    */
   public long retryDeadLetters(String group) {
     byte[] groupBytes = Wire.utf8(group);
-    return store.call(handle -> Native.storeRetryDeadLetters(handle, groupBytes));
+    byte[] result = store.call(handle -> Native.storeRetryDeadLetters(handle, groupBytes));
+    return Wire.reader(result).getLong();
   }
 
   /**
    * Retries one dead letter of a group, with its full number of retries.
    *
-   * @param id the id of the job, as for {@link #jobState}
-   * @return false if the group has no such dead letter
-   * @throws CairnException as {@link #retryDeadLetters}
+   * @param id the id of the job, from the result of its append or from a delivery
+   * @return whether the group had such a dead letter
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if an unfinished job has its unique key
    */
   public boolean retryDeadLetter(String group, String id) {
     byte[] groupBytes = Wire.utf8(group);
     byte[] idBytes = Wire.utf8(id);
-    return store.call(handle -> Native.storeRetryDeadLetter(handle, groupBytes, idBytes));
+    byte[] result = store.call(handle -> Native.storeRetryDeadLetter(handle, groupBytes, idBytes));
+    return Wire.readFlag(Wire.reader(result));
   }
 
   /**
-   * Deletes one dead letter.
+   * Deletes one dead letter of a group.
    *
-   * @param id the id of the job, as for {@link #jobState}
-   * @return false if the group has no such dead letter
-   * @throws CairnException as {@link #retryDeadLetters}
+   * @param id the id of the job, from the result of its append or from a delivery
+   * @return whether the group had such a dead letter
    */
   public boolean deleteDeadLetter(String group, String id) {
     byte[] groupBytes = Wire.utf8(group);
     byte[] idBytes = Wire.utf8(id);
-    return store.call(handle -> Native.storeDeleteDeadLetter(handle, groupBytes, idBytes));
+    byte[] result = store.call(handle -> Native.storeDeleteDeadLetter(handle, groupBytes, idBytes));
+    return Wire.readFlag(Wire.reader(result));
+  }
+
+  /**
+   * Lists the groups that have an offset, sorted by name.
+   *
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the store has no queues
+   */
+  public List<String> names() {
+    byte[] result = store.call(Native::storeGroups);
+    return Wire.readList(Wire.reader(result), Wire::readText);
+  }
+
+  /**
+   * Lists the progress of a group in each queue for which it has an offset. An unknown group has
+   * none.
+   */
+  public List<GroupProgress> progress(String group) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] result = store.call(handle -> Native.storeGroupProgress(handle, groupBytes));
+    return Wire.readList(Wire.reader(result), GroupProgress::new);
+  }
+
+  /**
+   * Looks up where a group resumes in a queue.
+   *
+   * @return the queue offset, or empty if the group has none
+   */
+  public OptionalLong consumerOffset(String group, String topic, int queueId) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] result = store.call(
+        handle -> Native.storeConsumerOffset(handle, groupBytes, topicBytes, queueId));
+    return Wire.readOptionalLong(Wire.reader(result));
+  }
+
+  /**
+   * Sets the queue offset at which a group resumes. Use it if your program reads queues itself. If
+   * the offset is before that of the group, the messages from there on are redelivered to its
+   * consumers.
+   *
+   * <p>The offset is durable within {@code flush_consumer_offset_interval_ms}, or after {@link
+   * ConsumerGroups#persistOffsets}.
+   *
+   * @param offset the queue offset, at least 0
+   * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the offset is after the end of the
+   *     queue
+   */
+  public void commitOffset(String group, String topic, int queueId, long offset) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] topicBytes = Wire.utf8(topic);
+    store.run(handle -> Native.storeCommitOffset(handle, groupBytes, topicBytes, queueId, offset));
+  }
+
+  /** Makes the offsets of all groups and the list of topics durable now. */
+  public void persistOffsets() {
+    store.run(Native::storePersistOffsets);
   }
 
   /**
    * Forgets a group with its positions, retries and moved jobs. If a group with this name joins
-   * later, it is new.
+   * later, it is new. An unknown group is no error.
    *
-   * @return false if there was no such group
-   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the group has consumers; otherwise as
-   *     {@link #persistOffsets}
+   * @return whether there was such a group
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the group has consumers
    */
   public boolean delete(String group) {
     byte[] groupBytes = Wire.utf8(group);
-    return store.call(handle -> Native.storeDeleteGroup(handle, groupBytes));
+    byte[] result = store.call(handle -> Native.storeDeleteGroup(handle, groupBytes));
+    return Wire.readFlag(Wire.reader(result));
   }
 
   /**
-   * Writes the offsets of all groups and the list of topics to disk at once.
+   * Takes a topic away from a group. The group forgets its positions, filters and pause there, and
+   * loses its retries and dead letters of the topic. So it keeps no job of it from being deleted.
+   * For a later consumer of the group, the topic is new.
    *
-   * @throws StorageException if a file cannot be written
-   * @throws CairnException as {@link #names}
+   * @return whether the group had the topic
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if a consumer of the group subscribes to
+   *     the topic
    */
-  public void persistOffsets() {
-    store.run(Native::storePersistOffsets);
+  public boolean unsubscribe(String group, String topic) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] result = store.call(handle -> Native.storeUnsubscribe(handle, groupBytes, topicBytes));
+    return Wire.readFlag(Wire.reader(result));
   }
+
+  // `make generated` writes up to here.
 
   @Override
   public String toString() {

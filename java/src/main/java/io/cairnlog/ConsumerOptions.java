@@ -7,6 +7,7 @@ import java.util.LinkedHashMap;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
@@ -15,11 +16,15 @@ import java.util.stream.Collectors;
  */
 public final class ConsumerOptions {
   private final String group;
+  private final Map<String, Filter> subscriptions;
+  private final Map<String, String> values;
   private final byte[] encoded;
   private final String text;
 
   private ConsumerOptions(Builder builder) {
     group = builder.group;
+    subscriptions = new LinkedHashMap<>(builder.subscriptions);
+    values = new LinkedHashMap<>(builder.values);
     encoded = builder.encode();
     text = builder.toString();
   }
@@ -40,6 +45,19 @@ public final class ConsumerOptions {
   }
 
   /** The request to join the group, in the format that groups.rs reads. */
+  Set<String> topics() {
+    return subscriptions.keySet();
+  }
+
+  /** Returns these options without rates. A new group begins with the first job by default. */
+  ConsumerOptions forDraining() {
+    Builder builder = new Builder(group).set("start_from", "first");
+    builder.subscriptions.putAll(subscriptions);
+    builder.values.putAll(values);
+    builder.values.keySet().removeAll(Set.of("max_per_second", "group_rate"));
+    return builder.build();
+  }
+
   byte[] toBytes() {
     return encoded;
   }
@@ -228,6 +246,14 @@ public final class ConsumerOptions {
      */
     public Builder competing(boolean value) {
       return set("competing", value);
+    }
+
+    /**
+     * In a job queue, jobs wait for each filter that their group has had. The group forgets the one
+     * with this text, as the log names it, for the consumer's topics. Default none.
+     */
+    public Builder forgetFilter(String value) {
+      return set("forget_filter", value);
     }
 
     /**

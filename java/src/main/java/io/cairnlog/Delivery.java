@@ -5,9 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 
-/**
- * A message that a consumer got. It stays valid, and keeps its log file mapped, while you use it.
- */
+/** A message that a consumer got. It stays valid, also after its attempt has ended. */
 public final class Delivery {
   private final Consumer consumer;
   private final MessageBatch batch;
@@ -17,11 +15,11 @@ public final class Delivery {
   private final boolean isRedelivery;
 
   /** Reads the fields in the order in which reading.rs writes them. */
-  Delivery(Consumer consumer, MessageBatch batch, int index, ByteBuffer from) {
+  Delivery(Consumer consumer, MessageBatch batch, int index, String topic, ByteBuffer from) {
     this.consumer = consumer;
     this.batch = batch;
     this.index = index;
-    this.topic = Wire.readText(from);
+    this.topic = topic;
     this.reconsumeTimes = from.getInt();
     this.isRedelivery = Wire.readFlag(from);
   }
@@ -53,7 +51,7 @@ public final class Delivery {
    * idempotent, record the id, and skip messages whose id you have recorded.
    */
   public String id() {
-    return new String(batch.call(given -> Native.batchDeliveryId(given, index)), UTF_8);
+    return batch.deliveryId(index);
   }
 
   /** Returns the number of earlier attempts that failed. */
@@ -80,7 +78,7 @@ public final class Delivery {
    */
   public boolean retryLater(Duration delay) {
     long delayMs = delay.toMillis();
-    return consumer.callWith(
+    return consumer.fail(
         this, (member, given, at) -> Native.batchRetryAfter(given, at, delayMs));
   }
 
@@ -92,7 +90,7 @@ public final class Delivery {
    * @throws CairnException as {@link Consumer#retryLater}
    */
   public boolean giveUp() {
-    return consumer.callWith(this, (member, given, at) -> Native.batchGiveUp(given, at));
+    return consumer.fail(this, (member, given, at) -> Native.batchGiveUp(given, at));
   }
 
   /**
@@ -102,7 +100,7 @@ public final class Delivery {
    * @return false if the attempt has already ended
    */
   public boolean giveBack() {
-    return consumer.callWith(this, (member, given, at) -> Native.batchGiveBack(given, at));
+    return consumer.end(this, (member, given, at) -> Native.batchGiveBack(given, at));
   }
 
   /**
@@ -139,12 +137,32 @@ public final class Delivery {
    *     CAIRN_ERROR}
    */
   public void noteError(String text) {
-    byte[] bytes = text.getBytes(UTF_8);
-    batch.call(
+    note(new Wire.Writer().putInt(1).putBytes(text.getBytes(UTF_8)).putInt(0).toBytes());
+  }
+
+  /** Like {@link #noteError(String)}, with the causes and the stack trace of an exception. */
+  public void noteException(Throwable failure) {
+    note(Failures.encode(failure));
+  }
+
+  /**
+   * Returns whether the job was {@linkplain CairnStore#cancelJob cancelled} or purged since its
+   * delivery. Ask between the steps of long work, and stop if it was. The job is not retried,
+   * however the attempt ends.
+   *
+   * <p>In a client of a shared store, this asks the leader each time. On a cluster it is false.
+   */
+  public boolean isCancelled() {
+    return consumer.callWith(this, (member, given, at) -> Native.batchIsCancelled(given, at));
+  }
+
+  private void note(byte[] bytes) {
+    batch.callOr(
         given -> {
           Native.batchNoteError(given, index, bytes);
           return true;
-        });
+        },
+        () -> false);
   }
 
   @Override

@@ -50,7 +50,7 @@ final class EngineThread {
     USERS.incrementAndGet();
     try {
       Diagnostics.start();
-      return call.get();
+      return LentThreads.call(call);
     } finally {
       USERS.decrementAndGet();
     }
@@ -83,8 +83,16 @@ final class EngineThread {
         }
       } catch (Throwable failure) {
         // Continue after every failure, because no other thread takes what comes later.
-        Diagnostics.report("cannot pass on what the engine reports", failure);
+        report(failure);
       }
+    }
+  }
+
+  private static void report(Throwable failure) {
+    try {
+      Diagnostics.report("cannot pass on what the engine reports", failure);
+    } catch (OutOfMemoryError alsoFailed) {
+      // Another thread has filled the heap.
     }
   }
 

@@ -1,34 +1,35 @@
+// `make generated` writes this file from bindings/table.py.
 package io.cairnlog;
 
 import java.nio.ByteBuffer;
+import java.util.Objects;
 
 /** The progress of a consumer group in one queue. */
 public final class GroupProgress {
-  private final String topic;
   private final int queueId;
+  private final String topic;
   private final long committed;
   private final long minOffset;
   private final long maxOffset;
   private final long lag;
 
-  /** Reads the fields in the order in which groups.rs writes them. */
   GroupProgress(ByteBuffer from) {
-    topic = Wire.readText(from);
     queueId = from.getInt();
+    topic = Wire.readText(from);
     committed = from.getLong();
     minOffset = from.getLong();
     maxOffset = from.getLong();
     lag = from.getLong();
   }
 
-  /** Returns the topic. */
-  public String topic() {
-    return topic;
-  }
-
   /** Returns the queue of the topic. */
   public int queueId() {
     return queueId;
+  }
+
+  /** Returns the topic. */
+  public String topic() {
+    return topic;
   }
 
   /** Returns the queue offset at which the group resumes. */
@@ -47,17 +48,37 @@ public final class GroupProgress {
   }
 
   /**
-   * Returns how many messages the group has not consumed. Messages that retention has deleted do
-   * not count.
+   * Returns the number of messages that the group has not consumed. Messages that retention has
+   * deleted do not count.
    */
   public long lag() {
     return lag;
   }
 
   @Override
+  public boolean equals(Object other) {
+    return other instanceof GroupProgress
+        && Objects.equals(queueId, ((GroupProgress) other).queueId)
+        && Objects.equals(topic, ((GroupProgress) other).topic)
+        && Objects.equals(committed, ((GroupProgress) other).committed)
+        && Objects.equals(minOffset, ((GroupProgress) other).minOffset)
+        && Objects.equals(maxOffset, ((GroupProgress) other).maxOffset)
+        && Objects.equals(lag, ((GroupProgress) other).lag);
+  }
+
+  @Override
+  public int hashCode() {
+    return Objects.hash(queueId, topic, committed, minOffset, maxOffset, lag);
+  }
+
+  @Override
   public String toString() {
-    return String.format(
-        "GroupProgress[topic=%s, queueId=%s, committed=%s, minOffset=%s, maxOffset=%s, lag=%s]",
-        topic, queueId, committed, minOffset, maxOffset, lag);
+    return "GroupProgress[topic=" + topic
+        + ", queueId=" + queueId
+        + ", committed=" + committed
+        + ", minOffset=" + minOffset
+        + ", maxOffset=" + maxOffset
+        + ", lag=" + lag
+        + "]";
   }
 }

@@ -6,6 +6,7 @@ import java.lang.invoke.MethodType;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
@@ -54,6 +55,31 @@ final class LentThreads {
       return (boolean) IS_VIRTUAL.invokeExact(Thread.currentThread());
     } catch (Throwable impossible) {
       throw new IllegalStateException(impossible);
+    }
+  }
+
+  /** Like {@link #call(Supplier)}, for a call without a result. */
+  static void run(Runnable wait) {
+    call(
+        () -> {
+          wait.run();
+          return null;
+        });
+  }
+
+  /** Like {@link #call(Supplier)}, but first waits for one of a limited number of threads. */
+  static <T> T call(Supplier<T> wait, Semaphore threads) {
+    try {
+      threads.acquire();
+    } catch (InterruptedException e) {
+      // The call of an interrupted thread does not wait for long.
+      Thread.currentThread().interrupt();
+      return call(wait);
+    }
+    try {
+      return call(wait);
+    } finally {
+      threads.release();
     }
   }
 

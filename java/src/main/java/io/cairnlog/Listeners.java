@@ -30,8 +30,9 @@ final class Listeners {
 
   /** Waits up to 10 seconds for all listeners, and writes the offsets of their groups to disk. */
   static void atExit() {
-    List<PushConsumer> consumers = List.copyOf(OPEN);
-    await(stop(consumers), LIMIT_NANOS, thread -> false);
+    List<PushConsumer> consumers =
+        OPEN.stream().filter(one -> one.store().hasExitHook()).collect(Collectors.toList());
+    await(stop(consumers), LIMIT_NANOS);
     // An interrupted thread does not wait for the stalled leader of a shared store.
     Thread.currentThread().interrupt();
     for (PushConsumer consumer : consumers) {
@@ -62,8 +63,8 @@ final class Listeners {
   }
 
   /** Waits until threads have ended. An interrupt does not end the wait, and stays. */
-  static void await(List<Thread> threads) {
-    await(threads, Long.MAX_VALUE, thread -> false);
+  static void await(List<Thread> threads, long limitNanos) {
+    await(threads, limitNanos, thread -> false);
   }
 
   private static void await(List<Thread> threads, long limitNanos, Predicate<Thread> isExempt) {

@@ -10,20 +10,13 @@ import java.util.Optional;
  *
  * <p>In a {@code for} loop it ends at the last message of the log. Later loops continue with new
  * messages. {@link #next(Duration)} waits for new messages instead. Messages that you have read
- * stay valid, and keep their log files mapped while you use them.
+ * stay valid.
  */
 public final class LogScan implements Iterator<MessageView>, Iterable<MessageView> {
-  private static final int MAX_MESSAGES = 256;
-  private static final int MAX_BYTES = 1 << 20;
+  private final ReadAhead ahead;
 
-  private final ReadableStore store;
-  private MessageBatch batch;
-  private int index;
-  private long nextOffset;
-
-  LogScan(ReadableStore store, long from) {
-    this.store = store;
-    this.nextOffset = from;
+  LogScan(RecordSource source) {
+    ahead = new ReadAhead(source);
   }
 
   /**
@@ -31,7 +24,7 @@ public final class LogScan implements Iterator<MessageView>, Iterable<MessageVie
    * the end of the log if there is none yet.
    */
   public long offset() {
-    return batch != null && index < batch.size() ? batch.get(index).physicalOffset() : nextOffset;
+    return ahead.offset();
   }
 
   /** Returns this object at its present position, for use in a {@code for} loop. */
@@ -48,19 +41,7 @@ public final class LogScan implements Iterator<MessageView>, Iterable<MessageVie
    */
   @Override
   public boolean hasNext() {
-    if (batch != null && index < batch.size()) {
-      return true;
-    }
-    batch = null;
-    MessageBatch read = store.readLog(nextOffset, MAX_MESSAGES, MAX_BYTES);
-    nextOffset = read.nextOffset();
-    if (read.isEmpty()) {
-      read.close();
-      return false;
-    }
-    batch = read;
-    index = 0;
-    return true;
+    return ahead.has();
   }
 
   /**
@@ -71,9 +52,9 @@ public final class LogScan implements Iterator<MessageView>, Iterable<MessageVie
   @Override
   public MessageView next() {
     if (!hasNext()) {
-      throw new NoSuchElementException("the readable end of the log is at " + nextOffset);
+      throw new NoSuchElementException("the readable end of the log is at " + offset());
     }
-    return batch.get(index++);
+    return ahead.take();
   }
 
   /**
@@ -84,14 +65,7 @@ public final class LogScan implements Iterator<MessageView>, Iterable<MessageVie
    * @throws CorruptionException if the next record is damaged
    */
   public Optional<MessageView> next(Duration limit) {
-    MessageView found =
-        Waiting.inSlices(
-            limit,
-            milliseconds -> {
-              boolean there = hasNext() || store.isReadable(nextOffset, milliseconds) && hasNext();
-              return there ? next() : null;
-            });
-    return Optional.ofNullable(found);
+    return ahead.next(limit);
   }
 
   @Override

@@ -21,6 +21,9 @@ public final class Message {
   /** Lets the store choose the queue. The native library knows this number. */
   static final int ANY_QUEUE = Integer.MIN_VALUE;
 
+  /** Messages without a body, whose encoded fields later ones of their topic share. */
+  private static final Message[] EMPTY = new Message[64];
+
   private final String topic;
   private final int queueId;
   private final ByteBuffer body;
@@ -32,6 +35,22 @@ public final class Message {
     queueId = builder.queueId;
     body = builder.body;
     head = builder.encodeHead();
+  }
+
+  private Message(Message like, ByteBuffer body) {
+    topic = like.topic;
+    queueId = like.queueId;
+    this.body = body;
+    head = like.head;
+  }
+
+  private static Message plain(String topic, byte[] body) {
+    int place = Objects.requireNonNull(topic, "topic").hashCode() & EMPTY.length - 1;
+    Message empty = EMPTY[place];
+    if (empty == null || !empty.topic.equals(topic)) {
+      empty = EMPTY[place] = builder(topic).build();
+    }
+    return new Message(empty, ByteBuffer.wrap(body));
   }
 
   /**
@@ -84,7 +103,7 @@ public final class Message {
    * @param body the body, at least 1 byte; not copied
    */
   public static Message of(String topic, byte[] body) {
-    return builder(topic, body).build();
+    return plain(topic, body);
   }
 
   /**
@@ -93,7 +112,7 @@ public final class Message {
    * @param body the body, at least 1 character, stored as UTF-8
    */
   public static Message of(String topic, String body) {
-    return builder(topic, body).build();
+    return plain(topic, Wire.utf8(body));
   }
 
   /** Returns the topic. */

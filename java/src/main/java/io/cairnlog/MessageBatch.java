@@ -1,7 +1,9 @@
 package io.cairnlog;
 
 import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
+import java.util.BitSet;
 import java.util.Collections;
 import java.util.Iterator;
 import java.util.List;
@@ -9,8 +11,9 @@ import java.util.List;
 /**
  * Messages that were read together.
  *
- * <p>A batch keeps its log files mapped until you close it or it is garbage collected. A buffer
- * from {@link MessageView#bodyBuffer()} keeps its own file mapped.
+ * <p>A batch keeps its log files mapped until you close it or it is garbage collected. If retention
+ * deletes such a file, the batch copies large bodies to the heap, and frees the disk space. A
+ * buffer from {@link MessageView#bodyBuffer()} keeps its own file mapped.
  */
 public final class MessageBatch extends NativeHandle implements Iterable<MessageView> {
   private final List<MessageView> messages;
@@ -19,17 +22,36 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
   private final long minOffset;
   private final long maxOffset;
 
+  /** The number of the oldest log file that it keeps mapped. */
+  private final long file;
+
+  /** The deliveries whose attempts have not ended. Null unless a consumer got the messages. */
+  private final @Nullable BitSet running;
+
+  /** The bodies and the ids of the deliveries, after the engine's batch was released for them. */
+  private volatile @Nullable Copies copies;
+
+  private volatile boolean isClosed;
+
   private MessageBatch(State state, ByteBuffer described) {
     super(state);
     outcome = ReadOutcome.fromCode(described.getInt());
     nextOffset = described.getLong();
     minOffset = described.getLong();
     maxOffset = described.getLong();
+    file = described.getLong();
+    running = Wire.readFlag(described) ? new BitSet() : null;
     int count = described.getInt();
-    List<MessageView> read = new ArrayList<>(count);
-    for (int index = 0; index < count; index++) {
-      read.add(new MessageView(this, index, described));
+    if (running != null) {
+      running.set(0, count);
     }
+    List<MessageView> read = new ArrayList<>(count);
+    int at = described.position();
+    for (int index = 0; index < count; index++) {
+      read.add(new MessageView(described.array(), at, this, index));
+      at = Records.end(described.array(), at);
+    }
+    described.position(at);
     messages = Collections.unmodifiableList(read);
   }
 
@@ -40,8 +62,12 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
 
   /** Takes over a batch. Does not read the data after its messages. */
   static MessageBatch take(ByteBuffer described) {
-    return new MessageBatch(
-        new State(described.getLong(), Native::batchRelease, "batch"), described);
+    MessageBatch batch =
+        new MessageBatch(new State(described.getLong(), Native::batchRelease, "batch"), described);
+    if (!batch.isEmpty()) {
+      MappedFiles.add(batch.file, batch);
+    }
+    return batch;
   }
 
   /**
@@ -108,28 +134,85 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
     return messages.iterator();
   }
 
-  byte[] copyBody(int index) {
-    return call(batch -> Native.batchBody(batch, index));
+  /** Returns whether {@link #close()} was called. */
+  @Override
+  public boolean isClosed() {
+    return isClosed;
   }
 
-  byte[] copyContent(int index) {
-    return call(batch -> Native.batchContent(batch, index));
+  /** Frees the log files. Calls that are already running end first. A second call does nothing. */
+  @Override
+  public void close() {
+    isClosed = true;
+    super.close();
+    copies = null;
   }
 
-  ByteBuffer showBody(int index) {
-    long pin = call(batch -> Native.batchPin(batch, index));
-    State state = new State(pin, Native::pinRelease, "buffer");
-    ByteBuffer root;
-    try {
-      root = Native.pinBuffer(pin);
-    } catch (Throwable failure) {
-      state.run();
-      throw failure;
+  /** What the engine's batch had, and this object has not. */
+  private static final class Copies {
+    final byte[][] bodies;
+    final String[] ids;
+
+    Copies(int count) {
+      bodies = new byte[count][];
+      ids = new String[count];
     }
-    // Each view of a direct buffer refers to the buffer from which it was made. So the root is
-    // garbage collected last, and the cleaner releases the pin only then.
-    CLEANER.register(root, state);
-    return root.asReadOnlyBuffer();
+  }
+
+  private Copies copies() {
+    Copies own = copies;
+    if (own == null || isClosed) {
+      throw closed("batch");
+    }
+    return own;
+  }
+
+  /** Notes that a delivery needs the engine no more. */
+  synchronized void endAttempt(int index) {
+    running.clear(index);
+  }
+
+  private synchronized boolean hasRunning() {
+    return running != null && !running.isEmpty();
+  }
+
+  /** Returns whether its oldest file is deleted. Null if it keeps no file. */
+  @Nullable Boolean isFileDeleted() {
+    return callOr(Native::batchIsFileDeleted, () -> null);
+  }
+
+  /** Copies large bodies, and releases the engine's batch, unless a running attempt needs that. */
+  void unmap() {
+    long bytes = messages.stream().mapToLong(it -> it.hasBody() ? 0 : it.bodySizeBytes()).sum();
+    if (hasRunning() || !MappedFiles.hasRoomFor(bytes)) {
+      return;
+    }
+    Copies made = new Copies(size());
+    for (int index = 0; index < size(); index++) {
+      int at = index;
+      if (!get(at).hasBody()) {
+        made.bodies[at] = callOr(batch -> Native.batchBody(batch, at), () -> null);
+      }
+      made.ids[at] = running == null ? null : deliveryId(at);
+    }
+    MappedFiles.count(made, bytes);
+    copies = made;
+    super.close();
+  }
+
+  String deliveryId(int index) {
+    return callOr(
+        batch -> new String(Native.batchDeliveryId(batch, index), StandardCharsets.UTF_8),
+        () -> copies().ids[index]);
+  }
+
+  byte[] copyBody(int index) {
+    return callOr(batch -> Native.batchBody(batch, index), () -> copies().bodies[index].clone());
+  }
+
+  /** Returns a pin for the mapping of a message. 0 if the batch has given up its files. */
+  long pin(int index) {
+    return callOr(batch -> Native.batchPin(batch, index), () -> 0L);
   }
 
   @Override

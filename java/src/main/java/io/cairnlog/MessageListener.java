@@ -11,9 +11,10 @@ public interface MessageListener {
    * @param deliveries the messages in the order of the queue, at least one; unmodifiable
    * @return one status for all of them. It does not count for a message after {@link
    *     Delivery#retryLater}, {@link Delivery#giveUp} or {@link Delivery#giveBack}
-   * @throws Exception is logged, and means {@link ConsumeStatus#RETRY_LATER}. But an {@link
-   *     InterruptedException} or a {@link java.util.concurrent.CancellationException}, also as a
-   *     cause, means {@link ConsumeStatus#GIVE_BACK}
+   * @throws Exception is logged, and means {@link ConsumeStatus#RETRY_LATER}. While the consumer,
+   *     the store or the virtual machine stops, an {@link InterruptedException} or a {@link
+   *     java.util.concurrent.CancellationException}, also as a cause, means {@link
+   *     ConsumeStatus#GIVE_BACK}
    */
   ConsumeStatus consume(List<Delivery> deliveries) throws Exception;
 }

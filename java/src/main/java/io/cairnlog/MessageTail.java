@@ -11,29 +11,24 @@ import java.util.Optional;
  *
  * <p>In a {@code for} loop it ends at the last message. Later loops continue with new messages.
  * {@link #next(Duration)} waits for new messages instead. Messages that retention has deleted are
- * skipped. Messages that you have read stay valid, and keep their log files mapped while you use
- * them.
+ * skipped. Messages that you have read stay valid.
  */
 public final class MessageTail extends NativeHandle
     implements Iterator<MessageView>, Iterable<MessageView> {
-  /** Keeps the store from being garbage collected, which would close it. */
-  private final ReadableStore store;
-
   private final String topic;
-
-  /** Whether this follows all queues of a topic. Then its offsets are physical offsets. */
-  private final boolean ofTopic;
-
-  private MessageBatch batch;
-  private int index;
-  private long nextOffset;
+  private final RecordSource source;
+  private final ReadAhead ahead;
 
   MessageTail(long tail, ReadableStore store, String topic, int queueId, long from) {
     super(new State(tail, Native::tailRelease, "tail"));
-    this.store = store;
     this.topic = topic;
-    this.ofTopic = queueId == Message.ANY_QUEUE;
-    this.nextOffset = from;
+    this.source = new RecordSource(store, this, queueId != Message.ANY_QUEUE, from);
+    this.ahead = new ReadAhead(source);
+  }
+
+  /** Returns a cursor in place of this iterator, which has not been used. */
+  MessageCursor toCursor() {
+    return new MessageCursor(source, this);
   }
 
   /**
@@ -42,11 +37,7 @@ public final class MessageTail extends NativeHandle
    * {@link ReadableStore#follow(String)}.
    */
   public long offset() {
-    if (batch == null) {
-      return nextOffset;
-    }
-    MessageView next = batch.get(index);
-    return ofTopic ? next.physicalOffset() : next.queueOffset();
+    return ahead.offset();
   }
 
   /** Returns this object at its present position, for use in a {@code for} loop. */
@@ -63,7 +54,7 @@ public final class MessageTail extends NativeHandle
    */
   @Override
   public boolean hasNext() {
-    return readAhead(0);
+    return ahead.has();
   }
 
   /**
@@ -74,9 +65,9 @@ public final class MessageTail extends NativeHandle
   @Override
   public MessageView next() {
     if (!hasNext()) {
-      throw new NoSuchElementException("the queue ends for now at " + nextOffset);
+      throw new NoSuchElementException("the queue ends for now at " + offset());
     }
-    return take();
+    return ahead.take();
   }
 
   /**
@@ -87,36 +78,7 @@ public final class MessageTail extends NativeHandle
    * @throws CorruptionException if the queue points to something that is not its message
    */
   public Optional<MessageView> next(Duration limit) {
-    return Optional.ofNullable(
-        Waiting.inSlices(limit, milliseconds -> readAhead(milliseconds) ? take() : null));
-  }
-
-  private MessageView take() {
-    MessageView message = batch.get(index++);
-    if (index == batch.size()) {
-      batch = null;
-    }
-    return message;
-  }
-
-  /** Reads the next messages if {@code batch} has none left. Returns false if there are none. */
-  private boolean readAhead(long milliseconds) {
-    return store.call(opened -> call(tail -> readMore(tail, milliseconds)));
-  }
-
-  private boolean readMore(long tail, long milliseconds) {
-    if (batch != null) {
-      return true;
-    }
-    MessageBatch read = MessageBatch.take(Native.tailNext(tail, milliseconds));
-    nextOffset = read.nextOffset();
-    if (read.isEmpty()) {
-      read.close();
-      return false;
-    }
-    batch = read;
-    index = 0;
-    return true;
+    return ahead.next(limit);
   }
 
   @Override

@@ -1,9 +1,11 @@
 package io.cairnlog;
 
+import java.lang.ref.WeakReference;
 import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -15,74 +17,78 @@ import java.util.Optional;
  *
  * <p>{@link #body()}, {@link #bodyBuffer()}, {@link #content()} and {@link #text()} work until the
  * {@link MessageBatch} of the message is closed. All other values, and buffers that you already
- * have, stay valid, also after the store is closed.
+ * have, stay valid, also after the store is closed. A field is decoded when you ask for it.
  */
 public final class MessageView {
   /** Properties that would change the append of a new message that has them. */
   private static final List<String> OF_ONE_MESSAGE =
-      List.of("DELAY", "WAIT", "INNER_MULTI_QUEUE_OFFSET");
+      List.of("DELAY", "WAIT", "INNER_MULTI_QUEUE_OFFSET", "CAIRN_ERRORS");
 
-  private final MessageBatch batch;
+  /** The array with the record, and the index of its prefix. See {@link Records}. */
+  private final byte[] records;
+
+  private final int at;
+
+  /** The batch and the index in it, or otherwise the store. They know the log file. */
+  private final @Nullable MessageBatch batch;
+
   private final int index;
-  private final int sizeBytes;
-  private final int magic;
-  private final int bodyCrc;
-  private final int queueId;
-  private final int flag;
-  private final long queueOffset;
-  private final long physicalOffset;
-  private final int sysFlag;
-  private final long bornTimestampMs;
-  private final long storeTimestampMs;
-  private final int reconsumeTimes;
-  private final long preparedTransactionOffset;
-  private final int bodySizeBytes;
-  private final InetSocketAddress bornHost;
-  private final InetSocketAddress storeHost;
-  private final String topic;
-  /** All properties, also those of {@link #OF_ONE_MESSAGE}. */
-  private final Map<String, String> stored;
-  private final Map<String, String> properties;
-  private final List<String> keys;
-  private final String offsetMessageId;
+  private final @Nullable WeakReference<ReadableStore> store;
 
-  /** Reads the fields in the order in which outcome.rs writes them. */
-  MessageView(MessageBatch batch, int index, ByteBuffer from) {
+  /** Decoded at their first use. Threads that do this at the same time get equal ones. */
+  private @Nullable Properties properties;
+
+  private static final class Properties {
+    /** Also those of {@link #OF_ONE_MESSAGE}. */
+    final Map<String, String> stored;
+
+    final Map<String, String> shown;
+
+    Properties(Map<String, String> pairs) {
+      stored = pairs;
+      if (!Collections.disjoint(pairs.keySet(), OF_ONE_MESSAGE)) {
+        pairs = new LinkedHashMap<>(pairs);
+        pairs.keySet().removeAll(OF_ONE_MESSAGE);
+      }
+      shown = Collections.unmodifiableMap(pairs);
+    }
+  }
+
+  MessageView(byte[] records, int at, MessageBatch batch, int index) {
+    this.records = records;
+    this.at = at;
     this.batch = batch;
     this.index = index;
-    sizeBytes = from.getInt();
-    magic = from.getInt();
-    bodyCrc = from.getInt();
-    queueId = from.getInt();
-    flag = from.getInt();
-    queueOffset = from.getLong();
-    physicalOffset = from.getLong();
-    sysFlag = from.getInt();
-    bornTimestampMs = from.getLong();
-    storeTimestampMs = from.getLong();
-    reconsumeTimes = from.getInt();
-    preparedTransactionOffset = from.getLong();
-    bodySizeBytes = from.getInt();
-    bornHost = AppendResult.readHost(from);
-    storeHost = AppendResult.readHost(from);
-    topic = Wire.readText(from);
-    Map<String, String> pairs = new LinkedHashMap<>();
-    for (int left = from.getInt(); left > 0; left--) {
-      String name = Wire.readText(from);
-      pairs.put(name, Wire.readText(from));
+    this.store = null;
+  }
+
+  /** For a record that has its body. */
+  MessageView(byte[] records, int at, WeakReference<ReadableStore> store) {
+    this.records = records;
+    this.at = at;
+    this.batch = null;
+    this.index = 0;
+    this.store = store;
+  }
+
+  /** Reads a message that is a part of a result. */
+  static MessageView read(ByteBuffer from) {
+    return new MessageView(Wire.readBytes(from), 0, new WeakReference<>(null));
+  }
+
+  /** Returns whether the body was copied with the record. */
+  boolean hasBody() {
+    return Records.hasBody(records, at);
+  }
+
+  private int intAt(int field) {
+    return Records.intAt(records, at + field);
+  }
+
+  private void checkBatch() {
+    if (batch != null && batch.isClosed()) {
+      throw NativeHandle.closed("batch");
     }
-    stored = pairs;
-    if (!Collections.disjoint(OF_ONE_MESSAGE, pairs.keySet())) {
-      pairs = new LinkedHashMap<>(pairs);
-      pairs.keySet().removeAll(OF_ONE_MESSAGE);
-    }
-    properties = Collections.unmodifiableMap(pairs);
-    List<String> found = new ArrayList<>();
-    for (int left = from.getInt(); left > 0; left--) {
-      found.add(Wire.readText(from));
-    }
-    keys = Collections.unmodifiableList(found);
-    offsetMessageId = Wire.readText(from);
   }
 
   /**
@@ -91,18 +97,42 @@ public final class MessageView {
    * @throws StoreClosedException if the batch is closed
    */
   public byte[] body() {
-    return batch.copyBody(index);
+    checkBatch();
+    if (!hasBody()) {
+      return batch.copyBody(index);
+    }
+    int begin = Records.bodyIndex(records, at);
+    return Arrays.copyOfRange(records, begin, begin + bodySizeBytes());
   }
 
   /**
    * Returns the body without copying it.
    *
    * @return a read-only direct buffer over the log file. The file stays mapped while you use the
-   *     buffer or a view of it, also after the batch and the store are closed
+   *     buffer or a view of it, also after the batch and the store are closed, and until it is
+   *     garbage collected. If the store has given up the file before, it is a copy
    * @throws StoreClosedException if the batch is closed
    */
   public ByteBuffer bodyBuffer() {
-    return batch.showBody(index);
+    checkBatch();
+    long file = Records.longAt(records, at + Records.FILE);
+    ByteBuffer whole = FileBuffers.find(file);
+    if (whole == null && (whole = FileBuffers.add(file, pin(file))) == null) {
+      return FileBuffers.copyOf(body());
+    }
+    int begin = intAt(Records.INDEX_IN_FILE) + Records.bodyIndex(records, at) - at - Records.SIZE;
+    return whole.duplicate().limit(begin + bodySizeBytes()).position(begin).slice();
+  }
+
+  /** Returns a pin for the mapping that had the record, or 0 if that is gone. */
+  private long pin(long file) {
+    if (batch != null) {
+      return batch.pin(index);
+    }
+    ReadableStore opened = store.get();
+    return opened == null
+        ? 0
+        : opened.callOr(pointer -> Native.storePin(pointer, physicalOffset(), file), () -> 0L);
   }
 
   /**
@@ -112,7 +142,8 @@ public final class MessageView {
    * @throws StoreClosedException if the batch is closed
    */
   public byte[] content() {
-    return batch.copyContent(index);
+    boolean isPlain = (sysFlag() & Records.COMPRESSED) == 0;
+    return isPlain ? body() : Native.contentOf(body(), sysFlag(), physicalOffset());
   }
 
   /**
@@ -127,82 +158,82 @@ public final class MessageView {
 
   /** Returns the size of the body, in bytes. */
   public int bodySizeBytes() {
-    return bodySizeBytes;
+    return Records.bodySize(records, at);
   }
 
   /** Returns the size of the record, in bytes. */
   public int sizeBytes() {
-    return sizeBytes;
+    return intAt(Records.SIZE);
   }
 
   /** Returns the magic number of the record: 0xDAA320A7 (V1) or 0xDAA320AB (V2). */
   public int magic() {
-    return magic;
+    return intAt(Records.MAGIC);
   }
 
   /** Returns the stored CRC-32 of the body, without its highest bit. */
   public int bodyCrc() {
-    return bodyCrc;
+    return intAt(Records.BODY_CRC);
   }
 
   /** Returns the topic. */
   public String topic() {
-    return topic;
+    return Records.topic(records, at);
   }
 
   /** Returns the queue of the topic. */
   public int queueId() {
-    return queueId;
+    return intAt(Records.QUEUE_ID);
   }
 
   /** Returns the producer's own number. */
   public int flag() {
-    return flag;
+    return intAt(Records.FLAG);
   }
 
   /** Returns the queue offset of the message. */
   public long queueOffset() {
-    return queueOffset;
+    return Records.queueOffset(records, at);
   }
 
   /** Returns the physical offset of the record. */
   public long physicalOffset() {
-    return physicalOffset;
+    return Records.physicalOffset(records, at);
   }
 
   /** Returns the physical offset after the record. */
   public long endOffset() {
-    return physicalOffset + sizeBytes;
+    return physicalOffset() + sizeBytes();
   }
 
   /** Returns RocketMQ's system flags. */
   public int sysFlag() {
-    return sysFlag;
+    return intAt(Records.SYS_FLAG);
   }
 
   /** Returns the producer's clock, in milliseconds since the Unix epoch. */
   public long bornTimestampMs() {
-    return bornTimestampMs;
+    return Records.longAt(records, at + Records.BORN_TIMESTAMP);
   }
 
   /** Returns the producer's address. */
   public InetSocketAddress bornHost() {
-    return bornHost;
+    return host(at + Records.BORN_HOST, Records.BORN_HOST_V6);
   }
 
   /** Returns the store's clock at the append, in milliseconds since the Unix epoch. */
   public long storeTimestampMs() {
-    return storeTimestampMs;
+    return Records.longAt(records, Records.storeTimestampIndex(records, at));
   }
 
   /** Returns the store's address. */
   public InetSocketAddress storeHost() {
-    return storeHost;
+    return host(Records.storeTimestampIndex(records, at) + 8, Records.STORE_HOST_V6);
   }
 
   /** Returns how often the message was consumed before. */
   public int reconsumeTimes() {
-    return reconsumeTimes;
+    return Records.intAt(records, Records.bodyIndex(records, at) + Records.RECONSUME_TIMES);
   }
 
   /**
@@ -210,23 +241,24 @@ public final class MessageView {
    * messages.
    */
   public long preparedTransactionOffset() {
-    return preparedTransactionOffset;
+    int body = Records.bodyIndex(records, at);
+    return Records.longAt(records, body + Records.PREPARED_TRANSACTION_OFFSET);
   }
 
   /**
    * Returns the properties in their stored order, unmodifiable, to append a message with the same
    * ones. If a name occurs twice, the last value counts.
    *
-   * <p>{@code DELAY}, {@code WAIT} and {@code INNER_MULTI_QUEUE_OFFSET} are left out, because they
-   * would act on the new message, too. {@link #property} finds them.
+   * <p>{@code DELAY}, {@code WAIT}, {@code INNER_MULTI_QUEUE_OFFSET} and {@code CAIRN_ERRORS} are
+   * left out, because they would act on the new message, too. {@link #property} finds them.
    */
   public Map<String, String> properties() {
-    return properties;
+    return decoded().shown;
   }
 
   /** Returns the value of a property. Empty if there is none. */
   public Optional<String> property(String name) {
-    return Optional.ofNullable(stored.get(name));
+    return Optional.ofNullable(decoded().stored.get(name));
   }
 
   /** Returns the tag. Empty if there is none. */
@@ -236,7 +268,9 @@ public final class MessageView {
 
   /** Returns the keys, unmodifiable. */
   public List<String> keys() {
-    return keys;
+    List<String> keys = new ArrayList<>(Arrays.asList(property("KEYS").orElse("").split(" ")));
+    keys.removeIf(String::isEmpty);
+    return Collections.unmodifiableList(keys);
   }
 
   /**
@@ -244,13 +278,33 @@ public final class MessageView {
    * offset, in hexadecimal digits.
    */
   public String offsetMessageId() {
-    return offsetMessageId;
+    int host = Records.storeTimestampIndex(records, at) + 8;
+    byte[] address = address(host, Records.STORE_HOST_V6);
+    return AppendResult.offsetMessageId(address, port(host + address.length), physicalOffset());
+  }
+
+  private Properties decoded() {
+    Properties known = properties;
+    return known != null ? known : (properties = new Properties(Records.properties(records, at)));
+  }
+
+  private byte[] address(int host, int v6) {
+    return Arrays.copyOfRange(records, host, host + Records.addressBytes(records, at, v6));
+  }
+
+  private int port(int field) {
+    return Records.intAt(records, field) & 0xFFFF;
+  }
+
+  private InetSocketAddress host(int host, int v6) {
+    byte[] address = address(host, v6);
+    return AppendResult.host(address, port(host + address.length));
   }
 
   @Override
   public String toString() {
     return String.format(
         "MessageView[topic=%s, queueId=%s, queueOffset=%s, physicalOffset=%s, bodySizeBytes=%s]",
-        topic, queueId, queueOffset, physicalOffset, bodySizeBytes);
+        topic(), queueId(), queueOffset(), physicalOffset(), bodySizeBytes());
   }
 }

@@ -58,6 +58,11 @@ final class MetricsBean implements StoreMetricsMXBean {
   }
 
   @Override
+  public boolean isFenced() {
+    return number(metrics -> metrics.fenced() ? 1L : 0L) == 1;
+  }
+
+  @Override
   public Distribution getAppend() {
     return distribution(StoreMetrics::append);
   }

@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 1755349391;
+  static final int ABI_VERSION = 1678150980;
 
   private Native() {}
 
@@ -14,7 +14,7 @@ final class Native {
 
   static native byte[] storePlanRecovery(byte[] request, RecoveryProgressListener listener);
 
-  static native long[] storeBackup(byte[] request, byte[] destination);
+  static native byte[] storeBackup(byte[] request, byte[] destination);
 
   static native void storeStopListeners(long store);
 
@@ -30,7 +30,7 @@ final class Native {
   static native void storeAppendAll(long store, long scratch, int length, int capacity);
 
   static native void storeEvery(
-      long store, long scratch, int length, int capacity, byte[] schedule, byte[] key);
+      long store, long scratch, int length, int capacity, byte[] schedule, byte[] zone, byte[] key);
 
   static native void storeAppendBatch(
       long store, long scratch, int length, int capacity, boolean inner);
@@ -41,19 +41,15 @@ final class Native {
 
   static native boolean storeWaitReadable(long store, long offset, long limitMs);
 
+  static native boolean storeIsRemote(long store);
+
+  static native boolean storeAppendsWait(long store);
+
   static native long[] storePositions(long store);
 
   static native long[] storeRange(long store);
 
-  static native void storeCreateTopic(long store, byte[] topic, int queueCount);
-
-  static native void storeCreatePriorityTopic(long store, byte[] topic, int priorities);
-
-  static native long storeNextQueueOffset(long store, byte[] topic, int queueId);
-
   static native long storeSegmentSizeBytes(long store);
-
-  static native byte[] storeStats(long store);
 
   static native byte[] storeMetrics(long store);
 
@@ -67,27 +63,18 @@ final class Native {
 
   static native byte[] storeReadLog(long store, long from, int maxMessages, int maxBytes);
 
+  static native void storeCopyRecords(
+      long store, long from, long scratch, int capacity, boolean takesLarge);
+
+  static native long storePin(long store, long offset, long file);
+
   static native byte[] storeRead(long store, byte[] request);
 
   static native byte[] storeQueryKey(long store, byte[] request);
 
   static native byte[] storeDelays(long store, byte[] request);
 
-  static native long storeCancel(long store, byte[] topic, byte[] key, boolean ready);
-
-  static native byte[] storeBacklog(long store, byte[] group, byte[] topic);
-
   static native byte[] storeBacklogsToPrometheus(long store, byte[] name);
-
-  static native byte[] storeJobState(long store, byte[] group, byte[] id);
-
-  static native boolean storeRetryDeadLetter(long store, byte[] group, byte[] id);
-
-  static native boolean storeDeleteDeadLetter(long store, byte[] group, byte[] id);
-
-  static native void storePurgeTopic(long store, byte[] topic);
-
-  static native boolean storeDeleteTopic(long store, byte[] topic);
 
   static native byte[] storeFindByMessageId(long store, byte[] topic, byte[] id);
 
@@ -96,41 +83,14 @@ final class Native {
   static native long storeOffsetAtTime(
       long store, byte[] topic, int queueId, long timeMs, boolean upper);
 
-  static native byte[] storeTopics(long store);
-
-  static native int[] storeQueuesOf(long store, byte[] topic);
-
   static native boolean storeWaitMessage(
       long store, byte[] topic, int queueId, long offset, long limitMs);
 
   static native boolean storeWaitDispatched(long store, long end, long limitMs);
 
-  static native long storeDispatchedOffset(long store);
-
-  static native byte[] storeDispatchError(long store);
-
-  static native byte[] storeGroups(long store);
-
-  static native byte[] storeGroupProgress(long store, byte[] group);
-
-  static native long storeConsumerOffset(long store, byte[] group, byte[] topic, int queueId);
-
-  static native void storeCommitOffset(
-      long store, byte[] group, byte[] topic, int queueId, long offset);
-
-  static native long storeRetryDeadLetters(long store, byte[] group);
-
-  static native boolean storeDeleteGroup(long store, byte[] group);
-
-  static native void storePersistOffsets(long store);
-
   static native void storeBeginTransaction(long store, long scratch, int length, int capacity);
 
   static native byte[] storeCommitTransaction(long store, long half);
-
-  static native void storeRollbackTransaction(long store, long half);
-
-  static native long[] storeOpenTransactions(long store);
 
   static native long storeSetTransactionChecker(long store);
 
@@ -140,21 +100,19 @@ final class Native {
 
   static native void checkerRelease(long checker);
 
-  static native long[] storeRemoveExpired(long store);
-
-  static native long[] storeRemoveConsumed(long store);
-
-  static native long[] storeRemoveBefore(long store, long offset);
-
   static native void checkFilter(int kind, byte[] expression);
 
   static native long tailOpen(long store, byte[] request);
 
-  static native byte[] tailNext(long tail, long limitMs);
+  static native byte[] tailNext(long tail);
+
+  static native void tailCopyRecords(long tail, long scratch, int capacity, boolean takesLarge);
+
+  static native void tailWait(long tail, long limitMs);
 
   static native void tailRelease(long tail);
 
-  static native long consumerOpen(long store, byte[] request, boolean forListener);
+  static native long consumerOpen(long store, byte[] request);
 
   static native byte[] consumerPoll(long consumer, int maxMessages, long limitMs);
 
@@ -172,9 +130,9 @@ final class Native {
 
   static native boolean batchSetStarted(long batch, int index, boolean isStarted);
 
-  static native boolean consumerExtend(long consumer, long batch, int index, long timeMs);
+  static native boolean batchIsCancelled(long batch, int index);
 
-  static native void consumerRetryAllLater(long consumer, long batch);
+  static native boolean consumerExtend(long consumer, long batch, int index, long timeMs);
 
   static native boolean consumerSeek(long consumer, byte[] topic, int queueId, long offset);
 
@@ -190,11 +148,58 @@ final class Native {
 
   static native void consumerRelease(long consumer);
 
+  static native long listenerOpen(long store, byte[] request, int threads, int maxBatch);
+
+  static native long listenerConsumer(long listener);
+
+  static native byte[] listenerNext(long listener, int thread);
+
+  static native int listenerStatusAfter(
+      long listener, int thread, byte[] causes, boolean mayBeStop);
+
+  static native void listenerFinish(long listener, int thread, int status);
+
+  static native boolean listenerHasTimeout(long listener);
+
+  static native long[] listenerNextOverdue(long listener);
+
+  static native boolean listenerIsRunning(long listener, int thread, long call);
+
+  static native void listenerStop(long listener);
+
+  static native void listenerEndThread(long listener, int thread);
+
+  static native byte[] listenerState(long listener);
+
+  static native void listenerRelease(long listener);
+
+  static native long outboxNew(byte[] dialect, byte[] table);
+
+  static native void outboxRelease(long outbox);
+
+  static native byte[] outboxSchema(long outbox);
+
+  static native byte[] outboxInsert(long outbox, long store, byte[] message);
+
+  static native long outboxPauseMs(long outbox);
+
+  static native byte[] outboxMetricsQuery(long outbox);
+
+  static native byte[] outboxMetrics(byte[] rows, byte[] store);
+
+  static native long relayNew(long outbox);
+
+  static native void relayRelease(long relay);
+
+  static native byte[] relayAdvance(long relay, long store, byte[] rows);
+
   static native long queueOpen(long store, byte[] topic, int queueId);
 
   static native void queueRelease(long queue);
 
   static native void queueAppend(long queue, long scratch, int length, int capacity);
+
+  static native void queueAppendBody(long queue, long scratch, int length, int capacity);
 
   static native void queueAppendAsync(
       long queue, long scratch, int length, int capacity, long token);
@@ -203,13 +208,15 @@ final class Native {
 
   static native byte[] batchBody(long batch, int index);
 
-  static native byte[] batchContent(long batch, int index);
-
   static native byte[] batchDeliveryId(long batch, int index);
 
   static native void batchNoteError(long batch, int index, byte[] error);
 
   static native long batchPin(long batch, int index);
+
+  static native boolean batchIsFileDeleted(long batch);
+
+  static native byte[] contentOf(byte[] body, int sysFlag, long offset);
 
   static native void batchRelease(long batch);
 
@@ -218,6 +225,10 @@ final class Native {
   static native void pinRelease(long pin);
 
   static native long scratchAddress(java.nio.ByteBuffer scratch);
+
+  static native java.nio.ByteBuffer scratchAllocate(int capacity);
+
+  static native void scratchFree(long scratch, int capacity);
 
   static native byte[] awaitCompletions();
 
@@ -232,4 +243,88 @@ final class Native {
   static native long liveObjectCount();
 
   static native void panicForTest();
+
+  static native void storeCreateTopic(long store, byte[] topic, int queueCount);
+
+  static native void storeCreatePriorityTopic(long store, byte[] topic, int priorities);
+
+  static native byte[] storeTopics(long store);
+
+  static native byte[] storeQueuesOf(long store, byte[] topic);
+
+  static native byte[] storeNextQueueOffset(long store, byte[] topic, int queueId);
+
+  static native void storePurgeTopic(long store, byte[] topic);
+
+  static native byte[] storeDeleteTopic(long store, byte[] topic);
+
+  static native byte[] storeBacklog(long store, byte[] group, byte[] topic);
+
+  static native byte[] storeJobState(long store, byte[] group, byte[] id);
+
+  static native byte[] storeJobPage(
+      long store, byte[] group, byte[] topic, byte[] state, byte[] cursor, int limit);
+
+  static native byte[] storeJob(long store, byte[] group, byte[] id);
+
+  static native byte[] storeSeries(long store, byte[] topic);
+
+  static native byte[] storeWorkers(long store, byte[] group);
+
+  static native void storePause(long store, byte[] group, byte[] topic);
+
+  static native void storeResume(long store, byte[] group, byte[] topic);
+
+  static native byte[] storeRunNow(long store, byte[] group, byte[] id);
+
+  static native byte[] storeRunSeriesNow(long store, byte[] topic, byte[] key);
+
+  static native byte[] storeRetryJobs(long store, byte[] group, byte[] topic, byte[] state);
+
+  static native byte[] storeDeleteJobs(long store, byte[] group, byte[] topic, byte[] state);
+
+  static native byte[] storeCancelJob(long store, byte[] id);
+
+  static native byte[] storeCancel(long store, byte[] topic, byte[] key);
+
+  static native byte[] storeCancelReady(long store, byte[] topic, byte[] key);
+
+  static native byte[] storeRetryDeadLetters(long store, byte[] group);
+
+  static native byte[] storeRetryDeadLetter(long store, byte[] group, byte[] id);
+
+  static native byte[] storeDeleteDeadLetter(long store, byte[] group, byte[] id);
+
+  static native byte[] storeGroups(long store);
+
+  static native byte[] storeGroupProgress(long store, byte[] group);
+
+  static native byte[] storeConsumerOffset(long store, byte[] group, byte[] topic, int queueId);
+
+  static native void storeCommitOffset(
+      long store, byte[] group, byte[] topic, int queueId, long offset);
+
+  static native void storePersistOffsets(long store);
+
+  static native byte[] storeDeleteGroup(long store, byte[] group);
+
+  static native byte[] storeUnsubscribe(long store, byte[] group, byte[] topic);
+
+  static native void storeRollbackTransaction(long store, long halfOffset);
+
+  static native byte[] storeOpenTransactions(long store);
+
+  static native byte[] storeRemoveExpired(long store);
+
+  static native byte[] storeRemoveConsumed(long store);
+
+  static native byte[] storeRemoveBefore(long store, long offset);
+
+  static native byte[] storeStats(long store);
+
+  static native byte[] storeDispatchedOffset(long store);
+
+  static native byte[] storeDispatchError(long store);
+
+  static native byte[] storeFailure(long store);
 }

@@ -3,6 +3,7 @@ package io.cairnlog;
 import java.lang.ref.Cleaner;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.LongConsumer;
+import java.util.function.Supplier;
 
 /**
  * A handle of an engine object, which can be closed during calls on other threads.
@@ -38,10 +39,27 @@ abstract class NativeHandle implements AutoCloseable {
   }
 
   /** Makes a call of the engine. */
-  final <T> T call(Call<T> call) {
+  <T> T call(Call<T> call) {
+    return callHere(call);
+  }
+
+  /** Makes a call of the engine on the current thread, also if that is virtual. */
+  final <T> T callHere(Call<T> call) {
     long pointer = enter();
     try {
       return call.with(pointer);
+    } finally {
+      leave();
+    }
+  }
+
+  /** Like {@link #callHere}. If the object is closed, returns what {@code closed} gives. */
+  final <T> T callOr(Call<T> call, Supplier<T> closed) {
+    if (!state.tryEnter()) {
+      return closed.get();
+    }
+    try {
+      return call.with(state.pointer);
     } finally {
       leave();
     }
@@ -69,8 +87,18 @@ abstract class NativeHandle implements AutoCloseable {
     }
   }
 
+  /** The exception of a call after the close. */
+  static CairnException closed(String name) {
+    return new CairnException.Failure(Status.STORE_CLOSED, "the " + name + " was closed")
+        .toException();
+  }
+
   /** Returns whether {@link #close()} was called. */
-  public final boolean isClosed() {
+  public boolean isClosed() {
+    return isReleased();
+  }
+
+  final boolean isReleased() {
     return state.word.get() < 0;
   }
 
@@ -100,14 +128,20 @@ abstract class NativeHandle implements AutoCloseable {
     }
 
     long enter() {
+      if (!tryEnter()) {
+        throw closed(name);
+      }
+      return pointer;
+    }
+
+    boolean tryEnter() {
       while (true) {
         long seen = word.get();
         if (seen < 0) {
-          throw new CairnException.Failure(Status.STORE_CLOSED, "the " + name + " was closed")
-              .toException();
+          return false;
         }
         if (word.compareAndSet(seen, seen + 1)) {
-          return pointer;
+          return true;
         }
       }
     }

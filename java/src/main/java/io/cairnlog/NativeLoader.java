@@ -1,5 +1,6 @@
 package io.cairnlog;
 
+import java.io.File;
 import java.io.IOException;
 import java.io.InputStream;
 import java.net.URL;
@@ -60,6 +61,7 @@ final class NativeLoader {
     if (loaded) {
       return;
     }
+    refuseRelocation();
     List<String> tried = new ArrayList<>();
     String path = System.getProperty(PATH_PROPERTY);
     boolean found =
@@ -75,16 +77,58 @@ final class NativeLoader {
     loaded = true;
   }
 
+  private static void refuseRelocation() {
+    // A tool that relocates packages also changes their names in texts, but not this one.
+    String own = String.join(".", "io", "cairnlog");
+    String found = NativeLoader.class.getPackageName();
+    if (!found.equals(own)) {
+      throw new UnsatisfiedLinkError(
+          String.format(
+              "the package %s was relocated (shaded, renamed) to %s, where its native library"
+                  + " cannot find it; exclude %1$s from the relocation",
+              own, found));
+    }
+  }
+
+  /** Loads a file, or a copy of it if another class loader has the file. */
   private static boolean tryFile(Path file, String origin, List<String> tried) {
+    return loadFile(file, origin, tried) || isTaken(tried) && tryCopy(file, origin, tried);
+  }
+
+  private static boolean loadFile(Path file, String origin, List<String> tried) {
     try {
       System.load(file.toAbsolutePath().toString());
       return checkAbi(origin + " " + file, tried);
     } catch (UnsatisfiedLinkError refused) {
       String reason = String.valueOf(refused.getMessage());
-      String cure = origin.startsWith("jar:") ? cureFor(reason) : "";
+      String cure = origin.endsWith(" at") ? cureFor(reason) : "";
       tried.add(origin + " " + file + " (" + reason + cure + ")");
       return false;
     }
+  }
+
+  /** Returns whether the last try has failed because another class loader has the file. */
+  private static boolean isTaken(List<String> tried) {
+    return tried.get(tried.size() - 1).contains("another classloader");
+  }
+
+  private static boolean tryCopy(Path file, String origin, List<String> tried) {
+    try {
+      Path copy = Files.createTempFile(ownDirectory(), "copy-", ".so");
+      try {
+        Files.copy(file, copy, StandardCopyOption.REPLACE_EXISTING);
+        if (loadFile(copy, origin + ", a copy at", tried)) {
+          return true;
+        }
+      } finally {
+        // It stays loaded.
+        Files.delete(copy);
+      }
+    } catch (IOException refused) {
+      tried.add(origin + " (cannot be copied: " + refused + CURE + ")");
+    }
+    tried.add("without a copy, put the jar into a parent class loader that the applications share");
+    return false;
   }
 
   /**
@@ -115,21 +159,7 @@ final class NativeLoader {
       return false;
     }
     try {
-      Path file = extract(url);
-      if (tryFile(file, "jar:" + resource + " at", tried)) {
-        return true;
-      }
-      if (!tried.get(tried.size() - 1).contains("another classloader")) {
-        return false;
-      }
-      Path copy = Files.createTempFile(file.getParent(), "copy-", ".so");
-      try {
-        Files.copy(file, copy, StandardCopyOption.REPLACE_EXISTING);
-        return tryFile(copy, "jar:" + resource + " at", tried);
-      } finally {
-        // It stays loaded.
-        Files.delete(copy);
-      }
+      return tryFile(extract(url), "jar:" + resource + " at", tried);
     } catch (IOException refused) {
       tried.add("jar:" + resource + " (cannot be extracted: " + refused + CURE + ")");
       return false;
@@ -143,8 +173,14 @@ final class NativeLoader {
       return checkAbi(place, tried);
     } catch (UnsatisfiedLinkError refused) {
       tried.add(place + " (" + refused.getMessage() + ")");
-      return false;
     }
+    for (String directory : System.getProperty("java.library.path", "").split(File.pathSeparator)) {
+      Path file = Path.of(directory, System.mapLibraryName(LIBRARY));
+      if (isTaken(tried) && Files.exists(file)) {
+        return tryCopy(file, place, tried);
+      }
+    }
+    return false;
   }
 
   /** Returns {@code <os>-<arch>}, followed by {@code -musl} if that is the C library. */

@@ -4,11 +4,9 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
-import java.util.concurrent.CancellationException;
-import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
-import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.LockSupport;
+import java.util.function.BooleanSupplier;
 
 /**
  * A member of a consumer group whose messages go to a {@link MessageListener}.
@@ -18,56 +16,64 @@ import java.util.concurrent.atomic.AtomicReference;
  * ends, it waits for running calls of the listener, for at most 10 seconds.
  */
 public final class PushConsumer implements AutoCloseable {
-  /** The limit of one poll. A thread notices within this time that it must end. */
-  private static final Duration POLL = Duration.ofMillis(100);
-
-  /**
-   * The pause after a failed poll or a stopped call. It is short, because other queues may have
-   * messages.
-   */
-  private static final long PAUSE_MS = 100;
-
   private final CairnStore store;
+  private final ListenerLoop loop;
   private final Consumer consumer;
   private final MessageListener listener;
-  private final int maxBatch;
+  private final PushOptions options;
+  private final List<Worker> workers = new ArrayList<>();
   private final List<Thread> threads = new ArrayList<>();
   private final AtomicInteger running;
-  private final CountDownLatch stopping = new CountDownLatch(1);
-  private final AtomicReference<String> lastError = new AtomicReference<>();
+
+  /** Whether a close with a limit has given up. Nothing waits for the calls again then. */
+  private volatile boolean isAbandoned;
 
   private PushConsumer(
-      CairnStore store, ConsumerOptions options, PushOptions push, MessageListener listener) {
+      CairnStore store, ConsumerOptions group, PushOptions options, MessageListener listener) {
+    byte[] request = group.toBytes();
+    int count = options.threads();
     this.store = store;
-    this.consumer = store.groups().consumer(options, true);
+    this.loop =
+        new ListenerLoop(
+            store.call(handle -> Native.listenerOpen(handle, request, count, options.maxBatch())));
+    this.consumer = new Consumer(loop.call(Native::listenerConsumer), store, group);
     this.listener = listener;
-    this.maxBatch = push.maxBatch();
-    this.running = new AtomicInteger(push.threads());
-    for (int number = 0; number < push.threads(); number++) {
-      Thread thread =
-          new Thread(this::run, "cairnlog-consume-" + consumer.group() + "-" + number);
-      thread.setDaemon(!push.keepsAlive());
-      threads.add(thread);
-    }
+    this.options = options;
+    this.running = new AtomicInteger(count);
   }
 
   static PushConsumer start(
-      CairnStore store, ConsumerOptions options, PushOptions push, MessageListener listener) {
+      CairnStore store, ConsumerOptions group, PushOptions options, MessageListener listener) {
     Objects.requireNonNull(listener, "listener");
-    push.check();
-    PushConsumer consumer = new PushConsumer(store, options, push, listener);
-    Listeners.add(consumer);
+    PushConsumer consumer = new PushConsumer(store, group, options, listener);
+    consumer.startThreads();
+    return consumer;
+  }
+
+  private void startThreads() {
     int started = 0;
     try {
-      for (Thread thread : consumer.threads) {
-        thread.start();
-        started++;
+      for (int number = 0; number < options.threads(); number++) {
+        workers.add(new Worker(number));
+        String name = "cairnlog-consume-" + consumer.group() + "-" + number;
+        threads.add(options.newThread(workers.get(number), name));
       }
-      return consumer;
+      Listeners.add(this);
+      if (loop.call(Native::listenerHasTimeout)) {
+        String name = "cairnlog-overdue-" + consumer.group();
+        Thread watcher = new Thread(() -> repeat(this::watch), name);
+        watcher.setDaemon(true);
+        watcher.start();
+      }
+      for (; started < threads.size(); started++) {
+        threads.get(started).start();
+      }
     } catch (Throwable failure) {
       // A thread cannot start. The others end, and the last one leaves the group.
-      consumer.stopping.countDown();
-      consumer.ended(push.threads() - started);
+      stop();
+      for (int number = started; number < options.threads(); number++) {
+        ended(number);
+      }
       throw failure;
     }
   }
@@ -85,24 +91,49 @@ public final class PushConsumer implements AutoCloseable {
     return consumer.isClosed();
   }
 
+  /** Returns what the threads are doing. */
+  public ListenerState state() {
+    return loop.state();
+  }
+
   /**
-   * Waits until all running calls of the listener have ended, and leaves the group. An interrupt
-   * does not end the wait. A call that ends the program with {@link System#exit} does.
+   * Begins no further call of the listener, and returns at once. The consumer leaves the group
+   * after the last running call.
+   */
+  public void stop() {
+    loop.stop();
+  }
+
+  /**
+   * Stops, and waits until all running calls of the listener have ended. An interrupt does not end
+   * the wait. A call that ends the program with {@link System#exit} does.
    *
-   * <p>In the listener it returns at once. The consumer then leaves the group after the last call.
+   * <p>In the listener it returns at once.
    */
   @Override
   public void close() {
     stop();
-    if (threads.contains(Thread.currentThread())) {
-      return;
+    if (!isAbandoned && !threads.contains(Thread.currentThread())) {
+      Listeners.await(threads, Long.MAX_VALUE);
     }
-    Listeners.await(threads);
   }
 
-  /** Ends the polls. Running calls of the listener continue. */
-  void stop() {
-    stopping.countDown();
+  /**
+   * Like {@link #close()}, but waits for a limited time.
+   *
+   * @return false if calls still run. The consumer has then left the group, which redelivers their
+   *     messages, and a later close does not wait for them
+   */
+  public boolean close(Duration limit) {
+    stop();
+    if (threads.contains(Thread.currentThread())) {
+      return false;
+    }
+    Listeners.await(threads, Waiting.nanos(limit));
+    isAbandoned = state().busyThreads() > 0;
+    Listeners.remove(this);
+    consumer.close();
+    return !isAbandoned;
   }
 
   List<Thread> threads() {
@@ -113,93 +144,142 @@ public final class PushConsumer implements AutoCloseable {
     return store;
   }
 
-  private void run() {
-    try {
-      while (stopping.getCount() > 0) {
-        serve();
-        // Clear an interrupt that the listener left behind. It would end each poll at once.
-        Thread.interrupted();
+  /** Makes steps until one returns false. Any thread can run out of memory because of another. */
+  private static void repeat(BooleanSupplier step) {
+    for (boolean goesOn = true; goesOn; ) {
+      try {
+        goesOn = step.getAsBoolean();
+      } catch (OutOfMemoryError passing) {
+        LockSupport.parkNanos(100_000_000);
       }
-    } catch (StoreClosedException closed) {
-      // The consumer or the store is closed, so there are no more messages.
-    } finally {
-      ended(1);
     }
   }
 
-  private void ended(int count) {
-    if (count > 0 && running.addAndGet(-count) == 0) {
+  private boolean watch() {
+    long[] overdue = loop.nextOverdue();
+    if (overdue != null && options.interrupts()) {
+      workers.get((int) overdue[0]).interrupt(overdue[1]);
+    }
+    return overdue != null;
+  }
+
+  private void ended(int thread) {
+    loop.endThread(thread);
+    if (running.decrementAndGet() == 0) {
       consumer.close();
+      loop.close();
       Listeners.remove(this);
     }
   }
 
-  private void serve() {
-    try {
-      List<Delivery> deliveries = consumer.pollQuietly(maxBatch, POLL);
-      if (!deliveries.isEmpty()) {
-        ConsumeStatus status = ask(deliveries);
-        // An interrupt that the listener left behind must not end the wait for a stalled leader.
-        Thread.interrupted();
-        answer(deliveries, status);
+  /** The work of one thread. */
+  private final class Worker implements Runnable {
+    private final int number;
+
+    /** The status that the engine must still get for the last call. Null if it has it. */
+    private @Nullable ConsumeStatus owed;
+
+    /** The thread, while it is in the listener. */
+    private @Nullable Thread calling;
+
+    /** A call that was overdue before its thread had reached the listener, or -1. */
+    private long overdue = -1;
+
+    Worker(int number) {
+      this.number = number;
+    }
+
+    @Override
+    public void run() {
+      try {
+        repeat(this::serve);
+      } finally {
+        ended(number);
       }
-    } catch (StoreClosedException closed) {
-      throw closed;
-    } catch (CancellationException interrupted) {
-      // Consumer.interrupt has no meaning for a listener, so this thread polls again.
-    } catch (Throwable failure) {
-      // Log the same failure only once, because the store tries again every second.
-      if (!failure.toString().equals(lastError.getAndSet(failure.toString()))) {
+    }
+
+    /** Returns false if the thread must end. */
+    private boolean serve() {
+      finish();
+      // The thread can run out of memory when it has got messages, and not yet called the listener.
+      owed = ConsumeStatus.GIVE_BACK;
+      byte[] given;
+      try {
+        given = loop.next(number);
+      } catch (CairnException failure) {
         Diagnostics.report("messages of group " + consumer.group() + " cannot be read", failure);
+        return true;
       }
-      pause();
-    }
-  }
-
-  private ConsumeStatus ask(List<Delivery> deliveries) {
-    try {
-      return Objects.requireNonNull(listener.consume(deliveries), "the listener's answer");
-    } catch (Throwable failure) {
-      if (Stops.isStop(failure)) {
-        Diagnostics.warn("a listener of group " + consumer.group() + " was stopped", failure);
-        return ConsumeStatus.GIVE_BACK;
+      if (given == null) {
+        return false;
       }
-      Diagnostics.report("a listener of group " + consumer.group() + " failed", failure);
-      deliveries.forEach(delivery -> delivery.noteError(failure.toString()));
-      return ConsumeStatus.RETRY_LATER;
+      List<Delivery> deliveries = consumer.deliveries(given);
+      owed = ConsumeStatus.RETRY_LATER;
+      try {
+        owed = ask(deliveries);
+      } catch (Throwable failure) {
+        owed = loop.statusAfter(number, failure);
+        report(deliveries, failure, owed);
+      }
+      finish();
+      deliveries.forEach(delivery -> delivery.batch().endAttempt(delivery.index()));
+      return true;
     }
-  }
 
-  private void answer(List<Delivery> deliveries, ConsumeStatus status) {
-    if (status == ConsumeStatus.SUCCESS) {
-      deliveries.forEach(consumer::acknowledge);
-      return;
-    }
-    if (status == ConsumeStatus.GIVE_BACK) {
-      deliveries.forEach(consumer::giveBack);
-      // Clear an interrupt, which would end the pause. Without it, this thread could get the same
-      // messages repeatedly until the program has ended.
+    private void finish() {
+      // An interrupt that the listener left behind must not end the wait for a stalled leader.
       Thread.interrupted();
-      pause();
-      return;
+      try {
+        if (owed != null) {
+          loop.finish(number, owed);
+        }
+      } catch (CairnException failure) {
+        String group = consumer.group();
+        Diagnostics.report("a message of group " + group + " cannot be sent back", failure);
+      }
+      owed = null;
     }
-    try {
-      consumer.retryAllLater(deliveries);
-    } catch (StoreClosedException closed) {
-      throw closed;
-    } catch (CairnException failure) {
-      // These messages are redelivered.
-      String group = consumer.group();
-      Diagnostics.report("a message of group " + group + " cannot be sent back", failure);
-    }
-  }
 
-  private void pause() {
-    try {
-      stopping.await(PAUSE_MS, TimeUnit.MILLISECONDS);
-    } catch (InterruptedException e) {
-      // An interrupt has no meaning for this thread, so it continues with the next poll.
-      Thread.yield();
+    private ConsumeStatus ask(List<Delivery> deliveries) throws Exception {
+      // An interrupt from before the call is not meant for it.
+      Thread.interrupted();
+      setCalling(Thread.currentThread());
+      try {
+        return Objects.requireNonNull(listener.consume(deliveries), "the listener's answer");
+      } finally {
+        setCalling(null);
+      }
+    }
+
+    private synchronized void setCalling(@Nullable Thread thread) {
+      calling = thread;
+      if (thread != null && overdue >= 0) {
+        interrupt(overdue);
+      }
+    }
+
+    /** Interrupts a call if it still runs. */
+    synchronized void interrupt(long call) {
+      overdue = calling == null ? call : -1;
+      if (calling != null && loop.isRunning(number, call)) {
+        calling.interrupt();
+      }
+    }
+
+    private void report(List<Delivery> deliveries, Throwable failure, ConsumeStatus status) {
+      String who = "a listener of group " + consumer.group();
+      if (status == ConsumeStatus.GIVE_BACK) {
+        Diagnostics.warn(who + " was stopped", failure);
+      } else if (options.errorHandler() == null) {
+        Diagnostics.report(who + " failed", failure);
+      } else {
+        try {
+          options.errorHandler().accept(deliveries, failure);
+        } catch (Throwable alsoFailed) {
+          Diagnostics.report(who + " failed", failure);
+          Diagnostics.report("the error handler of " + who + " failed", alsoFailed);
+        }
+      }
     }
   }
 

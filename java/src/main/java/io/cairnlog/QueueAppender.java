@@ -1,6 +1,8 @@
 package io.cairnlog;
 
 import java.lang.ref.Reference;
+import java.nio.ByteBuffer;
+import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 
@@ -41,14 +43,65 @@ public final class QueueAppender extends NativeHandle {
    * @throws CairnException as {@link CairnStore#append}
    */
   public AppendResult append(Message message) {
-    if (store.waitsVirtually()) {
-      return Appending.join(appendAsync(message));
+    if (LentThreads.isVirtual() && store.appendsWait()) {
+      return store.isRemote()
+          ? store.call(opened -> append(message))
+          : Appending.appendAndPark(message, this::submit);
     }
     long queue = enter();
     try {
       return Appending.append(
           message,
           (scratch, length, capacity) -> Native.queueAppend(queue, scratch, length, capacity));
+    } finally {
+      leave();
+      Reference.reachabilityFence(store);
+    }
+  }
+
+  /**
+   * Appends a message that has only a body. Allocates nothing, up to 64 KiB.
+   *
+   * @return the physical offset of its record
+   * @throws CairnException as {@link CairnStore#append}
+   */
+  public long appendBody(byte[] body) {
+    return appendBody(body, 0, body.length);
+  }
+
+  /** Like {@link #appendBody(byte[])}, for a part of an array. */
+  public long appendBody(byte[] bytes, int offset, int length) {
+    Objects.checkFromIndexSize(offset, length, bytes.length);
+    if (LentThreads.isVirtual() && store.appendsWait()) {
+      return appendBody(ByteBuffer.wrap(bytes, offset, length));
+    }
+    try (Scratch scratch = Scratch.withCapacity(Math.max(length, AppendResult.BYTES))) {
+      scratch.buffer().put(bytes, offset, length);
+      return appendBody(scratch);
+    }
+  }
+
+  /**
+   * Like {@link #appendBody(byte[])}, for the remaining bytes of a buffer. Its position is the same
+   * afterwards, but no other thread may use it meanwhile.
+   */
+  public long appendBody(ByteBuffer body) {
+    if (LentThreads.isVirtual() && store.appendsWait()) {
+      return append(Message.builder(topic, body).build()).physicalOffset();
+    }
+    try (Scratch scratch = Scratch.withCapacity(Math.max(body.remaining(), AppendResult.BYTES))) {
+      int position = body.position();
+      scratch.buffer().put(body);
+      body.position(position);
+      return appendBody(scratch);
+    }
+  }
+
+  private long appendBody(Scratch scratch) {
+    long queue = enter();
+    try {
+      Native.queueAppendBody(queue, scratch.address(), scratch.length(), scratch.capacity());
+      return scratch.buffer().getLong(0);
     } finally {
       leave();
       Reference.reachabilityFence(store);
@@ -63,13 +116,16 @@ public final class QueueAppender extends NativeHandle {
    * @throws CairnException if the message is refused, as {@link CairnStore#append}
    */
   public CompletableFuture<AppendResult> appendAsync(Message message) {
+    if (LentThreads.isVirtual() && store.isRemote()) {
+      return store.call(opened -> appendAsync(message));
+    }
+    return Appending.appendAsync(message, completionExecutor, this::submit);
+  }
+
+  private void submit(long scratch, int length, int capacity, long token) {
     long queue = enter();
     try {
-      return Appending.appendAsync(
-          message,
-          completionExecutor,
-          (scratch, length, capacity, token) ->
-              Native.queueAppendAsync(queue, scratch, length, capacity, token));
+      Native.queueAppendAsync(queue, scratch, length, capacity, token);
     } finally {
       leave();
       Reference.reachabilityFence(store);

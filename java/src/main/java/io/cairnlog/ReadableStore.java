@@ -2,33 +2,57 @@ package io.cairnlog;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.lang.ref.WeakReference;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.stream.Collectors;
+import java.util.concurrent.Semaphore;
 
 /** The methods for reading a store, for {@link CairnStore} and {@link StoreReader}. */
 public abstract class ReadableStore extends NativeHandle {
+  /** For messages, which must not keep their store from being garbage collected. */
+  final WeakReference<ReadableStore> weakly = new WeakReference<>(this);
+
   private final Path directory;
   /** What removes the metrics of this store from JMX. */
   private final Set<Runnable> metricsEnds = ConcurrentHashMap.newKeySet();
+
+  /** Limits the platform threads that virtual ones have in calls of this store. */
+  private final Semaphore lentThreads = new Semaphore(256);
 
   ReadableStore(long store, Path directory, String name) {
     super(new State(store, EngineThread::release, name));
     this.directory = directory;
   }
 
+  /** Makes a call that can wait. For a virtual thread, a platform thread makes it. */
+  @Override
+  final <T> T call(Call<T> call) {
+    return LentThreads.isVirtual()
+        ? LentThreads.call(() -> callHere(call), lentThreads)
+        : callHere(call);
+  }
+
+  /** Makes a call that waits only if it must ask another process. */
+  final <T> T callBriefly(Call<T> call) {
+    return LentThreads.isVirtual() && isRemote() ? call(call) : callHere(call);
+  }
+
+  /** Whether the store is a client of a shared store or of a cluster. */
+  final boolean isRemote() {
+    return callHere(Native::storeIsRemote);
+  }
+
   /** Closes the store, and removes its metrics from JMX. */
   final void closeStore() {
     try {
-      closeWith(Native::storeClose);
+      LentThreads.run(() -> closeWith(Native::storeClose));
     } finally {
       metricsEnds.forEach(this::endMetrics);
     }
@@ -55,7 +79,7 @@ public abstract class ReadableStore extends NativeHandle {
    * @throws CorruptionException if the record is damaged
    */
   public final MessageBatch readAt(long physicalOffset) {
-    return call(store -> MessageBatch.take(Native.storeReadAt(store, physicalOffset)));
+    return callBriefly(store -> MessageBatch.take(Native.storeReadAt(store, physicalOffset)));
   }
 
   /**
@@ -69,7 +93,7 @@ public abstract class ReadableStore extends NativeHandle {
    * @throws CairnException as {@link #readAt}
    */
   public final MessageBatch readLog(long from, int maxMessages, int maxBytes) {
-    return call(
+    return callBriefly(
         store -> MessageBatch.take(Native.storeReadLog(store, from, maxMessages, maxBytes)));
   }
 
@@ -80,7 +104,7 @@ public abstract class ReadableStore extends NativeHandle {
    * @return the iterator, for one thread
    */
   public final LogScan scan(long from) {
-    return new LogScan(this, from);
+    return new LogScan(new RecordSource(this, null, false, from));
   }
 
   /** Returns an iterator over the messages of the log, from the oldest one on. For one thread. */
@@ -128,7 +152,7 @@ public abstract class ReadableStore extends NativeHandle {
    */
   public final MessageBatch read(ReadRequest request) {
     byte[] encoded = request.toBytes();
-    return call(store -> MessageBatch.take(Native.storeRead(store, encoded)));
+    return callBriefly(store -> MessageBatch.take(Native.storeRead(store, encoded)));
   }
 
   /**
@@ -143,6 +167,26 @@ public abstract class ReadableStore extends NativeHandle {
    */
   public final MessageTail tail(String topic, int queueId, long offset, Filter filter) {
     return openTail(topic, queueId, offset, filter);
+  }
+
+  /** Like {@link #scan()}, but allocates nothing for a message. */
+  public final MessageCursor cursor() {
+    return cursor(minOffset());
+  }
+
+  /** Like {@link #scan(long)}, but allocates nothing for a message. */
+  public final MessageCursor cursor(long from) {
+    return new MessageCursor(new RecordSource(this, null, false, from), null);
+  }
+
+  /** Like {@link #follow(String, long, Filter)}, but allocates nothing for a message. */
+  public final MessageCursor cursor(String topic, long physicalOffset, Filter filter) {
+    return follow(topic, physicalOffset, filter).toCursor();
+  }
+
+  /** Like {@link #tail}, but allocates nothing for a message. */
+  public final MessageCursor cursor(String topic, int queueId, long offset, Filter filter) {
+    return tail(topic, queueId, offset, filter).toCursor();
   }
 
   private MessageTail openTail(String topic, int queueId, long offset, Filter filter) {
@@ -265,26 +309,6 @@ public abstract class ReadableStore extends NativeHandle {
   }
 
   /**
-   * Returns all topics that have had messages, sorted by name.
-   *
-   * @throws CairnException {@link Status#INVALID_ARGUMENT} in a store without queues
-   */
-  public final List<String> topics() {
-    return Wire.readTexts(call(Native::storeTopics));
-  }
-
-  /**
-   * Returns the queues of a topic that have had messages, in ascending order.
-   *
-   * @throws CairnException {@link Status#INVALID_ARGUMENT} in a store without queues
-   */
-  public final List<Integer> queuesOf(String topic) {
-    byte[] topicBytes = Wire.utf8(topic);
-    int[] queues = call(store -> Native.storeQueuesOf(store, topicBytes));
-    return Arrays.stream(queues).boxed().collect(Collectors.toUnmodifiableList());
-  }
-
-  /**
    * Waits until there is a message at a queue offset that can be read.
    *
    * @param queueId the queue of the topic, which need not exist yet
@@ -312,7 +336,7 @@ public abstract class ReadableStore extends NativeHandle {
 
   /** Like {@link #waitReadable}, but as one slice of a longer wait. */
   boolean isReadable(long physicalOffset, long milliseconds) {
-    return call(store -> Native.storeWaitReadable(store, physicalOffset, milliseconds));
+    return callBriefly(store -> Native.storeWaitReadable(store, physicalOffset, milliseconds));
   }
 
   /** One slice of a wait in the engine, see {@link Waiting}. */
@@ -325,7 +349,7 @@ public abstract class ReadableStore extends NativeHandle {
         Waiting.inSlices(
             limit,
             milliseconds ->
-                call(store -> wait.forMilliseconds(store, milliseconds) ? true : null));
+                callBriefly(store -> wait.forMilliseconds(store, milliseconds) ? true : null));
     return happened != null;
   }
 
@@ -371,7 +395,7 @@ public abstract class ReadableStore extends NativeHandle {
    * @throws IllegalArgumentException if JMX has a store of this name already
    */
   public final Runnable registerMetrics(String name) {
-    Runnable end = call(store -> MetricsBean.register(this, name));
+    Runnable end = callHere(store -> MetricsBean.register(this, name));
     metricsEnds.add(end);
     if (isClosed()) {
       endMetrics(end);
@@ -381,7 +405,7 @@ public abstract class ReadableStore extends NativeHandle {
 
   /** Returns the size of a log file, in bytes. */
   public final long segmentSizeBytes() {
-    return call(Native::storeSegmentSizeBytes);
+    return callBriefly(Native::storeSegmentSizeBytes);
   }
 
   /** Returns the physical offset at which the log begins. */
@@ -398,8 +422,118 @@ public abstract class ReadableStore extends NativeHandle {
   }
 
   private long[] range() {
-    return call(Native::storeRange);
+    return callBriefly(Native::storeRange);
   }
+
+  /**
+   * Returns the jobs that a group has in a topic, from all pages of {@link #jobPage}. An iterator
+   * reads each page when it gets there.
+   */
+  public final Iterable<JobInfo> jobs(String group, String topic, JobSet state) {
+    return () -> new AllJobs(cursor -> jobPage(group, topic, state, cursor, 1000));
+  }
+
+  // `make generated` writes from here on, from bindings/table.py.
+
+  /**
+   * Lists the topics that have had messages, sorted by name.
+   *
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the store has no queues
+   */
+  public final List<String> topics() {
+    byte[] result = call(Native::storeTopics);
+    return Wire.readList(Wire.reader(result), Wire::readText);
+  }
+
+  /**
+   * Lists the queues of a topic that have had messages, in ascending order.
+   *
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the store has no queues
+   */
+  public final List<Integer> queuesOf(String topic) {
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] result = call(handle -> Native.storeQueuesOf(handle, topicBytes));
+    return Wire.readList(Wire.reader(result), one -> one.getInt());
+  }
+
+  /**
+   * Lists jobs that a group has in a topic. Scheduled jobs are in the order of their times, and
+   * others in the order of the log. Retrying ones have failed, and are scheduled or ready. A job
+   * that changes meanwhile can be in two pages.
+   *
+   * <p>The time of the call does not depend on the number of jobs. So a page ends early, and can be
+   * empty, when it has passed 10,000 jobs of other topics. It also ends after 8 MiB.
+   *
+   * @param state ready, running, scheduled, retrying or dead
+   * @param cursor that of the page before, or null for the first page
+   * @param limit how many jobs to return at most, from 1 to 10,000
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the limit is outside its limits, or
+   *     the cursor is none
+   */
+  public final JobPage jobPage(
+      String group, String topic, JobSet state, @Nullable String cursor, int limit) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] stateBytes = Wire.utf8(state.name());
+    byte[] cursorBytes = cursor == null ? null : Wire.utf8(cursor);
+    byte[] result = call(
+        handle ->
+            Native.storeJobPage(
+                handle, groupBytes, topicBytes, stateBytes, cursorBytes, limit));
+    return new JobPage(Wire.reader(result));
+  }
+
+  /** Calls {@link #jobPage(String, String, JobSet, String, int)} with {@code limit} 100. */
+  public final JobPage jobPage(String group, String topic, JobSet state, @Nullable String cursor) {
+    return jobPage(group, topic, state, cursor, 100);
+  }
+
+  /**
+   * Calls {@link #jobPage(String, String, JobSet, String, int)} with {@code cursor} null and {@code
+   * limit} 100.
+   */
+  public final JobPage jobPage(String group, String topic, JobSet state) {
+    return jobPage(group, topic, state, null, 100);
+  }
+
+  /**
+   * Looks up a job in a group, with its errors, and with the process that runs it.
+   *
+   * @param id the id of the job, from the result of its append or from a delivery
+   * @return the job, or empty if its state is unknown
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the id is malformed
+   */
+  public final Optional<JobInfo> job(String group, String id) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] idBytes = Wire.utf8(id);
+    byte[] result = call(handle -> Native.storeJob(handle, groupBytes, idBytes));
+    return Wire.readList(Wire.reader(result), JobInfo::new).stream().findFirst();
+  }
+
+  /**
+   * Lists the recurring jobs, sorted by topic and key.
+   *
+   * @param topic one topic, or null for all
+   */
+  public final List<SeriesInfo> series(@Nullable String topic) {
+    byte[] topicBytes = topic == null ? null : Wire.utf8(topic);
+    byte[] result = call(handle -> Native.storeSeries(handle, topicBytes));
+    return Wire.readList(Wire.reader(result), SeriesInfo::new);
+  }
+
+  /** Calls {@link #series(String)} with {@code topic} null. */
+  public final List<SeriesInfo> series() {
+    return series(null);
+  }
+
+  /** Lists the present consumers and listeners of a group in all processes, sorted by process. */
+  public final List<WorkerInfo> workers(String group) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] result = call(handle -> Native.storeWorkers(handle, groupBytes));
+    return Wire.readList(Wire.reader(result), WorkerInfo::new);
+  }
+
+  // `make generated` writes up to here.
 
   @Override
   public String toString() {

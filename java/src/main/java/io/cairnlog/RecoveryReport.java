@@ -1,3 +1,4 @@
+// `make generated` writes this file from bindings/table.py.
 package io.cairnlog;
 
 import java.nio.ByteBuffer;
@@ -5,7 +6,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Optional;
 
-/** The result of opening a store, with the damage that recovery found. */
+/** What opening a store has found and done, or would do. */
 public final class RecoveryReport {
   private final boolean created;
   private final boolean cleanStop;
@@ -13,25 +14,24 @@ public final class RecoveryReport {
   private final long records;
   private final long minOffset;
   private final long endOffset;
-  private final String damage;
   private final long bytesSetAside;
-  private final String setAside;
   private final long filesRemoved;
-  private final long durationNanos;
+  private final Duration duration;
+  private final Optional<Path> setAside;
+  private final Optional<String> damage;
 
-  RecoveryReport(byte[] report) {
-    ByteBuffer from = Wire.reader(report);
+  RecoveryReport(ByteBuffer from) {
     created = Wire.readFlag(from);
     cleanStop = Wire.readFlag(from);
     files = from.getLong();
     records = from.getLong();
     minOffset = from.getLong();
     endOffset = from.getLong();
-    damage = Wire.readOptionalText(from);
     bytesSetAside = from.getLong();
-    setAside = Wire.readOptionalText(from);
     filesRemoved = from.getLong();
-    durationNanos = from.getLong();
+    duration = Duration.ofNanos(from.getLong());
+    setAside = Optional.ofNullable(Wire.readOptionalText(from)).map(Path::of);
+    damage = Optional.ofNullable(Wire.readOptionalText(from));
   }
 
   /** Returns whether there was no store before. */
@@ -39,9 +39,7 @@ public final class RecoveryReport {
     return created;
   }
 
-  /**
-   * Returns whether the last use of the store ended with a clean shutdown, and not with a crash.
-   */
+  /** Returns whether the last use of the store ended with a clean shutdown. */
   public boolean cleanStop() {
     return cleanStop;
   }
@@ -66,22 +64,12 @@ public final class RecoveryReport {
     return endOffset;
   }
 
-  /** Returns what was wrong at the end of the log. Empty if nothing was. */
-  public Optional<String> damage() {
-    return Optional.ofNullable(damage);
-  }
-
   /**
-   * Returns how many bytes recovery removed from the end of the log, after copying them to {@code
-   * lost+found/}.
+   * Returns the number of bytes that recovery removed from the end of the log, after copying them
+   * to {@code lost+found/}.
    */
   public long bytesSetAside() {
     return bytesSetAside;
-  }
-
-  /** Returns the file in {@code lost+found/} with these bytes. Empty if nothing was removed. */
-  public Optional<Path> setAside() {
-    return Optional.ofNullable(setAside).map(Path::of);
   }
 
   /** Returns the number of log files that recovery deleted after the end of the log. */
@@ -89,15 +77,28 @@ public final class RecoveryReport {
     return filesRemoved;
   }
 
-  /** Returns how long recovery took. */
+  /** Returns the duration of the recovery. */
   public Duration duration() {
-    return Duration.ofNanos(durationNanos);
+    return duration;
+  }
+
+  /** Returns the file in {@code lost+found/} with the removed bytes, or empty if there are none. */
+  public Optional<Path> setAside() {
+    return setAside;
+  }
+
+  /** Returns what was wrong at the end of the log, or empty. */
+  public Optional<String> damage() {
+    return damage;
   }
 
   @Override
   public String toString() {
-    return String.format(
-        "RecoveryReport[created=%s, cleanStop=%s, files=%s, records=%s, endOffset=%s]",
-        created, cleanStop, files, records, endOffset);
+    return "RecoveryReport[created=" + created
+        + ", cleanStop=" + cleanStop
+        + ", files=" + files
+        + ", records=" + records
+        + ", endOffset=" + endOffset
+        + "]";
   }
 }

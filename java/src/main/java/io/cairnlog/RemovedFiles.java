@@ -1,16 +1,20 @@
+// `make generated` writes this file from bindings/table.py.
 package io.cairnlog;
 
+import java.nio.ByteBuffer;
+import java.util.Objects;
+
 /**
- * The log files that retention deleted. Their disk space is free when no message from them is in
+ * The log files that a call has deleted. Their disk space is free when no message from them is in
  * use.
  */
 public final class RemovedFiles {
   private final long files;
   private final long bytes;
 
-  RemovedFiles(long[] figures) {
-    files = figures[0];
-    bytes = figures[1];
+  RemovedFiles(ByteBuffer from) {
+    files = from.getLong();
+    bytes = from.getLong();
   }
 
   /** Returns the number of deleted log files. */
@@ -26,17 +30,19 @@ public final class RemovedFiles {
   @Override
   public boolean equals(Object other) {
     return other instanceof RemovedFiles
-        && ((RemovedFiles) other).files == files
-        && ((RemovedFiles) other).bytes == bytes;
+        && Objects.equals(files, ((RemovedFiles) other).files)
+        && Objects.equals(bytes, ((RemovedFiles) other).bytes);
   }
 
   @Override
   public int hashCode() {
-    return 31 * Long.hashCode(files) + Long.hashCode(bytes);
+    return Objects.hash(files, bytes);
   }
 
   @Override
   public String toString() {
-    return "RemovedFiles[files=" + files + ", bytes=" + bytes + "]";
+    return "RemovedFiles[files=" + files
+        + ", bytes=" + bytes
+        + "]";
   }
 }

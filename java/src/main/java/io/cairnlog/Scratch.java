@@ -3,82 +3,88 @@ package io.cairnlog;
 import java.lang.ref.Reference;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
-import java.util.Map;
-import java.util.concurrent.ArrayBlockingQueue;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * Memory through which a thread passes a request to the engine and gets the result. So an append is
- * a single native call, which calls no Java method.
+ * Memory through which a call passes a request to the engine and gets the result. So an append is a
+ * single native call, which calls no Java method.
  *
- * <p>Each platform thread keeps at most {@link #OWN_BYTES}. Larger requests, and virtual threads,
- * share a few pieces. So the direct memory of the process has a limit, however many threads append.
+ * <p>All threads share a few direct buffers, of 1 MiB in all. If a request is larger than these, or
+ * finds them in use, it gets memory from the engine, and frees it at its end.
  */
-final class Scratch {
-  /** The largest size that a thread keeps for itself, in bytes. */
-  static final int OWN_BYTES = 64 << 10;
+final class Scratch implements AutoCloseable {
+  /** The size of a buffer that is kept. */
+  static final int MAX_KEPT_BYTES = 64 << 10;
 
-  /** The largest size that is kept at all. */
-  static final int MAX_KEPT_BYTES = 8 << 20;
+  private static final Scratch[] KEPT = new Scratch[16];
 
-  private static final int MIN_BYTES = 4096;
-  private static final int MOST_SHARED = 8;
-  /**
-   * The memory of each thread, and its address. These are classes of Java, because a thread can
-   * live longer than a program in a server. An object of this package would keep the program in
-   * memory.
-   */
-  private static final ThreadLocal<Map.Entry<ByteBuffer, Long>> OWN = new ThreadLocal<>();
+  /** How many of them a request tries. */
+  private static final int TRIES = 3;
 
-  private static final ArrayBlockingQueue<Scratch> SHARED = new ArrayBlockingQueue<>(MOST_SHARED);
-
-  private final ByteBuffer buffer;
-  private final long address;
-  private final boolean shared;
-
-  private Scratch(ByteBuffer buffer, long address, boolean shared) {
-    this.buffer = buffer;
-    this.address = address;
-    this.shared = shared;
+  static {
+    for (int index = 0; index < KEPT.length; index++) {
+      KEPT[index] = new Scratch(true);
+    }
   }
 
-  private static Scratch allocate(int capacity, boolean shared) {
-    ByteBuffer buffer = ByteBuffer.allocateDirect(capacity).order(ByteOrder.LITTLE_ENDIAN);
-    return new Scratch(buffer, Native.scratchAddress(buffer), shared);
+  private final boolean isKept;
+  private final AtomicBoolean isTaken = new AtomicBoolean();
+
+  /** A buffer that is kept is allocated at its first use. */
+  private ByteBuffer buffer;
+
+  private long address;
+
+  private Scratch(boolean isKept) {
+    this.isKept = isKept;
   }
 
-  /** The memory that the current thread keeps, or null. */
-  private static Scratch own() {
-    Map.Entry<ByteBuffer, Long> own = OWN.get();
-    return own == null ? null : new Scratch(own.getKey(), own.getValue(), false);
-  }
-
-  /** Returns empty memory with at least this capacity. {@link #release} must follow. */
+  /** Returns empty memory with at least this capacity. */
   static Scratch withCapacity(long bytes) {
     if (bytes > Integer.MAX_VALUE) {
       throw new CairnException.Failure(
               Status.MESSAGE_TOO_LARGE, "a call cannot pass more than 2147483647 bytes")
           .toException();
     }
-    boolean shared = bytes > OWN_BYTES || LentThreads.isVirtual();
-    Scratch scratch = shared ? SHARED.poll() : own();
-    if (scratch == null || scratch.buffer.capacity() < bytes) {
-      boolean kept = bytes <= MAX_KEPT_BYTES;
-      int rounded = kept ? Integer.highestOneBit((int) bytes * 2 - 1) : (int) bytes;
-      scratch = allocate(Math.max(MIN_BYTES, rounded), shared);
-      if (!shared) {
-        OWN.set(Map.entry(scratch.buffer, scratch.address));
+    int first = Thread.currentThread().hashCode() >>> 1;
+    for (int tried = 0; tried < TRIES && bytes <= MAX_KEPT_BYTES; tried++) {
+      Scratch kept = KEPT[(first % KEPT.length + tried) % KEPT.length];
+      if (!kept.isTaken.get() && kept.isTaken.compareAndSet(false, true) && kept.prepare()) {
+        return kept;
       }
     }
-    scratch.buffer.clear();
-    return scratch;
+    return new Scratch(false).use(Native.scratchAllocate((int) bytes));
   }
 
-  /** Lets others use the memory, after the result was read. */
-  void release() {
-    if (shared && buffer.capacity() <= MAX_KEPT_BYTES) {
-      SHARED.offer(this);
+  private boolean prepare() {
+    try {
+      if (buffer == null) {
+        use(ByteBuffer.allocateDirect(MAX_KEPT_BYTES));
+      }
+    } catch (OutOfMemoryError usedByTheProgram) {
+      // It stays taken, so that no later request waits for direct memory.
+      return false;
     }
-    Reference.reachabilityFence(buffer);
+    buffer.clear();
+    return true;
+  }
+
+  private Scratch use(ByteBuffer memory) {
+    address = Native.scratchAddress(memory);
+    buffer = memory.order(ByteOrder.LITTLE_ENDIAN);
+    return this;
+  }
+
+  /** Gives the memory up, after the result was read. */
+  @Override
+  public void close() {
+    if (isKept) {
+      isTaken.setRelease(false);
+    } else {
+      Native.scratchFree(address, capacity());
+      buffer = null;
+    }
+    Reference.reachabilityFence(this);
   }
 
   ByteBuffer buffer() {

@@ -7,6 +7,7 @@ public final class StoreMetrics {
   private final long messages;
   private final long bytes;
   private final long refused;
+  private final boolean fenced;
   private final Histogram append;
   private final Histogram lockWait;
   private final Histogram sync;
@@ -20,6 +21,7 @@ public final class StoreMetrics {
     messages = from.getLong();
     bytes = from.getLong();
     refused = from.getLong();
+    fenced = Wire.readFlag(from);
     append = new Histogram(from);
     lockWait = new Histogram(from);
     sync = new Histogram(from);
@@ -42,6 +44,11 @@ public final class StoreMetrics {
   /** Returns the number of calls that appended nothing, because they failed. */
   public long refused() {
     return refused;
+  }
+
+  /** Returns whether the store refuses writes after a {@link CairnStore#failure failure}. */
+  public boolean fenced() {
+    return fenced;
   }
 
   /**

@@ -5,7 +5,6 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
-import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.Executor;
@@ -16,11 +15,13 @@ import java.util.stream.Collectors;
 public final class StoreOptions {
   private final Map<String, String> values;
   private final Executor completionExecutor;
+  private final boolean hasExitHook;
   private final RecoveryProgressListener recoveryProgressListener;
 
   private StoreOptions(Builder builder) {
     values = new LinkedHashMap<>(builder.values);
     completionExecutor = builder.completionExecutor;
+    hasExitHook = builder.hasExitHook;
     recoveryProgressListener = builder.recoveryProgressListener;
   }
 
@@ -38,10 +39,8 @@ public final class StoreOptions {
     return completionExecutor;
   }
 
-  /** Whether appends wait for the disk. */
-  boolean syncs() {
-    String mode = values.getOrDefault("flush_mode", values.getOrDefault("flushDiskType", ""));
-    return mode.toUpperCase(Locale.ROOT).startsWith("SYNC");
+  boolean hasExitHook() {
+    return hasExitHook;
   }
 
   /** The listener for the progress of opening, or null. */
@@ -73,6 +72,7 @@ public final class StoreOptions {
   public static final class Builder {
     private final Map<String, String> values = new LinkedHashMap<>();
     private Executor completionExecutor = ForkJoinPool.commonPool();
+    private boolean hasExitHook = true;
     private RecoveryProgressListener recoveryProgressListener;
 
     private Builder() {}
@@ -99,6 +99,16 @@ public final class StoreOptions {
      */
     public Builder set(String name, Duration value) {
       return set(name, value.toMillis() + "ms");
+    }
+
+    /**
+     * Sets whether a shutdown hook stops the listeners of the store, and waits for their calls.
+     * Turn it off if your program or its framework closes the store in its own order. The jobs of
+     * consumers that you leave open then count a crash. Default true.
+     */
+    public Builder exitHook(boolean value) {
+      hasExitHook = value;
+      return this;
     }
 
     private Builder set(String name, Object value) {
@@ -396,6 +406,14 @@ public final class StoreOptions {
      */
     public Builder checkCrcOnRead(boolean value) {
       return set("check_crc_on_read", value);
+    }
+
+    /**
+     * How many microseconds a scan spins before it sleeps, while it waits for another process. It
+     * then gets a message sooner, and keeps a processor busy. At most 60000000; default 0.
+     */
+    public Builder readerSpinUs(int value) {
+      return set("reader_spin_us", value);
     }
 
     /**

@@ -1,8 +1,7 @@
+// `make generated` writes this file from bindings/table.py.
 package io.cairnlog;
 
 import java.nio.ByteBuffer;
-import java.util.Collections;
-import java.util.LinkedHashMap;
 import java.util.Map;
 
 /** Statistics of a store since it was opened. */
@@ -12,31 +11,23 @@ public final class StoreStats {
   private final long refused;
   private final long syncs;
   private final long appendLatencyMaxMs;
+  private final long[] appendLatencyCounts;
   private final long delayedDelivered;
   private final long delayedUndeliverable;
   private final long expired;
-  private final long[] appendLatencyCounts;
   private final Map<String, Topic> topics;
 
-  StoreStats(byte[] stats) {
-    ByteBuffer from = Wire.reader(stats);
+  StoreStats(ByteBuffer from) {
     messages = from.getLong();
     bytes = from.getLong();
     refused = from.getLong();
     syncs = from.getLong();
     appendLatencyMaxMs = from.getLong();
+    appendLatencyCounts = Wire.readLongs(from);
     delayedDelivered = from.getLong();
     delayedUndeliverable = from.getLong();
     expired = from.getLong();
-    appendLatencyCounts = new long[from.getInt()];
-    for (int i = 0; i < appendLatencyCounts.length; i++) {
-      appendLatencyCounts[i] = from.getLong();
-    }
-    Map<String, Topic> read = new LinkedHashMap<>();
-    for (int left = from.getInt(); left > 0; left--) {
-      read.put(Wire.readText(from), new Topic(from.getLong(), from.getLong()));
-    }
-    topics = Collections.unmodifiableMap(read);
+    topics = Wire.readMap(from, Topic::new);
   }
 
   /** Returns the number of appended messages. */
@@ -67,47 +58,48 @@ public final class StoreStats {
     return appendLatencyMaxMs;
   }
 
+  /**
+   * Returns the number of appends by duration, including the wait for the sync. The buckets are
+   * RocketMQ's: up to 0, 10, 50, 100, 200, 500 ms, 1, 2, 3, 4, 5, 10 s, and longer.
+   */
+  public long[] appendLatencyCounts() {
+    return appendLatencyCounts.clone();
+  }
+
   /** Returns the number of delayed messages that the store has put into their queues. */
   public long delayedDelivered() {
     return delayedDelivered;
   }
 
   /**
-   * Returns the number of delayed messages that the store has given up when they were due, because
-   * they can never be put into a queue.
+   * Returns the number of delayed messages that the store has given up when they were due: they are
+   * damaged, retention has deleted them, or their topic or queue cannot exist.
    */
   public long delayedUndeliverable() {
     return delayedUndeliverable;
   }
 
   /**
-   * Returns the number of messages that consumers skipped, because their TTL ({@link
-   * Message.Builder#expires}) had expired. Each group counts.
+   * Returns the number of messages that consumers skipped, because their TTL had passed. Each group
+   * counts.
    */
   public long expired() {
     return expired;
   }
 
-  /**
-   * Returns the number of appends by duration, including the wait for the sync. The buckets are
-   * RocketMQ's: up to 0, 10, 50, 100, 200, 500 ms, 1, 2, 3, 4, 5, 10 s, and longer.
-   *
-   * @return a copy of the numbers
-   */
-  public long[] appendLatencyCounts() {
-    return appendLatencyCounts.clone();
-  }
-
-  /** Returns the statistics of each topic, unmodifiable. */
+  /** Returns the statistics of each topic. */
   public Map<String, Topic> topics() {
     return topics;
   }
 
   @Override
   public String toString() {
-    return String.format(
-        "StoreStats[messages=%s, bytes=%s, refused=%s, syncs=%s, topics=%s]",
-        messages, bytes, refused, syncs, topics.size());
+    return "StoreStats[messages=" + messages
+        + ", bytes=" + bytes
+        + ", refused=" + refused
+        + ", syncs=" + syncs
+        + ", topics=" + topics.size()
+        + "]";
   }
 
   /** Statistics of one topic since the store was opened. */
@@ -115,9 +107,9 @@ public final class StoreStats {
     private final long messages;
     private final long bytes;
 
-    private Topic(long messages, long bytes) {
-      this.messages = messages;
-      this.bytes = bytes;
+    Topic(ByteBuffer from) {
+      messages = from.getLong();
+      bytes = from.getLong();
     }
 
     /** Returns the number of appended messages. */
@@ -132,7 +124,9 @@ public final class StoreStats {
 
     @Override
     public String toString() {
-      return "Topic[messages=" + messages + ", bytes=" + bytes + "]";
+      return "Topic[messages=" + messages
+          + ", bytes=" + bytes
+          + "]";
     }
   }
 }

@@ -1,8 +1,6 @@
 package io.cairnlog;
 
-import java.util.Arrays;
 import java.util.List;
-import java.util.stream.Collectors;
 
 /**
  * The transactions of a store, from {@link CairnStore#transactions()}. Consumers get the message of
@@ -51,18 +49,6 @@ public final class Transactions {
   }
 
   /**
-   * Rolls a transaction back: consumers never get its message.
-   *
-   * @param halfOffset the physical offset of the half message
-   * @throws CairnException {@link Status#NO_SUCH_TRANSACTION} if no open transaction has its half
-   *     message there; otherwise as {@link CairnStore#append}, and the transaction is then still
-   *     open if nothing was stored
-   */
-  public void rollback(long halfOffset) {
-    store.run(handle -> Native.storeRollbackTransaction(handle, halfOffset));
-  }
-
-  /**
    * Sets the checker, which decides about transactions that stay open. It replaces an earlier one.
    *
    * <p>The store asks first when the message is older than the option {@code
@@ -80,13 +66,26 @@ public final class Transactions {
     store.run(handle -> Checks.start(handle, checker));
   }
 
+  // `make generated` writes from here on, from bindings/table.py.
+
   /**
-   * Returns the physical offsets of the half messages of all open transactions, the oldest first.
+   * Rolls a transaction back: consumers never get its message.
+   *
+   * @param halfOffset the physical offset of its half message
+   * @throws CairnException {@link Status#NO_SUCH_TRANSACTION} if no open transaction has its half
+   *     message there
    */
-  public List<Long> open() {
-    long[] offsets = store.call(Native::storeOpenTransactions);
-    return Arrays.stream(offsets).boxed().collect(Collectors.toUnmodifiableList());
+  public void rollback(long halfOffset) {
+    store.run(handle -> Native.storeRollbackTransaction(handle, halfOffset));
   }
+
+  /** Lists the physical offsets of the half messages of all open transactions, oldest first. */
+  public List<Long> open() {
+    byte[] result = store.call(Native::storeOpenTransactions);
+    return Wire.readList(Wire.reader(result), one -> one.getLong());
+  }
+
+  // `make generated` writes up to here.
 
   @Override
   public String toString() {

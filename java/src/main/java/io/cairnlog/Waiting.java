@@ -45,7 +45,11 @@ final class Waiting {
     }
   }
 
-  private static long nanos(Duration limit) {
+  static boolean waits(Duration limit) {
+    return !limit.isZero() && !limit.isNegative();
+  }
+
+  static long nanos(Duration limit) {
     if (limit.isNegative()) {
       return 0;
     }

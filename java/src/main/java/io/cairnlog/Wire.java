@@ -3,8 +3,14 @@ package io.cairnlog;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.nio.charset.StandardCharsets;
-import java.util.Arrays;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.function.Function;
 
 /**
@@ -36,12 +42,34 @@ final class Wire {
     return readText(from);
   }
 
-  /** Reads a list of texts, which is all that the bytes have. */
-  static List<String> readTexts(byte[] bytes) {
-    ByteBuffer from = reader(bytes);
-    String[] texts = new String[from.getInt()];
-    Arrays.setAll(texts, index -> readText(from));
-    return List.of(texts);
+  /** Reads a number of elements, and then each of them. The list is unmodifiable. */
+  static <T> List<T> readList(ByteBuffer from, Function<ByteBuffer, T> element) {
+    List<T> list = new ArrayList<>();
+    for (int left = from.getInt(); left > 0; left--) {
+      list.add(element.apply(from));
+    }
+    return Collections.unmodifiableList(list);
+  }
+
+  /** Like {@link #readList}, for elements that begin with their key. */
+  static <T> Map<String, T> readMap(ByteBuffer from, Function<ByteBuffer, T> value) {
+    Map<String, T> map = new LinkedHashMap<>();
+    readList(from, entry -> map.put(readText(entry), value.apply(entry)));
+    return Collections.unmodifiableMap(map);
+  }
+
+  static long[] readLongs(ByteBuffer from) {
+    return readList(from, ByteBuffer::getLong).stream().mapToLong(Long::longValue).toArray();
+  }
+
+  static OptionalLong readOptionalLong(ByteBuffer from) {
+    long number = from.getLong();
+    return number < 0 ? OptionalLong.empty() : OptionalLong.of(number);
+  }
+
+  static Optional<Instant> readOptionalTime(ByteBuffer from) {
+    long timeMs = from.getLong();
+    return timeMs < 0 ? Optional.empty() : Optional.of(Instant.ofEpochMilli(timeMs));
   }
 
   static boolean readFlag(ByteBuffer from) {

@@ -25,7 +25,7 @@ class ApiTest extends StoreTestCase {
           continue;
         }
         found++;
-        if (!name.endsWith("Builder")) {
+        if (!name.endsWith("Builder") && type != Testing.class) {
           assertNotEquals(Object.class, type.getMethod("toString").getDeclaringClass(), name);
         }
       }

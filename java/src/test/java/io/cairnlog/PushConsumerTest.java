@@ -257,13 +257,61 @@ class PushConsumerTest extends StoreTestCase {
       PushOptions threads = PushOptions.defaults().threads(3);
       PushConsumer consumer = store.groups().pushConsumer(options, threads, listener);
       assertTrue(store.waitMessage("%DLQ%g", 0, 0, LONG));
-      eventually("an attempt is missing", () -> sorted(tried).equals(List.of(0, 1)));
+      assertEquals(List.of(0), tried);
       GroupTest.fill(store, 1, 1, 4);
       // On a slow machine these messages time out, too, and are delivered twice.
       eventually("no thread is left", () -> Set.copyOf(done).equals(Set.of(1, 2, 3)));
       release.countDown();
       eventually("messages are left", () -> GroupTest.lag(store, "g") == 0);
       consumer.close();
+    }
+  }
+
+  @Test
+  void theProgramChoosesThreadsInterruptsAndErrorHandling() {
+    List<String> seen = new CopyOnWriteArrayList<>();
+    MessageListener listener =
+        deliveries -> {
+          Thread.sleep(GroupTest.number(deliveries.get(0)) == 0 ? NEVER.toMillis() : 0);
+          seen.add(Thread.currentThread().getName());
+          return ConsumeStatus.SUCCESS;
+        };
+    PushOptions push =
+        PushOptions.defaults()
+            .threads(1)
+            .interruptOnTimeout(true)
+            .threadFactory(work -> new Thread(work, "mine"))
+            .errorHandler((deliveries, failure) -> seen.add(failure.getClass().getSimpleName()));
+    ConsumerOptions options = GroupTest.first("g").consumeTimeoutMs(200).build();
+    try (CairnStore store = openSmall();
+        PushConsumer consumer = store.groups().pushConsumer(options, push, listener)) {
+      GroupTest.fill(store, 1, 0, 2);
+      eventually(consumer + " hangs", () -> seen.size() >= 2);
+    }
+    assertEquals(List.of("InterruptedException", "mine"), seen.subList(0, 2));
+    assertEquals(List.of(), log.failures());
+  }
+
+  @Test
+  void aCloseWithALimitLeavesAHangingCallBehind() {
+    CountDownLatch release = new CountDownLatch(1);
+    MessageListener listener =
+        deliveries -> {
+          release.await();
+          return ConsumeStatus.SUCCESS;
+        };
+    try (CairnStore store = openSmall();
+        PushConsumer consumer = push(store, "g", listener)) {
+      GroupTest.fill(store, 1, 0, 1);
+      eventually("no call", () -> consumer.state().busyThreads() == 1);
+      assertFalse(consumer.close(GroupTest.SHORT));
+      assertTrue(consumer.state().stopped());
+      assertTrue(consumer.state().oldestCall().compareTo(GroupTest.SHORT) >= 0);
+      try (Consumer other = store.groups().consumer(GroupTest.first("g").build())) {
+        assertEquals(0, other.poll(1, LONG).get(0).reconsumeTimes());
+      }
+      release.countDown();
+      eventually("a thread is left", () -> consumer.state().threads() == 0);
     }
   }
 

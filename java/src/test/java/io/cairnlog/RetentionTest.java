@@ -229,7 +229,7 @@ class RetentionTest extends StoreTestCase {
   void filesGoWhenAskedAndWhatWasReadStays() {
     try (CairnStore store = openWithFiles(StoreOptions.builder())) {
       fill(store, 200);
-      assertEquals(new RemovedFiles(new long[] {0, 0}), store.removeExpired());
+      assertEquals(0, store.removeExpired().files());
       long end = store.positions().maxOffset();
       refused(Status.OFFSET_OUT_OF_RANGE, () -> store.removeBefore(end + 1));
       refused(Status.OFFSET_OUT_OF_RANGE, () -> store.removeBefore(-1));

@@ -209,29 +209,50 @@ class SharedTest extends StoreTestCase {
     }
   }
 
-  /** Stops the leader, interrupts a virtual thread if there are any, and ends without closing. */
+  /** Interrupts calls beside a stopped leader, on virtual threads if there are any. */
   static final class GivingUp {
     public static void main(String[] arguments) throws Exception {
       CairnStore store = openShared(Path.of(arguments[0]));
       push(store, "billing", deliveries -> ConsumeStatus.SUCCESS);
+      QueueAppender queue = store.queue(TOPIC, 0);
+      Message job = message("x");
+      List<Executable> calls =
+          List.of(
+              store::flush,
+              store::stats,
+              () -> store.append(job),
+              () -> store.appendAsync(job),
+              () -> queue.append(job),
+              () -> queue.appendAsync(job),
+              () -> store.beginTransaction(job),
+              () -> store.every("1h", "hourly", job),
+              () -> store.groups().consumer(GroupTest.first("late").build()),
+              () -> store.groups().backlog("billing", TOPIC));
       System.out.println("ready");
       System.in.read();
       ExecutorService threads =
           Runtime.version().feature() < 21
-              ? Executors.newSingleThreadExecutor()
+              ? Executors.newCachedThreadPool()
               : (ExecutorService)
                   Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
-      CountDownLatch began = new CountDownLatch(1);
-      Future<Boolean> isInterrupted =
-          threads.submit(
-              () -> {
-                began.countDown();
-                refused(Status.WAIT_TIMEOUT, store::flush);
-                return Thread.currentThread().isInterrupted();
-              });
+      CountDownLatch began = new CountDownLatch(calls.size());
+      List<Future<Boolean>> areInterrupted = new ArrayList<>();
+      for (Executable call : calls) {
+        areInterrupted.add(
+            threads.submit(
+                () -> {
+                  began.countDown();
+                  refused(Status.WAIT_TIMEOUT, call);
+                  return Thread.currentThread().isInterrupted();
+                }));
+      }
+      // With one carrier, a call begins only if none of those before holds it.
       began.await();
+      get(threads.submit(() -> {}));
       threads.shutdownNow();
-      assertTrue(get(isInterrupted));
+      for (Future<Boolean> isInterrupted : areInterrupted) {
+        assertTrue(get(isInterrupted));
+      }
     }
   }
 
@@ -243,6 +264,8 @@ class SharedTest extends StoreTestCase {
       System.out.println("*** LEFT OUT: virtual threads: there is no JDK 21 or later ***");
     } else {
       options.add("--enable-native-access=ALL-UNNAMED");
+      options.add("-Djdk.virtualThreadScheduler.parallelism=1");
+      options.add("-Djdk.virtualThreadScheduler.maxPoolSize=1");
     }
     try (Leader leader = new Leader(directory)) {
       List<String> java = List.of(newest + "/bin/java");

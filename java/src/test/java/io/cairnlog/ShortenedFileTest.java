@@ -85,6 +85,8 @@ class ShortenedFileTest extends StoreTestCase {
       fails(Status.WRONG_FILE_SIZE, () -> store.readAt(gone));
       fails(Status.WRONG_FILE_SIZE, () -> store.append(Message.of(TOPIC, body)));
       fails(Status.FENCED, () -> store.append(Message.of(TOPIC, body)));
+      check(store.failure().orElseThrow().status() == Status.WRONG_FILE_SIZE, "the failure");
+      check(store.metrics().fenced(), "the metric");
       theJvmsOwnHandlerWorks(Path.of(arguments[0], "own"));
       System.out.println("alive");
       System.out.flush();

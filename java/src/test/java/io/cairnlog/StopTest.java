@@ -9,6 +9,7 @@ import java.nio.channels.ClosedByInterruptException;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutorService;
@@ -97,38 +98,39 @@ class StopTest extends StoreTestCase {
   }
 
   @Test
-  void aStoppedListenerGetsItsMessageAgain() {
+  void anExceptionIsAStopOnlyWhileTheConsumerStops() {
     List<Exception> stops =
         List.of(
             new InterruptedException(),
             new CancellationException(),
-            new IllegalStateException(new InterruptedException()),
+            new IllegalStateException("no text of its cause", new InterruptedException()),
             new UncheckedIOException(new ClosedByInterruptException()));
-    List<Integer> tries = new CopyOnWriteArrayList<>();
-    MessageListener listener =
-        deliveries -> {
-          tries.add(deliveries.get(0).reconsumeTimes());
-          if (tries.size() <= stops.size()) {
-            Thread.currentThread().interrupt();
-            throw stops.get(tries.size() - 1);
-          }
-          return tries.size() == stops.size() + 1
-              ? ConsumeStatus.GIVE_BACK
-              : ConsumeStatus.SUCCESS;
-        };
-    for (ConsumeOrder order : ConsumeOrder.values()) {
-      tries.clear();
-      ConsumerOptions options =
-          GroupTest.first(order.name()).order(order).maxReconsumeTimes(0).build();
-      try (CairnStore store = openSmall();
-          PushConsumer consumer = store.groups().pushConsumer(options, listener)) {
-        if (order == ConsumeOrder.values()[0]) {
-          GroupTest.fill(store, 1, 0, 1);
-        }
-        eventually(consumer + " got only " + tries, () -> tries.size() == stops.size() + 2);
-        eventually("not done", () -> GroupTest.lag(store, order.name()) == 0);
+    try (CairnStore store = openSmall()) {
+      GroupTest.fill(store, 1, 0, 2);
+      for (Exception stop : stops) {
+        String group = stop.getClass().getSimpleName();
+        CompletableFuture<PushConsumer> own = new CompletableFuture<>();
+        MessageListener listener =
+            deliveries -> {
+              if (GroupTest.number(deliveries.get(0)) == 1) {
+                own.join().stop();
+              }
+              Thread.currentThread().interrupt();
+              throw stop;
+            };
+        ConsumerOptions options = GroupTest.first(group).maxReconsumeTimes(0).build();
+        PushOptions one = PushOptions.defaults().threads(1).errorHandler((jobs, failure) -> {});
+        own.complete(store.groups().pushConsumer(options, one, listener));
+        eventually(group + " goes on", () -> own.join().isClosed());
+        Backlog backlog = store.groups().backlog(group, TOPIC);
+        assertEquals(List.of(1L, 1L), List.of(backlog.dead(), backlog.ready()), group);
       }
-      assertTrue(tries.stream().allMatch(times -> times == 0), tries.toString());
+      try (MessageTail letters = store.follow("%DLQ%IllegalStateException")) {
+        assertEquals(
+            "java.lang.IllegalStateException: no text of its cause; caused by"
+                + " java.lang.InterruptedException",
+            letters.next(LONG).orElseThrow().property("CAIRN_ERROR").orElseThrow());
+      }
     }
   }
 }

@@ -31,7 +31,11 @@ final class ChroniclePeer implements Peer {
     ChroniclePeer(Path directory, boolean sync) {
         this.directory = directory;
         this.sync = sync;
-        queue = SingleChronicleQueueBuilder.binary(directory.toFile())
+        queue = open(directory);
+    }
+
+    static SingleChronicleQueue open(Path directory) {
+        return SingleChronicleQueueBuilder.binary(directory.toFile())
             .rollCycle(LargeRollCycles.LARGE_DAILY)
             .blockSize(BLOCK_BYTES)
             .build();

@@ -1,0 +1,122 @@
+//! The arguments of the commands that show, steer and run jobs.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use cairnlog::JobSet;
+use clap::Args;
+
+use super::groups::Member;
+use super::{LockTimeout, PresetArgument, parse_expires};
+
+#[derive(Debug, Args)]
+pub(crate) struct Jobs {
+    /// Directory of the store
+    pub(crate) dir: PathBuf,
+    /// Only this group
+    #[arg(short, long)]
+    pub(crate) group: Option<String>,
+    /// Only this topic
+    #[arg(short, long)]
+    pub(crate) topic: Option<String>,
+    /// List the jobs that are ready, running, scheduled, retrying or dead
+    #[arg(short, long, group = "which", value_parser = parse_state)]
+    pub(crate) state: Option<JobSet>,
+    /// List at most N jobs
+    #[arg(long, value_name = "N", requires = "state",
+          conflicts_with_all = ["change", "id", "series", "workers"])]
+    pub(crate) max: Option<u64>,
+    /// Show one job, with its body and its errors
+    #[arg(long, group = "which")]
+    pub(crate) id: Option<String>,
+    /// List the recurring jobs
+    #[arg(long, group = "which", conflicts_with = "change")]
+    pub(crate) series: bool,
+    /// List the present workers
+    #[arg(long, group = "which", conflicts_with = "change")]
+    pub(crate) workers: bool,
+    /// Make the jobs of --state or --id ready now: dead, retrying or scheduled ones
+    #[arg(long, group = "change", visible_alias = "run-now")]
+    pub(crate) retry: bool,
+    /// Delete the jobs of --state, or the dead letter of --id
+    #[arg(long, group = "change")]
+    pub(crate) delete: bool,
+    /// Cancel the job of --id in all groups, also if it is running
+    #[arg(long, group = "change", requires = "id", conflicts_with = "state")]
+    pub(crate) cancel: bool,
+    /// Give the recurring job with this key one extra run now
+    #[arg(
+        long,
+        value_name = "KEY",
+        group = "change",
+        requires = "topic",
+        conflicts_with = "which"
+    )]
+    pub(crate) run_series: Option<String>,
+    /// Do not ask before jobs are deleted
+    #[arg(short, long, requires = "change")]
+    pub(crate) yes: bool,
+    /// Print one JSON object per line; a job then has its body and its errors
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) lock: LockTimeout,
+}
+
+impl Jobs {
+    /// Whether the command changes jobs.
+    pub(crate) fn writes(&self) -> bool {
+        self.retry || self.delete || self.cancel || self.run_series.is_some()
+    }
+}
+
+fn parse_state(text: &str) -> Result<JobSet, String> {
+    text.parse().map_err(|_| "expected ready, running, scheduled, retrying or dead".to_owned())
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Pause {
+    /// Directory of the store
+    pub(crate) dir: PathBuf,
+    /// Consumer group
+    #[arg(short, long)]
+    pub(crate) group: String,
+    /// Only this topic
+    #[arg(short, long)]
+    pub(crate) topic: Option<String>,
+    #[command(flatten)]
+    pub(crate) lock: LockTimeout,
+}
+
+#[derive(Debug, Args)]
+#[command(override_usage = "cairnlog work [OPTIONS] -g <GROUP> -t <TOPIC> <DIR> -- <COMMAND>...")]
+pub(crate) struct Work {
+    #[command(flatten)]
+    pub(crate) member: Member,
+    /// Run up to N commands at a time
+    #[arg(short, long, value_name = "N", default_value_t = 1,
+          value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub(crate) parallel: u16,
+    /// End a command after this time, for example 90s; its job is retried
+    #[arg(long, value_name = "TIME", value_parser = parse_limit)]
+    pub(crate) time_limit: Option<Duration>,
+    /// After a signal, end running commands after this time; their jobs are redelivered
+    #[arg(long, value_name = "TIME", value_parser = parse_expires)]
+    pub(crate) grace: Option<Duration>,
+    /// Stop when there was no job for this time, for example 0 or 5m
+    #[arg(long, value_name = "TIME", value_parser = parse_expires)]
+    pub(crate) idle: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) preset: PresetArgument,
+    #[command(flatten)]
+    pub(crate) lock: LockTimeout,
+    /// The program and its arguments
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    pub(crate) command: Vec<OsString>,
+}
+
+fn parse_limit(text: &str) -> Result<Duration, String> {
+    let limit = parse_expires(text)?;
+    if limit.is_zero() { Err("expected more than 0".to_owned()) } else { Ok(limit) }
+}

@@ -1,0 +1,74 @@
+//! Counts, jobs, series and workers as the rows that `jobs` prints and that the page shows.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use cairnlog::{JobError, JobInfo, SeriesInfo, WorkerInfo};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use serde_json::{Value, json};
+
+use super::group_jobs::BacklogRow;
+
+/// The local time, in a form that `append --deliver-at` takes.
+pub(super) fn local(ms: i64) -> Option<String> {
+    let time = Timestamp::from_millisecond(ms).ok()?.to_zoned_datetime(TimeZone::system());
+    Some(time.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string())
+}
+
+pub(super) fn counts(backlog: &BacklogRow) -> Value {
+    let mut row = json!(backlog);
+    row["oldest_ready_seconds"] = json!(backlog.oldest_ready_age.as_secs());
+    row["paused"] = json!(backlog.paused);
+    row
+}
+
+/// Everything but the body.
+pub(super) fn job(job: &JobInfo) -> Value {
+    let error = |it: &JobError| {
+        let JobError { attempt, time_ms, text, traceback, .. } = it;
+        json!({ "attempt": attempt, "time_ms": time_ms, "text": text, "traceback": traceback })
+    };
+    json!({
+        "id": job.id,
+        "topic": job.topic,
+        "state": job.state.name(),
+        "attempts": job.attempts,
+        "crashes": job.crashes,
+        "due": local(job.due_ms),
+        "due_ms": job.due_ms,
+        "error": job.error,
+        "errors": job.errors.iter().map(error).collect::<Vec<_>>(),
+        "schedule": job.schedule,
+        "process": job.process,
+        "running_since_ms": job.running_since_ms,
+        "cancelled": job.cancelled,
+        "keys": job.message.record().keys(),
+    })
+}
+
+pub(super) fn job_with_body(info: &JobInfo) -> Value {
+    let (mut row, record) = (job(info), info.message.record());
+    let body = record.content().unwrap_or_else(|_| record.body().into());
+    match str::from_utf8(&body) {
+        Ok(text) => row["body"] = json!(text),
+        Err(_) => row["body_base64"] = json!(STANDARD.encode(&body)),
+    }
+    row
+}
+
+pub(super) fn series(series: &SeriesInfo) -> Value {
+    json!({
+        "topic": series.topic,
+        "key": series.key,
+        "schedule": series.schedule,
+        "next_run": local(series.next_run_ms),
+        "next_run_ms": series.next_run_ms,
+        "id": series.id,
+        "overlap": series.overlap,
+    })
+}
+
+pub(super) fn worker(group: &str, worker: &WorkerInfo) -> Value {
+    let WorkerInfo { process, topics, running, .. } = worker;
+    json!({ "group": group, "process": process, "topics": topics, "running": running })
+}

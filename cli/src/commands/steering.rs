@@ -1,0 +1,143 @@
+//! The changes of jobs and groups that the commands and the page make, with what they tell the
+//! user.
+
+use cairnlog::{JobSet, JobState, Store};
+use serde_json::json;
+
+use crate::failure::{Failure, Outcome};
+use crate::output::Output;
+
+/// The first field is the group, if the change has one. Then follows a topic or an id.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Change<'a> {
+    Pause(&'a str, Option<&'a str>),
+    Resume(&'a str, Option<&'a str>),
+    Unsubscribe(&'a str, &'a str),
+    Retry(&'a str, &'a str, JobSet),
+    Delete(&'a str, &'a str, JobSet),
+    /// A dead letter, a waiting retry or a scheduled job.
+    RetryOne(&'a str, &'a str),
+    DeleteDeadLetter(&'a str, &'a str),
+    Cancel(&'a str),
+    /// With the topic and the key.
+    RunSeries(&'a str, &'a str),
+    /// With the topic, the key, and the id of any run.
+    EndSeries(&'a str, &'a str, &'a str),
+}
+
+fn jobs_of(topic: Option<&str>) -> String {
+    topic.map_or("jobs".to_owned(), |topic| format!("jobs of topic {topic}"))
+}
+
+impl Change<'_> {
+    /// What the change will do, in whole sentences.
+    pub(super) fn effect(self) -> String {
+        match self {
+            Self::Pause(group, topic) => format!(
+                "Group {group} will get no more {}, until it is resumed. Running jobs finish.",
+                jobs_of(topic)
+            ),
+            Self::Resume(group, topic) => {
+                format!("Group {group} will get {} again.", jobs_of(topic))
+            }
+            Self::Unsubscribe(group, topic) => format!(
+                "Group {group} will forget topic {topic}, and lose all its jobs and dead letters."
+            ),
+            Self::Retry(group, topic, JobSet::Scheduled) => format!(
+                "Group {group} will get all scheduled {} now. Other groups will get those that \
+                 have not run yet.",
+                jobs_of(Some(topic))
+            ),
+            Self::Retry(group, topic, set) => {
+                format!("Group {group} will get all {} {} now.", set.name(), jobs_of(Some(topic)))
+            }
+            Self::Delete(group, topic, set) => format!(
+                "Group {group} will lose all {} {}. This cannot be undone.",
+                set.name(),
+                jobs_of(Some(topic))
+            ),
+            Self::RetryOne(group, id) => format!("Group {group} will get job {id} now."),
+            Self::DeleteDeadLetter(group, id) => {
+                format!("Group {group} will never retry job {id}.")
+            }
+            Self::Cancel(id) => format!(
+                "No group will get job {id} any more. If it is running, its worker can see that."
+            ),
+            Self::RunSeries(topic, key) => {
+                format!("The series {key} of topic {topic} will have one extra run now.")
+            }
+            Self::EndSeries(topic, key, _) => {
+                format!("The series {key} of topic {topic} will end.")
+            }
+        }
+    }
+
+    /// Returns the number of things that were changed, and what was done.
+    pub(super) fn apply(self, store: &Store) -> Result<(u64, String), Failure> {
+        let one = |found: bool, done: String, missing: String| match found {
+            true => Ok((1, done)),
+            false => Err(Failure::Failed(missing)),
+        };
+        let many = |count, done: &str, set: JobSet, topic| {
+            Ok((count, format!("{} {} {done}: {count}", set.name(), jobs_of(Some(topic)))))
+        };
+        match self {
+            Self::Pause(group, topic) => {
+                store.pause(group, topic)?;
+                Ok((1, format!("group {group} is paused, and gets no {}", jobs_of(topic))))
+            }
+            Self::Resume(group, topic) => {
+                store.resume(group, topic)?;
+                Ok((1, format!("group {group} gets {} again", jobs_of(topic))))
+            }
+            Self::Unsubscribe(group, topic) => one(
+                store.unsubscribe(group, topic)?,
+                format!("group {group} no longer has topic {topic}"),
+                format!("group {group} has no topic {topic}"),
+            ),
+            Self::Retry(group, topic, set) => {
+                many(store.retry_jobs(group, topic, set)?, "that were made ready", set, topic)
+            }
+            Self::Delete(group, topic, set) => {
+                many(store.delete_jobs(group, topic, set)?, "that were deleted", set, topic)
+            }
+            Self::RetryOne(group, id) => {
+                let state = store.job_state(group, id)?;
+                let retry =
+                    if state == JobState::Dead { Store::retry_dead_letter } else { Store::run_now };
+                one(
+                    retry(store, group, id)?,
+                    format!("group {group} gets the job now"),
+                    format!("job {id} does not wait in group {group}: it is {}", state.name()),
+                )
+            }
+            Self::DeleteDeadLetter(group, id) => one(
+                store.delete_dead_letter(group, id)?,
+                "the dead letter is deleted".to_owned(),
+                format!("group {group} has no dead letter with id {id}"),
+            ),
+            Self::Cancel(id) => one(
+                store.cancel_job(id)?,
+                "the job is cancelled".to_owned(),
+                format!("no unfinished job has the id {id}"),
+            ),
+            Self::RunSeries(topic, key) => one(
+                store.run_series_now(topic, key)?,
+                format!("the series {key} has an extra run"),
+                format!("topic {topic} has no series with the key {key}"),
+            ),
+            Self::EndSeries(topic, key, id) => one(
+                store.cancel(topic, id)? > 0,
+                format!("the series {key} has ended"),
+                format!("the series {key} has changed meanwhile, so look at it again"),
+            ),
+        }
+    }
+}
+
+/// Prints the result of [`Change::apply`].
+pub(super) fn print(json: bool, (count, text): (u64, String)) -> Outcome {
+    let mut output = Output::new();
+    output.summary(json, &json!({ "changed": count }), text)?;
+    output.flush()
+}

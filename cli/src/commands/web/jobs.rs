@@ -1,0 +1,86 @@
+//! The answers about jobs. Their fields have the names of `cairnlog jobs --json`.
+
+use std::cmp::Reverse;
+
+use cairnlog::{JobInfo, JobPage};
+use serde_json::{Value, json};
+
+use super::site::{Answer, Asked, MOST_ROWS, Site};
+use super::views::{PREVIEW_BYTES, has};
+use super::{content, life};
+use crate::commands::group_jobs::BacklogRow;
+use crate::commands::job_row;
+use crate::failure::Failure;
+
+/// The most pages that are read to fill a table. Jobs of other topics can leave some empty.
+const MOST_PAGES: usize = 20;
+
+/// The counts of each group in each topic. Those that need an operator come first.
+pub(super) fn queues(site: &Site, asked: &Asked) -> Answer {
+    if site.seen().backlogs.is_none() {
+        site.count_jobs()?;
+    }
+    let all = site.seen().backlogs.clone().unwrap_or_default();
+    let is_wanted = |row: &&BacklogRow| {
+        has(&row.topic, asked) || row.group.as_ref().is_some_and(|group| has(group, asked))
+    };
+    let mut found: Vec<_> = all.iter().filter(is_wanted).collect();
+    let count = found.len();
+    found.sort_by_key(|row| Reverse((row.paused, row.counts.dead > 0, row.counts.unfinished())));
+    found.truncate(MOST_ROWS);
+    // A row keeps its place while its counts change.
+    found.sort_by_key(|row| (&row.topic, &row.group));
+    let rows: Vec<_> = found.into_iter().map(job_row::counts).collect();
+    Ok(json!({ "count": count, "rows": rows }))
+}
+
+pub(super) fn jobs(site: &Site, asked: &Asked) -> Answer {
+    let (group, topic) = (asked.needed("group")?, asked.needed("topic")?);
+    let (set, queues) = (asked.needed("state")?.parse()?, site.queues()?);
+    let (mut rows, mut cursor) = (Vec::new(), asked.text("cursor").map(str::to_owned));
+    for _ in 0..MOST_PAGES {
+        let limit = (MOST_ROWS - rows.len()) as u32;
+        let JobPage { jobs, cursor: next, .. } =
+            queues.reader.job_page(group, topic, set, cursor.as_deref(), limit)?;
+        rows.extend(jobs.iter().map(row));
+        cursor = next;
+        if cursor.is_none() || rows.len() == MOST_ROWS {
+            break;
+        }
+    }
+    let all = site.seen().backlogs.clone().unwrap_or_default();
+    let own = all.iter().find(|row| row.group.as_deref() == Some(group) && row.topic == topic);
+    Ok(json!({ "rows": rows, "cursor": cursor, "counts": own.map(job_row::counts) }))
+}
+
+fn row(job: &JobInfo) -> Value {
+    let short = |text: &str| json!(text[..text.floor_char_boundary(PREVIEW_BYTES)]);
+    let (mut row, record) = (job_row::job(job), job.message.record());
+    (row["errors"], row["error"]) = (Value::Null, job.error.as_deref().map_or(Value::Null, short));
+    row["keys"] = short(&record.keys().join(" "));
+    row["body"] = json!(content::preview(&record, PREVIEW_BYTES));
+    row
+}
+
+pub(super) fn job(site: &Site, asked: &Asked) -> Answer {
+    let (group, id) = (asked.needed("group")?, asked.needed("id")?);
+    let unknown = || Failure::failed(id, format!("group {group} has no job with this id"));
+    let job = site.queues()?.reader.job(group, id)?.ok_or_else(unknown)?;
+    let mut answer = life::whole(&job.message);
+    answer["job"] = job_row::job(&job);
+    Ok(answer)
+}
+
+pub(super) fn series(site: &Site, asked: &Asked) -> Answer {
+    let mut all = site.queues()?.reader.series(None)?;
+    all.retain(|series| has(&series.topic, asked) || has(&series.key, asked));
+    let rows: Vec<_> = all.iter().take(MOST_ROWS).map(job_row::series).collect();
+    Ok(json!({ "count": all.len(), "rows": rows }))
+}
+
+pub(super) fn workers(site: &Site, asked: &Asked) -> Answer {
+    let group = asked.needed("group")?;
+    let all = site.queues()?.reader.workers(group)?;
+    let rows: Vec<_> = all.iter().take(MOST_ROWS).map(|it| job_row::worker(group, it)).collect();
+    Ok(json!({ "count": all.len(), "rows": rows }))
+}

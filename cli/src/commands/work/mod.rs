@@ -1,0 +1,264 @@
+//! `work`: runs a command for each job, as a listener of a consumer group.
+
+mod error_output;
+mod forwarder;
+
+use std::ffi::OsString;
+use std::io;
+use std::process::{Command, ExitStatus};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use cairnlog::{
+    ConsumeStatus, ConsumerOptions, Delivery, PushConsumer, PushOptions, Store, StoreOptions,
+};
+use jiff::SignedDuration;
+
+use self::error_output::ErrorOutput;
+use self::forwarder::Forwarder;
+use crate::arguments::Work;
+use crate::failure::{Failure, Outcome};
+use crate::sys::interrupt;
+use crate::sys::process::{self, Guard, Running};
+use crate::{names, open};
+
+/// How often to check for a signal, and for the end of a command whose error output stays open.
+const LOOK: Duration = Duration::from_millis(20);
+/// The first pause between the end of the error output and a check for the end of the command.
+const FIRST_LOOK: Duration = Duration::from_micros(50);
+/// How often to ask whether a running job was cancelled.
+const CANCEL_LOOK: Duration = Duration::from_millis(500);
+/// How long a command has between SIGTERM and SIGKILL.
+const KILL_AFTER: Duration = Duration::from_secs(5);
+/// `--idle` waits at least so long while the group has ready jobs. They can be for other filters.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+pub(crate) fn run(command: &Work, options: &StoreOptions) -> Outcome {
+    let mut defaults = ConsumerOptions::default();
+    defaults.set("auto_extend", "true")?;
+    let consumer_options = command.member.options(defaults)?;
+    let open = if command.preset.is_given() { open::joined } else { open::existing };
+    let store = open(&command.member.dir, options)?;
+    let worked = work(command, &store, consumer_options);
+    let closed = store.close();
+    worked.and_then(|()| Ok(closed?))
+}
+
+fn work(command: &Work, store: &Store, options: ConsumerOptions) -> Outcome {
+    let member = &command.member;
+    if !command.preset.is_given() && !Store::is_cluster(&member.dir) {
+        member.topics.iter().try_for_each(|topic| names::check_topic(&member.dir, topic, None))?;
+    }
+    let worker = Arc::new(Worker {
+        command: command.command.clone(),
+        group: member.group.clone(),
+        time_limit: command.time_limit,
+        grace: command.grace,
+        is_limited: options.max_per_second + options.group_max_in_flight > 0
+            || options.group_rate.is_some(),
+        output: Forwarder::start(),
+        guards: Mutex::default(),
+        last_job: Mutex::new(Instant::now()),
+        stopped: OnceLock::new(),
+        failure: OnceLock::new(),
+    });
+    for topic in &member.topics {
+        if store.backlog(&member.group, topic).is_ok_and(|jobs| jobs.paused) {
+            worker.output.report(&format!("topic {topic} is paused for group {}", member.group));
+        }
+    }
+    let own = Arc::clone(&worker);
+    let listener =
+        move |jobs: &[Delivery]| jobs.first().map_or(ConsumeStatus::Success, |it| own.consume(it));
+    let push = PushOptions { threads: command.parallel.into(), max_batch: 1 };
+    let consumer = store.push_consumer(&member.group, options, push, Arc::new(listener))?;
+    while !worker.is_stopping() && !is_idle(command, store, &consumer, &worker) {
+        if consumer.state().stopped {
+            return Err(Failure::Failed("the store gives the worker no more jobs".to_owned()));
+        }
+        thread::sleep(LOOK);
+    }
+    consumer.stop();
+    if interrupt::interrupted() {
+        worker.stopped.get_or_init(Instant::now);
+        if let running @ 1.. = consumer.state().busy_threads {
+            let text = format!("waiting for running commands: {running}");
+            worker.output.report(&format!("{text}; a second signal kills them"));
+        }
+    }
+    consumer.close();
+    worker.failure.get().map_or(Ok(()), |why| Err(Failure::Failed(why.clone())))
+}
+
+/// Whether the time of `--idle` has passed.
+fn is_idle(command: &Work, store: &Store, consumer: &PushConsumer, worker: &Worker) -> bool {
+    let has_ready = |topic: &String| {
+        store.backlog(&worker.group, topic).is_ok_and(|jobs| jobs.ready > 0 && !jobs.paused)
+    };
+    // A job can be between the group and its thread, so some time must pass in any case.
+    let has_waited = |idle: Duration| {
+        consumer.state().busy_threads == 0 && lock(&worker.last_job).elapsed() >= idle.max(LOOK * 5)
+    };
+    let is_quiet = || {
+        !worker.is_limited && has_waited(PATIENCE) || !command.member.topics.iter().any(has_ready)
+    };
+    command.idle.is_some_and(|idle| has_waited(idle) && is_quiet() && has_waited(idle))
+}
+
+fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// What the threads of the listener share.
+struct Worker {
+    command: Vec<OsString>,
+    group: String,
+    time_limit: Option<Duration>,
+    grace: Option<Duration>,
+    /// Whether a limit can keep ready jobs from the worker for a time.
+    is_limited: bool,
+    output: Forwarder,
+    /// Those that have no command now.
+    guards: Mutex<Vec<Guard>>,
+    /// When a command has last ended.
+    last_job: Mutex<Instant>,
+    /// When the worker got its signal.
+    stopped: OnceLock<Instant>,
+    /// Why no command can be started.
+    failure: OnceLock<String>,
+}
+
+/// Why the worker ends a command.
+#[derive(Clone, Copy)]
+enum Ending {
+    TimeLimit(Duration),
+    Cancelled,
+    Stop,
+}
+
+impl Worker {
+    fn is_stopping(&self) -> bool {
+        interrupt::interrupted() || self.failure.get().is_some()
+    }
+
+    fn consume(&self, job: &Delivery) -> ConsumeStatus {
+        if self.is_stopping() {
+            // Otherwise the thread would get the job again and again, until the listener stops.
+            thread::sleep(LOOK);
+            return ConsumeStatus::GiveBack;
+        }
+        let (record, mut errors) = (job.message().record(), ErrorOutput::new(&self.output));
+        let ended = record.content().map(|body| self.execute(job, &body, &mut errors));
+        *lock(&self.last_job) = Instant::now();
+        let why = match ended {
+            Err(error) => error.to_string(),
+            Ok(Err(error)) => {
+                let program = self.command.first().map(|it| it.to_string_lossy());
+                let why = format!("cannot run {}: {error}", program.unwrap_or_default());
+                self.failure.get_or_init(|| why);
+                return ConsumeStatus::GiveBack;
+            }
+            Ok(Ok((_, Some(Ending::TimeLimit(limit))))) => {
+                let limit = SignedDuration::try_from(limit).unwrap_or_default();
+                format!("the time limit of {limit:#} has passed")
+            }
+            // A command can answer SIGTERM with the status 0, although its work is not done.
+            Ok(Ok((_, Some(Ending::Stop)))) => return ConsumeStatus::GiveBack,
+            Ok(Ok((_, Some(Ending::Cancelled)))) => {
+                let id = job.id();
+                self.output.report(&format!("job {id} was cancelled, so its command was ended"));
+                return ConsumeStatus::Success;
+            }
+            Ok(Ok((status, None))) if status.success() => return ConsumeStatus::Success,
+            Ok(Ok((status, None))) if process::was_stopped(status) && self.stops_soon() => {
+                return ConsumeStatus::GiveBack;
+            }
+            Ok(Ok((status, None))) => {
+                status.code().map_or(status.to_string(), |code| format!("exit status {code}"))
+            }
+        };
+        let (attempt, id) = (attempt(job), job.id());
+        self.output.report(&format!("attempt {attempt} of job {id} has failed: {why}"));
+        let (error, longer) = errors.describe(&why);
+        job.note_exception(&[error], &longer);
+        ConsumeStatus::RetryLater
+    }
+
+    /// A service manager sends its signal to the commands, too, and they can be faster.
+    fn stops_soon(&self) -> bool {
+        thread::sleep(LOOK * 5);
+        self.is_stopping()
+    }
+
+    fn execute(
+        &self,
+        job: &Delivery,
+        body: &[u8],
+        errors: &mut ErrorOutput<'_>,
+    ) -> io::Result<(ExitStatus, Option<Ending>)> {
+        let (program, arguments) = self.command.split_first().ok_or(io::ErrorKind::NotFound)?;
+        let mut command = Command::new(program);
+        command.args(arguments).envs([
+            ("CAIRNLOG_JOB_ID", job.id()),
+            ("CAIRNLOG_TOPIC", job.topic()),
+            ("CAIRNLOG_GROUP", self.group.clone()),
+            ("CAIRNLOG_ATTEMPT", attempt(job).to_string()),
+        ]);
+        let kept = lock(&self.guards).pop().and_then(|mut guard| guard.is_alive().then_some(guard));
+        let mut guard = kept.map_or_else(Guard::start, Ok)?;
+        let mut running = guard.run(command, body)?;
+        let ending = self.watch(job, &mut running, errors);
+        let status = running.finish()?;
+        errors.take_rest(&mut running);
+        drop(running);
+        lock(&self.guards).push(guard);
+        Ok((status, ending))
+    }
+
+    /// Returns when a command has exited, or must be killed.
+    fn watch(
+        &self,
+        job: &Delivery,
+        running: &mut Running<'_>,
+        errors: &mut ErrorOutput<'_>,
+    ) -> Option<Ending> {
+        let (begun, mut pause) = (Instant::now(), FIRST_LOOK);
+        let (mut asked, mut ending) = (begun, None::<(Ending, Instant)>);
+        // A shell ends at once with SIGTERM, but its children need their time, too.
+        while ending.map_or(!running.has_exited(), |(_, since)| {
+            since.elapsed() < KILL_AFTER && (!running.has_exited() || running.has_errors_open())
+        }) {
+            if ending.is_none()
+                && let Some(why) = self.reason_to_end(job, begun, &mut asked)
+            {
+                running.terminate();
+                ending = Some((why, Instant::now()));
+            }
+            if errors.take(running, LOOK).is_none() {
+                thread::sleep(pause);
+                pause = LOOK.min(pause * 2);
+            }
+        }
+        ending.map(|(why, _)| why)
+    }
+
+    fn reason_to_end(&self, job: &Delivery, begun: Instant, asked: &mut Instant) -> Option<Ending> {
+        if let Some(limit) = self.time_limit.filter(|limit| begun.elapsed() >= *limit) {
+            return Some(Ending::TimeLimit(limit));
+        }
+        if self.stopped.get().zip(self.grace).is_some_and(|(since, it)| since.elapsed() >= it) {
+            return Some(Ending::Stop);
+        }
+        if asked.elapsed() < CANCEL_LOOK {
+            return None;
+        }
+        *asked = Instant::now();
+        job.is_cancelled().then_some(Ending::Cancelled)
+    }
+}
+
+/// From 1 on.
+fn attempt(job: &Delivery) -> i64 {
+    i64::from(job.reconsume_times()) + 1
+}

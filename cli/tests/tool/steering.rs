@@ -1,0 +1,108 @@
+//! `jobs`, `pause` and `resume`.
+
+use cairnlog::{ConsumerOptions, Message, Preset, Store, StoreOptions};
+
+use crate::common::*;
+
+/// A job queue in which the group `g` has a dead letter, a retry and a ready job. With their ids.
+fn failing(path: &str) -> (Store, [String; 3]) {
+    let mut options = StoreOptions::default();
+    (options.preset, options.segment_size_bytes) = (Preset::Jobs, 1 << 20);
+    let store = Store::open(path, &options).unwrap();
+    let append = |body| store.append(&Message::new("mails", body)).unwrap().offset_message_id();
+    let ids = [&b"\xff"[..], b"retry", b"ready"].map(append);
+    let consumer = store.consumer("g", ConsumerOptions::of_topic("mails")).unwrap();
+    let [dead, retry] = [(); 2].map(|()| consumer.poll(1, PATIENCE).unwrap().remove(0));
+    retry.note_exception(&["no such\naddress".to_owned()], "in send\nin main");
+    assert!(dead.give_up().unwrap() && retry.retry_after(PATIENCE * 60).unwrap());
+    consumer.close();
+    assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+    (store, ids)
+}
+
+fn jobs(path: &str, flags: &[&str]) -> String {
+    stdout_of(&run(&[&["jobs", path, "-g", "g"], flags].concat()))
+}
+
+/// Ready, scheduled and dead jobs, and whether they are paused.
+fn counts(path: &str) -> String {
+    let row = json_lines(jobs(path, &["--json"]).as_bytes()).remove(0);
+    ["ready", "scheduled", "dead", "paused"].map(|name| row[name].to_string()).join(" ")
+}
+
+#[test]
+fn jobs_are_listed_and_shown_in_an_open_and_in_a_closed_store() {
+    let (_directory, path) = new_store();
+    let (store, [dead, retry, _]) = failing(&path);
+    for _ in 0..2 {
+        assert_eq!(counts(&path), "1 1 1 false");
+        let listed = jobs(&path, &["--state", "retrying"]);
+        let row = listed.lines().nth(1).unwrap();
+        assert!(row.starts_with(&format!("{retry} mails scheduled 1 ")), "{listed}");
+        assert!(row.ends_with(" - no such address") && listed.lines().count() == 2, "{listed}");
+        let shown = jobs(&path, &["--id", &retry]);
+        assert!(shown.contains("\nbody: retry\nattempt 1 failed at "), "{shown}");
+        assert!(shown.ends_with("address\n    in send\n    in main\n"), "{shown}");
+        let letters = json_lines(jobs(&path, &["-t", "mails", "-s", "dead", "--json"]).as_bytes());
+        assert!(letters[0]["id"] == *dead && letters[0]["body_base64"] == "/w==");
+        store.close().unwrap();
+    }
+}
+
+#[test]
+fn a_running_job_shows_its_process_and_is_cancelled() {
+    let (_directory, path) = new_store();
+    let (store, [.., id]) = failing(&path);
+    let consumer = store.consumer("g", ConsumerOptions::of_topic("mails")).unwrap();
+    let (job, process) = (consumer.poll(1, PATIENCE).unwrap().remove(0), std::process::id());
+    let workers = format!("group process topics running\ng {process} mails {id}\n");
+    assert_eq!(jobs(&path, &["--workers"]), workers);
+    assert!(jobs(&path, &["--state", "running"]).ends_with(&format!(" {process} -\n")));
+    assert_eq!(jobs(&path, &["--id", &id, "--cancel"]), "the job is cancelled\n");
+    assert!(job.is_cancelled());
+}
+
+#[test]
+fn an_operator_pauses_retries_deletes_and_resumes() {
+    let (_directory, path) = new_store();
+    let (store, [dead, ..]) = failing(&path);
+    store.every("1d", "daily", &Message::new("mails", b"report")).unwrap();
+    store.close().unwrap();
+    stdout_of(&run(&["pause", &path, "-g", "g", "-t", "mails"]));
+    assert!(stderr(&run(&["groups", &path, "--backlog"])).contains("group g is paused in topic"));
+    assert_eq!(stdout_of(&run(&["consume", &path, "-g", "g", "-t", "mails"])), "");
+    for (flags, left) in [
+        (&["--id", &dead, "--retry"][..], "2 2 0 true"),
+        (&["-t", "mails", "--state", "retrying", "--run-now"], "3 1 0 true"),
+        (&["-t", "mails", "--state", "ready", "--delete"], "0 1 0 true"),
+        (&["-t", "mails", "--run-series", "daily"], "1 1 0 true"),
+    ] {
+        jobs(&path, flags);
+        assert_eq!(counts(&path), left, "{flags:?}");
+    }
+    assert!(jobs(&path, &["--series"]).ends_with(" 1d\n"));
+    stdout_of(&run(&["resume", &path, "-g", "g"]));
+    assert_eq!(stdout_of(&run(&["consume", &path, "-g", "g", "-t", "mails"])), "report\n");
+    stdout_of(&run(&["groups", &path, "-g", "g", "-t", "mails", "--unsubscribe"]));
+    assert!(!stdout_of(&run(&["jobs", &path])).contains("g mails"));
+}
+
+#[test]
+fn a_misspelt_name_changes_nothing() {
+    let (_directory, path) = new_store();
+    let (_store, [_, retry, ready]) = failing(&path);
+    for (arguments, status, part) in [
+        (&["pause", "-g", "h"][..], 1, "there is no group h"),
+        (&["pause", "-g", "g", "-t", "mail"], 1, "has no topic mail, but mails"),
+        (&["resume", "-g", "h"], 1, "there is no group h"),
+        (&["jobs", "-g", "g", "-t", "mail", "-s", "dead", "--retry"], 1, "has no topic mail"),
+        (&["jobs", "-g", "g", "-s", "dead", "--delete"], 2, "--topic and --state"),
+        (&["jobs", "-g", "g", "-s", "failed"], 2, "retrying or dead"),
+        (&["jobs", "-s", "dead"], 2, "need --group"),
+        (&["jobs", "-g", "g", "--id", &ready, "--retry"], 1, "it is ready"),
+        (&["jobs", "-g", "g", "--id", &retry, "--delete"], 1, "has no dead letter"),
+    ] {
+        assert_fails(&run(&[arguments, &[&path]].concat()), status, &[part]);
+    }
+    assert_eq!(counts(&path), "1 1 1 false");
+}

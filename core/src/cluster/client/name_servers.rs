@@ -1,0 +1,86 @@
+//! Asks the name servers, and finds the brokers.
+//!
+//! Name servers do not talk to each other, and one that has restarted knows only the brokers that
+//! have registered since. So each request goes to all of them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::{Answer, Call, Client, Peer, is_unanswered};
+use crate::replication::remoting::Request;
+use crate::runtime::error::{Error, Result};
+use crate::types::status::Status;
+
+impl Client {
+    /// The answers of the name servers: at least one. Those that are down are asked only if no
+    /// other one answers.
+    pub(in crate::cluster) fn look_up(&self, call: &Call) -> Result<Vec<(&Peer, Answer)>> {
+        self.check()?;
+        let (down, up): (Vec<_>, Vec<_>) = self.name_servers.iter().partition(|it| it.is_down());
+        let (mut answers, mut causes) = (Vec::new(), Vec::new());
+        for peers in [up, down] {
+            let begun: Vec<_> = peers.into_iter().map(|it| (it, Self::begin(it, call))).collect();
+            for (peer, slot) in begun {
+                match self.wait(&slot) {
+                    Ok(answer) if answer.is_busy() => causes.push(answer.refusal().to_string()),
+                    Err(error) if is_unanswered(&error) => causes.push(error.to_string()),
+                    answered => answers.push((peer, answered?)),
+                }
+            }
+            if !answers.is_empty() {
+                return Ok(answers);
+            }
+        }
+        let what = format!("no name server answers: {}", causes.join("; "));
+        Err(Error::new(Status::BrokerUnavailable, what))
+    }
+
+    /// The body of each answer, except those with the code `missing`.
+    pub(in crate::cluster) fn listings(&self, call: &Call, missing: i64) -> Result<Vec<Value>> {
+        let answers = self.look_up(call)?.into_iter().filter(|(_, it)| it.code() != missing);
+        answers.map(|(_, answer)| answer.accepted()?.json().map(Value::Object)).collect()
+    }
+
+    /// The brokers that the name servers list now, sorted by name.
+    pub(in crate::cluster) fn present_brokers(&self) -> Result<Vec<Arc<Peer>>> {
+        let listings = self.listings(&Call::new(Request::Brokers), super::code::NOT_FOUND)?;
+        let tables = listings.iter().filter_map(|it| it["brokerAddrTable"].as_object());
+        Ok(self.note_brokers(tables.flat_map(|table| table.values())))
+    }
+
+    /// Takes over brokers as name servers list them. One without a master keeps its last address.
+    pub(super) fn note_brokers<'v>(
+        &self,
+        listed: impl Iterator<Item = &'v Value>,
+    ) -> Vec<Arc<Peer>> {
+        let mut found = BTreeMap::<_, (_, Vec<_>)>::new();
+        for one in listed {
+            let (name, cluster) = (one["brokerName"].as_str(), one["cluster"].as_str());
+            if let Some(broker) = name.and_then(|it| self.peer_of(it, cluster.unwrap_or(""))) {
+                let (_, masters) = found.entry(name).or_insert((broker, Vec::new()));
+                masters.extend(one["brokerAddrs"]["0"].as_str());
+            }
+        }
+        for (broker, masters) in found.values() {
+            // After a failover, one name server can still have the old master.
+            let own = broker.address();
+            let stays = !broker.is_down() && masters.contains(&&*own);
+            if let Some(other) = masters.iter().find(|it| !stays && **it != own) {
+                broker.set_address(other);
+            }
+        }
+        found.into_values().map(|(broker, _)| broker).collect()
+    }
+
+    /// The broker with this name, which may have no address yet. `None` if the address of the
+    /// store names another cluster.
+    pub(super) fn peer_of(&self, name: &str, cluster: &str) -> Option<Arc<Peer>> {
+        if self.address.option("cluster").is_some_and(|named| named != cluster) {
+            return None;
+        }
+        let new = || Arc::new(Peer::new(name, cluster, self.timeout, &self.settings));
+        Some(Arc::clone(self.brokers.write().entry(name.to_owned()).or_insert_with(new)))
+    }
+}

@@ -1,0 +1,123 @@
+//! Finds the queues of messages whose callers do not wait, if that needs a request: the topic is
+//! new to this client, or a broker no longer has it. Later messages of the topic wait behind them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+
+use super::target::Selector;
+use super::{Entry, Producer};
+use crate::cluster::client::{Peer, is_unanswered};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::service::{Signal, Wake};
+use crate::sys::sync::Condvar;
+use crate::types::status::Status;
+
+pub(super) struct Router {
+    /// By topic. The thread leaves a message here while it looks for its queue.
+    topics: Mutex<BTreeMap<String, Unrouted>>,
+    emptied: Condvar,
+    signal: Arc<Signal>,
+}
+
+#[derive(Default)]
+struct Unrouted {
+    entries: VecDeque<(Instant, Entry<Selector>)>,
+    /// A broker that has said that it lacks the topic.
+    lacking: Option<Arc<Peer>>,
+}
+
+impl std::fmt::Debug for Router {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Router")
+    }
+}
+
+impl Router {
+    pub(super) fn new() -> Self {
+        Self { topics: Mutex::default(), emptied: Condvar::new(), signal: Arc::default() }
+    }
+
+    pub(super) fn has(&self, topic: &str) -> bool {
+        self.topics.lock().contains_key(topic)
+    }
+
+    /// Waits until the messages of a topic have their queues, or have failed.
+    pub(super) fn wait_for(&self, topic: &str, producer: &Producer) -> Result<()> {
+        let mut topics = self.topics.lock();
+        while topics.contains_key(topic) {
+            producer.client.check()?;
+            self.emptied.wait_for(&mut topics, producer.client.timeout);
+        }
+        Ok(())
+    }
+}
+
+impl Producer {
+    /// Leaves a message to the thread, which starts if necessary.
+    pub(super) fn route_later(&self, entry: Entry<Selector>, lacking: Option<&Arc<Peer>>) {
+        let (router, own) = (&self.router, self.own.clone());
+        let body = move |signal: &Signal| {
+            while let (Wake::Notified, Some(own)) = (signal.wait(None), own.upgrade()) {
+                own.route_all();
+            }
+        };
+        if let Err(error) = self.client.spawn("cairn-route", &router.signal, body) {
+            return self.finish(entry, Err(error));
+        }
+        let mut topics = router.topics.lock();
+        let unrouted = topics.entry(entry.message.topic.clone()).or_default();
+        unrouted.lacking = lacking.cloned().or(unrouted.lacking.take());
+        unrouted.entries.push_back((Instant::now(), entry));
+        drop(topics);
+        router.signal.wakeup();
+    }
+
+    fn route_all(&self) {
+        let topics: Vec<_> = self.router.topics.lock().keys().cloned().collect();
+        for topic in topics {
+            while self.route_first(&topic).is_some() {}
+        }
+    }
+
+    /// Gives the first message of a topic to its sender, or fails it. `None` if there is none.
+    fn route_first(&self, topic: &str) -> Option<()> {
+        let mut topics = self.router.topics.lock();
+        let unrouted = topics.get_mut(topic)?;
+        let (selector, lacking) = (unrouted.entries.front()?.1.target, unrouted.lacking.take());
+        drop(topics);
+        let found = lacking
+            .map_or(Ok(()), |broker| self.client.recheck_route(topic, &broker))
+            .and_then(|()| selector.find(&self.client, topic))
+            .and_then(|target| Ok((self.sender(&target.queue.broker)?, target)));
+        let (mut topics, mut failed) = (self.router.topics.lock(), Vec::new());
+        let (_, entry) = topics.get_mut(topic)?.entries.pop_front()?;
+        match found {
+            // It is routed only once more, so that its time limit holds.
+            Ok((sender, target)) => sender.add(entry.to(target.without_selector())),
+            Err(error) if is_unanswered(&error) => {
+                let error = error.with_status(Status::BrokerUnavailable);
+                // The others would each wait as long for the same error.
+                let is_late = |it: &mut (Instant, _)| it.0.elapsed() >= self.client.timeout;
+                for (name, Unrouted { entries, .. }) in topics.iter_mut() {
+                    let mut next = || entries.pop_front_if(|it| name == topic || is_late(it));
+                    failed
+                        .extend(std::iter::from_fn(&mut next).map(|it| (it.1, not_stored(&error))));
+                }
+                failed.insert(0, (entry, not_stored(&error)));
+            }
+            Err(error) => failed.push((entry, error)),
+        }
+        topics.retain(|_, unrouted| !unrouted.entries.is_empty());
+        drop(topics);
+        self.router.emptied.notify_all();
+        failed.into_iter().for_each(|(entry, error)| self.finish(entry, Err(error)));
+        Some(())
+    }
+}
+
+pub(super) fn not_stored(cause: &Error) -> Error {
+    cause.clone().advise("the message was not stored")
+}

@@ -1,0 +1,157 @@
+//! The message of each run of a series, and its schedule.
+
+use std::time::Duration;
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use serde_json::{Value, json};
+use sha1::{Digest, Sha1};
+
+use crate::cluster::producer::is_of_record;
+use crate::delivery::delay::{Recurrence, is_own_property};
+use crate::files::codec::RecordView;
+use crate::files::codec::properties::{
+    PROPERTY_DELIVER_MS, PROPERTY_EVERY, PROPERTY_EXPIRES, PROPERTY_PRIORITY, PROPERTY_UNIQUE_KEY,
+};
+use crate::log::writer::ANY_QUEUE;
+use crate::runtime::error::Result;
+use crate::types::message::{Message, milliseconds};
+
+#[derive(Debug)]
+pub(super) struct Job {
+    pub(super) recurrence: Recurrence,
+    /// Tells this schedule and message from others. It is at least 2.
+    pub(super) fingerprint: u64,
+    pub(super) topic: String,
+    body: Vec<u8>,
+    tag: Option<String>,
+    /// The first one names the series.
+    keys: Vec<String>,
+    properties: Vec<(String, String)>,
+    /// The fields that borrow nothing.
+    rest: Message<'static>,
+}
+
+impl Job {
+    pub(super) fn new(schedule: &str, key: &str, message: &Message<'_>) -> Result<Self> {
+        let others = message.keys.iter().filter(|other| **other != key);
+        let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+        let rest = Message {
+            topic: "",
+            body: &[],
+            tag: None,
+            keys: &[],
+            properties: &[],
+            unique_key: None,
+            ..*message
+        };
+        let mut job = Self {
+            recurrence: Recurrence::of_property(schedule)?,
+            fingerprint: 0,
+            topic: message.topic.to_owned(),
+            body: message.body.to_vec(),
+            tag: message.tag.map(str::to_owned),
+            keys: std::iter::once(&key).chain(others).map(|key| (*key).to_owned()).collect(),
+            properties: message.properties.iter().map(owned).collect(),
+            rest,
+        };
+        job.properties.sort();
+        let expires_s = rest.expires.map(|time| time.as_secs_f64());
+        let numbers = json!([rest.queue_id, rest.flag, rest.priority, expires_s]);
+        let fields = json!([schedule, job.tag, job.keys, job.properties, numbers]);
+        job.fingerprint = hash(&[fields.to_string().as_bytes(), &job.body]) >> 2 | 2;
+        Ok(job)
+    }
+
+    /// The series of a run that waited in a directory, and that a broker has delivered after the
+    /// handover. Also returns when this run was due. `None` for any other message.
+    pub(super) fn of_handed_over(run: &RecordView<'_>) -> Option<(Self, i64)> {
+        let schedule = run.property(PROPERTY_EVERY)?;
+        // A directory marks its own deliveries with this offset.
+        run.property("TIMER_DEQUEUE_MS").filter(|_| run.prepared_transaction_offset() == 0)?;
+        let number = |name| run.property(name).and_then(|text| text.parse::<i64>().ok());
+        let (due_ms, keys, tag) = (number(PROPERTY_DELIVER_MS)?, run.keys(), run.tag());
+        let keys: Vec<_> = keys.iter().map(|key| &**key).collect();
+        let texts = |(name, value)| str::from_utf8(name).ok().zip(str::from_utf8(value).ok());
+        let own = run.properties().filter(|(name, _)| is_own_property(name)).filter_map(texts);
+        let topic = run.topic();
+        let message = Message {
+            queue_id: ANY_QUEUE,
+            tag: tag.as_deref(),
+            keys: &keys,
+            properties: &own.filter(|(name, _)| !is_of_record(name)).collect::<Vec<_>>(),
+            flag: run.flag(),
+            sys_flag: run.sys_flag(),
+            priority: number(PROPERTY_PRIORITY).and_then(|it| it.try_into().ok()).unwrap_or(0),
+            expires: number(PROPERTY_EXPIRES)
+                .and_then(|end_ms| end_ms.checked_sub(due_ms)?.try_into().ok())
+                .map(Duration::from_millis),
+            ..Message::new(&topic, run.body())
+        };
+        Some((Self::new(&schedule, keys.first()?, &message).ok()?, due_ms))
+    }
+
+    pub(super) fn key(&self) -> &str {
+        self.keys.first().map_or("", String::as_str)
+    }
+
+    /// The run for a time has the same `UNIQ_KEY` in each process, unless the program has set one.
+    pub(super) fn key_of_run(&self, due_ms: i64) -> Option<String> {
+        let own = hash(&[self.topic.as_bytes(), &self.fingerprint.to_be_bytes()]);
+        let has_one = self.properties.iter().any(|(name, _)| name == PROPERTY_UNIQUE_KEY);
+        (!has_one).then(|| format!("{own:016X}{due_ms:016X}"))
+    }
+
+    pub(super) fn with_message<T>(
+        &self,
+        unique_key: Option<&str>,
+        call: impl FnOnce(&Message<'_>) -> T,
+    ) -> T {
+        let keys: Vec<_> = self.keys.iter().map(String::as_str).collect();
+        let mut properties: Vec<_> = self.properties.iter().map(|(n, v)| (&**n, &**v)).collect();
+        properties.extend(unique_key.map(|key| (PROPERTY_UNIQUE_KEY, key)));
+        let (topic, body, tag) = (&*self.topic, &*self.body, self.tag.as_deref());
+        call(&Message { topic, body, tag, keys: &keys, properties: &properties, ..self.rest })
+    }
+
+    pub(super) fn encode(&self) -> String {
+        let Message { queue_id, flag, sys_flag, priority, expires, .. } = self.rest;
+        let fields = json!({
+            "schedule": self.recurrence.text, "fingerprint": self.fingerprint, "topic": self.topic,
+            "body": BASE64_STANDARD.encode(&self.body), "tag": self.tag, "keys": self.keys,
+            "properties": self.properties, "queue_id": queue_id, "flag": flag, "sys_flag": sys_flag,
+            "priority": priority, "expires_ms": expires.map(milliseconds),
+        });
+        fields.to_string()
+    }
+
+    pub(super) fn decode(text: &str) -> Option<Self> {
+        let fields: Value = serde_json::from_str(text).ok()?;
+        let text = |value: &Value| value.as_str().map(str::to_owned);
+        let small = |name| i32::try_from(fields[name].as_i64()?).ok();
+        let pair = |it: &Value| text(&it[0]).zip(text(&it[1]));
+        Some(Self {
+            recurrence: Recurrence::of_property(fields["schedule"].as_str()?).ok()?,
+            fingerprint: fields["fingerprint"].as_u64()?,
+            topic: text(&fields["topic"])?,
+            body: BASE64_STANDARD.decode(fields["body"].as_str()?).ok()?,
+            tag: text(&fields["tag"]),
+            keys: fields["keys"].as_array()?.iter().map(text).collect::<Option<_>>()?,
+            properties: fields["properties"].as_array()?.iter().map(pair).collect::<Option<_>>()?,
+            rest: Message {
+                queue_id: small("queue_id")?,
+                flag: small("flag")?,
+                sys_flag: small("sys_flag")?,
+                priority: fields["priority"].as_u64()?.try_into().ok()?,
+                expires: fields["expires_ms"].as_u64().map(Duration::from_millis),
+                ..Message::new("", &[])
+            },
+        })
+    }
+}
+
+/// It is the same in all versions and on all machines.
+pub(super) fn hash(parts: &[&[u8]]) -> u64 {
+    let digest = parts.iter().fold(Sha1::new(), Digest::chain_update).finalize();
+    digest.iter().take(8).fold(0, |sum, byte| sum << 8 | u64::from(*byte))
+}

@@ -1,0 +1,177 @@
+//! Where the jobs of a [`JobSet`] are: in which parts of queues, and in which rows of the job
+//! table.
+
+use std::ops::Range;
+use std::str::FromStr;
+
+use super::{Contents, JobSource, Positions, without};
+use crate::delivery::group::Groups;
+use crate::delivery::group::retry::{first_topic, has_failed_jobs_of, topics_with_jobs};
+use crate::files::state::consumer_offsets::check_group;
+use crate::files::state::{RetryQueue, Topics};
+use crate::log::commit_log::{MessageView, check_topic, find_at};
+use crate::log::jobs::{Job, Table};
+use crate::runtime::error::{Error, Result};
+use crate::sys::disk::Access;
+use crate::types::jobs::JobSet;
+use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, group_of_retries};
+use crate::types::status::Status;
+
+impl FromStr for JobSet {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self> {
+        let found = Self::ALL.iter().find(|set| set.name().eq_ignore_ascii_case(text.trim()));
+        found.copied().ok_or_else(|| {
+            Error::new(Status::InvalidArgument, "no jobs can be selected by this state")
+                .expected("ready, running, scheduled, retrying or dead", format!("{text:?}"))
+        })
+    }
+}
+
+/// Some jobs that a group has in a topic.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Selection<'a> {
+    pub(crate) group: &'a str,
+    pub(crate) topic: &'a str,
+    pub(crate) set: JobSet,
+}
+
+/// The messages of one queue among which such jobs are.
+pub(super) struct Part {
+    pub(super) topic: String,
+    pub(super) queue_id: i32,
+    pub(super) ranges: Vec<Range<u64>>,
+    /// Whether the queue has retries or dead letters, which can be those of any topic.
+    is_mixed: bool,
+    /// The messages that have failed in an orderly queue.
+    failed: Vec<u64>,
+}
+
+impl<'a> Selection<'a> {
+    pub(crate) fn new(group: &'a str, topic: &'a str, set: JobSet) -> Result<Self> {
+        check_group(group).and(check_topic(topic)).map(|()| Self { group, topic, set })
+    }
+
+    /// Whether a queue can have selected jobs. Its content is that in the settings of its topic.
+    fn can_be_in(&self, topic: &str, content: Option<&RetryQueue>) -> bool {
+        let is_dead =
+            topic.starts_with(DEAD_LETTER_TOPIC_PREFIX) && has_failed_jobs_of(self.group, topic);
+        match (self.set, content) {
+            (JobSet::Scheduled, _) | (JobSet::Retrying, Some(RetryQueue::Moved { .. })) => false,
+            (JobSet::Dead, _) => is_dead,
+            (_, Some(RetryQueue::Moved { topic, .. })) => topic == self.topic,
+            _ => !is_dead,
+        }
+    }
+
+    pub(super) fn parts<'s>(
+        &self,
+        source: JobSource<'s>,
+        positions: &impl Positions,
+        settings: &Topics,
+    ) -> Result<(Contents<'s>, Vec<Part>)> {
+        let (topics, mut parts) = (topics_with_jobs(self.group, self.topic), Vec::new());
+        let contents = Contents::read(source, Some(topics.clone()))?;
+        for topic in topics {
+            let is_mixed = has_failed_jobs_of(self.group, &topic);
+            for (queue_id, range) in contents.ranges(&topic) {
+                let content = settings.retry_queue(&topic, queue_id).filter(|_| is_mixed);
+                if !self.can_be_in(&topic, content.as_ref()) {
+                    continue;
+                }
+                let consumed = positions.consumed(self.group, &topic, queue_id);
+                let (running, failed) = (consumed.running, consumed.failed);
+                let waiting = match (self.set, is_mixed) {
+                    (JobSet::Retrying, false) => failed.iter().map(|at| *at..at + 1).collect(),
+                    _ => vec![range],
+                };
+                let mut ranges = without(waiting, &consumed.done);
+                match (self.set, is_mixed) {
+                    (JobSet::Running, _) => ranges = running,
+                    (JobSet::Dead, _) => {}
+                    // The files do not tell whether a failed job of an orderly queue runs again.
+                    (JobSet::Retrying, false) if source.jobs.parts.access == Access::Read => {}
+                    (_, true) => ranges = without(ranges, &running),
+                    (_, false) => {
+                        let withdrawn = source.jobs.withdrawn_in(&topic, queue_id)?;
+                        ranges = without(without(ranges, &running), &withdrawn);
+                    }
+                }
+                parts.push(Part { topic: topic.clone(), queue_id, ranges, is_mixed, failed });
+            }
+        }
+        Ok((contents, parts))
+    }
+
+    /// Whether a message of a part is selected, unless it is withdrawn.
+    pub(super) fn has(&self, part: &Part, message: &MessageView) -> bool {
+        let has_failed =
+            || message.reconsume_times() > 0 || part.failed.contains(&message.queue_offset().get());
+        !part.is_mixed
+            || first_topic(self.group, &part.topic, message) == self.topic
+                && (self.set != JobSet::Retrying || has_failed())
+    }
+
+    /// Whether the rows that go to a topic can be selected.
+    pub(super) fn can_wait_for(&self, topic: &str) -> bool {
+        let is_retry = group_of_retries(topic) == Some(self.group);
+        match self.set {
+            JobSet::Scheduled => is_retry || topic == self.topic,
+            JobSet::Retrying => is_retry,
+            JobSet::Ready | JobSet::Running | JobSet::Dead => false,
+        }
+    }
+
+    /// The record of a row, if it is selected.
+    pub(crate) fn record_of(
+        &self,
+        source: JobSource<'_>,
+        table: &Table,
+        row: Job,
+    ) -> Result<Option<MessageView>> {
+        let goes_to = table.summary.topics.name(row.topic);
+        let found = self.can_wait_for(goes_to).then(|| find_at(source.log, row.offset)).flatten();
+        let is_of_topic = |it: &MessageView| first_topic(self.group, goes_to, it) == self.topic;
+        match found.filter(|it| goes_to == self.topic || is_of_topic(it)) {
+            Some(message) if !table.is_withdrawn(&message.record())? => Ok(Some(message)),
+            _ => Ok(None),
+        }
+    }
+
+    /// Counts the selected jobs that wait in queues, and marks them as done if `skips` is set. With
+    /// `only_copies`, leaves out the queues of the topic itself. The caller keeps retention from
+    /// moving jobs.
+    pub(crate) fn count_queued(
+        &self,
+        (source, groups): (JobSource<'_>, &Groups),
+        skips: bool,
+        only_copies: bool,
+    ) -> Result<u64> {
+        let ((contents, parts), mut count) = (self.parts(source, &groups, &groups.topics)?, 0);
+        for part in parts.iter().filter(|part| part.is_mixed || !only_copies) {
+            let (topic, queue_id) = (&*part.topic, part.queue_id);
+            let skip = |offsets: Range<u64>| match skips {
+                true => groups.with_queue(self.group, topic, queue_id, |it| it.skip(offsets)),
+                false => offsets.end - offsets.start,
+            };
+            if part.is_mixed {
+                let messages = contents.messages(topic, queue_id, part.ranges.clone());
+                source.for_each(messages, |message, is_withdrawn| {
+                    let offset = message.queue_offset().get();
+                    if !is_withdrawn && self.has(part, message) {
+                        count += skip(offset..offset + 1);
+                    }
+                    Ok(())
+                })?;
+                continue;
+            }
+            count += part.ranges.iter().cloned().map(skip).sum::<u64>();
+            if let Some(last) = part.ranges.last().filter(|_| self.set == JobSet::Ready) {
+                // The offset of the group must also pass what is deleted or withdrawn.
+                skip(0..last.end);
+            }
+        }
+        Ok(count)
+    }
+}

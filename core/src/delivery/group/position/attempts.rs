@@ -1,0 +1,59 @@
+//! What a group knows about the attempts of a message, beyond what its record says.
+
+use std::time::Instant;
+
+use super::{MemberId, Position};
+use crate::delivery::group::errors;
+use crate::types::jobs::JobError;
+
+#[derive(Debug, Default)]
+pub(crate) struct Attempts {
+    /// How often it has failed in an orderly queue, and why.
+    pub(crate) tries: i32,
+    pub(crate) errors: Vec<JobError>,
+    pub(crate) crashes: u16,
+    /// The process that runs it, and since when.
+    pub(crate) running: Option<(u32, Instant)>,
+}
+
+impl Position {
+    /// `process_of` returns the process of a member.
+    pub(in crate::delivery::group) fn attempts_at(
+        &self,
+        offset: u64,
+        process_of: impl Fn(MemberId) -> Option<u32>,
+    ) -> Attempts {
+        let holder = self.in_hand.get(offset).map(|message| &message.holder);
+        Attempts {
+            tries: self.attempts_of(&(offset..offset + 1)),
+            errors: self.errors_of(offset).to_vec(),
+            crashes: self.history.crashes_of(offset).map_or(0, |crashes| crashes.count),
+            running: holder.and_then(|holder| Some((process_of(holder.member)?, holder.since))),
+        }
+    }
+
+    /// The queue offsets of the messages that have failed in an orderly queue, sorted.
+    pub(in crate::delivery::group) fn failed(&self) -> impl Iterator<Item = u64> {
+        self.attempts.range(self.committed()..).map(|(offset, _)| *offset)
+    }
+
+    /// The queue offsets of the unacknowledged messages of a member.
+    pub(in crate::delivery::group) fn held_by(
+        &self,
+        member: MemberId,
+    ) -> impl Iterator<Item = u64> {
+        self.in_hand.iter().filter(move |(_, it)| it.holder.member == member).map(|(at, _)| at)
+    }
+
+    pub(in crate::delivery::group) fn errors_of(&self, offset: u64) -> &[JobError] {
+        self.errors.get(&offset).map_or(&[], Vec::as_slice)
+    }
+
+    /// Notes why messages have failed that stay in their orderly queue.
+    pub(in crate::delivery::group) fn note_errors(&mut self, failed: Vec<(u64, JobError)>) {
+        self.errors = self.errors.split_off(&self.committed());
+        for (offset, error) in failed {
+            errors::add(self.errors.entry(offset).or_default(), error);
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Which member wants a message, and the filters whose jobs wait although no member has them.
+
+use super::GroupState;
+use crate::delivery::filter::Filter;
+use crate::delivery::group::position::MemberId;
+use crate::log::commit_log::MessageView;
+
+impl GroupState {
+    /// Keeps the messages of a topic that one of these filters wants, until a member takes them.
+    pub(in crate::delivery::group) fn keep_for(&mut self, topic: &str, filters: Vec<Filter>) {
+        if filters.len() > 1 {
+            self.filters.insert(topic.to_owned(), filters);
+        }
+    }
+
+    /// Lets the members decide again about the messages that were kept for the filters of a topic.
+    pub(in crate::delivery::group) fn forget_filters(&mut self, topic: &str) {
+        self.filters.remove(topic);
+        self.queues.iter_mut().for_each(|queue| queue.position.forget_kept());
+        self.generation += 1;
+    }
+
+    /// The filter for which a message of a topic waits, if no member wants the message. Returns one
+    /// only once for a topic.
+    pub(in crate::delivery::group) fn absent_filter(
+        &mut self,
+        topic: &str,
+        message: &MessageView,
+    ) -> Option<Filter> {
+        let kept_for = self.filters.get(topic).filter(|_| !self.unattended.contains(topic))?;
+        let is_present =
+            |kept: &Filter| self.filters_of(topic).any(|it| it.identity() == kept.identity());
+        let filter = kept_for.iter().find(|it| !is_present(it) && it.matches(message))?.clone();
+        let is_wanted = self.filters_of(topic).any(|it| it.matches(message));
+        (!is_wanted && self.unattended.insert(topic.to_owned())).then_some(filter)
+    }
+
+    /// The filters of the members for a topic, and of those that left a moment ago.
+    fn filters_of(&self, topic: &str) -> impl Iterator<Item = &Filter> {
+        let present = self.members.values().map(|member| &member.wants.topics);
+        let all = present.chain(self.former.iter().map(|former| &former.topics));
+        all.filter_map(move |topics| topics.get(topic))
+    }
+
+    /// Whether a member may get a message of the retry topic that was first in `topic`. It must
+    /// subscribe to that topic. Its filter must want the message, unless no other member's filter
+    /// does. Members that left a moment ago count, too, and the filters of [`Self::keep_for`].
+    pub(in crate::delivery::group) fn is_for(
+        &self,
+        member: MemberId,
+        topic: &str,
+        message: &MessageView,
+    ) -> bool {
+        let own = self.members.get(&member).and_then(|member| member.wants.topics.get(topic));
+        let mut all = self.filters_of(topic).chain(self.filters.get(topic).into_iter().flatten());
+        own.is_some_and(|own| own.matches(message) || !all.any(|filter| filter.matches(message)))
+    }
+
+    /// Whether a member subscribes to a topic with a filter that does not want a message.
+    pub(in crate::delivery::group) fn refuses(
+        &self,
+        member: MemberId,
+        topic: &str,
+        message: &MessageView,
+    ) -> bool {
+        let filter = self.members.get(&member).and_then(|member| member.wants.topics.get(topic));
+        filter.is_some_and(|filter| !filter.matches(message))
+    }
+}

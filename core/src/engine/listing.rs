@@ -1,0 +1,65 @@
+//! Shows jobs, series and workers.
+
+use super::Engine;
+use crate::backend::Listing;
+use crate::delivery::group::backlog::{JobSource, Located, LocatedPage, Selection, until_read};
+use crate::delivery::group::{JobInfo, JobPage};
+use crate::files::state::consumer_offsets::check_group;
+use crate::runtime::error::Result;
+use crate::types::jobs::{JobSet, SeriesInfo, WorkerInfo};
+
+impl Engine {
+    /// The jobs, with due times that fit the clock as it is now.
+    fn present_jobs(&self) -> Result<JobSource<'_>> {
+        let source = self.job_source()?;
+        self.commit_log();
+        if source.jobs.may_have_jobs() {
+            self.writer.with_jobs(|_, _| Ok(()))?;
+        }
+        Ok(source)
+    }
+
+    pub(crate) fn locate_page(
+        &self,
+        group: &str,
+        topic: &str,
+        set: JobSet,
+        cursor: Option<&str>,
+        limit: u32,
+    ) -> Result<LocatedPage> {
+        let (selection, groups) = (Selection::new(group, topic, set)?, &**self.all_groups()?);
+        self.present_jobs()?.page(selection, (&groups, groups.settings()), (cursor, limit))
+    }
+
+    pub(crate) fn locate_job(&self, group: &str, id: &str) -> Result<Option<Located>> {
+        self.present_jobs()?.job(&&**self.all_groups()?, group, id)
+    }
+}
+
+impl Listing for Engine {
+    fn job_page(
+        &self,
+        group: &str,
+        topic: &str,
+        set: JobSet,
+        cursor: Option<&str>,
+        limit: u32,
+    ) -> Result<JobPage> {
+        let source = self.job_source()?;
+        self.locate_page(group, topic, set, cursor, limit)?.read(&|offset| source.read(offset))
+    }
+
+    fn job(&self, group: &str, id: &str) -> Result<Option<JobInfo>> {
+        let source = self.job_source()?;
+        until_read(|| self.locate_job(group, id), &|offset| source.read(offset))
+    }
+
+    fn series(&self, topic: Option<&str>) -> Result<Vec<SeriesInfo>> {
+        self.present_jobs()?.series(topic)
+    }
+
+    fn workers(&self, group: &str) -> Result<Vec<WorkerInfo>> {
+        let groups = self.all_groups()?;
+        check_group(group).map(|()| groups.workers(group, self.writer.log.queue()))
+    }
+}

@@ -1,0 +1,273 @@
+//! Pauses groups, runs jobs before their time, and retries or deletes the jobs of one topic.
+
+use super::Engine;
+use crate::backend::Steering;
+use crate::delivery::delay::deliver_now;
+use crate::delivery::group::backlog::Selection;
+use crate::delivery::group::dead_letters::Which;
+use crate::files::state::consumer_offsets::check_group;
+use crate::log::commit_log::{MessageView, check_topic, find_at};
+use crate::log::jobs::{Identity, Job, JobProperties, Table, Withdrawal};
+use crate::runtime::error::{Error, Result};
+use crate::types::jobs::{JobSet, JobState};
+use crate::types::names::is_retry_topic;
+use crate::types::status::Status;
+
+/// Others get the lock of the job table after this many rows are changed, or looked at.
+const CHANGED_PER_TURN: usize = if cfg!(test) { 3 } else { 256 };
+const SEEN_PER_TURN: usize = 16 * CHANGED_PER_TURN;
+
+/// What a call does with the jobs of a [`JobSet`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Change {
+    Retry,
+    Delete,
+}
+
+/// Rows of the job table, each with its record.
+type Rows = Vec<(Job, MessageView)>;
+
+impl Steering for Engine {
+    fn pause(&self, group: &str, topic: Option<&str>) -> Result<()> {
+        self.set_paused(group, topic, true)
+    }
+
+    fn resume(&self, group: &str, topic: Option<&str>) -> Result<()> {
+        self.set_paused(group, topic, false)
+    }
+
+    fn run_now(&self, group: &str, id: &str) -> Result<bool> {
+        self.run_now_for(None, group, id)
+    }
+
+    fn run_series_now(&self, topic: &str, key: &str) -> Result<bool> {
+        self.run_series_now_for(None, topic, key)
+    }
+
+    fn retry_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
+        self.change_jobs(group, topic, (set, Change::Retry), false)
+    }
+
+    fn delete_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
+        self.change_jobs(group, topic, (set, Change::Delete), false)
+    }
+
+    /// The group forgets the topic last. So after a failure or a crash, the call can be repeated.
+    fn unsubscribe(&self, group: &str, topic: &str) -> Result<bool> {
+        let (ready, groups) = (Selection::new(group, topic, JobSet::Ready)?, self.all_groups()?);
+        self.check_steering()?;
+        let in_use = || {
+            let what = format!("group {group} has consumers for topic {topic}");
+            Error::new(Status::InvalidArgument, what).advise("close them first")
+        };
+        if groups.is_subscribed(group, topic) {
+            return Err(in_use());
+        }
+        let (was_known, paused) = (self.consumes(group, topic)?, self.cleaner.pause_moves());
+        if was_known && paused.is_some() {
+            self.return_moved(group, vec![topic.to_owned()])?;
+        }
+        self.delete_rows(Selection { set: JobSet::Retrying, ..ready })?;
+        self.dispatch_appended()?;
+        ready.count_queued((self.job_source()?, groups), true, true)?;
+        self.dead_letters(group)?.delete(groups, Which::Of(topic))?;
+        if !groups.remove_topic(group, topic) {
+            return Err(in_use());
+        }
+        groups.forget_pause(group, topic);
+        groups.persist().map(|()| was_known)
+    }
+}
+
+impl Engine {
+    pub(crate) fn consumes(&self, group: &str, topic: &str) -> Result<bool> {
+        Ok(self.all_groups()?.consumers_of(topic).iter().any(|known| known == group))
+    }
+
+    fn set_paused(&self, group: &str, topic: Option<&str>, pauses: bool) -> Result<()> {
+        let groups = self.all_groups()?;
+        self.check_steering().and(check_group(group)).and(topic.map_or(Ok(()), check_topic))?;
+        groups.set_paused(group, topic, pauses)?;
+        self.dispatching()?.dispatcher.interrupt();
+        groups.persist()
+    }
+
+    /// Makes what a call has appended durable, and lets the next poll find it.
+    fn publish_changes(&self, log_end_before: u64) -> Result<()> {
+        if self.writer.log.queue().published() > log_end_before {
+            self.flush()?;
+        }
+        self.dispatch_appended()?;
+        self.dispatching().map(|dispatching| dispatching.dispatcher.interrupt())
+    }
+
+    /// Like [`Steering::run_now`]. The first record that it appends gets the mark of `sender`.
+    pub(crate) fn run_now_for(&self, sender: Option<&str>, group: &str, id: &str) -> Result<bool> {
+        self.check_steering().and(check_group(group))?;
+        let (writer, groups, end) = (&self.writer, self.all_groups()?, self.commit_log());
+        let has_waited = writer.with_jobs(|table, now_ms| {
+            let Some(found) = writer.jobs()?.state_in_group(table, id, group)? else {
+                return Ok(false);
+            };
+            let record = found.message.record();
+            match (found.state, table.at(record.physical_offset().get())?) {
+                (JobState::Scheduled, Some(row)) => {
+                    deliver_now(writer, table, (row, &record), (now_ms, sender)).map(|()| true)
+                }
+                (JobState::Ready, _) => {
+                    let is_own = |topic: &str, queue_id, offset| {
+                        (topic, queue_id) == (&*record.topic(), record.queue_id())
+                            && found.queue_offsets().contains(&offset)
+                    };
+                    Ok(groups.count_backoffs(group, is_own, (writer.clock.now(), true)) > 0)
+                }
+                _ => Ok(false),
+            }
+        })?;
+        self.publish_changes(end).map(|()| has_waited)
+    }
+
+    /// Like [`Engine::run_now_for`], for the series with a key.
+    pub(crate) fn run_series_now_for(
+        &self,
+        sender: Option<&str>,
+        topic: &str,
+        key: &str,
+    ) -> Result<bool> {
+        self.check_withdrawal(topic)?;
+        let (writer, end) = (&self.writer, self.commit_log());
+        let is_found = writer.with_jobs(|table, now_ms| {
+            let run =
+                table.of_series(topic, key.as_bytes())?.into_iter().max_by_key(|it| it.due_ms);
+            let run = run.and_then(|run| Some((run, find_at(writer.log.queue(), run.offset)?)));
+            let Some((run, message)) = run else { return Ok(false) };
+            deliver_now(writer, table, (run, &message.record()), (now_ms, sender)).map(|()| true)
+        })?;
+        self.publish_changes(end).map(|()| is_found)
+    }
+
+    /// Retries or deletes jobs, and returns their number. With `only_counts`, changes nothing.
+    pub(crate) fn change_jobs(
+        &self,
+        group: &str,
+        topic: &str,
+        (set, change): (JobSet, Change),
+        only_counts: bool,
+    ) -> Result<u64> {
+        let (selection, groups) = (Selection::new(group, topic, set)?, self.all_groups()?);
+        self.check_steering()?;
+        self.check_change(selection, change)?;
+        let (writer, letters, end) = (&self.writer, Which::Of(topic), self.commit_log());
+        let mut count = match (set, change) {
+            (JobSet::Dead, _) if only_counts => self.dead_letters(group)?.count(groups, letters),
+            (JobSet::Dead, Change::Retry) => {
+                self.dead_letters(group)?.retry(groups, writer, letters)
+            }
+            (JobSet::Dead, Change::Delete) => self.dead_letters(group)?.delete(groups, letters),
+            (JobSet::Ready, _) => Ok(0),
+            _ if only_counts => self.change_rows(selection, |_, _, _| Ok(())),
+            (_, Change::Delete) => self.delete_rows(selection),
+            (_, Change::Retry) => self.change_rows(selection, |table, rows, now_ms| {
+                rows.iter().try_for_each(|(row, message)| {
+                    deliver_now(writer, table, (*row, &message.record()), (now_ms, None))
+                })
+            }),
+        }?;
+        match (set, change) {
+            (JobSet::Ready | JobSet::Retrying, Change::Delete) => {
+                let _paused = self.cleaner.pause_moves();
+                self.dispatch_appended()?;
+                count +=
+                    selection.count_queued((self.job_source()?, groups), !only_counts, false)?;
+                groups.persist()?;
+            }
+            (JobSet::Retrying | JobSet::Scheduled, Change::Retry) => {
+                let is_meant = |own: &str, queue_id, offset| {
+                    let failed = || groups.message_at(writer.log.queue(), (own, queue_id), offset);
+                    own == topic
+                        || failed().is_some_and(|it| Identity::of(&it.record()).topic == topic)
+                };
+                count += groups.count_backoffs(group, is_meant, (writer.clock.now(), !only_counts));
+            }
+            _ => {}
+        }
+        self.publish_changes(end).map(|()| count)
+    }
+
+    fn check_change(&self, selection: Selection<'_>, change: Change) -> Result<()> {
+        let Selection { group, topic, set } = selection;
+        let groups = self.all_groups()?.consumers_of(topic);
+        let other = groups.iter().find(|other| *other != group);
+        let (what, advice) = match (set, change, other) {
+            (JobSet::Ready | JobSet::Running, Change::Retry, _) => (
+                format!("{} jobs do not wait", set.name()),
+                "name the state scheduled, retrying or dead",
+            ),
+            (JobSet::Running, Change::Delete, _) => {
+                ("running jobs cannot be deleted".to_owned(), "cancel each one by its id")
+            }
+            (JobSet::Ready, Change::Delete, _) if !self.consumes(group, topic)? => (
+                format!("group {group} has had no consumer for topic {topic}"),
+                "cancel the jobs, or purge the topic",
+            ),
+            (JobSet::Scheduled, Change::Delete, Some(other)) => (
+                format!("the scheduled jobs of topic {topic} are also for group {other}"),
+                "cancel them for all groups, or delete only the retrying ones",
+            ),
+            _ => return Ok(()),
+        };
+        Err(Error::new(Status::InvalidArgument, what).advise(advice))
+    }
+
+    /// Ends the wait of scheduled jobs. A retry ends only for its group.
+    fn delete_rows(&self, selection: Selection<'_>) -> Result<u64> {
+        self.change_rows(selection, |table, rows, now_ms| {
+            let mut retries = Withdrawal::new(selection.topic);
+            for (row, _) in rows {
+                match is_retry_topic(table.summary.topics.name(row.topic)) {
+                    true => retries.ids.push(row.offset),
+                    false => self.writer.write_cancellation(table, *row, None)?,
+                }
+            }
+            match retries.ids.is_empty() {
+                true => Ok(()),
+                false => self.writer.write_withdrawal(None, &retries, now_ms),
+            }
+        })
+    }
+
+    /// Calls `change` with the selected rows that wait now, except the runs of series. Returns
+    /// their number. A job that fails again meanwhile is left alone.
+    fn change_rows(
+        &self,
+        selection: Selection<'_>,
+        change: impl Fn(&mut Table, &Rows, i64) -> Result<()>,
+    ) -> Result<u64> {
+        let (source, end) = (self.job_source()?, self.commit_log());
+        let is_meant = |row: Job, message: &MessageView| {
+            let record = message.record();
+            // A copy by retention names its original.
+            let original = u64::try_from(!record.prepared_transaction_offset());
+            original.unwrap_or(row.offset) < end && JobProperties::of(&record).every.is_none()
+        };
+        let (mut next, mut count) = (source.jobs.may_have_jobs().then_some(0), 0);
+        while let Some(from) = next {
+            next = self.writer.with_jobs(|table, now_ms| {
+                let (mut rows, mut next) = (Rows::new(), None);
+                for (seen, row) in table.by_offset(from..u64::MAX).enumerate() {
+                    let row = row?;
+                    if seen == SEEN_PER_TURN || rows.len() == CHANGED_PER_TURN {
+                        next = Some(row.offset);
+                        break;
+                    }
+                    let message = selection.record_of(source, table, row)?;
+                    rows.extend(message.filter(|it| is_meant(row, it)).map(|it| (row, it)));
+                }
+                change(table, &rows, now_ms)?;
+                count += rows.len() as u64;
+                Ok(next)
+            })?;
+        }
+        Ok(count)
+    }
+}

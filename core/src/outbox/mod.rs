@@ -1,0 +1,136 @@
+//! Jobs that commit together with the rows of the program's database.
+//!
+//! This module makes the statements and reads their rows. The program or a binding runs them.
+
+mod relay;
+mod sql;
+mod state;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use relay::Relay;
+pub use sql::{Dialect, Row, SqlValue, Statement};
+use sql::{Tables, wrong_rows};
+use state::{State, random};
+
+use crate::backend::encode_options;
+use crate::files::clock::{Clock, SystemClock};
+use crate::runtime::error::{Error, Result};
+use crate::runtime::metrics::OutboxMetrics;
+use crate::store::Store;
+use crate::types::message::Message;
+use crate::types::row_id::RowId;
+
+/// The properties that a relay and a wait add to a job have at most this many bytes.
+const ADDED_BYTES: usize = 400;
+
+/// A table in the program's database, whose rows become jobs.
+///
+/// [`Outbox::insert`] makes the statement that adds a row inside a transaction of the program.
+/// [`Outbox::relay`] appends the committed rows to a store, and deletes them. So a job is appended
+/// if and only if its transaction commits, and once, if the database syncs its commits. On a
+/// cluster, a relay that fails can append a job again.
+///
+/// `core/examples/outbox/` is a whole program with SQLite.
+#[derive(Debug)]
+pub struct Outbox(Arc<State>);
+
+impl Outbox {
+    /// The usual name of the table.
+    pub const TABLE: &str = "cairnlog_outbox";
+
+    /// Describes an outbox. This uses neither the database nor a store.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::InvalidArgument`](crate::Status::InvalidArgument): the name is illegal.
+    pub fn new(dialect: Dialect, table: &str) -> Result<Self> {
+        Ok(Self(Arc::new(State::new(Tables::new(dialect, table)?))))
+    }
+
+    /// The statements that create the tables if they are missing.
+    #[must_use]
+    pub fn schema(&self) -> Vec<Statement> {
+        self.0.tables.schema()
+    }
+
+    /// Checks a job, and returns its id and the statement that inserts it. Its delay and its TTL
+    /// begin now. Once it is relayed, the id names it like any other id.
+    ///
+    /// # Errors
+    ///
+    /// - Those of [`Store::append`] that concern the message.
+    /// - [`Status::InvalidArgument`](crate::Status::InvalidArgument): the message has a field that
+    ///   only the copy of a record has, such as `born_host`.
+    pub fn insert(&self, store: &Store, message: &Message<'_>) -> Result<(String, Statement)> {
+        let room = "-".repeat(ADDED_BYTES);
+        let properties = [message.properties, &[("-", &room)]].concat();
+        let level_ms = store.backend().check_job(&message.properties(&properties))?;
+        let now_ms = SystemClock.wall_ms();
+        let options = encode_options(message, now_ms, level_ms)?;
+        let id = RowId::new(now_ms, u128::from(random()) << 64 | u128::from(random())).to_string();
+        let statement = self.0.tables.insert(&id, message.topic, message.body, &options);
+        self.0.note_activity();
+        Ok((id, statement))
+    }
+
+    /// Moves the committed rows to a store, and returns their number. A row that the store refuses
+    /// stays, with its error.
+    ///
+    /// `run` runs a statement, commits it, and returns its rows. It must have a connection of its
+    /// own, in PostgreSQL and MariaDB with the isolation level `READ COMMITTED`. Any number of
+    /// processes may do this at the same time, but of one `Outbox` only one thread.
+    ///
+    /// # Errors
+    ///
+    /// After each of these, the rows wait for the next call:
+    ///
+    /// - Those of `run`, and those of [`Store::append`] that concern the store.
+    /// - [`Status::InvalidArgument`](crate::Status::InvalidArgument): the table belongs to another
+    ///   store.
+    pub fn relay<E: From<Error>>(
+        &self,
+        store: &Store,
+        mut run: impl FnMut(&Statement) -> std::result::Result<Vec<Row>, E>,
+    ) -> std::result::Result<u64, E> {
+        let mut relay = self.begin_relay();
+        while let Some(statement) = relay.statement() {
+            let rows = run(statement)?;
+            relay.advance(store, &rows)?;
+        }
+        Ok(relay.count())
+    }
+
+    /// Like [`Outbox::relay`], step by step.
+    #[must_use]
+    pub fn begin_relay(&self) -> Relay {
+        Relay::new(&self.0)
+    }
+
+    /// How long to wait before the next pass: from 5 ms after a job, to 1 s in a quiet time.
+    #[must_use]
+    pub fn pause(&self) -> Duration {
+        self.0.pause()
+    }
+
+    /// The query for [`Outbox::metrics`]. It reads the whole table.
+    #[must_use]
+    pub fn metrics_query(&self) -> Statement {
+        self.0.tables.metrics()
+    }
+
+    /// Reads the rows of [`Outbox::metrics_query`].
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::InvalidArgument`](crate::Status::InvalidArgument): these are other rows.
+    pub fn metrics(rows: &[Row]) -> Result<OutboxMetrics> {
+        let [waiting, refused, age] = rows.first().map_or(&[][..], Vec::as_slice) else {
+            return Err(wrong_rows());
+        };
+        let [waiting, refused, age_ms] =
+            [waiting, refused, age].map(|it| it.integer().unwrap_or(0).max(0).cast_unsigned());
+        Ok(OutboxMetrics { waiting, refused, oldest_age: Duration::from_millis(age_ms) })
+    }
+}

@@ -1,0 +1,48 @@
+//! What an outbox keeps between the passes of its relay.
+
+use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant, SystemTime};
+
+use parking_lot::Mutex;
+
+use super::sql::Tables;
+
+/// The limits of the time between two passes.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(5);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) tables: Tables,
+    /// Tells this outbox from others in the process.
+    pub(super) random: u64,
+    /// A name that the store has given to the outbox, and that the table may not have yet.
+    pub(super) unclaimed: Mutex<Option<String>>,
+    pub(super) has_warned: AtomicBool,
+    created: Instant,
+    /// When a row was last inserted or relayed, in milliseconds since `created`.
+    active_ms: AtomicU64,
+}
+
+impl State {
+    pub(super) fn new(tables: Tables) -> Self {
+        let (unclaimed, has_warned, active_ms) = Default::default();
+        Self { tables, random: random(), unclaimed, has_warned, created: Instant::now(), active_ms }
+    }
+
+    pub(super) fn note_activity(&self) {
+        self.active_ms.store(self.created.elapsed().as_millis() as u64, Ordering::Relaxed);
+    }
+
+    /// The longer a transaction has been open, the less it matters when its commit is noticed.
+    pub(super) fn pause(&self) -> Duration {
+        let active = Duration::from_millis(self.active_ms.load(Ordering::Relaxed));
+        (self.created.elapsed().saturating_sub(active) / 8).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
+    }
+}
+
+/// A forked child has the keys of its parent, so the process and the time count, too.
+pub(super) fn random() -> u64 {
+    RandomState::new().hash_one((std::process::id(), SystemTime::now()))
+}

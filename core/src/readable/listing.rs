@@ -1,0 +1,84 @@
+//! Shows jobs, series and workers, from the files alone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::StoreReader;
+use crate::delivery::group::backlog::Selection;
+use crate::delivery::group::{JobInfo, JobPage, has_failed_jobs_of};
+use crate::files::state::Topics;
+use crate::files::state::consumer_offsets::check_group;
+use crate::runtime::error::Result;
+use crate::types::jobs::{JobSet, SeriesInfo, WorkerInfo};
+
+impl StoreReader {
+    /// Lists a part of a group's jobs; see [`Store::job_page`](crate::Store::job_page). The states
+    /// are those of [`StoreReader::backlog`].
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::job_page`](crate::Store::job_page) and [`StoreReader::backlog`].
+    pub fn job_page(
+        &self,
+        group: &str,
+        topic: &str,
+        set: JobSet,
+        cursor: Option<&str>,
+        limit: u32,
+    ) -> Result<JobPage> {
+        let selection = Selection::new(group, topic, set)?;
+        self.with_jobs(false, |source| {
+            let (positions, settings) = (self.positions()?, Topics::read(self.path())?);
+            let page = source.page(selection, (&positions, &settings), (cursor, limit))?;
+            page.read(&|offset| source.read(offset))
+        })
+    }
+
+    /// Looks up a job; see [`Store::job`](crate::Store::job). The files do not tell which process
+    /// runs it, and why a job in an orderly queue has failed.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::job`](crate::Store::job) and [`StoreReader::backlog`].
+    pub fn job(&self, group: &str, id: &str) -> Result<Option<JobInfo>> {
+        self.with_jobs(true, |source| {
+            let positions = Arc::new(self.positions()?);
+            source.jobs.set_groups(&positions);
+            let found = source.job(&*positions, group, id)?;
+            found.map_or(Ok(None), |job| job.read(&|offset| source.read(offset)))
+        })
+    }
+
+    /// Lists the series; see [`Store::series`](crate::Store::series).
+    ///
+    /// # Errors
+    ///
+    /// Those of [`StoreReader::backlog`].
+    pub fn series(&self, topic: Option<&str>) -> Result<Vec<SeriesInfo>> {
+        self.with_jobs(false, |source| source.series(topic))
+    }
+
+    /// Lists the processes that consume for a group, each once; see
+    /// [`Store::workers`](crate::Store::workers). The files do not tell their running jobs. They
+    /// name up to 8 processes for each queue.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`StoreReader::backlog`].
+    pub fn workers(&self, group: &str) -> Result<Vec<WorkerInfo>> {
+        self.log_now().and(check_group(group))?;
+        let (positions, mut found) = (self.positions()?, BTreeMap::<_, BTreeSet<_>>::new());
+        for (topic, queue_id, _) in positions.offsets.queues_of(group) {
+            for process in positions.offsets.processes(group, &topic, queue_id) {
+                let own = (!has_failed_jobs_of(group, &topic)).then(|| topic.clone());
+                found.entry(process).or_default().extend(own);
+            }
+        }
+        let worker = |(process, topics)| WorkerInfo {
+            process,
+            topics: Vec::from_iter(topics),
+            running: Vec::new(),
+        };
+        Ok(found.into_iter().filter(|_| positions.is_open).map(worker).collect())
+    }
+}

@@ -1,0 +1,112 @@
+//! Pauses groups, runs jobs before their time, and retries or deletes the jobs of one topic.
+
+use super::Store;
+use crate::runtime::error::Result;
+use crate::types::jobs::JobSet;
+#[cfg(doc)]
+use crate::types::status::Status;
+
+impl Store {
+    /// Lets a group get no more jobs of one topic, or of any, until [`Store::resume`]. Its
+    /// consumers stay, and their running jobs finish. The pause holds in all processes, and is
+    /// durable when this returns. The group need not have had a consumer.
+    ///
+    /// Scheduled jobs, retries and the runs of series still become ready, and TTLs still pass.
+    ///
+    /// ```
+    /// # let directory = tempfile::tempdir()?;
+    /// # let mut options = cairnlog::StoreOptions::default();
+    /// # options.segment_size_bytes = 1 << 20;
+    /// # let store = cairnlog::Store::open(directory.path(), &options)?;
+    /// store.pause("senders", Some("mails"))?;
+    /// assert!(store.backlog("senders", "mails")?.paused);
+    /// store.resume("senders", None)?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::GroupIllegal`], [`Status::TopicIllegal`]: there can be no such group or topic.
+    /// - Those of [`Store::persist_offsets`]. The pause then holds, but is not durable yet.
+    pub fn pause(&self, group: &str, topic: Option<&str>) -> Result<()> {
+        self.backend().pause(group, topic)
+    }
+
+    /// Ends the pause of one topic, or all pauses of a group. Without one, does nothing.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::InvalidArgument`]: a topic is named, but the whole group is paused.
+    /// - Those of [`Store::pause`].
+    pub fn resume(&self, group: &str, topic: Option<&str>) -> Result<()> {
+        self.backend().resume(group, topic)
+    }
+
+    /// Makes a scheduled job or a waiting retry ready now. Returns false if the job does not wait
+    /// in this group. A job that has not run yet becomes ready in all groups of its topic. For the
+    /// next run of a series, this is [`Store::run_series_now`].
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::job_state`] and [`Store::run_series_now`].
+    pub fn run_now(&self, group: &str, id: &str) -> Result<bool> {
+        self.backend().run_now(group, id)
+    }
+
+    /// Delivers one extra run of a series now. Its next run keeps its time. Returns whether there
+    /// is such a series.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::InvalidArgument`]: the runs must not overlap, and the last one is unfinished.
+    /// - Those of [`Store::append`].
+    pub fn run_series_now(&self, topic: &str, key: &str) -> Result<bool> {
+        self.backend().run_series_now(topic, key)
+    }
+
+    /// Makes the jobs ready that a group has waiting in a topic, and returns their number. The next
+    /// poll finds them. Series keep their times.
+    ///
+    /// - [`JobSet::Dead`]: as with [`Store::retry_dead_letters`].
+    /// - [`JobSet::Retrying`]: the retries skip the rest of their backoff.
+    /// - [`JobSet::Scheduled`]: so do they, and jobs with a delay or a time become ready in all
+    ///   groups.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::InvalidArgument`]: such jobs do not wait.
+    /// - Those of [`Store::retry_dead_letters`]. Some jobs can be ready then.
+    pub fn retry_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
+        self.backend().retry_jobs(group, topic, set)
+    }
+
+    /// Deletes some of the jobs that a group has in a topic durably, and returns their number.
+    /// Series stay, and other groups keep their jobs.
+    ///
+    /// A scheduled job is cancelled. Any other one counts as finished, so a unique key with a time
+    /// limit still counts.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::InvalidArgument`]: the set is [`JobSet::Running`]; or it is [`JobSet::Ready`],
+    ///   and the group has never consumed the topic; or it is [`JobSet::Scheduled`], and another
+    ///   group has.
+    /// - Those of [`Store::purge_topic`]. Some jobs can be deleted then.
+    pub fn delete_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
+        self.backend().delete_jobs(group, topic, set)
+    }
+
+    /// Takes a topic away from a group. The group forgets its positions, filters and pause there,
+    /// and loses its retries and dead letters of the topic. So it keeps no job of it from being
+    /// deleted. Returns whether the group had the topic.
+    ///
+    /// For a later consumer of the group, the topic is new.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::InvalidArgument`]: a consumer of the group subscribes to the topic.
+    /// - Those of [`Store::delete_jobs`]. Call it again then.
+    pub fn unsubscribe(&self, group: &str, topic: &str) -> Result<bool> {
+        self.backend().unsubscribe(group, topic)
+    }
+}

@@ -1,0 +1,245 @@
+//! Pauses groups, lists their jobs, runs jobs before their time, and changes those of one topic.
+
+use super::failure::{Checked, ensure};
+use super::model::{Attempt, Between, Source, State};
+use super::plan::{GROUPS, SUBSCRIPTIONS, Set, TOPICS, groups_of};
+use super::run::Run;
+use super::time::{Keeps, Window};
+use crate::{Backlog, JobInfo, JobState, Status, Store};
+
+/// Whether a call has refused its arguments. Any other error is a failure.
+fn is_refused<T>(result: &crate::Result<T>) -> bool {
+    result.as_ref().is_err_and(|error| error.status() == Status::InvalidArgument)
+}
+
+/// The jobs of all pages.
+fn listed(store: &Store, group: usize, topic: usize, set: Set) -> Checked<Vec<JobInfo>> {
+    let (mut all, mut cursor) = (Vec::new(), None);
+    loop {
+        let limit = 2 + all.len() as u32;
+        let page = store.job_page(GROUPS[group], TOPICS[topic], set, cursor.as_deref(), limit)?;
+        all.extend(page.jobs);
+        cursor = page.cursor;
+        if cursor.is_none() {
+            return Ok(all);
+        }
+    }
+}
+
+impl Run {
+    pub(super) fn is_paused(&self, group: usize, topic: usize) -> bool {
+        [None, Some(topic)].iter().any(|topic| self.paused.contains(&(group, *topic)))
+    }
+
+    pub(super) fn set_paused(&mut self, group: usize, nth: Option<usize>, pauses: bool) -> Checked {
+        let topic = nth.map(|nth| SUBSCRIPTIONS[group][nth]);
+        let call = if pauses { Store::pause } else { Store::resume };
+        let outcome = call(self.caller(), GROUPS[group], topic.map(|topic| TOPICS[topic]));
+        if !pauses && topic.is_some() && self.paused.contains(&(group, None)) {
+            ensure!(is_refused(&outcome), "a topic of a paused group resumes", "{outcome:?}");
+            return Ok(());
+        }
+        outcome?;
+        match pauses {
+            true => drop(self.paused.insert((group, topic))),
+            false => self.paused.retain(|it| it.0 != group || topic.is_some() && it.1 != topic),
+        }
+        self.model.save();
+        Ok(())
+    }
+
+    /// Checks that the pages have the jobs that `backlog` counts.
+    pub(super) fn check_pages(&self) -> Checked {
+        for (group, topic) in (0..GROUPS.len()).flat_map(|it| SUBSCRIPTIONS[it].map(|to| (it, to)))
+        {
+            let counts = self.caller().backlog(GROUPS[group], TOPICS[topic])?;
+            let mut failed = 0;
+            for (set, state, count) in [
+                (Set::Ready, JobState::Ready, counts.ready),
+                (Set::Running, JobState::Running, counts.running),
+                (Set::Scheduled, JobState::Scheduled, counts.scheduled),
+                (Set::Dead, JobState::Dead, counts.dead),
+            ] {
+                let jobs = listed(self.caller(), group, topic, set)?;
+                let text = || format!("{group} {topic} {counts:?}: {jobs:?}");
+                let is_own = |job: &JobInfo| job.state == state && job.topic == TOPICS[topic];
+                let is_right = jobs.len() as u64 == count && jobs.iter().all(is_own);
+                ensure!(is_right, format!("the pages of {set:?} are wrong"), "{}", text());
+                let waits = matches!(set, Set::Ready | Set::Scheduled);
+                failed += jobs.iter().filter(|job| waits && job.attempts > 0).count();
+            }
+            let retrying = listed(self.caller(), group, topic, Set::Retrying)?;
+            let is_right = retrying.len() == failed || self.setup.is_orderly(group);
+            ensure!(is_right, "the pages of Retrying are wrong", "{failed}: {retrying:?}");
+        }
+        Ok(())
+    }
+
+    /// Lets an attempt be due now, in all groups that share its record.
+    fn make_due(&mut self, index: usize) {
+        let Attempt { job, group, source, due, .. } = self.model.attempts[index];
+        let (was, now_ms) = (self.model.time.window(due), self.now_ms());
+        let (earliest_ms, latest_ms) = (was.earliest_ms.min(now_ms), was.latest_ms.min(now_ms));
+        let due = self.model.time.deadline(Window { earliest_ms, latest_ms }, Keeps::Time);
+        let shares = |it: &Attempt| (it.job, it.source) == (job, source) && it.group != group;
+        let others = self.model.select(|it, _| source == Source::Topic && shares(it));
+        others.into_iter().chain([index]).for_each(|index| self.model.attempts[index].due = due);
+    }
+
+    /// Checks that the log has delivered these attempts.
+    fn check_delivered(&mut self, indexes: &[usize]) -> Checked {
+        self.observe()?;
+        if !indexes.is_empty() {
+            self.promised = self.end();
+        }
+        let left = indexes.iter().map(|it| &self.model.attempts[*it]);
+        let left = left.into_iter().find(|it| it.state == State::Scheduled);
+        ensure!(left.is_none(), "a job that must run now still waits", "{left:?}");
+        Ok(())
+    }
+
+    pub(super) fn run_now(&mut self, nth: usize) -> Checked {
+        let model = &self.model;
+        // After a power failure, a job can have several attempts in one group.
+        let is_alone = |it: &Attempt| {
+            model.attempts_of(it.job).filter(|own| own.group == it.group && own.is_live()).count()
+                < 2
+        };
+        let all = model.select(|it, job| job.id.is_some() && !job.kind.is_run() && is_alone(it));
+        let is_waiting = |index: &usize| model.attempts[*index].state == State::Scheduled;
+        let waiting: Vec<_> = all.iter().copied().filter(is_waiting).collect();
+        let from = if waiting.is_empty() { &all } else { &waiting };
+        let Some(&index) = from.get(nth % from.len().max(1)) else { return Ok(()) };
+        let Attempt { job, group, .. } = model.attempts[index];
+        let id = model.jobs[job].id.as_deref().unwrap_or_default();
+        let has_waited = self.caller().run_now(GROUPS[group], id)?;
+        if waiting.is_empty() {
+            let is_right = !has_waited || self.setup.is_orderly(group);
+            ensure!(is_right, "run_now finds a job that does not wait", "{}", model.describe(job));
+            self.doubt_all_pauses();
+            return Ok(());
+        }
+        ensure!(has_waited, "run_now misses a job", "{}", model.describe(job));
+        self.make_due(index);
+        self.check_delivered(&[index])
+    }
+
+    /// The attempts of a group that wait for their time, without the runs of series.
+    fn scheduled_of(&self, group: usize, topic: usize, set: Set) -> Vec<usize> {
+        self.model.select(|it, job| {
+            (it.group, job.topic, it.state) == (group, topic, State::Scheduled)
+                && it.wait.repeat().is_none()
+                && (set == Set::Scheduled || set == Set::Retrying && it.source == Source::Retries)
+        })
+    }
+
+    pub(super) fn retry_jobs(&mut self, group: usize, nth: usize, set: Set) -> Checked {
+        let topic = SUBSCRIPTIONS[group][nth];
+        if set == Set::Dead {
+            return self.retry_dead_letters(group, Some(topic));
+        }
+        let outcome = self.caller().retry_jobs(GROUPS[group], TOPICS[topic], set);
+        if matches!(set, Set::Ready | Set::Running) {
+            ensure!(is_refused(&outcome), "jobs that do not wait are retried", "{outcome:?}");
+            return Ok(());
+        }
+        let (count, meant) = (outcome?, self.scheduled_of(group, topic, set));
+        let expected = meant.len() as u64;
+        let is_right = count == expected || count > expected && self.setup.is_orderly(group);
+        ensure!(is_right, "retry_jobs counts wrong", "{count} for {expected}");
+        self.doubt_all_pauses();
+        meant.iter().for_each(|index| self.make_due(*index));
+        self.check_delivered(&meant)
+    }
+
+    pub(super) fn delete_jobs(&mut self, group: usize, nth: usize, set: Set) -> Checked {
+        let (topic, elapsed_ms) = (SUBSCRIPTIONS[group][nth], self.model.time.elapsed_ms);
+        let is_open = |it: &Attempt| it.is_overdue(elapsed_ms) || it.tries.least < it.tries.most;
+        if !self.model.select(|it, _| it.group == group && is_open(it)).is_empty() {
+            // The model does not know which jobs are ready, or have failed.
+            return Ok(());
+        }
+        self.store().dispatch_all()?;
+        let outcome = self.caller().delete_jobs(GROUPS[group], TOPICS[topic], set);
+        let has_begun = |group| self.model.begun.contains(&(group, topic));
+        let must_refuse = match set {
+            Set::Running => true,
+            Set::Ready => !has_begun(group),
+            Set::Scheduled => groups_of(topic).any(|other| other != group && has_begun(other)),
+            Set::Retrying | Set::Dead => false,
+        };
+        ensure!(is_refused(&outcome) == must_refuse, "delete_jobs refuses wrong", "{outcome:?}");
+        if must_refuse {
+            return Ok(());
+        }
+        let queued = self.model.select(|it, job| {
+            let has_failed = it.failures > 0 || it.tries.least > 0;
+            (it.group, job.topic) == (group, topic)
+                && match it.state {
+                    State::Ready => set == Set::Ready || set == Set::Retrying && has_failed,
+                    State::Dead => set == Set::Dead,
+                    _ => false,
+                }
+        });
+        let mut expected = Between::default();
+        for index in self.scheduled_of(group, topic, set) {
+            expected.add(true);
+            self.promised = self.end();
+            match self.model.attempts[index] {
+                Attempt { source: Source::Topic, job, .. } => self.model.cancel(job),
+                _ => self.model.attempts[index].withdraw(),
+            }
+        }
+        for index in queued {
+            expected.add(!self.model.attempts[index].may_be_expired);
+            self.model.attempts[index].finish();
+            self.model.attempts[index].unsaved = None;
+        }
+        self.doubt_all_pauses();
+        let count = outcome?;
+        ensure!(expected.contains(count), "delete_jobs counts wrong", "{count} for {expected:?}");
+        Ok(())
+    }
+
+    pub(super) fn run_series(&self) -> Checked {
+        let copy = self.machine.open_copy()?;
+        for series in copy.series(None)? {
+            let (topic, key) = (&*series.topic, &*series.key);
+            let ready = || Checked::Ok(copy.backlog("new", topic)?.ready);
+            let (before, outcome) = (ready()?, copy.run_series_now(topic, key));
+            if is_refused(&outcome) && !series.overlap {
+                continue;
+            }
+            ensure!(outcome?, "a series is not found", "{series:?}");
+            let after = ready()?;
+            ensure!(after == before + 1, "a series has no extra run", "{before} {after}");
+            let next = copy.series(Some(topic))?.into_iter().find(|it| it.key == key);
+            let is_kept = next.as_ref().is_some_and(|next| {
+                next.next_run_ms == series.next_run_ms || series.next_run_ms <= self.now_ms()
+            });
+            ensure!(is_kept, "an extra run changes a series", "{series:?} {next:?}");
+        }
+        Ok(())
+    }
+
+    /// The group keeps no job of the topic, and nothing else changes.
+    pub(super) fn unsubscribe(&self, group: usize, nth: usize) -> Checked {
+        let (topic, copy) = (SUBSCRIPTIONS[group][nth], self.machine.open_copy()?);
+        let others = || -> Checked<Vec<Backlog>> {
+            let others = self.model.begun.iter().filter(|it| **it != (group, topic));
+            others.map(|(group, topic)| Ok(copy.backlog(GROUPS[*group], TOPICS[*topic])?)).collect()
+        };
+        let (before, had_it) = (others()?, copy.unsubscribe(GROUPS[group], TOPICS[topic])?);
+        let is_right = had_it == self.model.begun.contains(&(group, topic));
+        ensure!(is_right, "unsubscribe answers wrong", "{had_it}");
+        let after = others()?;
+        ensure!(before == after, "unsubscribe changes other jobs", "{before:?} {after:?}");
+        let left =
+            [listed(&copy, group, topic, Set::Retrying)?, listed(&copy, group, topic, Set::Dead)?];
+        ensure!(left.iter().all(Vec::is_empty), "unsubscribe leaves jobs", "{left:?}");
+        let progress = copy.group_progress(GROUPS[group])?;
+        let is_listed = progress.iter().any(|queue| queue.topic == TOPICS[topic]);
+        ensure!(!is_listed, "unsubscribe leaves a position", "{progress:?}");
+        Ok(())
+    }
+}

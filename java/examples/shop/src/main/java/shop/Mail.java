@@ -1,0 +1,4 @@
+package shop;
+
+/** The payload of a job. */
+record Mail(long order, String to) {}

@@ -1,0 +1,48 @@
+package io.cairnlog.spring;
+
+import java.lang.annotation.Documented;
+import java.lang.annotation.ElementType;
+import java.lang.annotation.Retention;
+import java.lang.annotation.RetentionPolicy;
+import java.lang.annotation.Target;
+
+/**
+ * Calls a method of a bean for each job of a topic. The job is acknowledged when the method
+ * returns, and retried if it throws.
+ *
+ * <p>The method returns {@code void}. It can have one parameter for the payload, and one of the
+ * type {@link io.cairnlog.Delivery}. A job whose payload cannot be read is a dead letter at once.
+ *
+ * <p>Each text can have placeholders, such as <code>${mails.threads:8}</code>.
+ */
+@Documented
+@Retention(RetentionPolicy.RUNTIME)
+@Target(ElementType.METHOD)
+public @interface CairnListener {
+  /** The topic: 1 to 255 ASCII letters, digits, {@code %}, {@code -}, {@code _} and {@code |}. */
+  String topic();
+
+  /** The consumer group. Each group of a topic gets each job. The default is the topic's name. */
+  String group() default "";
+
+  /** The name in properties and in {@link CairnListeners}. The default is the topic's name. */
+  String id() default "";
+
+  /** The number of threads. From 1 to 1024; default {@code cairnlog.listener.threads}. */
+  String threads() default "";
+
+  /** How many retries a job gets before it is a dead letter. Default 16. */
+  String retries() default "";
+
+  /**
+   * The backoff: the delay before each retry, such as {@code {"30s", "5m"}}. The last one also
+   * counts for all later retries. The default grows from 10 seconds to 2 hours.
+   */
+  String[] retryDelays() default {};
+
+  /** After this time, an attempt has failed, and its thread is interrupted. Default {@code 15m}. */
+  String timeout() default "";
+
+  /** The exceptions that make a job a dead letter at once. Subclasses and causes count. */
+  Class<? extends Throwable>[] noRetryFor() default {};
+}

@@ -1,0 +1,33 @@
+package io.cairnlog.spring;
+
+import java.lang.annotation.Documented;
+import java.lang.annotation.ElementType;
+import java.lang.annotation.Retention;
+import java.lang.annotation.RetentionPolicy;
+import java.lang.annotation.Target;
+
+/**
+ * Gives a {@link CairnListener} without a payload a job at each time of a schedule. Only one of the
+ * application's processes gets each run.
+ *
+ * <p>The store keeps the series under {@code spring.application.name}, which must be set. If you
+ * remove the annotation, the series ends at the next start of the application with listeners.
+ *
+ * <p>Each text can have placeholders.
+ */
+@Documented
+@Retention(RetentionPolicy.RUNTIME)
+@Target(ElementType.METHOD)
+public @interface CairnRecurring {
+  /**
+   * An interval, such as {@code 10m} or {@code PT10M}, or a cron expression of five or six fields.
+   * {@code -} ends the series.
+   */
+  String schedule();
+
+  /** The time zone of a cron expression. The default is that of the JVM. */
+  String zone() default "";
+
+  /** Whether a run is delivered although the last one is unfinished. A cluster needs true. */
+  boolean overlap() default false;
+}

@@ -1,0 +1,112 @@
+package io.cairnlog.spring;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.cairnlog.CairnStore;
+import io.cairnlog.Message;
+import io.micrometer.observation.Observation;
+import io.micrometer.observation.ObservationRegistry;
+import io.micrometer.observation.transport.SenderContext;
+import java.io.IOException;
+import java.util.Objects;
+import java.util.function.Consumer;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/**
+ * Appends jobs. Any thread can use it.
+ *
+ * <p>Inside a transaction, a job is appended only if the transaction commits. With {@code
+ * cairnlog.outbox.enabled}, the job is a row of that transaction. Otherwise it is appended after
+ * the commit. If the store refuses it then, the commit throws a {@link JobsNotAppendedException}.
+ */
+public class CairnTemplate {
+  private final CairnStore store;
+  private final PayloadMapper mapper;
+  private final ObservationRegistry observations;
+  private final boolean propagatesMdc;
+
+  /** Null without an outbox. */
+  private final TransactionalOutbox outbox;
+
+  CairnTemplate(
+      CairnStore store,
+      PayloadMapper mapper,
+      ObservationRegistry observations,
+      boolean propagatesMdc,
+      TransactionalOutbox outbox) {
+    this.store = store;
+    this.mapper = mapper;
+    this.observations = observations;
+    this.propagatesMdc = propagatesMdc;
+    this.outbox = outbox;
+  }
+
+  /**
+   * Appends a job.
+   *
+   * @param payload a {@code String} or a {@code byte[]} is the body itself, and must not be empty.
+   *     The {@link PayloadMapper} converts any other object
+   * @throws io.cairnlog.CairnException if the store refuses the job
+   */
+  public void append(String topic, Object payload) {
+    append(topic, payload, job -> {});
+  }
+
+  /**
+   * Appends a job with options, as {@link #append(String, Object)} does.
+   *
+   * @param options sets them, as in {@code job -> job.delay(anHour).uniqueKey("invoice-42")}
+   */
+  public void append(String topic, Object payload, Consumer<Message.Builder> options) {
+    Message.Builder job = Message.builder(topic, bodyOf(payload));
+    if (propagatesMdc) {
+      MdcProperties.write(job);
+    }
+    if (JobRunner.isInJob()) {
+      // Otherwise jobs with successors could not finish on a full disk, and so never free it.
+      job.property("CAIRN_FINISHES", "true");
+    }
+    options.accept(job);
+    Observation.createNotStarted("cairnlog.append", () -> contextOf(job), observations)
+        .contextualName(topic + " send")
+        .lowCardinalityKeyValue("topic", topic)
+        .observe(() -> send(job.build()));
+  }
+
+  private byte[] bodyOf(Object payload) {
+    Objects.requireNonNull(payload, "payload");
+    if (payload instanceof byte[] bytes) {
+      // The caller can change its array before the commit.
+      return bytes.clone();
+    }
+    try {
+      return payload instanceof String text ? text.getBytes(UTF_8) : mapper.write(payload);
+    } catch (IOException | RuntimeException failure) {
+      String type = payload.getClass().getName();
+      throw new IllegalArgumentException("cannot write a payload of the type " + type, failure);
+    }
+  }
+
+  private static SenderContext<Message.Builder> contextOf(Message.Builder job) {
+    SenderContext<Message.Builder> context =
+        new SenderContext<>(
+            (carrier, name, value) -> {
+              if (value != null && !value.isEmpty()) {
+                carrier.property(name, value);
+              }
+            });
+    context.setCarrier(job);
+    return context;
+  }
+
+  private void send(Message job) {
+    if (!TransactionSynchronizationManager.isSynchronizationActive()
+        || !TransactionSynchronizationManager.isActualTransactionActive()) {
+      store.append(job);
+    } else if (outbox == null || TransactionSynchronizationManager.isCurrentTransactionReadOnly()) {
+      JobsAfterCommit.ofTransaction(store).add(job);
+    } else {
+      outbox.append(job);
+    }
+  }
+}

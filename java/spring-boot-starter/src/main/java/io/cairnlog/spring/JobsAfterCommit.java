@@ -1,0 +1,101 @@
+package io.cairnlog.spring;
+
+import io.cairnlog.CairnException;
+import io.cairnlog.CairnStore;
+import io.cairnlog.Message;
+import io.cairnlog.Outbox;
+import java.util.ArrayList;
+import java.util.IdentityHashMap;
+import java.util.List;
+import java.util.Map;
+import org.apache.commons.logging.Log;
+import org.apache.commons.logging.LogFactory;
+import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/** Keeps the jobs of one transaction in memory, and appends them after its commit. */
+final class JobsAfterCommit implements TransactionSynchronization {
+  private static final Log LOG = LogFactory.getLog(JobsAfterCommit.class);
+
+  private final CairnStore store;
+  private final List<Message> jobs = new ArrayList<>();
+
+  /** The number of jobs at each savepoint. A savepoint from before the first job is missing. */
+  private final Map<Object, Integer> savepoints = new IdentityHashMap<>();
+
+  private String refusal;
+
+  private JobsAfterCommit(CairnStore store) {
+    this.store = store;
+  }
+
+  /** Spring suspends synchronizations with their transaction, so each has its own jobs. */
+  static JobsAfterCommit ofTransaction(CairnStore store) {
+    for (TransactionSynchronization one : TransactionSynchronizationManager.getSynchronizations()) {
+      if (one instanceof JobsAfterCommit found && found.store == store) {
+        return found;
+      }
+    }
+    JobsAfterCommit created = new JobsAfterCommit(store);
+    TransactionSynchronizationManager.registerSynchronization(created);
+    return created;
+  }
+
+  /** Refuses an illegal job now, while the transaction can still roll back. */
+  void add(Message job) {
+    Outbox.check(store, job);
+    jobs.add(job);
+  }
+
+  /** Lets the commit fail, unless it has already happened. */
+  void refuseCommit(String reason) {
+    refusal = reason;
+  }
+
+  @Override
+  public void savepoint(Object savepoint) {
+    savepoints.put(savepoint, jobs.size());
+  }
+
+  @Override
+  public void savepointRollback(Object savepoint) {
+    jobs.subList(Math.min(savepoints.getOrDefault(savepoint, 0), jobs.size()), jobs.size()).clear();
+  }
+
+  @Override
+  public void beforeCommit(boolean readOnly) {
+    if (refusal != null) {
+      throw new IllegalTransactionStateException(refusal);
+    }
+  }
+
+  @Override
+  public void afterCommit() {
+    List<Message> due = List.copyOf(jobs);
+    jobs.clear();
+    if (due.isEmpty()) {
+      return;
+    }
+    try {
+      store.appendAll(due);
+    } catch (CairnException failure) {
+      int appended = failure.appended().size();
+      if (appended == due.size()) {
+        LOG.warn("the jobs of a transaction are appended, but may not be durable yet", failure);
+      } else {
+        throw new JobsNotAppendedException(due.subList(appended, due.size()), failure);
+      }
+    }
+  }
+
+  @Override
+  public void afterCompletion(int status) {
+    if (status == STATUS_COMMITTED) {
+      // Jobs are left if the afterCommit of another synchronization has added them, or has thrown.
+      afterCommit();
+    } else if (status == STATUS_UNKNOWN && !jobs.isEmpty()) {
+      LOG.error("the outcome of a transaction is unknown, so its jobs are not appended: " + jobs);
+    }
+  }
+}

@@ -1,0 +1,108 @@
+package io.cairnlog.spring;
+
+import io.cairnlog.ConsumerOptions;
+import io.cairnlog.spring.CairnlogProperties.OneListener;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.function.UnaryOperator;
+import org.springframework.core.env.Environment;
+import org.springframework.util.Assert;
+
+/** A listener with its settings, from the annotation and the properties. */
+record ListenerDefinition(
+    ListenerMethod method,
+    String id,
+    String topic,
+    String group,
+    boolean isEnabled,
+    int threads,
+    ConsumerOptions options) {
+
+  private static final int MAX_THREADS = 1024;
+
+  static List<ListenerDefinition> ofAll(
+      List<ListenerMethod> methods, CairnlogProperties properties, Environment environment) {
+    List<ListenerDefinition> all = new ArrayList<>();
+    for (ListenerMethod method : methods) {
+      ListenerDefinition next;
+      try {
+        next = of(method, properties, environment::resolveRequiredPlaceholders);
+      } catch (RuntimeException failure) {
+        throw illegal(method, failure);
+      }
+      all.forEach(next::checkDiffersFrom);
+      all.add(next);
+    }
+    List<String> ids = all.stream().map(ListenerDefinition::id).toList();
+    for (String id : properties.listeners().keySet()) {
+      Assert.state(
+          ids.stream().anyMatch(one -> isSameId(one, id)),
+          () -> "cairnlog.listeners." + id + " names no listener; the ids are " + ids);
+    }
+    return List.copyOf(all);
+  }
+
+  static IllegalStateException illegal(ListenerMethod method, RuntimeException cause) {
+    return new IllegalStateException(
+        "the listener " + method + " cannot start: " + cause.getMessage(), cause);
+  }
+
+  private static ListenerDefinition of(
+      ListenerMethod method, CairnlogProperties properties, UnaryOperator<String> resolve) {
+    CairnListener annotation = method.listener();
+    String topic = resolve.apply(annotation.topic());
+    String group = orElse(resolve.apply(annotation.group()), topic);
+    String id = orElse(resolve.apply(annotation.id()), topic);
+    OneListener own =
+        properties.listeners().entrySet().stream()
+            .filter(entry -> isSameId(entry.getKey(), id))
+            .map(Map.Entry::getValue)
+            .findFirst()
+            .orElse(new OneListener(true, null, Map.of()));
+
+    String threads = orElse(resolve.apply(annotation.threads()), properties.listener().threads());
+    threads = own.threads() == null ? threads.strip() : own.threads().toString();
+    int count = threads.matches("\\d{1,4}") ? Integer.parseInt(threads) : 0;
+    Assert.isTrue(
+        count >= 1 && count <= MAX_THREADS,
+        "threads must be from 1 to " + MAX_THREADS + ", but is " + threads);
+
+    Map<String, String> annotated = new LinkedHashMap<>();
+    annotated.put("max_reconsume_times", resolve.apply(annotation.retries()));
+    annotated.put("retry_delays", resolve.apply(String.join(",", annotation.retryDelays())));
+    annotated.put("consume_timeout_ms", resolve.apply(annotation.timeout()));
+    annotated.values().removeIf(String::isEmpty);
+    ConsumerOptions.Builder options = ConsumerOptions.builder(group).subscribe(topic);
+    for (Map<String, String> layer :
+        List.of(properties.listener().options(), annotated, own.options())) {
+      CairnlogProperties.withEngineNames(layer).forEach(options::set);
+    }
+    boolean isEnabled = properties.listener().enabled() && own.enabled();
+    return new ListenerDefinition(method, id, topic, group, isEnabled, count, options.build());
+  }
+
+  private static String orElse(String text, Object fallback) {
+    return text.isEmpty() ? fallback.toString() : text;
+  }
+
+  /** The name of an environment variable has neither the case nor the dashes of an id. */
+  private static boolean isSameId(String one, String other) {
+    UnaryOperator<String> plain = id -> id.replaceAll("[-_]", "").toLowerCase(Locale.ROOT);
+    return plain.apply(one).equals(plain.apply(other));
+  }
+
+  private void checkDiffersFrom(ListenerDefinition other) {
+    String both = "the listeners " + other.method + " and " + method;
+    boolean hasSeries = method.recurring() != null || other.method.recurring() != null;
+    Assert.state(
+        !topic.equals(other.topic) || !hasSeries,
+        both + " would each get the runs in the topic " + topic + ": give one another topic");
+    Assert.state(
+        !topic.equals(other.topic) || !group.equals(other.group),
+        both + " would share the jobs of the topic " + topic + ": give one another group");
+    Assert.state(!isSameId(id, other.id), both + " have the id " + id + ": give one another id");
+  }
+}

@@ -1,0 +1,177 @@
+package io.cairnlog.spring;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.cairnlog.CairnException;
+import io.cairnlog.CairnStore;
+import io.cairnlog.DelayedMessages;
+import io.cairnlog.Message;
+import io.cairnlog.SeriesInfo;
+import io.cairnlog.Status;
+import java.net.URLEncoder;
+import java.time.ZoneId;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Optional;
+import org.apache.commons.logging.Log;
+import org.apache.commons.logging.LogFactory;
+import org.springframework.context.ApplicationContext;
+import org.springframework.core.env.Environment;
+import org.springframework.util.Assert;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
+
+/**
+ * Makes the series in the store match the methods with {@link CairnRecurring}.
+ *
+ * <p>The key of a series is {@code spring:APPLICATION}, so an application has at most one in each
+ * topic. A property of its runs names the method. So the application sees whether the annotation is
+ * gone, or only its bean is missing in this process.
+ */
+final class RecurringJobs {
+  private static final Log LOG = LogFactory.getLog(CairnRecurring.class);
+  private static final String ENDED = "-";
+  private static final String METHOD = "spring_method";
+
+  /** Statuses below this number say that a call was wrong, so repeating it cannot help. */
+  private static final int FIRST_STATUS_OF_THE_STORE = 100;
+
+  private record Series(
+      ListenerDefinition listener, String schedule, ZoneId zone, boolean overlap) {
+    String method() {
+      return listener.method().toString();
+    }
+
+    boolean runs() {
+      return listener.isEnabled() && !schedule.equals(ENDED);
+    }
+  }
+
+  private final CairnStore store;
+  private final ClassLoader classes;
+  private final String key;
+  private final List<ListenerDefinition> listeners;
+  private final List<Series> declared = new ArrayList<>();
+  private boolean hasFailed;
+
+  RecurringJobs(CairnStore store, List<ListenerDefinition> all, ApplicationContext context) {
+    this.store = store;
+    this.classes = context.getClassLoader();
+    Environment environment = context.getEnvironment();
+    String application = environment.getProperty("spring.application.name", "");
+    this.key = "spring:" + URLEncoder.encode(application, UTF_8);
+    this.listeners = all;
+    for (ListenerDefinition listener : all) {
+      CairnRecurring annotation = listener.method().recurring();
+      if (annotation == null) {
+        continue;
+      }
+      try {
+        Assert.hasText(application, "@CairnRecurring needs the property spring.application.name");
+        String schedule = environment.resolveRequiredPlaceholders(annotation.schedule());
+        String zone = environment.resolveRequiredPlaceholders(annotation.zone());
+        ZoneId zoneId = zone.isEmpty() ? ZoneId.systemDefault() : ZoneId.of(zone);
+        declared.add(new Series(listener, schedule, zoneId, annotation.overlap()));
+      } catch (RuntimeException failure) {
+        throw ListenerDefinition.illegal(listener.method(), failure);
+      }
+    }
+  }
+
+  /**
+   * Stores and ends series.
+   *
+   * @return false if the store cannot do it now. A worker must still start on a full disk, because
+   *     its work frees space
+   */
+  boolean update() {
+    try {
+      declared.stream().filter(Series::runs).forEach(this::store);
+      obsoleteTopics().forEach(this::end);
+      return true;
+    } catch (CairnException failure) {
+      if (!hasFailed) {
+        LOG.warn("the recurring jobs cannot be updated now; trying again every second", failure);
+      }
+      hasFailed = true;
+      return false;
+    }
+  }
+
+  private void store(Series series) {
+    Message.Builder run = Message.builder(series.listener.topic(), "{}");
+    run.property(METHOD, series.method());
+    if (!series.overlap) {
+      run.noOverlap();
+    }
+    try {
+      store.every(series.schedule, series.zone, key, run.build());
+    } catch (CairnException failure) {
+      boolean isWrong =
+          failure.statusCode() < FIRST_STATUS_OF_THE_STORE
+              || failure.status() == Status.UNSUPPORTED;
+      throw isWrong ? ListenerDefinition.illegal(series.listener.method(), failure) : failure;
+    }
+  }
+
+  private List<String> obsoleteTopics() {
+    try {
+      return store.series().stream().filter(this::isObsolete).map(SeriesInfo::topic).toList();
+    } catch (CairnException failure) {
+      if (failure.status() != Status.UNSUPPORTED) {
+        throw failure;
+      }
+    }
+    // A cluster has no list. There, a series runs only while its topic has a worker.
+    return listeners.stream()
+        .filter(one -> one.isEnabled() && seriesOf(one.topic()).filter(Series::runs).isEmpty())
+        .map(ListenerDefinition::topic)
+        .toList();
+  }
+
+  private Optional<Series> seriesOf(String topic) {
+    return declared.stream().filter(one -> one.listener.topic().equals(topic)).findFirst();
+  }
+
+  private boolean isObsolete(SeriesInfo stored) {
+    if (!stored.key().equals(key)) {
+      return false;
+    }
+    Optional<Series> own = seriesOf(stored.topic());
+    if (own.isPresent()) {
+      return own.get().listener.isEnabled() && !own.get().runs();
+    }
+    String method = methodOf(stored);
+    boolean hasMoved =
+        declared.stream()
+            .anyMatch(one -> one.listener.isEnabled() && method.equals(one.method()));
+    return hasMoved || !method.isEmpty() && !isAnnotated(method);
+  }
+
+  /** Returns an empty text if the series has just ended. */
+  private String methodOf(SeriesInfo stored) {
+    try (DelayedMessages runs = store.delays(stored.topic(), key, 1)) {
+      return runs.first().stream()
+          .flatMap(run -> run.message().property(METHOD).stream())
+          .findFirst()
+          .orElse("");
+    }
+  }
+
+  private boolean isAnnotated(String classAndMethod) {
+    String[] names = classAndMethod.split("#", 2);
+    if (names.length < 2 || !ClassUtils.isPresent(names[0], classes)) {
+      return false;
+    }
+    Class<?> type = ClassUtils.resolveClassName(names[0], classes);
+    return Arrays.stream(ReflectionUtils.getAllDeclaredMethods(type))
+        .anyMatch(one -> one.getName().equals(names[1]) && ListenerMethod.isRecurring(one));
+  }
+
+  private void end(String topic) {
+    if (store.cancel(topic, key) > 0) {
+      LOG.info("the series of the topic " + topic + " has ended");
+    }
+  }
+}

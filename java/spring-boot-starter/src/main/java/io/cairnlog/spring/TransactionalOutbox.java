@@ -1,0 +1,153 @@
+package io.cairnlog.spring;
+
+import io.cairnlog.CairnException;
+import io.cairnlog.CairnStore;
+import io.cairnlog.Message;
+import io.cairnlog.Outbox;
+import io.cairnlog.OutboxMetrics;
+import io.cairnlog.Status;
+import io.cairnlog.spring.CairnlogProperties.OutboxSettings;
+import java.sql.Connection;
+import java.sql.PreparedStatement;
+import java.sql.SQLException;
+import javax.sql.DataSource;
+import org.springframework.jdbc.UncategorizedSQLException;
+import org.springframework.jdbc.datasource.ConnectionHolder;
+import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
+import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
+import org.springframework.jdbc.support.SQLExceptionSubclassTranslator;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.Assert;
+
+/** Inserts jobs with the connection of Spring's current transaction, and runs the relay. */
+final class TransactionalOutbox implements AutoCloseable {
+  private final CairnStore store;
+  private final DataSource database;
+  private final String table;
+  private final Outbox outbox;
+
+  /** The URL of the database that the relay reads, if the data source routes. Otherwise null. */
+  private final String relayedUrl;
+
+  TransactionalOutbox(CairnStore store, DataSource given, OutboxSettings settings) {
+    this.store = store;
+    // Transaction managers bind their connections to the target.
+    this.database =
+        given instanceof TransactionAwareDataSourceProxy proxy
+            ? proxy.getTargetDataSource()
+            : given;
+    this.table = settings.table();
+    this.outbox = Outbox.of(store, database, table);
+    try {
+      if (settings.createTables()) {
+        outbox.createTables();
+      }
+      checkTable();
+      this.relayedUrl = database.isWrapperFor(AbstractRoutingDataSource.class) ? url() : null;
+    } catch (SQLException | CairnException failure) {
+      outbox.close();
+      throw new IllegalStateException(
+          "the outbox in the table " + table + " cannot be used: " + failure.getMessage(), failure);
+    }
+    outbox.start();
+  }
+
+  private String url() throws SQLException {
+    try (Connection connection = database.getConnection()) {
+      return connection.getMetaData().getURL();
+    }
+  }
+
+  /** Fails if the table is missing, or belongs to another store. */
+  private void checkTable() throws SQLException {
+    try {
+      outbox.relay();
+    } catch (CairnException failure) {
+      // The relay logs other failures, such as a full disk, and tries again.
+      if (failure.status() == Status.INVALID_ARGUMENT) {
+        throw failure;
+      }
+    }
+  }
+
+  void append(Message job) {
+    try {
+      if (TransactionSynchronizationManager.getResource(database) instanceof ConnectionHolder holder
+          && !holder.getConnection().getAutoCommit()) {
+        Connection connection = holder.getConnection();
+        Assert.state(
+            relayedUrl == null || relayedUrl.equals(connection.getMetaData().getURL()),
+            "the outbox is in the default database, but this transaction is routed to another one");
+        Row row = new Row(connection, outbox.append(connection, job), job);
+        TransactionSynchronizationManager.registerSynchronization(row);
+      } else {
+        // Either the transaction has just committed, or it does not include the database.
+        JobsAfterCommit jobs = JobsAfterCommit.ofTransaction(store);
+        jobs.add(job);
+        jobs.refuseCommit(
+            "a job of the topic " + job.topic() + " cannot go into the outbox, because the manager"
+                + " of this transaction does not use the application's primary DataSource");
+      }
+    } catch (SQLException failure) {
+      throw translated(failure);
+    }
+  }
+
+  private static RuntimeException translated(SQLException failure) {
+    String task = "appending a job to the outbox";
+    RuntimeException known = new SQLExceptionSubclassTranslator().translate(task, null, failure);
+    return known != null ? known : new UncategorizedSQLException(task, null, failure);
+  }
+
+  OutboxMetrics metrics() throws SQLException {
+    return outbox.metrics();
+  }
+
+  @Override
+  public void close() {
+    outbox.close();
+  }
+
+  /** Wakes the relay after the commit of a row. */
+  private final class Row implements TransactionSynchronization {
+    private final Connection connection;
+    private final String id;
+    private final Message job;
+    private boolean isCommitted;
+
+    Row(Connection connection, String id, Message job) {
+      this.connection = connection;
+      this.id = id;
+      this.job = job;
+    }
+
+    /** It is first, so that no exception of another synchronization skips {@link #afterCommit}. */
+    @Override
+    public int getOrder() {
+      return HIGHEST_PRECEDENCE;
+    }
+
+    @Override
+    public void afterCommit() {
+      isCommitted = true;
+      outbox.wake();
+    }
+
+    @Override
+    public void afterCompletion(int status) {
+      if (status != STATUS_COMMITTED || isCommitted) {
+        return;
+      }
+      // An afterCommit callback has inserted the row, so no commit of Spring follows.
+      try (PreparedStatement delete =
+          connection.prepareStatement("DELETE FROM " + table + " WHERE id = '" + id + "'")) {
+        if (delete.executeUpdate() == 1) {
+          store.append(job);
+        }
+      } catch (SQLException failure) {
+        throw translated(failure);
+      }
+    }
+  }
+}

@@ -1,0 +1,75 @@
+package io.cairnlog;
+
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.Arrays;
+import java.util.List;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+
+/** The engine's outbox for one kind of database. */
+final class OutboxTable extends NativeHandle {
+  /** One pass at a time. */
+  private final ReentrantLock relaying = new ReentrantLock();
+
+  OutboxTable(String dialect, String table) {
+    super(
+        new State(
+            Native.outboxNew(Wire.utf8(dialect), Wire.utf8(table)),
+            Native::outboxRelease,
+            "outbox"));
+  }
+
+  List<SqlStatement> schema() {
+    return Wire.readList(Wire.reader(call(Native::outboxSchema)), SqlStatement::new);
+  }
+
+  String insert(CairnStore store, Connection connection, Message message) throws SQLException {
+    ByteBuffer result = Wire.reader(check(store, message));
+    String id = Wire.readText(result);
+    new SqlStatement(result).run(connection);
+    return id;
+  }
+
+  /** Checks a job. Returns its id and the statement that inserts it, encoded. */
+  byte[] check(CairnStore store, Message message) {
+    int capacity = Math.toIntExact(message.encodedBytes());
+    ByteBuffer encoded = ByteBuffer.allocate(capacity).order(ByteOrder.LITTLE_ENDIAN);
+    message.write(encoded);
+    byte[] request = Arrays.copyOf(encoded.array(), encoded.position());
+    return store.call(opened -> call(own -> Native.outboxInsert(own, opened, request)));
+  }
+
+  /** Makes one pass, or the part of it in which {@code continues} is true. */
+  long relay(CairnStore store, Connection connection, BooleanSupplier continues)
+      throws SQLException {
+    long relay = call(Native::relayNew);
+    relaying.lock();
+    try {
+      byte[] rows = null;
+      while (true) {
+        byte[] given = rows;
+        ByteBuffer next = Wire.reader(store.call(at -> Native.relayAdvance(relay, at, given)));
+        long count = next.getLong();
+        if (!next.hasRemaining() || !continues.getAsBoolean()) {
+          return count;
+        }
+        rows = new SqlStatement(next).run(connection);
+      }
+    } finally {
+      relaying.unlock();
+      Native.relayRelease(relay);
+    }
+  }
+
+  long pauseMs() {
+    return call(Native::outboxPauseMs);
+  }
+
+  OutboxMetrics metrics(Connection connection) throws SQLException {
+    SqlStatement query = new SqlStatement(Wire.reader(call(Native::outboxMetricsQuery)));
+    return new OutboxMetrics(query.run(connection));
+  }
+}

@@ -1,0 +1,62 @@
+package io.cairnlog;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+
+/** The messages that an iterator has read and not yet returned. */
+final class ReadAhead {
+  private final RecordSource source;
+
+  /** The index of the next record of the source. */
+  private int at;
+
+  /** Messages with large bodies, and the index of the next one. */
+  private List<MessageView> large = List.of();
+
+  private int index;
+
+  ReadAhead(RecordSource source) {
+    this.source = source;
+  }
+
+  long offset() {
+    return large.isEmpty() ? source.offset(at) : source.offsetOf(large.get(index));
+  }
+
+  /** Reads more if necessary. Returns whether there is a message. */
+  boolean has() {
+    source.checkTail();
+    return at < source.size || !large.isEmpty() || readMore();
+  }
+
+  private boolean readMore() {
+    boolean hasSmall = source.read(false);
+    at = 0;
+    if (source.isAtLarge) {
+      large = source.readLarge().messages();
+      index = 0;
+    }
+    return hasSmall || !large.isEmpty();
+  }
+
+  /** Call this after {@link #has} has returned true. */
+  MessageView take() {
+    if (at < source.size) {
+      MessageView message = new MessageView(source.records, at, source.store.weakly);
+      at = Records.end(source.records, at);
+      return message;
+    }
+    MessageView message = large.get(index++);
+    if (index == large.size()) {
+      large = List.of();
+    }
+    return message;
+  }
+
+  Optional<MessageView> next(Duration limit) {
+    boolean waits = Waiting.waits(limit);
+    boolean isThere = has() || waits && source.await(limit, this::has);
+    return isThere ? Optional.of(take()) : Optional.empty();
+  }
+}

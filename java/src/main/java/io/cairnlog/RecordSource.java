@@ -1,0 +1,161 @@
+package io.cairnlog;
+
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.function.BooleanSupplier;
+
+/**
+ * Copies the next records of the log or of a tail to the heap, with one native call for many. The
+ * copies keep no file mapped. For one thread at a time.
+ */
+final class RecordSource {
+  /** The index of the records in scratch memory. See records.rs. */
+  private static final int HEAD_BYTES = 16;
+
+  private static final int MAX_LARGE_MESSAGES = 256;
+  private static final int MAX_LARGE_BYTES = 1 << 20;
+
+  final ReadableStore store;
+
+  /** The engine's tail. Null for the log. */
+  private final @Nullable NativeHandle tail;
+
+  private final boolean hasQueueOffsets;
+  private long nextOffset;
+
+  /** Records that the engine has given, while the heap has no room for them. */
+  private @Nullable Scratch filled;
+
+  /** The array that has got the last records, and their size. */
+  byte[] records = {};
+
+  int size;
+
+  /** Whether {@link #read} has stopped at once, at a record that only {@link #readLarge} takes. */
+  boolean isAtLarge;
+
+  RecordSource(
+      ReadableStore store, @Nullable NativeHandle tail, boolean hasQueueOffsets, long from) {
+    this.store = store;
+    this.tail = tail;
+    this.hasQueueOffsets = hasQueueOffsets;
+    this.nextOffset = from;
+  }
+
+  /** Returns the offset of the record at an index, or at which the next read begins. */
+  long offset(int at) {
+    if (at >= size) {
+      return nextOffset;
+    }
+    return hasQueueOffsets ? Records.queueOffset(records, at) : Records.physicalOffset(records, at);
+  }
+
+  long offsetOf(MessageView message) {
+    return hasQueueOffsets ? message.queueOffset() : message.physicalOffset();
+  }
+
+  /** Throws if the tail or its store is closed. */
+  void checkTail() {
+    if (tail != null && (tail.isReleased() || store.isReleased())) {
+      store.callHere(opened -> tail.callHere(pointer -> null));
+    }
+  }
+
+  /**
+   * Reads the next records. Returns whether there are any.
+   *
+   * @param reuses whether they replace the last ones in their array, and include large ones
+   */
+  boolean read(boolean reuses) {
+    if (LentThreads.isVirtual() && store.isRemote()) {
+      return store.call(opened -> read(reuses));
+    }
+    int needed = copy(Scratch.MAX_KEPT_BYTES, reuses);
+    while (needed > 0 && reuses) {
+      needed = copy(needed, true);
+    }
+    isAtLarge = needed > 0;
+    return size > 0;
+  }
+
+  /** Returns the capacity that the next record needs, if that is why none was copied. */
+  private int copy(int capacity, boolean reuses) {
+    if (filled == null) {
+      filled = fill(capacity, reuses);
+    }
+    ByteBuffer copied = filled.buffer();
+    int bytes = copied.getInt(8);
+    if (bytes > 0) {
+      if (!reuses || records.length < bytes || records.length > filled.capacity()) {
+        size = 0;
+        records = new byte[reuses ? filled.capacity() : bytes];
+      }
+      copied.position(HEAD_BYTES).get(records, 0, bytes);
+    }
+    size = bytes;
+    nextOffset = copied.getLong(0);
+    int needed = copied.getInt(12);
+    filled.close();
+    filled = null;
+    return needed;
+  }
+
+  private Scratch fill(int capacity, boolean takesLarge) {
+    Scratch scratch = Scratch.withCapacity(capacity);
+    try {
+      fill(scratch, takesLarge);
+      return scratch;
+    } catch (Throwable failure) {
+      scratch.close();
+      throw failure;
+    }
+  }
+
+  private void fill(Scratch scratch, boolean takesLarge) {
+    long opened = store.enter();
+    try {
+      if (tail == null) {
+        Native.storeCopyRecords(
+            opened, nextOffset, scratch.address(), scratch.capacity(), takesLarge);
+        return;
+      }
+      long pointer = tail.enter();
+      try {
+        Native.tailCopyRecords(pointer, scratch.address(), scratch.capacity(), takesLarge);
+      } finally {
+        tail.leave();
+      }
+    } finally {
+      store.leave();
+    }
+  }
+
+  /** Reads the next messages as a batch, which leaves large bodies in their files. */
+  MessageBatch readLarge() {
+    MessageBatch batch =
+        tail == null
+            ? store.readLog(nextOffset, MAX_LARGE_MESSAGES, MAX_LARGE_BYTES)
+            : store.callBriefly(opened -> MessageBatch.take(tail.call(Native::tailNext)));
+    nextOffset = batch.nextOffset();
+    return batch;
+  }
+
+  /** Waits until {@code reads} finds a message. Returns false if the time runs out. */
+  boolean await(Duration limit, BooleanSupplier reads) {
+    Waiting.Slice<Boolean> slice =
+        milliseconds -> {
+          if (tail == null) {
+            store.isReadable(nextOffset, milliseconds);
+          } else {
+            store.callBriefly(opened -> tail.call(pointer -> waitFor(pointer, milliseconds)));
+          }
+          return reads.getAsBoolean() ? true : null;
+        };
+    return Waiting.inSlices(limit, slice) != null;
+  }
+
+  private static Void waitFor(long tail, long milliseconds) {
+    Native.tailWait(tail, milliseconds);
+    return null;
+  }
+}

@@ -1,0 +1,107 @@
+package io.cairnlog;
+
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import javax.sql.DataSource;
+
+/** Relays the rows of an outbox, until it is stopped or its store is closed. */
+final class RelayThread {
+  private static final long SHORTEST_PAUSE_MS = 5;
+  private static final long LAST_PASS_MS = 5000;
+  /** The same failure is logged again after so many passes. */
+  private static final int QUIET_FAILURES = 60;
+
+  /** Gives the engine's outbox for a database. */
+  interface Tables {
+    OutboxTable of(Connection connection) throws SQLException;
+  }
+
+  private final CairnStore store;
+  private final DataSource database;
+  private final Tables tables;
+  private final Thread thread = new Thread(this::run, "cairnlog-relay");
+  private final Semaphore appended = new Semaphore(0);
+  private final Semaphore committed = new Semaphore(0);
+  private volatile boolean isStopping;
+  private volatile boolean isLate;
+
+  RelayThread(CairnStore store, DataSource database, Tables tables) {
+    this.store = store;
+    this.database = database;
+    this.tables = tables;
+    thread.setDaemon(true);
+  }
+
+  void start() {
+    thread.start();
+  }
+
+  void noteAppend() {
+    raise(appended);
+  }
+
+  void noteCommit() {
+    raise(committed);
+    raise(appended);
+  }
+
+  private static void raise(Semaphore flag) {
+    if (flag.availablePermits() == 0) {
+      flag.release();
+    }
+  }
+
+  /** Waits a limited time for a last pass. */
+  void stop() {
+    isStopping = true;
+    noteCommit();
+    try {
+      thread.join(LAST_PASS_MS);
+    } catch (InterruptedException interrupted) {
+      Thread.currentThread().interrupt();
+    }
+    isLate = true;
+  }
+
+  private void run() {
+    int failures = 0;
+    try {
+      for (boolean isLast = false; !isLast && !store.isClosed(); ) {
+        long pauseMs;
+        // The program may need the connection during a pause, because a pool can have only one.
+        try (OwnConnection own = OwnConnection.from(database)) {
+          OutboxTable table = tables.of(own.connection);
+          appended.drainPermits();
+          committed.drainPermits();
+          isLast = isStopping;
+          table.relay(store, own.connection, () -> !isLate);
+          failures = 0;
+          pauseMs = table.pauseMs();
+        } catch (SQLException | RuntimeException | OutOfMemoryError failure) {
+          if (!store.isClosed() && !isLate && failures++ % QUIET_FAILURES == 0) {
+            Diagnostics.report("the rows of the outbox wait, because its relay fails", failure);
+          }
+          for (int left = Math.min(failures, 20); left > 0 && !isStopping; left--) {
+            Thread.sleep(50);
+          }
+          isLast = isStopping;
+          continue;
+        }
+        pause(pauseMs);
+      }
+    } catch (InterruptedException interrupted) {
+      Diagnostics.warn("the relay of an outbox was interrupted, and has ended", interrupted);
+    }
+  }
+
+  private void pause(long ms) throws InterruptedException {
+    if (!isStopping && ms > SHORTEST_PAUSE_MS) {
+      appended.tryAcquire(ms - SHORTEST_PAUSE_MS, TimeUnit.MILLISECONDS);
+    }
+    if (!isStopping) {
+      committed.tryAcquire(SHORTEST_PAUSE_MS, TimeUnit.MILLISECONDS);
+    }
+  }
+}

@@ -1,0 +1,118 @@
+package io.cairnlog;
+
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.lang.reflect.Proxy;
+import java.nio.file.Path;
+import java.sql.Connection;
+import java.sql.DriverManager;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.time.Duration;
+import java.util.concurrent.atomic.AtomicInteger;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** The outbox with SQLite, or with the database that CAIRNLOG_JDBC_URL names. */
+class OutboxTest extends StoreTestCase {
+  private final AtomicInteger refusals = new AtomicInteger();
+  private String url;
+  private DataSource database;
+
+  @BeforeEach
+  void emptyTheDatabase(@TempDir Path folder) throws SQLException {
+    url = System.getenv().getOrDefault("CAIRNLOG_JDBC_URL", "jdbc:sqlite:" + folder.resolve("db"));
+    Class<?>[] kind = {DataSource.class};
+    ClassLoader loader = getClass().getClassLoader();
+    database = (DataSource) Proxy.newProxyInstance(loader, kind, (self, method, none) -> connect());
+    execute("DROP TABLE IF EXISTS cairnlog_outbox");
+    execute("DROP TABLE IF EXISTS cairnlog_outbox_store");
+  }
+
+  private Connection connect() throws SQLException {
+    if (refusals.getAndUpdate(left -> Math.max(left - 1, 0)) > 0) {
+      throw new SQLException("the database is down");
+    }
+    Connection connection = DriverManager.getConnection(url);
+    connection.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
+    connection.setAutoCommit(false);
+    return connection;
+  }
+
+  private void execute(String sql) throws SQLException {
+    try (Connection connection = connect();
+        Statement statement = connection.createStatement()) {
+      statement.execute(sql);
+      connection.commit();
+    }
+  }
+
+  private CairnStore openJobs() {
+    return CairnStore.open(directory, small().preset(Preset.JOBS).build());
+  }
+
+  @Test
+  void aCheckRefusesAnIllegalJobAndStoresNothing() {
+    try (CairnStore store = openJobs()) {
+      Outbox.check(store, message("legal"));
+      Message illegal = Message.of("orders.created", "7");
+      CairnException refusal =
+          assertThrows(CairnException.class, () -> Outbox.check(store, illegal));
+      assertEquals(Status.TOPIC_ILLEGAL, refusal.status());
+      assertEquals(0, store.maxOffset());
+    }
+  }
+
+  @Test
+  void aJobCommitsWithItsTransaction() throws SQLException {
+    byte[] body = {0, -1, -128, 39};
+    try (CairnStore store = openJobs();
+        Outbox outbox = Outbox.of(store, database);
+        Connection connection = connect()) {
+      outbox.createTables();
+      assertEquals(2, outbox.schema().size());
+      outbox.append(connection, message("undone"));
+      connection.rollback();
+      assertThrows(CairnException.class, () -> outbox.append(connection, Message.of("a b", body)));
+      Message later = Message.builder(TOPIC, body).delay(Duration.ofHours(1)).build();
+      String id = outbox.append(connection, later);
+      assertFalse(connection.isClosed());
+      connection.commit();
+      execute("INSERT INTO cairnlog_outbox (topic, body) VALUES ('a b', 'wrong')");
+      assertEquals(2, outbox.metrics().waiting());
+      assertEquals(1, outbox.relay());
+      JobInfo job = store.job("g", id).orElseThrow();
+      assertEquals(JobState.SCHEDULED, job.state());
+      assertArrayEquals(body, job.message().body());
+      assertEquals("OutboxMetrics[waiting=0, refused=1, oldestAge=PT0S]", "" + outbox.metrics());
+      assertTrue(outbox.metrics().toPrometheus("shop").contains("state=\"refused\"} 1\n"));
+      assertThrows(CairnException.class, () -> Outbox.of(store, database, "a b"));
+    }
+  }
+
+  @Test
+  void theRelayOutlastsFailuresAndEndsWithALastPass() throws SQLException {
+    ConsumerOptions options = ConsumerOptions.builder("g").subscribe(TOPIC).build();
+    try (CairnStore store = openJobs();
+        Consumer consumer = store.groups().consumer(options);
+        Connection connection = connect()) {
+      Outbox outbox = Outbox.of(store, database);
+      outbox.createTables();
+      refusals.set(3);
+      outbox.start().append(connection, message("first"));
+      connection.commit();
+      assertEquals("first", consumer.poll(1, Duration.ofMinutes(1)).get(0).message().text());
+      String last = outbox.append(connection, message("last"));
+      connection.commit();
+      outbox.close();
+      assertEquals(JobState.READY, store.job("other", last).orElseThrow().state());
+      assertThrows(CairnException.class, () -> outbox.append(connection, message("closed")));
+    }
+  }
+}

@@ -1,0 +1,138 @@
+"""Runs the statements of an outbox on the connections of several drivers, and imports none."""
+
+from __future__ import annotations
+
+import inspect
+import itertools
+import re
+import sys
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import closing
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from ._native import _Sql
+
+Rows = list[Iterable[Any]]
+
+# For the package of a connection: its dialect, and its style of parameters.
+_DRIVERS = {
+    "sqlite3": ("sqlite", "qmark"),
+    "aiosqlite": ("sqlite", "qmark"),
+    "psycopg": ("postgresql", "format"),
+    "psycopg2": ("postgresql", "format"),
+    "pymysql": ("mariadb", "format"),
+    "MySQLdb": ("mariadb", "format"),
+}
+
+
+def _is_session(connection: Any) -> bool:
+    return hasattr(connection, "get_bind")
+
+
+def _driver_of(connection: Any) -> tuple[str, str]:
+    if _is_session(connection):
+        connection = connection.get_bind()
+    if hasattr(connection, "dialect"):
+        return connection.dialect.name, connection.dialect.paramstyle
+    if hasattr(connection, "vendor"):
+        return connection.vendor, "format"
+    for kind in type(connection).__mro__ if hasattr(connection, "commit") else ():
+        if driver := _DRIVERS.get(kind.__module__.partition(".")[0]):
+            return driver
+    known = ", ".join(_DRIVERS)
+    raise TypeError(
+        f"expected a connection of {known}, SQLAlchemy or Django, found {type(connection).__name__}"
+    )
+
+
+def dialect_of(connection: Any) -> str:
+    return _driver_of(connection)[0]
+
+
+def _for_driver(connection: Any, statement: _Sql) -> _Sql:
+    (sql, parameters), style = statement, _driver_of(connection)[1]
+    if style == "numeric_dollar":
+        numbers = itertools.count(1)
+        return re.sub(r"\?", lambda _: f"${next(numbers)}", sql), parameters
+    return sql if style == "qmark" else sql.replace("?", "%s"), parameters
+
+
+def _rows(found: Iterable[Any]) -> Rows:
+    return [row.values() if isinstance(row, Mapping) else row for row in found]
+
+
+def _is_async(connection: Any) -> bool:
+    return inspect.iscoroutinefunction(connection.commit)
+
+
+def execute(connection: Any, statement: _Sql) -> Rows:
+    """Runs a statement in the present transaction, and returns its rows."""
+    statement = _for_driver(connection, statement)
+    if _is_async(connection):
+        raise TypeError("this connection is asynchronous: use cairnlog.aio.AsyncOutbox")
+    if _is_session(connection):
+        connection = connection.connection()
+    if hasattr(connection, "exec_driver_sql"):
+        result = connection.exec_driver_sql(*statement)
+        return _rows(result) if result.returns_rows else []
+    with closing(connection.cursor()) as cursor:
+        cursor.execute(*statement)
+        return _rows(cursor.fetchall()) if cursor.description else []
+
+
+def _preludes(connection: Any) -> list[_Sql]:
+    """The isolation level of the program could show rows that are rolled back later, or let the
+    relay lock and abort the program's transactions. This changes it for one transaction."""
+    dialect = dialect_of(connection)
+    if dialect == "postgresql":
+        # PostgreSQL would log a warning. It then uses the level of the server, not the driver's.
+        own = getattr(connection, "sync_connection", connection)
+        own = own.connection.dbapi_connection if hasattr(own, "dialect") else own
+        has_levels = not getattr(own, "autocommit", False)
+    else:
+        has_levels = dialect != "sqlite"
+    return [("SET TRANSACTION ISOLATION LEVEL READ COMMITTED", ())] if has_levels else []
+
+
+def commit(connection: Any, statement: _Sql) -> Rows:
+    """Like `execute`, as a transaction of its own."""
+    for prelude in _preludes(connection):
+        execute(connection, prelude)
+    rows = execute(connection, statement)
+    connection.commit()
+    return rows
+
+
+async def execute_async(connection: Any, statement: _Sql) -> Rows:
+    """Like `execute`."""
+    converted = _for_driver(connection, statement)
+    if not _is_async(connection):
+        raise TypeError("this connection would block the event loop: use cairnlog.Outbox")
+    if _is_session(connection):
+        connection = await connection.connection()
+    if hasattr(connection, "exec_driver_sql"):
+        result = await connection.exec_driver_sql(*converted)
+        return _rows(result) if result.returns_rows else []
+    async with connection.cursor() as cursor:
+        await cursor.execute(*converted)
+        return _rows(await cursor.fetchall()) if cursor.description else []
+
+
+async def commit_async(connection: Any, statement: _Sql) -> Rows:
+    """Like `commit`."""
+    for prelude in _preludes(connection):
+        await execute_async(connection, prelude)
+    rows = await execute_async(connection, statement)
+    await connection.commit()
+    return rows
+
+
+def after_commits(connection: Any, callback: Callable[[], None]) -> None:
+    """Lets a session of SQLAlchemy call a function after its commits. Others have no such hook."""
+    if _is_session(connection) and callback not in connection.info:
+        # A scoped session gives the present one.
+        session = connection() if callable(connection) else connection
+        session = getattr(session, "sync_session", session)
+        sys.modules["sqlalchemy"].event.listen(session, "after_commit", lambda _: callback())
+        connection.info[callback] = True

@@ -1,0 +1,254 @@
+"""Runs attempts in a child process, one at a time.
+
+The worker keeps the delivery. So it can kill or replace a child, whatever the task does, and no
+other task is affected. A child is a new interpreter, because a fork is unsafe beside threads.
+
+Each child has a process group, which it shares with the programs that its tasks start, and with a
+guard. The guard kills the group when the worker dies. A thread of the child could not do that
+while a task holds the interpreter's lock.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import sys
+import threading
+import time
+import traceback
+import weakref
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from enum import Enum, auto
+from multiprocessing.connection import Connection, Pipe
+
+from ._attempt import Attempt, Failure, Job
+from ._forks import handle_signals
+from ._interface import tasks
+from ._record import TimeLimitError
+from ._waiting import Stopped, Waiter
+
+# A service manager can send SIGTERM to all processes. Only the worker decides what then ends.
+_GUARD = """# The guard of a child of cairnlog_worker
+import os, signal
+signal.signal(signal.SIGTERM, signal.SIG_IGN)
+os.read(0, 1)
+os.killpg(0, signal.SIGKILL)
+"""
+_CHILD = """# A child of cairnlog_worker
+import json, sys
+descriptor, alias, sys.path, sys.argv = json.loads(sys.argv[1])
+import django
+django.setup()
+from cairnlog.django._child import serve
+serve(descriptor, alias)
+"""
+_LOOK_SECONDS = 0.2
+_MAX_STEP_SECONDS = 1.0
+"""One look counts for no more than this, so that a pause of the machine ends no task."""
+_EXIT_SECONDS = 10
+_MAX_ERROR_CHARS = 1024
+
+
+class ChildStartError(Exception):
+    """A child has failed before its task began. Another child would fail, too."""
+
+
+class ChildDiedError(Exception):
+    """A child has ended before its attempt was over."""
+
+
+class _Event(Enum):
+    """The messages of a child. The outcome of its attempt follows them."""
+
+    BEGINS = auto()
+    CALLS_STORE = auto()
+    RETURNS = auto()
+    STOPPED = auto()
+
+
+class Child:
+    """The child of one thread of the worker. Its process starts when a task needs it."""
+
+    def __init__(self, alias: str, waiter: Waiter, max_tasks: int | None) -> None:
+        self._alias, self._waiter, self._max_tasks = alias, waiter, max_tasks
+        self._directory = os.getcwd()
+        self._process: _Process | None = None
+
+    def run(self, job: Job, limit_seconds: float, begin: Callable[[], object]) -> Failure | None:
+        """Runs an attempt like `Attempt.run`. At the limit, kills the child and raises
+        TimeLimitError."""
+        if self._process and self._process.has_ended():
+            self.close()
+        process = self._process = self._process or _Process(self._alias, self._directory)
+        try:
+            return process.run(job, limit_seconds, begin, self._waiter)
+        except BaseException:
+            self._process = None
+            process.kill()
+            raise
+
+    def close_if_used_up(self) -> None:
+        if self._process and self._process.tasks == self._max_tasks:
+            self.close()
+
+    def close(self) -> None:
+        if process := self._process:
+            self._process = None
+            process.close()
+
+
+class _Process:
+    def __init__(self, alias: str, directory: str) -> None:
+        self.tasks = 0
+        self._store_calls = 0
+        self._connection, other_end = Pipe()
+        self._guard = subprocess.Popen(
+            [sys.executable, "-I", "-S", "-c", _GUARD], stdin=subprocess.PIPE, process_group=0
+        )
+        _processes.add(self)
+        # Settings can depend on the arguments of the command.
+        start = json.dumps([other_end.fileno(), alias, [*map(str, sys.path)], sys.argv])
+        with other_end:
+            self._child = subprocess.Popen(
+                [sys.executable, "-P", "-c", _CHILD, start],
+                stdin=subprocess.DEVNULL,
+                cwd=directory,
+                pass_fds=[other_end.fileno()],
+                process_group=self._guard.pid,
+            )
+
+    def leave_to_parent(self) -> None:
+        """A fork that kept the guard's pipe would keep the child alive beyond the worker."""
+        if self._guard.stdin:
+            self._guard.stdin.close()
+        self._connection.close()
+
+    def has_ended(self) -> bool:
+        return self._child.poll() is not None
+
+    def run(
+        self, job: Job, left_seconds: float, begin: Callable[[], object], waiter: Waiter
+    ) -> Failure | None:
+        self.tasks += 1
+        has_begun = False
+        # If the child has died, the loop finds that out.
+        with contextlib.suppress(ConnectionError):
+            self._connection.send(job)
+        while left_seconds > 0:
+            is_timed, start = has_begun and not self._store_calls, time.monotonic()
+            has_message = self._connection.poll(min(left_seconds, _LOOK_SECONDS))
+            if is_timed:
+                left_seconds -= min(time.monotonic() - start, _MAX_STEP_SECONDS)
+            if not has_message:
+                # A process that the task has forked can keep the connection open.
+                if self.has_ended() and not self._connection.poll():
+                    raise self._death(has_begun)
+                if waiter.is_stopping and self._store_calls:
+                    self._child.terminate()
+                continue
+            try:
+                message: _Event | Failure | None = self._connection.recv()
+            except (EOFError, OSError):
+                raise self._death(has_begun) from None
+            if not isinstance(message, _Event):
+                return message
+            if message is _Event.STOPPED:
+                raise Stopped
+            if message is _Event.BEGINS:
+                has_begun = True
+                begin()
+            else:
+                self._store_calls += 1 if message is _Event.CALLS_STORE else -1
+        raise TimeLimitError
+
+    def close(self) -> None:
+        """Lets the child end in order, so that its exit handlers run."""
+        self._connection.close()
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self._child.wait(_EXIT_SECONDS)
+        self.kill()
+
+    def kill(self) -> None:
+        # The id of the group stays reserved until the wait for the guard.
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            os.killpg(self._guard.pid, signal.SIGKILL)
+        # A task can have left the group.
+        self._child.kill()
+        self._child.wait()
+        self._guard.communicate()
+        self._connection.close()
+
+    def _death(self, has_begun: bool) -> Exception:
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self._child.wait(_EXIT_SECONDS)
+        status = self._child.returncode or 0
+        text = f"The child process {self._child.pid} has ended with the status {status}"
+        if has_begun or status < 0:
+            return ChildDiedError(text)
+        return ChildStartError(f"{text} before its task began. Its own error is above.")
+
+
+def _leave_all_to_parent() -> None:
+    for process in _processes:
+        process.leave_to_parent()
+
+
+_processes: weakref.WeakSet[_Process] = weakref.WeakSet()
+os.register_at_fork(after_in_child=_leave_all_to_parent)
+
+
+def serve(descriptor: int, alias: str) -> None:
+    """Runs in the child, until the worker closes the connection."""
+    os.set_inheritable(descriptor, False)
+    connection, sending = Connection(descriptor), threading.Lock()
+    process_id = os.getpid()
+
+    def send(message: _Event | Failure | None) -> None:
+        # A process that a task has forked can enqueue, too.
+        if os.getpid() == process_id:
+            with sending, contextlib.suppress(ConnectionError):
+                connection.send(message)
+
+    @contextlib.contextmanager
+    def outside_the_time_limit() -> Iterator[None]:
+        send(_Event.CALLS_STORE)
+        try:
+            yield
+        finally:
+            send(_Event.RETURNS)
+
+    waiter = Waiter(outside_the_time_limit)
+    handle_signals([signal.SIGTERM], lambda *_: setattr(waiter, "is_stopping", True))
+    # The group is in the background of a terminal, which can stop it for writing.
+    signal.signal(signal.SIGTTOU, signal.SIG_IGN)
+    with waiter.installed():
+        while job := _receive(connection):
+            attempt = Attempt(tasks.task_backends[alias], waiter, job)
+            try:
+                failure = attempt.run(lambda: send(_Event.BEGINS))
+            except Stopped:
+                send(_Event.STOPPED)
+                return
+            # The worker may kill this process later.
+            for stream in filter(None, (sys.stdout, sys.stderr)):
+                with contextlib.suppress(OSError, ValueError):
+                    stream.flush()
+            send(failure and replace(failure, error=_text_of(failure.error)))
+
+
+def _receive(connection: Connection) -> Job | None:
+    try:
+        job: Job = connection.recv()
+    except (EOFError, ConnectionError):
+        return None
+    return job
+
+
+def _text_of(error: BaseException | str) -> str:
+    """Not every exception can be pickled."""
+    text = error if isinstance(error, str) else "".join(traceback.format_exception_only(error))
+    return text.strip()[:_MAX_ERROR_CHARS].encode(errors="replace").decode()

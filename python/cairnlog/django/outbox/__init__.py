@@ -1,0 +1,1 @@
+"""The app whose migration creates the tables for the option `database`."""

@@ -1,0 +1,297 @@
+"""Jobs that commit together with the rows of your database.
+
+>>> import contextlib, sqlite3
+>>> connect = lambda: sqlite3.connect(f"{directory}.db")
+>>> with cairnlog.Store.open(directory, preset="jobs") as store:
+...     outbox = cairnlog.Outbox(store, connect)
+...     outbox.create_tables()
+...     with contextlib.closing(connect()) as connection, connection:
+...         id = outbox.append(connection, "mails", {"order": 7}, delay=30)
+...     outbox.relay(), store.job_state("senders", id).name
+(1, 'SCHEDULED')
+"""
+
+from __future__ import annotations
+
+import atexit
+import os
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from functools import cache
+from typing import TYPE_CHECKING, Any, Self, Unpack
+
+from ._databases import after_commits, commit, dialect_of, execute
+from ._log import logger
+from ._native import Message, OutboxMetrics, OutboxTable, RelayPass, Store
+
+if TYPE_CHECKING:
+    from ._arguments import MessageFields
+    from ._native import _Body
+
+__all__ = ["Outbox"]
+
+TABLE = "cairnlog_outbox"
+SHORTEST_PAUSE = 0.005
+LAST_PASS_SECONDS = 5.0
+# The same failure is logged again after so many passes.
+_QUIET_FAILURES = 60
+
+
+class BaseOutbox:
+    """What the outboxes for threads and for asyncio share."""
+
+    def __init__(self, store: Store, connect: Callable[[], Any], table: str) -> None:
+        if not isinstance(store, Store):
+            raise TypeError(f"store must be a store that can append, not {type(store).__name__}")
+        if not callable(connect) or hasattr(connect, "cursor"):
+            raise TypeError("connect must be a function that returns a new connection")
+        self._store, self._connect, self._name = store, connect, table
+        # A wrong name fails here, although the kind of database is not known yet.
+        self._tables = {"sqlite": OutboxTable("sqlite", table)}
+        self._failures = 0
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self._name!r}, {self._store!r})"
+
+    def _table(self, connection: Any) -> OutboxTable:
+        if (dialect := dialect_of(connection)) not in self._tables:
+            self._tables.setdefault(dialect, OutboxTable(dialect, self._name))
+        return self._tables[dialect]
+
+    def _note_failure(self) -> float:
+        """Logs the present exception. Returns the seconds to wait."""
+        if self._failures % _QUIET_FAILURES == 0 and not self._store.closed:
+            logger.exception("the rows of %s wait, because its relay fails", self._name)
+        self._failures += 1
+        return min(self._failures / 20, 1)
+
+
+class Outbox(BaseOutbox):
+    """A table in SQLite, PostgreSQL or MariaDB whose rows become jobs.
+
+    :meth:`append` inserts a row inside your transaction. A relay appends the committed rows to the
+    store, and deletes them. So a job is appended if and only if its transaction commits, and once,
+    if the database syncs its commits. On a cluster, a relay that fails can append a job again.
+
+    A ``with`` statement starts the relay and stops it. Any number of processes may run one.
+
+      connect: returns a new connection each time, such as ``engine.connect`` of SQLAlchemy. The
+          outbox commits and closes it
+      table: the name of the table. A second one has this name and ``_store``
+    """
+
+    def __init__(self, store: Store, connect: Callable[[], Any], table: str = TABLE) -> None:
+        super().__init__(store, connect, table)
+        self._thread: _RelayThread | None = None
+        self._process = os.getpid()
+        self._relaying = threading.Lock()
+
+    def _follow_fork(self) -> None:
+        """A forked child has neither the thread nor the locks of its parent."""
+        if self._process != os.getpid():
+            self._process, self._relaying = os.getpid(), threading.Lock()
+            if self in _started:
+                self.start()
+
+    @contextmanager
+    def _connection(self) -> Iterator[Any]:
+        with closing(self._connect()) as connection:
+            if hasattr(connection, "get_bind"):
+                raise TypeError("connect must return a connection, and not a session")
+            # The function can have begun a transaction with its own statements.
+            if not hasattr(connection, "vendor"):
+                connection.commit()
+            yield connection
+
+    def schema(self) -> list[str]:
+        """Returns the statements that create the tables, for your migration."""
+        with closing(self._connect()) as connection:
+            return self._table(connection).schema()
+
+    def create_tables(self) -> None:
+        """Creates the tables if they are missing."""
+        with self._connection() as connection:
+            for sql in self._table(connection).schema():
+                try:
+                    commit(connection, (sql, ()))
+                except Exception:
+                    # PostgreSQL fails if another process creates the table at the same time.
+                    connection.rollback()
+                    commit(connection, (sql, ()))
+
+    def append(
+        self, connection: Any, topic: str, body: _Body, **fields: Unpack[MessageFields]
+    ) -> str:
+        """Checks a job, and inserts it in the transaction of a connection or a session.
+
+        The arguments and the errors are those of :meth:`Store.append`. A delay and a TTL begin now.
+        Returns the id that names the job, once it is relayed.
+        """
+        return self._insert(connection, Message(topic, body, **fields))
+
+    def _insert(self, connection: Any, message: Message) -> str:
+        self._follow_fork()
+        row_id, statement = self._table(connection).insert(self._store, message)
+        execute(connection, statement)
+        after_commits(connection, self.wake)
+        if thread := self._thread:
+            thread.appended.set()
+        return row_id
+
+    def relay(self) -> int:
+        """Relays the committed rows on this thread, and returns their number.
+
+        Raises InvalidArgumentError if the table belongs to another store.
+        """
+        self._follow_fork()
+        with self._connection() as connection:
+            return self._relay(connection, lambda _: True)
+
+    def _relay(self, connection: Any, continues: Callable[[RelayPass], bool]) -> int:
+        with self._relaying:
+            relay = self._table(connection).begin_relay(self._store)
+            while (statement := relay.statement()) and continues(relay):
+                relay.advance(commit(connection, statement))
+            return relay.count()
+
+    def _needs_pass(self, connection: Any) -> bool:
+        """Whether the thread makes a pass now."""
+        return True
+
+    def metrics(self) -> OutboxMetrics:
+        """Counts the rows of the table."""
+        with self._connection() as connection:
+            return self._metrics(connection)
+
+    def _metrics(self, connection: Any) -> OutboxMetrics:
+        return OutboxTable.metrics(commit(connection, self._table(connection).metrics_query()))
+
+    def start(self) -> None:
+        """Starts the relay on a thread, unless it runs. It logs failures, and tries again.
+
+        A forked child starts its own at its first append.
+        """
+        _install_hooks()
+        self._follow_fork()
+        with _starting:
+            _started.add(self)
+            self._thread = self._thread or _RelayThread(self)
+
+    def wake(self) -> None:
+        """Lets the relay look at the table now. A session of SQLAlchemy does so at its commit."""
+        if thread := self._thread:
+            thread.wake()
+
+    def stop(self) -> None:
+        """Stops the relay after a last pass of at most 5 seconds. Python's exit does so, too."""
+        with _starting:
+            _started.discard(self)
+            thread, self._thread = self._thread, None
+        if thread:
+            thread.end(with_last_pass=True)
+
+    def __enter__(self) -> Self:
+        self.start()
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.stop()
+
+
+class _RelayThread:
+    """Makes passes with one connection, until it is ended or the store is closed."""
+
+    def __init__(self, outbox: Outbox) -> None:
+        self._outbox = outbox
+        self.appended, self._committed, self._ending = (threading.Event() for _ in range(3))
+        self._is_abandoned = False
+        self._thread = threading.Thread(target=self._run, name="cairnlog-relay", daemon=True)
+        self._thread.start()
+
+    def wake(self) -> None:
+        self._committed.set()
+        self.appended.set()
+
+    def end(self, *, with_last_pass: bool) -> None:
+        self._is_abandoned = not with_last_pass
+        self._ending.set()
+        self.wake()
+        self._thread.join(LAST_PASS_SECONDS)
+        self._is_abandoned = True
+
+    def _run(self) -> None:
+        while not self._outbox._store.closed and not self._is_abandoned:
+            try:
+                with self._outbox._connection() as connection:
+                    self._serve(connection)
+                    # In a pool of SQLAlchemy, the connection would stay open through a fork.
+                    if self._is_abandoned and hasattr(connection, "invalidate"):
+                        connection.invalidate()
+                    return
+            except Exception:
+                seconds = self._outbox._note_failure()
+            if self._ending.is_set():
+                return
+            self._ending.wait(seconds)
+
+    def _serve(self, connection: Any) -> None:
+        outbox = self._outbox
+        while not self._is_abandoned:
+            self.appended.clear()
+            self._committed.clear()
+            is_last = self._ending.is_set()
+            if outbox._needs_pass(connection):
+                outbox._relay(connection, lambda _: not self._is_abandoned)
+            outbox._failures = 0
+            if is_last:
+                return
+            self.appended.wait(outbox._table(connection).pause() - SHORTEST_PAUSE)
+            self._committed.wait(SHORTEST_PAUSE)
+
+
+_started: set[Outbox] = set()
+# Covers `_started` and the threads of its outboxes. A fork holds it.
+_starting = threading.RLock()
+# The outboxes whose threads have ended for a fork.
+_interrupted: list[Outbox] = []
+
+
+def _before_fork() -> None:
+    """An open connection of SQLite must not cross a fork: the child would lose commits."""
+    _starting.acquire()
+    for outbox in _started:
+        if thread := outbox._thread:
+            outbox._thread = None
+            _interrupted.append(outbox)
+            thread.end(with_last_pass=False)
+
+
+def _after_fork_in_parent() -> None:
+    try:
+        while _interrupted:
+            _interrupted.pop().start()
+    finally:
+        _starting.release()
+
+
+def _after_fork_in_child() -> None:
+    global _starting
+    _starting = threading.RLock()
+    _interrupted.clear()
+
+
+def _stop_all() -> None:
+    for outbox in list(_started):
+        outbox.stop()
+
+
+@cache
+def _install_hooks() -> None:
+    """These hooks run before those of the store, because they are registered later."""
+    atexit.register(_stop_all)
+    os.register_at_fork(
+        before=_before_fork,
+        after_in_parent=_after_fork_in_parent,
+        after_in_child=_after_fork_in_child,
+    )

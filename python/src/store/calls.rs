@@ -1,0 +1,413 @@
+//! The methods of a store that take texts and numbers.
+//!
+//! `make generated` writes this file from bindings/table.py.
+
+use std::sync::Arc;
+
+use cairnlog::{JobSet, PhysicalOffset};
+use pyo3::prelude::*;
+
+use super::{ReadableStore, Store};
+use crate::errors::{OrRaise, exception};
+use crate::job_state::JobState;
+use crate::results::{
+    Backlog, GroupProgress, JobInfo, JobPage, RemovedFiles, SeriesInfo, StoreStats, WorkerInfo,
+};
+use crate::{blocking, read};
+
+#[pymethods(crate = "crate::argument")]
+impl ReadableStore {
+    /// Lists the topics that have had messages, sorted by name.
+    ///
+    /// Raises InvalidArgumentError if the store has no queues.
+    fn topics(&self, py: Python<'_>) -> PyResult<Vec<String>> {
+        blocking::run(py, || self.opened.topics()).or_raise(py)
+    }
+
+    /// Lists the queues of a topic that have had messages, in ascending order.
+    ///
+    /// Raises InvalidArgumentError if the store has no queues.
+    fn queues_of(&self, py: Python<'_>, topic: &str) -> PyResult<Vec<i32>> {
+        blocking::run(py, || self.opened.queues_of(topic)).or_raise(py)
+    }
+
+    /// Counts the jobs of a topic that a group has in each state. A retry counts for the topic to
+    /// which the job was first appended. A group that has had no consumer yet counts from the first
+    /// message, and this call does not create it.
+    fn backlog(&self, py: Python<'_>, group: &str, topic: &str) -> PyResult<Backlog> {
+        let result = blocking::run(py, || self.opened.backlog(group, topic)).or_raise(py)?;
+        Ok(Backlog::from(&result))
+    }
+
+    /// Lists jobs that a group has in a topic. Scheduled jobs are in the order of their times, and
+    /// others in the order of the log. Retrying ones have failed, and are scheduled or ready. A job
+    /// that changes meanwhile can be in two pages.
+    ///
+    /// The time of the call does not depend on the number of jobs. So a page ends early, and can be
+    /// empty, when it has passed 10,000 jobs of other topics. It also ends after 8 MiB.
+    ///
+    ///   state: ready, running, scheduled, retrying or dead
+    ///   cursor: that of the page before, or None for the first page; default None
+    ///   limit: how many jobs to return at most, from 1 to 10,000; default 100
+    ///
+    /// Raises InvalidArgumentError if the limit is outside its limits, or the cursor is none.
+    #[pyo3(signature = (group, topic, state, cursor=None, limit=100))]
+    fn job_page(
+        &self,
+        py: Python<'_>,
+        group: &str,
+        topic: &str,
+        state: &str,
+        cursor: Option<&str>,
+        limit: u32,
+    ) -> PyResult<JobPage> {
+        let state = state.parse::<JobSet>().or_raise(py)?;
+        let result = blocking::run(py, || self.opened.job_page(group, topic, state, cursor, limit))
+            .or_raise(py)?;
+        Ok(JobPage::from(&result))
+    }
+
+    /// Looks up a job in a group, with its errors, and with the process that runs it.
+    ///
+    ///   id: the id of the job, from the result of its append or from a delivery
+    ///
+    /// Returns the job, or None if its state is unknown. Raises InvalidArgumentError if the id is
+    /// malformed.
+    fn job(&self, py: Python<'_>, group: &str, id: &str) -> PyResult<Option<JobInfo>> {
+        let result = blocking::run(py, || self.opened.job(group, id)).or_raise(py)?;
+        Ok(result.as_ref().map(JobInfo::from))
+    }
+
+    /// Lists the recurring jobs, sorted by topic and key.
+    ///
+    ///   topic: one topic, or None for all; default None
+    #[pyo3(signature = (topic=None))]
+    fn series(&self, py: Python<'_>, topic: Option<&str>) -> PyResult<Vec<SeriesInfo>> {
+        let result = blocking::run(py, || self.opened.series(topic)).or_raise(py)?;
+        Ok(result.iter().map(SeriesInfo::from).collect())
+    }
+
+    /// Lists the present consumers and listeners of a group in all processes, sorted by process.
+    fn workers(&self, py: Python<'_>, group: &str) -> PyResult<Vec<WorkerInfo>> {
+        let result = blocking::run(py, || self.opened.workers(group)).or_raise(py)?;
+        Ok(result.iter().map(WorkerInfo::from).collect())
+    }
+}
+
+#[pymethods(crate = "crate::argument")]
+impl Store {
+    /// Looks up the end of a queue.
+    ///
+    /// Returns the queue offset of the next message that is appended to it; 0 for an unknown queue.
+    fn next_queue_offset(&self, py: Python<'_>, topic: &str, queue_id: i32) -> PyResult<u64> {
+        self.check_open(py)?;
+        let result = blocking::run(py, || self.engine.next_queue_offset(topic, queue_id))?;
+        Ok(result.get())
+    }
+
+    /// Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries
+    /// and dead letters. Their unique keys are free again. Running jobs finish, but are not
+    /// retried.
+    fn purge_topic(&self, py: Python<'_>, topic: &str) -> PyResult<()> {
+        blocking::run(py, || self.engine.purge_topic(topic)).or_raise(py)
+    }
+
+    /// Purges a topic, and forgets it with its settings and the progress of its groups. A later
+    /// append creates it again.
+    ///
+    /// Returns whether there was such a topic.
+    fn delete_topic(&self, py: Python<'_>, topic: &str) -> PyResult<bool> {
+        blocking::run(py, || self.engine.delete_topic(topic)).or_raise(py)
+    }
+
+    /// Looks up the state of a job in a group.
+    ///
+    ///   id: the id of the job, from the result of its append or from a delivery
+    ///
+    /// Raises InvalidArgumentError if the id is malformed.
+    fn job_state(&self, py: Python<'_>, group: &str, id: &str) -> PyResult<JobState> {
+        let result = blocking::run(py, || self.engine.job_state(group, id)).or_raise(py)?;
+        Ok(JobState(result))
+    }
+
+    /// Lets a group get no more jobs, until `resume`. Its consumers stay, and their running jobs
+    /// finish. The pause holds in all processes, and is durable when this returns.
+    ///
+    /// Scheduled jobs, retries and the runs of series still become ready, and TTLs still pass.
+    ///
+    ///   topic: one topic, or None for all; default None
+    #[pyo3(signature = (group, topic=None))]
+    fn pause(&self, py: Python<'_>, group: &str, topic: Option<&str>) -> PyResult<()> {
+        blocking::run(py, || self.engine.pause(group, topic)).or_raise(py)
+    }
+
+    /// Ends the pause of one topic, or all pauses of a group. Without one, does nothing.
+    ///
+    ///   topic: one topic, or None for all; default None
+    ///
+    /// Raises InvalidArgumentError if a topic is named, but the whole group is paused.
+    #[pyo3(signature = (group, topic=None))]
+    fn resume(&self, py: Python<'_>, group: &str, topic: Option<&str>) -> PyResult<()> {
+        blocking::run(py, || self.engine.resume(group, topic)).or_raise(py)
+    }
+
+    /// Makes a scheduled job or a waiting retry ready now. A job that has not run yet becomes ready
+    /// in all groups of its topic. For the next run of a series, this is `run_series_now`.
+    ///
+    ///   id: the id of the job, from the result of its append or from a delivery
+    ///
+    /// Returns whether the job was waiting in this group.
+    fn run_now(&self, py: Python<'_>, group: &str, id: &str) -> PyResult<bool> {
+        blocking::run(py, || self.engine.run_now(group, id)).or_raise(py)
+    }
+
+    /// Delivers one extra run of a series now. Its next run keeps its time.
+    ///
+    ///   key: the key of the series
+    ///
+    /// Returns whether there is such a series. Raises InvalidArgumentError if the runs must not
+    /// overlap, and the last one is unfinished.
+    fn run_series_now(&self, py: Python<'_>, topic: &str, key: &str) -> PyResult<bool> {
+        blocking::run(py, || self.engine.run_series_now(topic, key)).or_raise(py)
+    }
+
+    /// Makes jobs ready that a group has waiting in a topic. The next poll finds them.
+    ///
+    /// Dead letters get their full number of retries. Retrying jobs skip the rest of their backoff.
+    /// Scheduled jobs are these, and also those with a delay or a time, which become ready in all
+    /// groups. Series keep their times.
+    ///
+    ///   state: dead, retrying or scheduled
+    ///
+    /// Returns how many there were. Raises InvalidArgumentError if jobs in this state do not wait.
+    fn retry_jobs(&self, py: Python<'_>, group: &str, topic: &str, state: &str) -> PyResult<u64> {
+        let state = state.parse::<JobSet>().or_raise(py)?;
+        let group = group.to_owned();
+        let topic = topic.to_owned();
+        let engine = Arc::clone(&self.engine);
+        blocking::run_apart(py, move || engine.retry_jobs(&group, &topic, state))?.or_raise(py)
+    }
+
+    /// Deletes some of the jobs that a group has in a topic, durably. Series stay, and other groups
+    /// keep their jobs.
+    ///
+    /// A scheduled job is cancelled. Any other one counts as finished, so a unique key with a time
+    /// limit still counts.
+    ///
+    ///   state: ready, scheduled, retrying or dead
+    ///
+    /// Returns how many there were. Raises InvalidArgumentError if the state is running; or it is
+    /// ready, and the group has never consumed the topic; or it is scheduled, and another group
+    /// has.
+    fn delete_jobs(&self, py: Python<'_>, group: &str, topic: &str, state: &str) -> PyResult<u64> {
+        let state = state.parse::<JobSet>().or_raise(py)?;
+        let group = group.to_owned();
+        let topic = topic.to_owned();
+        let engine = Arc::clone(&self.engine);
+        blocking::run_apart(py, move || engine.delete_jobs(&group, &topic, state))?.or_raise(py)
+    }
+
+    /// Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which can
+    /// ask its delivery whether it is cancelled. The job is neither retried nor redelivered.
+    ///
+    ///   id: the id of the job, from the result of its append or from a delivery
+    ///
+    /// Returns whether the job was unfinished. Raises InvalidArgumentError if the id is malformed.
+    fn cancel_job(&self, py: Python<'_>, id: &str) -> PyResult<bool> {
+        blocking::run(py, || self.engine.cancel_job(id)).or_raise(py)
+    }
+
+    /// Retries the dead letters of a group, each with its full number of retries. Other groups do
+    /// not get them.
+    ///
+    /// Returns how many there were since the last call.
+    fn retry_dead_letters(&self, py: Python<'_>, group: &str) -> PyResult<u64> {
+        blocking::run(py, || self.engine.retry_dead_letters(group)).or_raise(py)
+    }
+
+    /// Retries one dead letter of a group, with its full number of retries.
+    ///
+    ///   id: the id of the job, from the result of its append or from a delivery
+    ///
+    /// Returns whether the group had such a dead letter. Raises InvalidArgumentError if an
+    /// unfinished job has its unique key.
+    fn retry_dead_letter(&self, py: Python<'_>, group: &str, id: &str) -> PyResult<bool> {
+        blocking::run(py, || self.engine.retry_dead_letter(group, id)).or_raise(py)
+    }
+
+    /// Deletes one dead letter of a group.
+    ///
+    ///   id: the id of the job, from the result of its append or from a delivery
+    ///
+    /// Returns whether the group had such a dead letter.
+    fn delete_dead_letter(&self, py: Python<'_>, group: &str, id: &str) -> PyResult<bool> {
+        blocking::run(py, || self.engine.delete_dead_letter(group, id)).or_raise(py)
+    }
+
+    /// Lists the groups that have an offset, sorted by name.
+    ///
+    /// Raises InvalidArgumentError if the store has no queues.
+    fn groups(&self, py: Python<'_>) -> PyResult<Vec<String>> {
+        blocking::run(py, || self.engine.groups()).or_raise(py)
+    }
+
+    /// Lists the progress of a group in each queue for which it has an offset. An unknown group has
+    /// none.
+    fn group_progress(&self, py: Python<'_>, group: &str) -> PyResult<Vec<GroupProgress>> {
+        let result = blocking::run(py, || self.engine.group_progress(group)).or_raise(py)?;
+        Ok(result.iter().map(GroupProgress::from).collect())
+    }
+
+    /// Looks up where a group resumes in a queue.
+    ///
+    /// Returns the queue offset, or None if the group has none.
+    fn consumer_offset(
+        &self,
+        py: Python<'_>,
+        group: &str,
+        topic: &str,
+        queue_id: i32,
+    ) -> PyResult<Option<u64>> {
+        let result = blocking::run(py, || self.engine.consumer_offset(group, topic, queue_id))
+            .or_raise(py)?;
+        Ok(result.map(|offset| offset.get()))
+    }
+
+    /// Sets the queue offset at which a group resumes. Use it if your program reads queues itself.
+    /// If the offset is before that of the group, the messages from there on are redelivered to its
+    /// consumers.
+    ///
+    /// The offset is durable within `flush_consumer_offset_interval_ms`, or after
+    /// `persist_offsets`.
+    ///
+    ///   offset: the queue offset, at least 0
+    ///
+    /// Raises OffsetError if the offset is after the end of the queue.
+    fn commit_offset(
+        &self,
+        py: Python<'_>,
+        group: &str,
+        topic: &str,
+        queue_id: i32,
+        offset: u64,
+    ) -> PyResult<()> {
+        let offset = read::queue_offset(py, offset)?;
+        blocking::run(py, || self.engine.commit_offset(group, topic, queue_id, offset)).or_raise(py)
+    }
+
+    /// Makes the offsets of all groups and the list of topics durable now.
+    fn persist_offsets(&self, py: Python<'_>) -> PyResult<()> {
+        blocking::run(py, || self.engine.persist_offsets()).or_raise(py)
+    }
+
+    /// Forgets a group with its positions, retries and moved jobs. If a group with this name joins
+    /// later, it is new. An unknown group is no error.
+    ///
+    /// Returns whether there was such a group. Raises InvalidArgumentError if the group has
+    /// consumers.
+    fn delete_group(&self, py: Python<'_>, group: &str) -> PyResult<bool> {
+        blocking::run(py, || self.engine.delete_group(group)).or_raise(py)
+    }
+
+    /// Takes a topic away from a group. The group forgets its positions, filters and pause there,
+    /// and loses its retries and dead letters of the topic. So it keeps no job of it from being
+    /// deleted. For a later consumer of the group, the topic is new.
+    ///
+    /// Returns whether the group had the topic. Raises InvalidArgumentError if a consumer of the
+    /// group subscribes to the topic.
+    fn unsubscribe(&self, py: Python<'_>, group: &str, topic: &str) -> PyResult<bool> {
+        let group = group.to_owned();
+        let topic = topic.to_owned();
+        let engine = Arc::clone(&self.engine);
+        blocking::run_apart(py, move || engine.unsubscribe(&group, &topic))?.or_raise(py)
+    }
+
+    /// Rolls a transaction back: consumers never get its message.
+    ///
+    ///   half_offset: the physical offset of its half message
+    ///
+    /// Raises TransactionError if no open transaction has its half message there.
+    fn rollback_transaction(&self, py: Python<'_>, half_offset: u64) -> PyResult<()> {
+        let half_offset = PhysicalOffset::new(half_offset);
+        blocking::run(py, || self.engine.rollback_transaction(half_offset)).or_raise(py)
+    }
+
+    /// Lists the physical offsets of the half messages of all open transactions, oldest first.
+    fn open_transactions(&self, py: Python<'_>) -> PyResult<Vec<u64>> {
+        let result = blocking::run(py, || self.engine.open_transactions()).or_raise(py)?;
+        Ok(result.into_iter().map(|one| one.get()).collect())
+    }
+
+    /// Deletes log files that are older than `file_reserved_time_hours`, and the oldest ones while
+    /// the log is larger than `max_total_bytes`. It does this at any hour, also without
+    /// `retention_enable`. The queues then begin later.
+    ///
+    /// First syncs the log. Only whole files are deleted, the oldest first. The newest file stays,
+    /// and so do files with messages that are not yet dispatched. Messages that you have read stay
+    /// valid. If a file cannot be deleted, the call fails, and this file and all after it stay.
+    fn remove_expired(&self, py: Python<'_>) -> PyResult<RemovedFiles> {
+        let engine = Arc::clone(&self.engine);
+        let result = blocking::run_apart(py, move || engine.remove_expired())?.or_raise(py)?;
+        Ok(RemovedFiles::from(&result))
+    }
+
+    /// Deletes the log files whose messages all groups have consumed. A file stays if it has a
+    /// message of a topic that no group consumes. Otherwise like `remove_expired`.
+    fn remove_consumed(&self, py: Python<'_>) -> PyResult<RemovedFiles> {
+        let engine = Arc::clone(&self.engine);
+        let result = blocking::run_apart(py, move || engine.remove_consumed())?.or_raise(py)?;
+        Ok(RemovedFiles::from(&result))
+    }
+
+    /// Deletes the log files that end at or before a physical offset. Otherwise like
+    /// `remove_expired`.
+    ///
+    ///   offset: a physical offset
+    ///
+    /// Raises OffsetError if the offset is after the end of the log.
+    fn remove_before(&self, py: Python<'_>, offset: u64) -> PyResult<RemovedFiles> {
+        let offset = PhysicalOffset::new(offset);
+        let engine = Arc::clone(&self.engine);
+        let result = blocking::run_apart(py, move || engine.remove_before(offset))?.or_raise(py)?;
+        Ok(RemovedFiles::from(&result))
+    }
+
+    /// Takes the statistics of the store since it was opened.
+    fn stats(&self, py: Python<'_>) -> PyResult<StoreStats> {
+        self.check_open(py)?;
+        let result = blocking::run(py, || self.engine.stats())?;
+        Ok(StoreStats::from(&result))
+    }
+
+    /// Tells how far the log is dispatched, so that consumers and look-ups by key find it.
+    ///
+    /// Returns a physical offset; in a store without queues, the beginning of the log.
+    #[getter]
+    fn dispatched_offset(&self, py: Python<'_>) -> PyResult<u64> {
+        self.check_open(py)?;
+        let result = blocking::run(py, || self.engine.dispatched_offset())?;
+        Ok(result.get())
+    }
+
+    /// Tells why new messages do not get into the queues or the key index. No message is lost: the
+    /// store tries again every second.
+    ///
+    /// Returns an error with the status `DISPATCH_BLOCKED`, or None if they do.
+    #[getter]
+    fn dispatch_error(&self, py: Python<'_>) -> PyResult<Option<Py<PyAny>>> {
+        self.check_open(py)?;
+        let result = blocking::run(py, || self.engine.dispatch_error())?;
+        Ok(result.map(|error| exception(py, &error).into_value(py).into_any()))
+    }
+
+    /// Tells why the store is fenced: it then refuses writes until it is opened again. A shared
+    /// store opens itself again, so it is fenced only for a moment.
+    ///
+    /// Returns the failure of a write or a sync, or None if the store is not fenced.
+    #[getter]
+    fn failure(&self, py: Python<'_>) -> PyResult<Option<Py<PyAny>>> {
+        self.check_open(py)?;
+        let result = blocking::run(py, || self.engine.failure())?;
+        Ok(result.map(|error| exception(py, &error).into_value(py).into_any()))
+    }
+}

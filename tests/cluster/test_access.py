@@ -1,0 +1,177 @@
+"""Keys, the rights of a user, and TLS.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+import re
+import subprocess
+
+import pytest
+
+import cairnlog
+from build_outputs import CHECKOUT
+from cluster_jobs import take, texts
+from servers import SHORT_LIVED, Cluster
+from stock_broker import BROKER_RELEASES
+
+CREATE_USER, CREATE_ACL = 3001, 3006
+ADMIN = "ada", "pears"
+AUTHENTICATION = {
+    "authenticationEnabled": "true",
+    "authenticationMetadataProvider": "org.apache.rocketmq.auth.authentication.provider"
+    ".LocalAuthenticationMetadataProvider",
+    "initAuthenticationUser": '{"username":"ada","password":"pears"}',
+}
+AUTHORIZATION = {
+    "authorizationEnabled": "true",
+    "authorizationMetadataProvider": "org.apache.rocketmq.auth.authorization.provider"
+    ".LocalAuthorizationMetadataProvider",
+}
+
+
+def test_access_keys(tmp_path, monkeypatch):
+    with Cluster(tmp_path, "533") as cluster:
+        cluster.add_broker("a", **AUTHENTICATION)
+        cluster.wait_until_started()
+        for keys in ({}, {"access_key": "ada", "secret_key": "plums"}):
+            with cluster.open(**keys) as store, pytest.raises(cairnlog.Error) as refused:
+                store.append("t", "job")
+            assert refused.value.status == cairnlog.Status.PERMISSION_DENIED
+            assert "plums" not in str(refused.value)
+        monkeypatch.setenv("ROCKETMQ_SECRET_KEY", "pears")
+        with cluster.open(access_key="ada", preset="jobs") as store:
+            store.append("t", "job", properties={"colour": "gr\u00fcn"})
+            with store.consumer("g", "t") as consumer:
+                [job] = take(consumer, 1)
+                assert job.acknowledge()
+                consumer.commit()
+
+
+def rights_in_the_manual():
+    """The policies for each purpose, with the names of this test."""
+    rows = re.findall(
+        r"^\| ([^|`]+) \| (`(?:Topic|Group|Cluster):.*) \|$",
+        (CHECKOUT / "docs/cluster.md").read_text(),
+        re.MULTILINE,
+    )
+    names = {"TOPIC": "mails", "GROUP": "senders", "CLUSTER": "DefaultCluster"}
+
+    def policy(part):
+        resources = re.sub("|".join(names), lambda found: names[found[0]], part)
+        actions = re.findall(r"Pub|Sub|Get|Create", part.rpartition("`")[2])
+        resources = re.findall(r"`(.+?)`", resources)
+        return {"resources": resources, "actions": actions}
+
+    return {purpose: [*map(policy, parts.split(";"))] for purpose, parts in rows}
+
+
+def add_user(broker, name, policies):
+    user = {"username": name, "password": "plums", "userType": "Normal"}
+    assert broker.ask(CREATE_USER, user, ADMIN, username=name)
+    actions = {}
+    for policy in policies:
+        for resource in policy["resources"]:
+            actions.setdefault(resource, set()).update(policy["actions"])
+    entries = [
+        {"resource": resource, "actions": sorted(own), "decision": "Allow"}
+        for resource, own in actions.items()
+    ]
+    acl = {"subject": f"User:{name}", "policies": [{"entries": entries}]}
+    assert not entries or broker.ask(CREATE_ACL, acl, ADMIN, subject=acl["subject"])
+
+
+@pytest.mark.parametrize("release", BROKER_RELEASES)
+def test_the_rights_that_the_manual_lists_are_enough(release, tmp_path):
+    rights = rights_in_the_manual()
+    with Cluster(tmp_path, release) as cluster:
+        settings = {**AUTHENTICATION, **AUTHORIZATION, "autoCreateSubscriptionGroup": "false"}
+        broker = cluster.add_broker("a", **settings)
+        cluster.wait_for_masters(1)
+
+        def user(*purposes):
+            name = (
+                f"user{len(purposes)}{purposes[-1][:4]}".replace(" ", "") if purposes else "guest"
+            )
+            add_user(broker, name, [policy for one in purposes for policy in rights[one]])
+            return cluster.open(access_key=name, secret_key="plums", preset="jobs")
+
+        with user("append", "create a topic") as store:
+            store.create_topic("mails", 1)
+        with user("append") as store:
+            store.append("mails", "job")
+        with user() as store, pytest.raises(cairnlog.Error) as refused:
+            store.consumer("senders", "mails")
+        assert refused.value.status == cairnlog.Status.PERMISSION_DENIED
+        with user("consume") as store, store.consumer("senders", "mails") as consumer:
+            assert take(consumer, 1)[0].retry_later(delay=1)
+            assert take(consumer, 1)[0].give_up()
+            consumer.commit()
+        with user("append", "series") as store:
+            store.every("1s", "mails", "run", key="tick")
+        with user("append", "consume", "series") as store:
+            consumer = store.consumer("senders", "mails", max_in_flight=9)
+            assert texts(take(consumer, 3)) == ["run"] * 3
+        with user("append", "series", "cancel") as store:
+            store.append("mails", "later", delay=600, keys=["tick"])
+            assert store.cancel("mails", "tick") == 2
+        with user("append", "flush") as store:
+            store.append("mails", "synced")
+            store.flush()
+        with user("consume", "read and count") as store:
+            assert store.read("mails", 0, 0, max_messages=1)[0].text() == "job"
+            assert store.backlog("senders", "mails").dead == 1
+
+
+def certificate(folder, name, *extensions, signed_by=None):
+    words = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", f"/CN={name}"]
+    words += ["-keyout", f"{name}.key", "-out", f"{name}.pem"]
+    if signed_by:
+        words += ["-CA", f"{signed_by}.pem", "-CAkey", f"{signed_by}.key"]
+        extensions = ("basicConstraints=CA:FALSE", *extensions)
+    words += [word for extension in extensions for word in ("-addext", extension)]
+    subprocess.run(words, cwd=folder, check=True, capture_output=True)
+
+
+@pytest.mark.parametrize("release", BROKER_RELEASES)
+def test_servers_that_enforce_tls(release, tmp_path):
+    for name in ("authority", "other"):
+        certificate(tmp_path, name)
+    certificate(tmp_path, "server", "subjectAltName=IP:127.0.0.1,DNS:mq", signed_by="authority")
+    certificate(tmp_path, "client", signed_by="authority")
+    settings = {
+        "server.mode": "enforcing",
+        "test.mode.enable": "false",
+        "server.keyPath": tmp_path / "server.key",
+        "server.certPath": tmp_path / "server.pem",
+        "server.trustCertPath": tmp_path / "authority.pem",
+        "server.authClient": "true",
+        "server.need.client.auth": "require",
+        "enable": "true",
+        "client.keyPath": tmp_path / "client.key",
+        "client.certPath": tmp_path / "client.pem",
+    }
+    options = (*SHORT_LIVED, *(f"-Dtls.{name}={value}" for name, value in settings.items()))
+    own = f"tls=true&tls_cert_file={tmp_path}/client.pem&tls_key_file={tmp_path}/client.key"
+    trusting = f"{own}&tls_ca_file={tmp_path}/authority.pem"
+    with Cluster(tmp_path / "cluster", release, java_options=options) as cluster:
+        cluster.add_broker("a")
+        cluster.wait_until_started()
+
+        def open_with(query):
+            return cairnlog.Store.open(f"{cluster.address}?{query}", cluster_timeout_ms=60_000)
+
+        large = bytes(range(256)) * 8000
+        for query in (trusting, f"{trusting}&tls_server_name=mq", f"{own}&tls_verify=false"):
+            with open_with(f"{query}&preset=jobs") as store, store.consumer("g", "t") as consumer:
+                futures = [store.append_async("t", body) for body in (b"small", large) * 3]
+                for future, body in zip(futures, (b"small", large) * 3, strict=True):
+                    [job] = take(consumer, 1)
+                    assert future.result() and job.message.content() == body and job.acknowledge()
+        for query, reason in [
+            ("", "did not answer"),
+            (f"{own}&tls_ca_file={tmp_path}/other.pem", "UnknownIssuer"),
+            (f"{trusting}&tls_server_name=other", "not valid for name"),
+            (f"tls=true&tls_ca_file={tmp_path}/authority.pem", "no name server answers"),
+        ]:
+            with pytest.raises(cairnlog.BusyError, match=reason):
+                open_with(query)

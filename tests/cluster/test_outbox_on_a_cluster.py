@@ -1,0 +1,49 @@
+"""Relays the rows of an outbox to stock brokers.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+import sqlite3
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from functools import partial
+
+import pytest
+
+import cairnlog
+from servers import LIMIT_SECONDS, Cluster
+from stock_broker import BROKER_RELEASES
+
+
+@pytest.mark.parametrize("release", BROKER_RELEASES[-1:], ids=str)
+def test_relays_append_each_row_once_and_outlast_a_broker(release, tmp_path):
+    connect = partial(sqlite3.connect, tmp_path / "shop.db", timeout=60)
+    with Cluster(tmp_path, release) as cluster, closing(connect()) as connection:
+        broker = cluster.add_broker("a")
+        cluster.wait_for_masters(1)
+        with cluster.open() as store:
+            outboxes = [cairnlog.Outbox(store, connect) for _ in range(3)]
+            append = partial(outboxes[0].append, connection, "jobs")
+            outboxes[0].create_tables()
+            with connection:
+                with pytest.raises(cairnlog.UnsupportedError):
+                    append("unique", unique_key="k")
+                append("stale", expires=0.01)
+                connection.execute("INSERT INTO cairnlog_outbox (topic, body) VALUES ('a b', 'x')")
+                ids = {append(str(number)) for number in range(1200)} | {append("late", delay=1)}
+            time.sleep(0.05)
+            with ThreadPoolExecutor() as threads:
+                assert sum(threads.map(cairnlog.Outbox.relay, outboxes)) == 1202
+            with connection:
+                ids.add(append("after the outage"))
+            broker.kill()
+            with pytest.raises(cairnlog.Error):
+                outboxes[1].relay()
+            broker.start(), broker.wait_until_started(), cluster.wait_for_masters(1)
+            with outboxes[1], store.consumer("g", "jobs", start_from="first") as consumer:
+                found = []
+                while jobs := consumer.poll(32, LIMIT_SECONDS if len(found) < len(ids) else 2):
+                    found += [job.message.property("CAIRN_OUTBOX_ID") for job in jobs]
+                    assert all(job.acknowledge() for job in jobs)
+            assert sorted(found) == sorted(ids) and outboxes[0].metrics().refused == 1
