@@ -86,6 +86,12 @@ fn write(name: &str, directory: &Path, kill_after: Option<usize>) -> Outcome<()>
         .ok_or_else(|| format!("there is no scenario {name}"))?;
     let mut options = scenarios::small_files();
     (scenario.configure)(&mut options, directory);
+    if kill_after.is_some() {
+        // A kill during a commit leaves a torn tail, for which no output could be right. So only
+        // the appending thread commits. `make crash` kills stores that commit in the background.
+        options.wake_commit_when_append = false;
+        options.commit_interval_ms = 3_600_000;
+    }
     let mut writer = Writer::new(Store::open(directory, &options)?, &options, kill_after);
     (scenario.write)(&mut writer)?;
     writer.close()
