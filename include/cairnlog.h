@@ -14,7 +14,7 @@
 //     cairn_store_close            makes everything durable, and closes the store
 //
 // These rules hold for all functions. The comment of a function adds only what is special.
-// docs/c-abi.md has tables and examples.
+// docs/reference/c.md has tables and examples.
 //
 // Errors
 //
@@ -39,7 +39,7 @@
 //   bytes that the operating system uses.
 // * Initialize a struct that begins with struct_size with its CAIRN_..._INIT. Your program then
 //   also works with a library that has more or fewer fields. In a language without the macros,
-//   call cairn_struct_init. docs/go-and-node.md lists the functions that replace macros.
+//   call cairn_struct_init. ffi/examples/README.md lists the functions that replace macros.
 //
 // Pointers
 //
@@ -545,7 +545,7 @@ enum cairn_preset
  {
     // Those of a log. The default.
     CAIRN_PRESET_NONE = 0,
-    // Those of a job queue, which docs/preset.md lists.
+    // Those of a job queue, which docs/concepts.md lists.
     CAIRN_PRESET_JOBS = 1,
 };
 #ifndef __cplusplus
@@ -558,7 +558,7 @@ typedef int32_t cairn_preset;
 
 // The outcome of a read. To find nothing is not an error. The numbers below 100 are RocketMQ's.
 //
-// docs/c-abi.md lists the next offset for each outcome.
+// docs/reference/c.md lists the next offset for each outcome.
 enum cairn_read_outcome
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
   : int32_t
@@ -1435,7 +1435,7 @@ extern "C" {
 // ---- What most programs need ----
 
 // Opens a store for reading and writing. Creates it if there is none. `path` can also be the
-// address of a cluster, such as `rocketmq://nameserver:9876`; see `docs/cluster.md`.
+// address of a cluster, such as `rocketmq://nameserver:9876`; see `docs/rocketmq.md`.
 //
 // `options` can be NULL for all defaults. Opening recovers the store after a crash. It can fail
 // with `CAIRN_STATUS_STORE_LOCKED` (the message names the process that has the store open),
@@ -1581,7 +1581,7 @@ cairn_status cairn_store_close(struct cairn_store *store,
 // ---- Opening and closing ----
 
 // Opens a store like `cairn_store_open`, with its options in a text, such as `"flush_mode=sync"`.
-// Each line of the text has one option: its name in docs/options.md, `=`, and the value.
+// Each line of the text has one option: its name in docs/reference/options.md, `=`, and the value.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an unknown name or an impossible value.
 CAIRN_MUST_CHECK
@@ -1677,7 +1677,7 @@ size_t cairn_options_unknown_count(const struct cairn_options *options);
 // `index` counts from 0. After the last name the result is empty.
 struct cairn_str cairn_options_unknown_name(const struct cairn_options *options, size_t index);
 
-// Sets any option by its name, with a value as text. docs/options.md lists them. RocketMQ's names
+// Sets any option by its name, with a value as text. docs/reference/options.md lists them. RocketMQ's names
 // work, too: `flush_mode` is also `flushDiskType`.
 //
 // Sizes and counts are decimal and can end in `K`, `M`, `G` or `T` (powers of 1024). Times can end
@@ -2230,7 +2230,7 @@ cairn_status cairn_consumer_options_subscribe(struct cairn_consumer_options *opt
                                               struct cairn_error **out_error);
 
 // Sets any option except the topics by its name, from text, for example `max_per_second` to `10`.
-// docs/options.md lists them. Counts and times have the units of `cairn_options_set`.
+// docs/reference/options.md lists them. Counts and times have the units of `cairn_options_set`.
 // `retry_delays` is the backoff: a list of times with units, as in `30s,5m,1h`, and replaces all
 // earlier delays. `group_rate` is a count and a time, as in `10/m`.
 //

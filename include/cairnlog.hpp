@@ -68,7 +68,7 @@ public:
     using Error::Error;
 };
 
-// Names and values of options, as in docs/options.md. Where a function takes them, it also takes a
+// Names and values of options, as in docs/reference/options.md. Where a function takes them, it also takes a
 // container of pairs of texts, such as a std::map.
 using Options = std::initializer_list<std::pair<std::string_view, std::string_view>>;
 

@@ -71,8 +71,8 @@ MAX_LINES = {
     "docs/c.md": 480,
     "docs/java.md": 330,
     "docs/python.md": 330,
-    "docs/design.md": 360,
-    "docs/formats.md": 350,
+    "docs/internals/design.md": 360,
+    "docs/internals/formats.md": 350,
 }
 MAX_LINES_OF_OTHERS = 300
 MAX_COLUMNS = 132

@@ -46,7 +46,7 @@ def test_pages_name_packages_of_this_version() -> None:
     }
     assert {name for name, _ in found} >= {
         "README.md",
-        "docs/java-reference.md",
+        "docs/reference/java.md",
         "docs/packages.md",
     }
     assert {version for _, version in found} == {VERSION}

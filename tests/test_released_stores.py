@@ -36,7 +36,7 @@ PATIENCE = 60
 # after each of these times.
 OPENINGS = (80, 145, 27 * 60 + 30, 6 * 24 * 60 + 30)
 OTHER_BOOT_ID = "11111111-2222-4333-8444-555555555555"
-# The offset of the notes on the log's locations in the checkpoint; see docs/formats.md.
+# The offset of the notes on the log's locations in the checkpoint; see docs/internals/formats.md.
 PLACES_AT = 2560
 
 

@@ -88,7 +88,7 @@ pub unsafe extern "C" fn cairn_consumer_options_subscribe(
 }
 
 /// Sets any option except the topics by its name, from text, for example `max_per_second` to `10`.
-/// docs/options.md lists them. Counts and times have the units of `cairn_options_set`.
+/// docs/reference/options.md lists them. Counts and times have the units of `cairn_options_set`.
 /// `retry_delays` is the backoff: a list of times with units, as in `30s,5m,1h`, and replaces all
 /// earlier delays. `group_rate` is a count and a time, as in `10/m`.
 ///

@@ -2,7 +2,7 @@
 //!
 //! Every exported function converts its arguments, calls the engine and converts the result. It
 //! decides nothing itself. [`boundary`] catches panics, checks for null and fills the error object
-//! for all functions. `docs/c-abi.md` has the conventions for C programmers.
+//! for all functions. `docs/reference/c.md` has the conventions for C programmers.
 //!
 //! The comments of exported functions and types are those of the header. Its first comment, in
 //! `cbindgen.toml`, has the rules for all pointers. A function that needs more than these rules has

@@ -27,7 +27,7 @@ pub struct cairn_options {
 pub enum cairn_preset {
     /// Those of a log. The default.
     None = 0,
-    /// Those of a job queue, which docs/preset.md lists.
+    /// Those of a job queue, which docs/concepts.md lists.
     Jobs = 1,
 }
 
@@ -180,7 +180,7 @@ pub unsafe extern "C" fn cairn_options_unknown_name(
     value!(cairn_str::ABSENT, |options| cairn_str::of(options.unknown.get(index)?.as_bytes()))
 }
 
-/// Sets any option by its name, with a value as text. docs/options.md lists them. RocketMQ's names
+/// Sets any option by its name, with a value as text. docs/reference/options.md lists them. RocketMQ's names
 /// work, too: `flush_mode` is also `flushDiskType`.
 ///
 /// Sizes and counts are decimal and can end in `K`, `M`, `G` or `T` (powers of 1024). Times can end

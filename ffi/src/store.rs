@@ -81,7 +81,7 @@ unsafe impl OpenStruct for cairn_positions {
 }
 
 /// Opens a store for reading and writing. Creates it if there is none. `path` can also be the
-/// address of a cluster, such as `rocketmq://nameserver:9876`; see `docs/cluster.md`.
+/// address of a cluster, such as `rocketmq://nameserver:9876`; see `docs/rocketmq.md`.
 ///
 /// `options` can be NULL for all defaults. Opening recovers the store after a crash. It can fail
 /// with `CAIRN_STATUS_STORE_LOCKED` (the message names the process that has the store open),
@@ -106,7 +106,7 @@ pub unsafe extern "C" fn cairn_store_open(
 }
 
 /// Opens a store like `cairn_store_open`, with its options in a text, such as `"flush_mode=sync"`.
-/// Each line of the text has one option: its name in docs/options.md, `=`, and the value.
+/// Each line of the text has one option: its name in docs/reference/options.md, `=`, and the value.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an unknown name or an impossible value.
 #[unsafe(no_mangle)]

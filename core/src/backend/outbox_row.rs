@@ -1,4 +1,4 @@
-//! A job as a row of an outbox. `docs/formats.md` specifies the columns and the options.
+//! A job as a row of an outbox. `docs/internals/formats.md` specifies the columns and the options.
 
 use std::time::{Duration, UNIX_EPOCH};
 

@@ -1,6 +1,6 @@
 //! Retention: which log files are removed, and when. A rule for a new reason belongs into
 //! [`RetentionRules::is_due`], which the cleaner and the dry run ask. The cleaner's thread
-//! removes such a file at the hour of removal. `docs/architecture.md` lists who else deletes a log
+//! removes such a file at the hour of removal. `docs/internals/architecture.md` lists who else deletes a log
 //! file.
 //!
 //! With `retention_rule = jobs`, age and size do not count. `claims.rs` finds the messages that

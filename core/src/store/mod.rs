@@ -104,7 +104,7 @@ impl Store {
     /// is then shared, unless it has a role or its file system does not allow that.
     ///
     /// With an address such as `rocketmq://nameserver:9876` in the place of the directory, the
-    /// store is a cluster of RocketMQ 5. `docs/cluster.md` lists the calls that are weaker there,
+    /// store is a cluster of RocketMQ 5. `docs/rocketmq.md` lists the calls that are weaker there,
     /// and those that fail with [`Status::Unsupported`].
     ///
     /// # Errors

@@ -33,7 +33,7 @@ fn generate(
 
 #[test]
 fn the_page_of_options() {
-    let path = root_directory().join("docs/options.md");
+    let path = root_directory().join("docs/reference/options.md");
     let page = read_to_string(&path).unwrap();
     let (stores, consumers) = page.split_at(page.find("## Consumers\n").unwrap());
     let code = |text: &str, none: &str| match text {

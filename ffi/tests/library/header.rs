@@ -39,7 +39,7 @@ const STATUS: &str = "\
 const READ_OUTCOME: &str = "\
 /// The outcome of a read. To find nothing is not an error. The numbers below 100 are RocketMQ's.
 ///
-/// docs/c-abi.md lists the next offset for each outcome.
+/// docs/reference/c.md lists the next offset for each outcome.
 ";
 
 /// Writes these enums for cbindgen, which cannot read the engine's macro.

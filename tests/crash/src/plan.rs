@@ -17,7 +17,7 @@ pub(crate) enum Promise {
     OnceCommitted,
 }
 
-/// A flush mode, and the promise that section 4 of `docs/design.md` makes for it.
+/// A flush mode, and the promise that section 4 of `docs/internals/design.md` makes for it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Mode {
     pub(crate) name: &'static str,

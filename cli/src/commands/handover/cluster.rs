@@ -1,5 +1,5 @@
 //! How programs continue after the handover: their address, and what is weaker on a cluster for the
-//! features that the store has used. `docs/cluster.md` has the whole table.
+//! features that the store has used. `docs/rocketmq.md` has the whole table.
 
 use std::collections::BTreeSet;
 
@@ -95,6 +95,6 @@ pub(super) fn print(
     let mark = if named.is_empty() { "" } else { "?" };
     output.line("Your programs continue with this address in the place of the directory:")?;
     output.line(format!("  rocketmq://{name_servers}{mark}{named}"))?;
-    output.line("For what this store has used, that is weaker (see docs/cluster.md):")?;
+    output.line("For what this store has used, that is weaker (see docs/rocketmq.md):")?;
     used.iter().try_for_each(|feature| output.line(format!("  * {}.", feature.weakness())))
 }

@@ -1,7 +1,7 @@
 //! The byte layouts of records and their parts, as pure functions over slices. They use no files,
 //! clocks or locks.
 //!
-//! All integers are big-endian. `docs/formats.md` shows the layouts.
+//! All integers are big-endian. `docs/internals/formats.md` shows the layouts.
 
 pub(crate) mod batch;
 mod content;

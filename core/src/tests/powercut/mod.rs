@@ -10,7 +10,7 @@
 //!   bytes. Lengths may survive without bytes, and bytes without lengths. Creations, removals and
 //!   renames may survive in part or in another order.
 //!
-//! The model assumes the same of the machine as `docs/design.md`. Data is durable when its sync has
+//! The model assumes the same of the machine as `docs/internals/design.md`. Data is durable when its sync has
 //! returned. A sector is never torn. A rename that was not synced leaves the old name, the new name
 //! or both.
 //!

@@ -61,7 +61,7 @@ public final class CairnStore extends ReadableStore {
    * Opens a store, and recovers it after a crash. Creates it if there is none.
    *
    * <p>With {@code Path.of("rocketmq://nameserver:9876")}, the store is a cluster of RocketMQ 5.
-   * {@code docs/cluster.md} lists the calls that are weaker or refused there.
+   * {@code docs/rocketmq.md} lists the calls that are weaker or refused there.
    *
    * @return the store, which you must close
    * @throws StoreLockedException if this or another process has the store open
