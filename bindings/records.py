@@ -108,7 +108,8 @@ JOB = Record(
         Field(
             "errors",
             list_of(record(JOB_ERROR)),
-            "The last five errors, the oldest first. All but the newest have at most 256 bytes.",
+            """The last five errors, the oldest first. The newest has at most 1024 bytes, and 2 KiB
+            of its traceback. The others have at most 256 bytes.""",
         ),
         Field("schedule", OPTIONAL_TEXT, "The schedule for the next run of a series, or {none}."),
         Field(

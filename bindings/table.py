@@ -69,7 +69,9 @@ CALLS = [
         these queues, the highest one first.
 
         The priorities stay when the store is opened again, and a second call can change their
-        number.""",
+        number.
+
+        For a message of a batch or a transaction, name the queue instead of the priority.""",
         errors={"INVALID_ARGUMENT": "the number is outside its limits"},
         without=("python",),
         writes=True,
@@ -105,14 +107,16 @@ CALLS = [
         [TOPIC],
         """Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries
         and dead letters. Their unique keys are free again. Running jobs finish, but are not
-        retried.""",
+        retried.
+
+        Reads that belong to no group return the messages until retention deletes them.""",
         writes=True,
     ),
     Call(
         "delete_topic",
         [TOPIC],
-        """Purges a topic, and forgets it with its settings and the progress of its groups. A later
-        append creates it again.""",
+        """Purges a topic, and forgets it with its number of queues, its priorities, its pauses and
+        the progress of its groups. A later append creates it again.""",
         FOUND,
         "whether there was such a topic",
         writes=True,
@@ -123,7 +127,15 @@ CALLS = [
         [GROUP, TOPIC],
         """Counts the jobs of a topic that a group has in each state. A retry counts for the topic
         to which the job was first appended. A group that has had no consumer yet counts from the
-        first message, and this call does not create it.""",
+        first message, and this call does not create it.
+
+        A job that changes its state during the call can count twice, but it is never missed. The
+        call reads the group's retries and dead letters, and for a new group the retries of the
+        others. Its time does not depend on the number of ready jobs.
+
+        Readers, the tool and the web page have only the files. While a group has consumers, they
+        count a job as running that waits for its redelivery, or that a worker has prefetched. They
+        can count a job twice that retention moves at that moment.""",
         record(BACKLOG),
         java="ConsumerGroups",
         is_readable=True,
@@ -131,7 +143,10 @@ CALLS = [
     Call(
         "job_state",
         [GROUP, JOB_ID],
-        "Looks up the state of a job in a group.",
+        """Looks up the state of a job in a group.
+
+        Any id of the job works: that of its append or of a delivery, and the message id of a retry
+        or a dead letter. The state is unknown once retention has deleted the job.""",
         JOB_STATE,
         errors={"INVALID_ARGUMENT": "the id is malformed"},
         java="ConsumerGroups",
@@ -146,8 +161,9 @@ CALLS = [
             count("limit", "how many jobs to return at most, from 1 to 10,000", default=100),
         ],
         """Lists jobs that a group has in a topic. Scheduled jobs are in the order of their times,
-        and others in the order of the log. Retrying ones have failed, and are scheduled or ready. A
-        job that changes meanwhile can be in two pages.
+        and include the next run of each series. Retrying ones have failed, and the ready ones of
+        them come before the scheduled ones. Others are in the order of the log. A job that changes
+        meanwhile can be in two pages.
 
         The time of the call does not depend on the number of jobs. So a page ends early, and can be
         empty, when it has passed 10,000 jobs of other topics. It also ends after 8 MiB.""",
@@ -159,7 +175,10 @@ CALLS = [
     Call(
         "job",
         [GROUP, JOB_ID],
-        "Looks up a job in a group, with its errors, and with the process that runs it.",
+        """Looks up a job in a group, with its errors, and with the process that runs it.
+
+        An orderly job has no retry that could store its errors. So until it is dead, only the
+        process that writes the store has them.""",
         optional(JOB),
         "the job, or {none} if its state is unknown",
         errors={"INVALID_ARGUMENT": "the id is malformed"},
@@ -177,7 +196,10 @@ CALLS = [
     Call(
         "workers",
         [GROUP],
-        "Lists the present consumers and listeners of a group in all processes, sorted by process.",
+        """Lists the present consumers and listeners of a group in all processes, sorted by process.
+
+        Readers and the web page have only the files, which do not tell which process runs which
+        job.""",
         list_of(record(WORKER)),
         java="ReadableStore",
         is_readable=True,
@@ -188,7 +210,10 @@ CALLS = [
         """Lets a group get no more jobs, until {resume}. Its consumers stay, and their running jobs
         finish. The pause holds in all processes, and is durable when this returns.
 
-        Scheduled jobs, retries and the runs of series still become ready, and TTLs still pass.""",
+        Scheduled jobs, retries and the runs of series still become ready, and TTLs still pass.
+
+        Jobs that a worker has prefetched still run, and appends continue. Deleting the group ends
+        the pause.""",
         writes=True,
     ),
     Call(
@@ -252,8 +277,9 @@ CALLS = [
         "cancel_job",
         [JOB_ID],
         """Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which
-        can ask its delivery whether it is cancelled. The job is neither retried nor
-        redelivered.""",
+        can ask its delivery whether it is cancelled. The job is neither retried nor redelivered.
+
+        If the job is the next run of a series, the series ends.""",
         FOUND,
         "whether the job was unfinished",
         errors={"INVALID_ARGUMENT": "the id is malformed"},
@@ -262,7 +288,10 @@ CALLS = [
     Call(
         "cancel",
         [TOPIC, JOB_KEY],
-        "Cancels the scheduled jobs of a topic that have a key. Consumers never get them.",
+        """Cancels the scheduled jobs of a topic that have a key. Consumers never get them.
+
+        A debounce key works, too. The key of a series ends it. So does the id of any of its runs,
+        until retention deletes that run.""",
         COUNT,
         "how many there were",
         without=("python",),
@@ -273,7 +302,12 @@ CALLS = [
         [TOPIC, JOB_KEY],
         """Like {cancel}, also for jobs that are ready or wait for a retry, in all groups.
 
-        A running job is not counted. It finishes, but is not retried. Dead letters stay.""",
+        A running job is not counted. It finishes, but is not retried. Dead letters stay.
+
+        A group that begins later does not get the jobs either, but reads that belong to no group
+        return them. The id of a run that is no longer scheduled cancels only this run, and its
+        series continues. To find jobs by key, the call needs `message_index_enable`. An id always
+        works.""",
         COUNT,
         "how many there were",
         without=("python",),
@@ -283,7 +317,10 @@ CALLS = [
         "retry_dead_letters",
         [GROUP],
         """Retries the dead letters of a group, each with its full number of retries. Other groups
-        do not get them.""",
+        do not get them.
+
+        A dead letter stays while an unfinished job has its unique key. So does the run of a series
+        without overlap, while another run is unfinished. The store then logs a warning.""",
         COUNT,
         "how many there were since the last call",
         java="ConsumerGroups",
@@ -321,7 +358,10 @@ CALLS = [
         "group_progress",
         [GROUP],
         """Lists the progress of a group in each queue for which it has an offset. An unknown group
-        has none.""",
+        has none.
+
+        The lag counts the messages from the oldest unacknowledged one on, also if some of them are
+        finished. The group's retry topic has a lag, too, which includes the scheduled retries.""",
         list_of(record(GROUP_PROGRESS)),
         java="ConsumerGroups.progress",
     ),
@@ -341,7 +381,12 @@ CALLS = [
         redelivered to its consumers.
 
         The offset is durable within `flush_consumer_offset_interval_ms`, or after
-        {persist_offsets}.""",
+        {persist_offsets}.
+
+        Jobs that retention has moved count as the beginning of their queue. A group that begins
+        there or goes back there gets those that another group has not finished, and a later offset
+        skips them. If the queue is empty, 0 is its beginning, and `cairnlog groups --reset-to last`
+        skips them.""",
         errors={"OFFSET_OUT_OF_RANGE": "the offset is after the end of the queue"},
         java="ConsumerGroups",
         writes=True,
@@ -357,7 +402,10 @@ CALLS = [
         "delete_group",
         [GROUP],
         """Forgets a group with its positions, retries and moved jobs. If a group with this name
-        joins later, it is new. An unknown group is no error.""",
+        joins later, it is new. An unknown group is no error.
+
+        Its dead letters stay. If it was the last group of a topic, its ready jobs wait for the next
+        one. Those that retention had moved are appended to the topic again.""",
         FOUND,
         "whether there was such a group",
         errors={"INVALID_ARGUMENT": "the group has consumers"},
@@ -405,7 +453,35 @@ CALLS = [
 
         First syncs the log. Only whole files are deleted, the oldest first. The newest file stays,
         and so do files with messages that are not yet dispatched. Messages that you have read stay
-        valid. If a file cannot be deleted, the call fails, and this file and all after it stay.""",
+        valid. If a file cannot be deleted, the call fails, and this file and all after it stay.
+
+        With the `retention_rule` `jobs`, which the preset `jobs` chooses, age and size do not
+        count. The call then deletes the files whose jobs are finished, and moves the messages that
+        are still needed. The rest describes this rule.
+
+        A group counts from its first consumer or committed offset until you delete it.
+        `keep_dead_letters_hours` and `keep_unconsumed_hours` count from when the message was
+        stored, also if the clock is set. The store can keep it longer, and logs a warning when it
+        deletes it. If the log is larger than `max_total_bytes`, the store only logs a warning. A
+        master keeps the files that a slave has not copied, for up to an hour after the slave has
+        disconnected. A slave deletes a file after its master has.
+
+        Needed messages move if they fill at most half of the oldest files, with one file left out
+        of this sum. So the log has at most twice the size of what is needed, plus two files. A copy
+        has the same id, content, keys and properties, and look-ups by id and key find it. A crash
+        during a move leaves each message once.
+
+        A ready or running job moves to a queue of its own in the retry topic of each group that
+        needs it. It keeps its priority and its worker, but reads of the topic and broadcasting
+        consumers miss it. A dead letter moves to the end of the dead letters, so another group that
+        consumes them gets it again. A message of a topic without a group moves to the end of its
+        queue, so tails and broadcasting consumers get it again.
+
+        Some messages do not move. They keep their file and all after it, and the store logs one
+        warning. A running job does not move in the first 5 seconds of its first delivery, or if it
+        is cancelled or an inner batch. Nor does a job move if the last consumers of its topic in
+        its group were orderly, or if its group commits offsets and has had no consumer for the
+        topic. Nor does a message that leaves no room for the properties of a copy.""",
         record(REMOVED_FILES),
         writes=True,
         is_slow=True,
@@ -423,7 +499,9 @@ CALLS = [
         "remove_before",
         [physical_offset("offset", "a physical offset")],
         """Deletes the log files that end at or before a physical offset. Otherwise like
-        {remove_expired}.""",
+        {remove_expired}.
+
+        This call also deletes unfinished jobs, whatever the retention rule is.""",
         record(REMOVED_FILES),
         errors={"OFFSET_OUT_OF_RANGE": "the offset is after the end of the log"},
         writes=True,

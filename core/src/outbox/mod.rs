@@ -29,8 +29,9 @@ const ADDED_BYTES: usize = 400;
 ///
 /// [`Outbox::insert`] makes the statement that adds a row inside a transaction of the program.
 /// [`Outbox::relay`] appends the committed rows to a store, and deletes them. So a job is appended
-/// if and only if its transaction commits, and once, if the database syncs its commits. On a
-/// cluster, a relay that fails can append a job again.
+/// if and only if its transaction commits, and once, if the database syncs its commits. That also
+/// holds after any pause of a relay, and after a cancellation or a purge. On a cluster, a relay
+/// that fails can append a job again.
 ///
 /// `core/examples/outbox/` is a whole program with SQLite.
 #[derive(Debug)]
@@ -50,13 +51,19 @@ impl Outbox {
     }
 
     /// The statements that create the tables if they are missing.
+    ///
+    /// Besides `id`, `topic`, `body` and `options`, a row has `seq`, `created_at_ms` and `error`.
+    /// The database sets `seq`, which is the order of the rows. `created_at_ms` is the time of the
+    /// insert, in milliseconds since 1970. `error` says why the relay has refused the row, or is
+    /// `NULL`.
     #[must_use]
     pub fn schema(&self) -> Vec<Statement> {
         self.0.tables.schema()
     }
 
     /// Checks a job, and returns its id and the statement that inserts it. Its delay and its TTL
-    /// begin now. Once it is relayed, the id names it like any other id.
+    /// begin now, but a unique key and debounce apply in the relay. Once it is relayed, the id
+    /// names it like any other id. Until then, its state is unknown.
     ///
     /// # Errors
     ///

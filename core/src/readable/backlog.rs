@@ -17,7 +17,8 @@ impl StoreReader {
     /// [`Store::backlog`](crate::Store::backlog). Each call opens the files of the store anew.
     ///
     /// The files do not tell that a delivered job is ready again, because it was given back or the
-    /// group's offset was set back. So it counts as running while the group has consumers.
+    /// group's offset was set back. So it counts as running while the group has consumers, and so
+    /// does a prefetched job. A job that retention moves during the call can count twice.
     ///
     /// # Errors
     ///

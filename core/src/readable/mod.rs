@@ -218,6 +218,10 @@ impl ReadableStore {
     /// Returns an iterator over the messages of the log, from the record at a physical offset on.
     /// It also returns messages that are appended later, and can wait for them.
     ///
+    /// A delayed message is returned when it is appended, and again when it is due. That of a
+    /// transaction is returned when the transaction begins, at each question to the checker, and
+    /// when it is committed. Messages that the store writes for itself are returned, too.
+    ///
     /// # Errors
     ///
     /// - [`Status::OffsetOutOfRange`]: the physical offset is outside the readable log.
@@ -283,7 +287,7 @@ impl ReadableStore {
     }
 
     /// Reads messages of a queue, from a queue offset on. [`QueueBatch::outcome`] says why there
-    /// are none, if there are none.
+    /// are none, if there are none. With a filter, a batch can be empty before the end.
     ///
     /// A [`Store`](crate::Store) finds everything whose append has returned. In a store with
     /// [`FlushMode::Sync`](crate::FlushMode::Sync), a message must be durable first, unless
@@ -478,6 +482,9 @@ impl ReadableStore {
 
     /// Returns an iterator that reads a queue from a queue offset on and can wait for new messages.
     /// A queue without messages can be read from any queue offset on: the iterator waits for it.
+    ///
+    /// If the queue has messages but ends before the offset, as after a power failure or in a
+    /// restored backup, the iterator begins at its end. The store logs a warning.
     ///
     /// # Errors
     ///

@@ -49,7 +49,7 @@ impl Store {
     /// In a client of a shared store, the message may be stored or not:
     ///
     /// - [`Status::WaitTimeout`]: the leader is stopped, and `sync_flush_timeout_ms` is over. The
-    ///   error names its process. An append to an async store waits without a limit.
+    ///   error names its process. With async flush, an append waits without a limit.
     pub fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
         self.kind.append(message)
     }

@@ -14,8 +14,7 @@ impl Store {
     /// ready. A job that waits for a retry is scheduled. A job that was running when it was
     /// cancelled or purged gets no retry, and ends as finished or cancelled.
     ///
-    /// The state is unknown once retention has deleted all records of the job. A message with a
-    /// delay level gets a new id when it is due.
+    /// The state is unknown once retention has deleted all records of the job.
     ///
     /// ```
     /// use cairnlog::{JobState, Message, Store, StoreOptions};
@@ -42,8 +41,7 @@ impl Store {
 
     /// Cancels the jobs of a topic that have a key or an id and are not running: those that are
     /// ready, and those that are scheduled with a due time, with a delay level or for a retry.
-    /// Returns their number. [`Store::cancel`] cancels only those that are scheduled with a due
-    /// time.
+    /// Returns their number. [`Store::cancel`] cancels only those with a due time or a delay level.
     ///
     /// No group gets a cancelled job from then on, and neither does a group that begins later. Its
     /// unique key is free again. A job that is running in any group does not count. It finishes
@@ -68,7 +66,7 @@ impl Store {
     ///
     /// Nothing interrupts its worker, which can ask
     /// [`Delivery::is_cancelled`](crate::Delivery::is_cancelled). The job is neither retried nor
-    /// redelivered.
+    /// redelivered. If it is the next run of a series, the series ends.
     ///
     /// # Errors
     ///
@@ -78,7 +76,7 @@ impl Store {
         self.backend().cancel_job(id)
     }
 
-    /// Withdraws all jobs that were appended to a topic before this call, for all groups: scheduled
+    /// Removes all jobs that were appended to a topic before this call, for all groups: scheduled
     /// jobs, recurring jobs, ready jobs, retries and dead letters. Their unique keys are free
     /// again. A running job finishes, but is not retried if it fails. The purge is durable when
     /// this returns.
@@ -93,17 +91,17 @@ impl Store {
     ///   letters do.
     /// - [`Status::InvalidArgument`]: the store was opened with `consume_queue_enable` off.
     /// - [`Status::DispatchBlocked`]: the store cannot write messages to their queues at present.
-    ///   The jobs are withdrawn all the same.
+    ///   The jobs are purged all the same.
     pub fn purge_topic(&self, topic: &str) -> Result<()> {
         self.backend().purge_topic(topic)
     }
 
     /// [Purges](Store::purge_topic) a topic, and forgets it. Returns whether there was one.
     ///
-    /// The topic leaves [`topics`](crate::ReadableStore::topics), and loses its number of queues
-    /// and its priorities. It also leaves the progress of each group, unless a consumer of the
-    /// group subscribes to it. A later append creates the topic anew. Its queue offsets continue
-    /// where they ended.
+    /// The topic leaves [`topics`](crate::ReadableStore::topics), and loses its number of queues,
+    /// its priorities and its pauses. It also leaves the progress of each group, unless a consumer
+    /// of the group subscribes to it. A later append creates the topic anew. Its queue offsets
+    /// continue where they ended.
     ///
     /// # Errors
     ///

@@ -9,7 +9,9 @@ use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
 impl Store {
-    /// The scheduled messages, with a due time or a delay level, and their number.
+    /// The scheduled messages, with a due time or a delay level, and their number. The list begins
+    /// with the one that is due first, and has at most as many as the query asks for. The number
+    /// counts them all.
     ///
     /// ```
     /// use std::time::Duration;
@@ -59,6 +61,9 @@ impl Store {
     /// [`Store::delays`] shows its next message. The result has the position of that scheduled
     /// message. With [`Message::no_overlap`], a time is skipped while the last message is
     /// unfinished.
+    ///
+    /// A missed run is delivered also if you then change the series. The next run is scheduled
+    /// before the current one is delivered, and each run has its own id.
     ///
     /// ```
     /// use std::time::Duration;

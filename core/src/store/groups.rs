@@ -107,6 +107,9 @@ impl Store {
 
     /// How far a group has consumed each queue.
     ///
+    /// The lag counts the messages from the oldest unacknowledged one on, also if some of them are
+    /// finished. The group's retry topic has a lag, too, which includes the scheduled retries.
+    ///
     /// # Errors
     ///
     /// Only those of every method of [`Store`].
@@ -133,6 +136,11 @@ impl Store {
     /// It is durable within `flush_consumer_offset_interval_ms`, or when [`Store::persist_offsets`]
     /// returns. If the group has consumers, and the offset is before that of the group, they rewind
     /// to it: the messages from there on are redelivered.
+    ///
+    /// Jobs that retention has moved count as the beginning of their queue. A group that begins
+    /// there or goes back there gets those that another group has not finished, and a later offset
+    /// skips them. If the queue is empty, 0 is its beginning, and `cairnlog groups --reset-to last`
+    /// skips them.
     ///
     /// # Errors
     ///
@@ -166,6 +174,9 @@ impl Store {
     /// Forgets a group with its positions, its retries, and the jobs that retention has moved for
     /// it. Its dead letters stay. If a group with this name joins later, it is new. Returns whether
     /// there was such a group.
+    ///
+    /// If it was the last group of a topic, its ready jobs wait for the next one. Those that
+    /// retention had moved are appended to the topic again.
     ///
     /// # Errors
     ///

@@ -76,6 +76,9 @@ impl Store {
     /// Looks up a job in a group, by its id or by the message id of any of its records. `None` if
     /// its [state](Store::job_state) is unknown.
     ///
+    /// An orderly job has no retry that could store its errors. So until it is dead, only the
+    /// process that writes the store has them.
+    ///
     /// # Errors
     ///
     /// Those of [`Store::job_state`] and [`Store::read`].

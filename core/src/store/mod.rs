@@ -55,7 +55,9 @@ const LISTENER_GRACE: Duration = Duration::from_secs(10);
 ///
 /// - [`Store::open`] opens a store, or creates one; [`Store::close`] makes everything durable.
 /// - [`Store::append`] appends a message, and waits until it is safe. [`Store::append_many`]
-///   appends several, and waits once. [`Store::append_async`] returns a future.
+///   appends several, and waits once. [`Store::append_async`] returns a future. The other methods
+///   that append are for RocketMQ's batches, for bindings, and for programs that wait later.
+/// - [`Store::flush`] makes all messages so far durable.
 /// - [`Store::scan`] reads all messages, [`Store::read`] those of a queue, and [`Store::tail`]
 ///   follows a queue.
 /// - [`Store::consumer`] shares messages with other workers, which poll for them.

@@ -13,6 +13,9 @@ impl Store {
     ///
     /// Scheduled jobs, retries and the runs of series still become ready, and TTLs still pass.
     ///
+    /// Jobs that a worker has prefetched still run, and appends continue. Deleting the group ends
+    /// the pause.
+    ///
     /// ```
     /// # let directory = tempfile::tempdir()?;
     /// # let mut options = cairnlog::StoreOptions::default();

@@ -32,6 +32,9 @@ pub struct Message<'a> {
     pub keys: &'a [&'a str],
     /// More properties, as names and values. They are not empty and have no byte 0x02, and names
     /// have no 0x01. If a name occurs twice, readers see the last value.
+    ///
+    /// If you copy the properties of a job to a new message, it inherits neither the id, nor the
+    /// unique key, nor the TTL.
     pub properties: &'a [(&'a str, &'a str)],
     /// A number for the program. The store ignores it.
     pub flag: i32,
@@ -54,21 +57,34 @@ pub struct Message<'a> {
     ///
     /// With 0, the property `DELAY` decides. A delayed message waits in the topic
     /// `SCHEDULE_TOPIC_XXXX`, and [`AppendResult`](crate::AppendResult) has its position there.
+    ///
+    /// The properties of a delivered message do not list `DELAY`, so you can append another message
+    /// with them. Asking for this property by its name still finds it.
     pub delay_level: u32,
     /// When consumers get the message. A message of a batch or a transaction, or one with a delay
     /// level, must have [`Due::Now`].
     pub due: Due,
     /// The time to live (TTL): how long consumers can get the message, from the time at which it is
     /// due. After that they skip it (property `CAIRN_EXPIRES_MS`).
+    ///
+    /// A job that a consumer has taken in time never expires, unless a power failure makes the
+    /// group forget that. Reads that belong to no group still return an expired message. A message
+    /// of a batch or a transaction can have no TTL.
     pub expires: Option<Duration>,
     /// The priority of the message, in a topic of
     /// [`create_priority_topic`](crate::Store::create_priority_topic). Consumers get messages with
     /// a higher number first. A number above the highest priority of the topic counts as that one.
     ///
     /// If it is not 0, it chooses the queue in place of `queue_id` (property `_SYS_MSG_PRIORITY_`).
+    ///
+    /// Each priority is a queue of the topic. For a message of a batch or a transaction, name that
+    /// queue instead.
     pub priority: u32,
     /// A deduplication key (property `UNIQ_KEY`). If the topic got a message with this key in the
     /// last `dedup_window_ms`, nothing is appended. The result then has the position of that one.
+    ///
+    /// The key also counts after its job is finished and deleted, but not after it is cancelled. A
+    /// message of a batch or a transaction can have none.
     pub unique_key: Option<&'a str>,
     /// Whether `append` waits for the sync, in a store with
     /// [`FlushMode::Sync`](crate::FlushMode::Sync) (property `WAIT`).
@@ -222,6 +238,10 @@ impl<'a> Message<'a> {
     /// key is scheduled, ready or running in any group, or while the topic has no group. A job that
     /// is finished, dead or cancelled frees the key.
     ///
+    /// A group that has stopped for good holds the keys of its unfinished jobs until you delete it.
+    /// A dead letter is not retried while an unfinished job has its key. Such a key and a
+    /// [`Message::unique_key`] with a time limit do not affect each other.
+    ///
     /// This sets a bit in `sys_flag`, which is not stored. So set `sys_flag` first.
     #[must_use]
     pub const fn unique_until_finished(mut self, key: &'a str) -> Self {
@@ -231,8 +251,9 @@ impl<'a> Message<'a> {
 
     /// Lets the message replace the job of its topic that has this debounce key and is not yet due.
     ///
-    /// A job that is ready already stays. The new job has its own id and its own time. It cannot
-    /// have a unique key.
+    /// A job that is ready or running, or waits for a retry, stays. The new job has its own id and
+    /// its own time. It cannot have a unique key. [`Store::cancel`](crate::Store::cancel) finds it
+    /// by its debounce key, too.
     ///
     /// This sets a bit in `sys_flag`, which is not stored. So set `sys_flag` first.
     #[must_use]
@@ -243,6 +264,9 @@ impl<'a> Message<'a> {
 
     /// For [`Store::every`](crate::Store::every): skips a run while the last one is ready,
     /// running or waits for a retry in any group, or while the topic has no group that takes it.
+    ///
+    /// A run that is a dead letter counts as finished. It is not retried while another run is
+    /// unfinished.
     ///
     /// This sets a bit in `sys_flag`, which is not stored. So set `sys_flag` first.
     #[must_use]
@@ -263,6 +287,9 @@ impl<'a> Message<'a> {
 ///
 /// It waits in the topic `rmq_sys_wheel_timer`, and [`AppendResult`](crate::AppendResult) has its
 /// position there. A message that is already due goes to its topic at once.
+///
+/// A delay keeps its length if the clock is set, unless this happens while the machine is off or
+/// while a RocketMQ broker has the store. A time follows the machine's clock.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Due {
     /// At once.

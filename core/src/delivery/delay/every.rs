@@ -57,6 +57,18 @@ const OF_FIELDS: [&str; 10] = [
 /// A time zone can follow, as in `"0 9 * * * Europe/Berlin"`, or come first, as in
 /// `"CRON_TZ=Europe/Berlin 0 9 * * *"`. Without one, the schedule means the local time zone of the
 /// call, also if the machine gets another one later. The text has at most 4096 bytes.
+///
+/// A day must match either day field, as in `"30 4 1,15 * fri"`. If one of them begins with `*`, it
+/// must match both, so `"0 3 1-7 * */7"` means the first Sunday. With six fields, one day field
+/// must be `*` or `?`, and days of the week need their names.
+///
+/// A time that daylight saving skips is due right after the gap, and one that it repeats is due the
+/// first time. If the second, minute or hour begins with `*`, the schedule follows the real time
+/// instead. An interval keeps its length if the clock is set.
+///
+/// Time zones need the system's package `tzdata`. The call fails if the machine does not know the
+/// zone, also that of `TZ`. If it does not know the zone of a stored schedule, the series follows
+/// UTC, and the store logs an error at each run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Schedule {
     text: String,

@@ -14,7 +14,7 @@ use crate::types::status::Status;
 /// A consumer of a group, which the program polls for messages.
 ///
 /// Several threads can use it. Dropping it leaves the group, as [`Consumer::close`] does. During a
-/// panic, this is a crash of its messages for [`max_crashes`](crate::ConsumerOptions::max_crashes).
+/// panic, this counts as a crash for [`max_crashes`](crate::ConsumerOptions::max_crashes).
 #[derive(Debug)]
 pub struct Consumer {
     /// Made when the program asks for the descriptor.
@@ -169,7 +169,7 @@ impl Consumer {
 
     /// Releases a message for immediate redelivery, as if this consumer had never had it. Use this
     /// if the program is stopped while it works on the message: this does not count as a failed
-    /// attempt.
+    /// attempt. If all consumers give a message back, it circles without a pause.
     ///
     /// With [`ConsumeOrder::Orderly`], this consumer's later unacknowledged messages of the queue
     /// are redelivered, too.
@@ -201,6 +201,8 @@ methods! {
 
     /// Ends the polls that wait, or else the next one, with [`Status::Interrupted`]. The consumer
     /// keeps its messages, and can poll again. Any thread can call this, but no signal handler.
+    ///
+    /// If several threads share the consumer, one that is busy with a message can miss the call.
     interrupt() -> ();
 
     /// Writes the committed queue offsets of all groups, and syncs them. The store does this by

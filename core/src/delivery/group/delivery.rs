@@ -78,8 +78,9 @@ impl Delivery {
     /// The id of the message, which is the same for each attempt. To be idempotent, a program can
     /// record the id, and skip messages whose id it has recorded.
     ///
-    /// It is the id that the append returned. Only a message with a delay level, or one that a
-    /// broker has delivered, has the [`MessageView::offset_message_id`] of its first attempt.
+    /// It is the id that the append returned. Only a message that a broker has delivered, or one
+    /// with a delay level in a store without the preset `jobs`, has the
+    /// [`MessageView::offset_message_id`] of its first attempt. Calls that take an id accept both.
     #[must_use]
     pub fn id(&self) -> String {
         first_id(&self.way.queue.0, &self.message)

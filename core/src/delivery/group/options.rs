@@ -146,9 +146,15 @@ macro_rules! consumer_options {
 consumer_options! {
     /// Which consumers of the group get a message: one of them (`clustering`), or all
     /// (`broadcasting`). With `broadcasting` the store keeps no queue offsets, and does not retry.
+    ///
+    /// With `broadcasting`, the preset `jobs` changes no default of the consumer.
     mode: ConsumeMode = ConsumeMode::Clustering, mode;
     /// Whether the consumer gets several messages of one queue at the same time. With `orderly` it
     /// gets more only when the previous ones are acknowledged.
+    ///
+    /// An orderly queue counts the failed attempts of a message through a restart, a kill and a
+    /// failover. `seek`, `commit_offset` and `delete_group` reset the count. The backoff before a
+    /// retry lasts through a failover while its consumer lives.
     order: ConsumeOrder = ConsumeOrder::Concurrent, order;
     /// Where the group begins with a topic that it never consumed. `last` skips all messages that
     /// are already there. Later queues of the topic begin with their first message. The preset
@@ -156,9 +162,30 @@ consumer_options! {
     start_from: StartFrom = StartFrom::Last, start_from;
     /// Lets the consumer read all queues of its topics, so that it never idles while a message is
     /// ready. Otherwise the consumers of a group divide the queues. The preset `jobs` turns it on.
+    ///
+    /// Consumers always read all queues of a topic with priorities.
+    ///
+    /// If the queues are divided, a stalled consumer loses its queues to the others with the same
+    /// filter, and gets its share back at its next poll or `seek`. It is stalled if it has done
+    /// nothing for its visibility timeout, and all its unacknowledged messages have timed out. The
+    /// store then logs a warning with the id of its process.
+    ///
+    /// A consumer is not stalled while it polls, waits in a poll, or acknowledges, retries, gives
+    /// back or extends messages, nor before an extension ends. One that waits in an event loop that
+    /// hangs loses its queues at most two timeouts after a message arrives.
+    ///
+    /// A consumer keeps its queues, even if its process is stopped, in three cases: it is an
+    /// `orderly` listener during a call, its `consume_timeout_ms` is 0, or it is the only one in
+    /// its group with its filter.
     competing: bool = false, value::switch;
     /// In a job queue, jobs wait for each filter that their group has had. The group forgets the
     /// one with this text, as the log names it, for the consumer's topics.
+    ///
+    /// The group then skips the jobs that no other filter wants. Their retries go to any worker of
+    /// the topic.
+    ///
+    /// While the group has a filter that no consumer has, the store logs a warning. Other jobs pass
+    /// the waiting ones, up to 100,000 such gaps in a queue.
     forget_filter: String = String::new(), value::text;
     /// How many messages one poll returns at most, whatever the program asks for. 0 means no limit.
     /// The preset `jobs` chooses 1, except for listeners.
@@ -166,6 +193,21 @@ consumer_options! {
     /// How many messages a fast consumer that polls for one at a time prefetches from the leader of
     /// a shared store. They stay ready for others until it starts them. 0 means none. The preset
     /// `jobs` chooses 32.
+    ///
+    /// Asking the leader takes longer than a very short job. So a consumer prefetches while its
+    /// jobs take less than 0.25 ms. This works on Linux, also without the preset. Nothing is
+    /// prefetched from a topic with several priorities, in an orderly group, with a limit for jobs
+    /// in flight or a rate, or while a job waits for its redelivery.
+    ///
+    /// Until the consumer starts a prefetched job, the job can be cancelled, its visibility timeout
+    /// has not begun, and `max_crashes` does not count for it. Other consumers get it when they
+    /// find no other job, and at the latest 15 ms after the prefetch.
+    ///
+    /// An acknowledgement reaches the leader up to 15 ms later, or before the leader counts jobs or
+    /// tells their state. Until then, the job keeps its unique key for other processes.
+    ///
+    /// If the leader is killed, a job that was only prefetched can be marked as a redelivery. If
+    /// the consumer is killed with it, the first crash of the running job may not count.
     prefetch: usize = 0, value::count, "at most 32" if |&count| count <= MAX_PREFETCH;
     /// How many unacknowledged messages of one queue the consumer can have.
     max_in_hand: usize = 1000, value::count, "at least 1" if |&most| most >= 1;
@@ -180,25 +222,70 @@ consumer_options! {
     group_max_in_flight: usize = 0, value::count;
     /// The rate limit of the whole group, in messages per sliding window, as in `10/m` or `5/30s`.
     /// The lowest rate of the present consumers counts. Empty means no limit.
+    ///
+    /// Retries and redeliveries count, too. The group remembers its recent deliveries after a
+    /// restart or a kill. If the clock is set, the topic is deleted or the queues are rebuilt
+    /// before that, this one window can end early or late.
     group_rate: Option<Rate> = None, Rate::parse, "at least 1 in 1 ms to 100 years" if is_rate;
     /// The visibility timeout: after it, an unacknowledged message is redelivered, and an inactive
     /// consumer loses its queues. For a listener this is a failed attempt; `orderly` listeners are
     /// exempt. 0 means no limit.
+    ///
+    /// The redelivery happens at the next poll of a consumer that has the queue. `competing` says
+    /// when a consumer counts as stalled.
+    ///
+    /// If a call of a listener outlasts the timeout, a warning names its job, and the call keeps
+    /// its thread. The job never gets a second thread of this listener: its next attempt waits for
+    /// the first call, and can time out, too.
     consume_timeout_ms: u64 = 900_000, value::ms;
     /// Extends the visibility timeout of the consumer's messages for as long as its process runs.
     auto_extend: bool = false, value::switch;
-    /// After how many crashes a message becomes a dead letter. A crash is the death of the process
-    /// that has it, or the end of its visibility timeout. 0 means no limit. The preset `jobs`
-    /// chooses 5.
+    /// After how many crashes or timeouts a message becomes a dead letter. Both the death of the
+    /// process that has it and the end of its visibility timeout count. 0 means no limit. The
+    /// preset `jobs` chooses 5.
+    ///
+    /// Neither is a failed attempt, so `reconsume_times` stays. Only the timeout of a listener is a
+    /// failed attempt instead. The message becomes a dead letter when a consumer would get it the
+    /// next time, with the reason in the property `CAIRN_ERROR`.
+    ///
+    /// It is a crash if the process is killed, or ends without closing its consumer or store. It is
+    /// also one if a panic drops the consumer in Rust. In Python, it is one if an error ends the
+    /// program or the `with` block of the consumer or store, and after `SIGTERM` without a handler.
+    ///
+    /// It is no crash if the program closes its consumer or store, or gives the message back, or if
+    /// another process dies, even the leader. Nor is it one if Python ends after Ctrl-C, `sys.exit`
+    /// or its last line, or Java after `System.exit` or `SIGTERM`. So catch the errors of a job: if
+    /// one makes the program close its consumer, nothing counts, and the job is redelivered after
+    /// each start.
+    ///
+    /// After a count of two, the message runs alone in its process, so that other messages are not
+    /// blamed for its crashes. With a limit of 2, this begins after one. Only consumers of this
+    /// store that have `max_crashes` take part. One that waits for 5 seconds because of this logs a
+    /// warning.
+    ///
+    /// If you poll messages ahead of their work, call `set_started`, so that no crash counts for
+    /// them before their work begins.
     max_crashes: usize = 0, value::count, "0, or 2 to 10000" if |&most| most != 1 && most <= 10_000;
     /// How many retries a message gets before it goes to the dead-letter topic, `%DLQ%` followed by
     /// the group's name. -1 means 16, and with `orderly` no limit.
+    ///
+    /// Retries with a delay of your own count, too. A retry has the body, flag and properties of
+    /// the job, and waits in the group's retry topic, `%RETRY%` followed by the group's name. With
+    /// the preset `jobs`, each topic has its own queue there, up to 256 in a group. Messages of an
+    /// inner batch are retried one by one.
+    ///
+    /// Another group can consume the dead-letter topic. It also gets dead letters that were retried
+    /// or deleted since, and so does a scan.
     max_reconsume_times: i32 = 16, value::signed, "-1 or more" if |&times| times >= -1;
     /// The backoff: one delay for each retry, at most 100 years. The last one also counts for all
     /// later retries. An `orderly` queue pauses that long. Without any, RocketMQ's delays apply (10
     /// seconds to 2 hours), or `suspend_queue_ms`.
+    ///
+    /// RocketMQ's delays are the levels 3 to 18 of the store's option `message_delay_level`.
     retry_delays: Vec<Duration> = Vec::new(), value::durations;
-    /// Jitter: lengthens each backoff delay by a random amount, at most this many per cent.
+    /// Jitter: lengthens each backoff delay by a random amount, at most by this percentage.
+    ///
+    /// A delay that the program gives to one retry gets no jitter.
     retry_jitter_per_cent: usize = 0, jitter, "at most 100" if |&part| part <= 100;
     /// The backoff of an `orderly` queue before a retry, if there are no `retry_delays`.
     suspend_queue_ms: u64 = 1000, value::ms, "at most 100 years" if |&ms| ms <= MAX_PAUSE_MS;
