@@ -6,14 +6,13 @@ from cairnlog.aio import AsyncStore
 
 
 async def main() -> None:
-    async with await AsyncStore.open("data", flush_mode="sync") as store:
-        await asyncio.gather(*(store.append("orders", b"%d pears" % n) for n in range(3)))
+    async with await AsyncStore.open("data", preset="jobs", flush_mode="sync") as store:
+        await asyncio.gather(*(store.send("orders", b"%d pears" % n) for n in range(3)))
 
-        consumer = await store.consumer("billing", "orders", start_from="first", timeout=1)
-        async with consumer:
-            async for delivery in consumer:
-                print(bytes(delivery.message.body).decode())
-                delivery.acknowledge()
+        async with await store.consumer("billing", "orders", timeout=1) as worker:
+            async for job in worker:
+                with job:
+                    print(job.message.text())
 
 
 asyncio.run(main())

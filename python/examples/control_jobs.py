@@ -24,7 +24,10 @@ with cairnlog.Store.open(sys.argv[1], preset="jobs") as store:
 
     print(store.backlog("senders", "mails"))
     print(store.job_state("senders", placed.offset_message_id))
-    store.retry_dead_letter("senders", placed.offset_message_id)
+
+    for dead in store.jobs("senders", "mails", state="dead"):
+        print(dead.message.text(), "has failed:", dead.error)
+        store.retry_dead_letter("senders", dead.id)
 
     jobs: list[cairnlog.Delivery] = []
     while not jobs:
@@ -35,4 +38,5 @@ with cairnlog.Store.open(sys.argv[1], preset="jobs") as store:
 # Output:
 # Backlog(ready=0, running=0, scheduled=1, dead=1)
 # dead
+# nobody has failed: no address
 # nobody True

@@ -2,15 +2,15 @@
 
 import cairnlog
 
-with cairnlog.Store.open("data", flush_mode="sync") as store:
+with cairnlog.Store.open("data", preset="jobs", flush_mode="sync") as store:
     for order in ("20 pears", "3 plums"):
-        placed = store.append("orders", order.encode())  # returns when the message is on the disk
+        placed = store.append("orders", order)  # returns when the message is on the disk
         print("stored at queue offset", placed.queue_offset)
 
-    with store.consumer("billing", "orders", start_from="first", timeout=1) as consumer:
+    with store.consumer("billing", "orders", timeout=1) as consumer:
         for delivery in consumer:  # ends after a second without a message
-            print("bill for", bytes(delivery.message.body).decode())
-            delivery.acknowledge()
+            with delivery:  # acknowledges the message, or schedules a retry after an exception
+                print("bill for", delivery.message.text())
 
 # Output:
 # stored at queue offset 0

@@ -5,7 +5,7 @@ from datetime import date, datetime, time, timedelta
 
 import cairnlog
 
-with cairnlog.Store.open(sys.argv[1]) as store:
+with cairnlog.Store.open(sys.argv[1], preset="jobs") as store:
     store.append("mails", "remind Ada", delay=90, keys=["ada"])
 
     nine = datetime.combine(date.today() + timedelta(days=1), time(9))

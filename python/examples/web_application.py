@@ -10,16 +10,15 @@ from typing import Any
 import cairnlog
 
 path = os.environ.get("SHOP_STORE", "orders")
-store = cairnlog.Store.open(path, shared=True, flush_mode="sync")
-store.create_topic("orders", 8)  # the workers divide these queues among them
+store = cairnlog.Store.open(path, preset="jobs", flush_mode="sync")
 
 
 def charge(delivery: cairnlog.Delivery) -> None:
-    """Does the work of one order. If this raises, the order gets a retry."""
+    """Stands for idempotent work on one order. If this raises, the order gets a retry."""
     print(f"charged: {delivery.message.text()}", flush=True)
 
 
-charging = store.subscribe("billing", "orders", charge, start_from="first")
+charging = store.subscribe("billing", "orders", charge)
 
 
 def application(environ: dict[str, Any], start_response: Callable[..., Any]) -> Iterable[bytes]:

@@ -15,7 +15,7 @@ Send = Callable[[dict[str, Any]], Awaitable[None]]
 
 
 async def charge(delivery: cairnlog.Delivery) -> None:
-    """Does the work of one order. If this raises, the order gets a retry."""
+    """Stands for idempotent work on one order. If this raises, the order gets a retry."""
     print(f"charged: {delivery.message.text()}", flush=True)
 
 
@@ -24,8 +24,8 @@ async def run(state: dict[str, Any], receive: Receive, send: Send) -> None:
     await receive()
     path = os.environ.get("SHOP_STORE", "orders")
     async with (
-        await AsyncStore.open(path, shared=True, flush_mode="sync") as store,
-        await store.subscribe("billing", "orders", charge, start_from="first"),
+        await AsyncStore.open(path, preset="jobs", flush_mode="sync") as store,
+        await store.subscribe("billing", "orders", charge),
     ):
         state["store"] = store
         await send({"type": "lifespan.startup.complete"})
@@ -41,7 +41,7 @@ async def application(scope: dict[str, Any], receive: Receive, send: Send) -> No
     while more:
         part = await receive()
         order, more = order + part.get("body", b""), part.get("more_body", False)
-    placed = await scope["state"]["store"].append("orders", order)
+    placed = await scope["state"]["store"].send("orders", order)
     await send({"type": "http.response.start", "status": 201, "headers": []})
     await send({"type": "http.response.body", "body": b"order %d" % placed.queue_offset})
 

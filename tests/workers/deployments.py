@@ -55,6 +55,8 @@ class Deployment(Scenario):
 
     languages: tuple[str, ...] = ()
     group, topic = "shipping", "orders"
+    other_groups: tuple[str, ...] = ()
+    """The groups that need every order, beside that of the web applications."""
 
     def __init__(self, folder: Path, given: argparse.Namespace) -> None:
         super().__init__(folder, given)
@@ -110,6 +112,10 @@ class Deployment(Scenario):
     async def play(self) -> None:
         for example in (CHECKOUT / "python" / "examples").glob("web_*.py"):
             shutil.copy(example, self.folder)
+        # The judge reads all orders in the log. The applications inherit this setting.
+        with cairnlog.Store.open(self.store, preset="jobs", retention_enable=False) as store:
+            for group in ("billing", *self.other_groups):
+                store.consumer(group, self.topic).close()
         with chdir(self.folder):
             await self.deploy()
             self.tell_judge()
@@ -148,10 +154,11 @@ class Cron(Deployment):
 class Mail(Deployment):
     """Lets the tool consume the same orders in a group of its own, while workers are killed."""
 
+    other_groups = ("mail",)
+
     async def deploy(self) -> None:
         tool = [built("cairnlog"), "consume", self.store, "-t", "orders", "-g", "mail", "--follow"]
         with ExitStack() as running, cairnlog.Store.open(self.store, shared=True) as store:
-            store.create_topic(self.topic, 8)
             with Path("mails").open("wb") as mails:
                 other = subprocess.Popen(tool, stdout=mails, stderr=self.errors)
             running.callback(other.wait, PATIENCE_SECONDS)
@@ -166,6 +173,7 @@ class Together(Deployment):
     one of them gets a signal. Its successor begins at once, while it may still be ending."""
 
     languages = Scenario.languages
+    other_groups = (Deployment.group,)
 
     async def add(self, language: str) -> None:
         listen = f"listen 5 {self.group} {self.topic} start_from=first"
@@ -212,8 +220,6 @@ class Together(Deployment):
             await self.add(program)
 
     async def deploy(self) -> None:
-        with cairnlog.Store.open(self.store, shared=True) as store:
-            store.create_topic(self.topic, 8)
         for language in self.commands:
             await self.add(language)
         self.start_cron_job()
