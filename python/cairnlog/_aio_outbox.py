@@ -64,7 +64,7 @@ class AsyncOutbox(BaseOutbox):
     async def append(
         self, connection: Any, topic: str, body: _Body, **fields: Unpack[MessageFields]
     ) -> str:
-        """See :meth:`cairnlog.Outbox.append`."""
+        """Inserts a job in a transaction, as :meth:`cairnlog.Outbox.append` does."""
         table, store, message = self._table(connection), self._store, Message(topic, body, **fields)
         if store._is_written_here():
             row_id, statement = table.insert(store, message)
@@ -76,7 +76,7 @@ class AsyncOutbox(BaseOutbox):
         return row_id
 
     async def relay(self) -> int:
-        """See :meth:`cairnlog.Outbox.relay`."""
+        """Relays the committed rows, as :meth:`cairnlog.Outbox.relay` does."""
         async with self._connection() as connection:
             return await self._relay(connection)
 
@@ -100,7 +100,7 @@ class AsyncOutbox(BaseOutbox):
             self._task = asyncio.create_task(self._run(), name="cairnlog-relay")
 
     def wake(self) -> None:
-        """See :meth:`cairnlog.Outbox.wake`. Call it in the event loop."""
+        """Lets the relay look at the table now. Call it in the event loop."""
         self._committed.set()
         self._appended.set()
 

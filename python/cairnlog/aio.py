@@ -178,7 +178,8 @@ class AsyncReadableStore:
 class AsyncStoreReader(AsyncReadableStore):
     """A store that is open for reading only, for use in one event loop.
 
-    Another process, or this one, can write to the store meanwhile.
+    Another process, or this one, can write to the store meanwhile. The reader looks for new
+    messages at least every 50 ms, and a little less often if thousands of tasks wait.
 
     >>> async def main() -> None:
     ...     with cairnlog.Store.open(directory) as store:
@@ -221,13 +222,16 @@ class AsyncStoreReader(AsyncReadableStore):
 class AsyncStore(AsyncReadableStore):
     """A store for use in one event loop, the one in which it was opened.
 
+    Its methods have the arguments and the rules of the methods of :class:`cairnlog.Store` with the
+    same names.
+
     An append copies the message on the loop's own thread, which takes microseconds. Then it waits
     without a thread. One sync covers many appends and wakes the loop only once. Reads and all other
     calls that can wait run in the loop's default executor.
 
-    In a shared store, :meth:`append` needs the answer of the leader before it returns, so it blocks
-    the loop while the leader is stopped. :meth:`send` does not, and neither does any ``async``
-    method.
+    In a shared store, as with ``preset="jobs"``, :meth:`append` needs the answer of the leader
+    before it returns, so it blocks the loop while the leader is stopped. :meth:`send` does not, and
+    neither does any ``async`` method.
     """
 
     def __init__(self, store: Store) -> None:
@@ -293,9 +297,10 @@ class AsyncStore(AsyncReadableStore):
     ) -> _Appended:
         """Appends one message. The arguments are those of :meth:`cairnlog.Store.append`.
 
-        The message is in the log when this returns, also without ``await``. Await the result, or
-        give it to a task, to know that it is safe: with ``flush_mode="sync"`` it then survives a
-        power failure. If the wait is cancelled, the message stays in the log.
+        The message is in the log when this returns, also without ``await``. So messages have the
+        order of the calls. Await the result, or give it to a task, to know that it is safe: with
+        ``flush_mode="sync"`` it then survives a power failure. If the wait is cancelled, the
+        message stays in the log.
         """
         message = Message(
             topic,
@@ -339,7 +344,8 @@ class AsyncStore(AsyncReadableStore):
     async def append_many(self, messages: Iterable[Message]) -> list[AppendResult]:
         """Appends messages in order and awaits all of them. It never blocks the loop.
 
-        Stops at the first message that is refused. Awaits those before it, then raises."""
+        Stops at the first message that is refused. Awaits those before it, then raises. This is
+        faster than a task for each message."""
         futures: list[asyncio.Future[AppendResult]] = []
         try:
             if self._is_here() and not self._sent:
@@ -424,6 +430,7 @@ class AsyncStore(AsyncReadableStore):
 
         It can be an ``async def`` function. Any other function must return soon, because the loop
         waits for it. If it returns an awaitable or a future, the message is done with the result.
+        So for work that blocks, return the future of ``executor.submit``.
 
         The function gets a :class:`cairnlog.Delivery`, or with ``max_batch`` a list of them. At
         most ``concurrency`` calls run at the same time. All else is as with

@@ -77,7 +77,10 @@ class Error(Exception):
 
 
 class InvalidArgumentError(Error, ValueError):
-    """An argument is outside its limits, or an option is unknown."""
+    """An argument is outside its limits, or an option is unknown.
+
+    This class and its subclasses have the statuses from 1 to 99.
+    """
 
 
 class _OutOfLimitsError(InvalidArgumentError, OverflowError):
@@ -88,19 +91,32 @@ class _OutOfLimitsError(InvalidArgumentError, OverflowError):
 
 
 class InvalidMessageError(InvalidArgumentError):
-    """The message or batch is not allowed, for example because it is too large."""
+    """The message or batch is not allowed, for example because it is too large.
+
+    The status begins with ``TOPIC_``, ``BODY_`` or ``PROPERTIES_``, or is ``MESSAGE_TOO_LARGE``,
+    ``QUEUE_ID_ILLEGAL`` or ``BATCH_ILLEGAL``.
+    """
 
 
 class OffsetError(InvalidArgumentError):
-    """The offset is outside the log or the queue, or no record begins at a physical offset."""
+    """The offset is outside the log or the queue, or no record begins at a physical offset.
+
+    The status is ``OFFSET_OUT_OF_RANGE`` or ``NOT_A_RECORD``.
+    """
 
 
 class FilterError(InvalidArgumentError):
-    """The filter expression is malformed (at the position ``offset``) or too long."""
+    """The filter expression is malformed (at the position ``offset``) or too long.
+
+    The status is ``FILTER_ILLEGAL``.
+    """
 
 
 class GroupError(InvalidArgumentError):
-    """The name of the consumer group is not allowed."""
+    """The name of the consumer group is not allowed.
+
+    The status is ``GROUP_ILLEGAL``.
+    """
 
 
 class StoreNotFoundError(InvalidArgumentError):
@@ -108,19 +124,33 @@ class StoreNotFoundError(InvalidArgumentError):
 
 
 class TransactionError(InvalidArgumentError):
-    """There is no such open transaction. Perhaps it was ended before."""
+    """There is no such open transaction. Perhaps it was ended before.
+
+    The status is ``NO_SUCH_TRANSACTION``.
+    """
 
 
 class StateError(Error):
-    """The store cannot do this at the moment."""
+    """The store cannot do this at the moment.
+
+    This class and its subclasses have the statuses from 100 to 199.
+    """
 
 
 class ClosedError(StateError):
-    """The store, consumer, batch or iterator was closed."""
+    """The store, consumer, batch or iterator was closed.
+
+    The status is ``STORE_CLOSED``.
+    """
 
 
 class LockedError(StateError):
-    """The store is already open for writing, in this process or in another one."""
+    """The store is already open for writing, in this process or in another one.
+
+    The status is ``STORE_LOCKED``. To use a store in several processes, open it with
+    ``preset="jobs"`` or ``shared=True``. To wait for a process that is ending, set
+    ``lock_timeout_ms``.
+    """
 
 
 class FencedError(StateError):
@@ -128,12 +158,20 @@ class FencedError(StateError):
 
 
 class BusyError(StateError):
-    """The store does not accept messages at the moment. Try again later."""
+    """The store does not accept messages at the moment. Try again later.
+
+    The status is ``NOT_WRITEABLE``, ``PAGE_CACHE_BUSY``, ``POOL_EXHAUSTED``, ``DISPATCH_BLOCKED``,
+    ``DISK_USAGE_HIGH``, ``NOT_ENOUGH_REPLICAS`` or ``BROKER_UNAVAILABLE``.
+    """
 
 
 class FlushTimeoutError(StateError, TimeoutError):
     """The message is in the log, at ``appended``, but its sync took too long, or too few slaves had
-    it in time. It may be lost in a power failure, or with this machine."""
+    it in time. It may be lost in a power failure, or with this machine.
+
+    The status is ``FLUSH_TIMEOUT`` or ``REPLICA_TIMEOUT``. Do not append the message again: pass
+    ``appended.end_offset`` to :meth:`cairnlog.Store.wait_durable`.
+    """
 
 
 class WaitTimeoutError(StateError, TimeoutError):
@@ -154,7 +192,10 @@ class OutcomeUnknownError(StateError):
 
 
 class StorageError(Error, OSError):
-    """The operating system refused a call. ``errno`` has its number."""
+    """The operating system refused a call. ``errno`` has its number.
+
+    ``filename`` has the path. This class and its subclass have the statuses from 200 to 299.
+    """
 
     def __init__(
         self,
@@ -179,7 +220,10 @@ class DiskFullError(StorageError):
 
 
 class CorruptionError(Error):
-    """The data is damaged, or there is a file in the store that does not belong there."""
+    """The data is damaged, or there is a file in the store that does not belong there.
+
+    This class has the statuses from 300 to 399.
+    """
 
 
 class InternalError(Error):

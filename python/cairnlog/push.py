@@ -45,8 +45,8 @@ class PushConsumer:
     logs a warning. Closing the store and the exit of Python wait up to 10 seconds for running
     calls. The messages of longer calls are redelivered.
 
-    The function can be an ``async def`` function. All its calls share an event loop, which is not
-    the one of your program. A function can also return a future, for example from
+    The function can be an ``async def`` function. Up to ``threads`` calls run at once, in an event
+    loop that is not the one of your program. To work in your loop, return the future of
     :func:`asyncio.run_coroutine_threadsafe`. In both cases the message is done when the result is
     there.
 

@@ -33,6 +33,10 @@ use crate::wait::Wait;
 /// Iterating yields one message at a time and waits for the next one. It stops if no message
 /// arrives within the `timeout` of `Store.consumer`, or after `interrupt`.
 ///
+/// For `max_crashes`, it counts as a crash of the unacknowledged messages if an error ends the
+/// `with` block of the consumer or its store, or the program. So does SIGTERM without a handler.
+/// Ctrl-C, `sys.exit`, `close` and the last line of the program do not count.
+///
 /// >>> with cairnlog.Store.open(directory) as store:
 /// ...     placed = store.append("orders", b"20 pears")
 /// ...     with store.consumer("billing", "orders", start_from="first", timeout=1) as consumer:
@@ -263,6 +267,9 @@ impl Consumer {
     /// and an iteration stops. The consumer stays usable, and keeps its unacknowledged messages.
     ///
     /// You can call this in a signal handler.
+    ///
+    /// If several threads share the consumer, one that is busy with a message can miss the
+    /// interrupt. Let them check a flag of your own, too.
     fn interrupt(&self, py: Python<'_>) -> PyResult<()> {
         self.check_process(py)?;
         self.interrupts.requested.fetch_add(1, Ordering::SeqCst);
@@ -298,6 +305,9 @@ impl Consumer {
     /// dropped.
     ///
     ///   delay: the delay of this retry, in seconds, or a timedelta; default None: as above
+    ///
+    /// A delay of your own is at most 100 years, gets no jitter, and counts for
+    /// `max_reconsume_times`.
     ///
     /// Returns False if the attempt has already ended.
     #[pyo3(signature = (delivery, *, delay=None))]
@@ -434,6 +444,11 @@ impl Consumer {
 ///
 /// If the block or a listener has called `acknowledge`, `retry_later`, `give_up` or `give_back`,
 /// that call decides.
+///
+/// The block records the type and the text of its exception, with those of the causes. The retry or
+/// the dead letter has them in the property `CAIRN_ERROR`.
+///
+/// You cannot pickle a delivery, because only its own consumer can acknowledge it.
 #[pyclass(frozen, module = "cairnlog")]
 pub(crate) struct Delivery {
     delivery: cairnlog::Delivery,
@@ -557,6 +572,9 @@ impl Delivery {
     /// Calls `Consumer.retry_later` with this delivery.
     ///
     ///   delay: the delay of this retry, in seconds, or a timedelta; default None: the backoff
+    ///
+    /// A delay of your own is at most 100 years, gets no jitter, and counts for
+    /// `max_reconsume_times`.
     #[pyo3(signature = (*, delay=None))]
     fn retry_later(&self, py: Python<'_>, delay: Option<Delay>) -> PyResult<bool> {
         self.consumer.get().send_back(py, &self.delivery, delay)
@@ -578,6 +596,8 @@ impl Delivery {
 
     /// Gives the message back, so that it is redelivered at once. This does not count as a failed
     /// attempt.
+    ///
+    /// If all workers give a message back, it is redelivered without a pause, for ever.
     ///
     /// Returns False if the attempt has already ended.
     fn give_back(&self, py: Python<'_>) -> PyResult<bool> {

@@ -87,6 +87,9 @@ impl MappedBytes {
 /// A message that was read from the log. It copies nothing and keeps its log file mapped, so that
 /// it stays valid after the store is closed.
 ///
+/// While the message or its `body` exists, the whole log file keeps its address space, and its disk
+/// space after a deletion. So keep `bytes(message.body)` or a copy of the message instead.
+///
 /// `copy.copy` makes a copy in memory, which keeps no log file. `pickle` does so in another
 /// process.
 #[pyclass(frozen, from_py_object, module = "cairnlog")]

@@ -6,7 +6,7 @@
     url = "cairnlog:///var/lib/shop/tasks"
     app = Celery("shop", broker=url, backend=url)
 
-docs/celery.md has the options and limits.
+:class:`Transport` and :class:`Backend` have the options and their limits.
 """
 
 import celery

@@ -38,7 +38,21 @@ _chord_part: ContextVar[str] = ContextVar("chord_part")
 
 
 class Backend(KeyValueStoreBackend):
-    """The result backend of the URL ``cairnlog:///path``."""
+    """The result backend of the URL ``cairnlog:///path``.
+
+    The URL is that of :class:`Transport`, but cannot name a cluster. Of the
+    ``result_backend_transport_options``, it follows ``global_keyprefix`` and
+    ``result_chord_ordered``. A warning names any other.
+
+    Results are in the topic ``celery_results``, and do not count as jobs. The store deletes those
+    that are older than ``result_expires``, also without beat. Give all applications of a store the
+    same value. A result has at most 4 MiB, unless you raise ``max_message_size_bytes``.
+
+    Chords keep the values of their parts until they end, also with ``ignore_result`` and beyond
+    ``result_expires``. A redelivered part counts once. A chord without progress is deleted after 30
+    days, or after ``result_expires`` if that is longer. The topic ``celery_chords`` has the state
+    of running chords, as scheduled jobs that are never due. Do not cancel them.
+    """
 
     implements_incr = supports_native_join = supports_autoexpire = True
 

@@ -351,7 +351,61 @@ def _delivery_time(eta: object) -> datetime | None:
 
 
 class Transport(virtual.Transport):
-    """The broker of the URL ``cairnlog:///path``."""
+    """The broker of the URL ``cairnlog:///path``.
+
+    A relative path is written ``cairnlog://./path``. Options of the store follow as a query, as in
+    ``?flush_mode=sync``. Write ``#``, ``;``, ``?`` and ``%`` in a path as ``urllib.parse.quote``
+    does.
+
+    These ``broker_transport_options`` are its own. A warning names each option of the broker or of
+    a queue that has no effect.
+
+    * ``highest_priority``: the priority that runs first: 9 as with RabbitMQ, or 0 as with Redis.
+      Default: 9.
+    * ``queue_order_strategy``: with "round_robin", queues take turns. With "priority", a worker
+      reads a queue only while those before it in ``-Q`` are empty. "sorted" takes the order of
+      their names. Default: "round_robin".
+
+    It has these rules and limits:
+
+    * A task with an ETA waits in the store until a minute before its time. Until then, ``inspect
+      scheduled`` does not list it, and ``purge`` removes it.
+    * A revoke that was sent before a task arrives before it.
+    * A task that is rejected without ``requeue`` becomes a dead letter. So does one whose worker's
+      main process has died 5 times with it, and its result then stays as it was. A task that was
+      only prefetched is not blamed.
+    * On a disk that is too full, clients get an error for a new task. Workers use the reserve for
+      results and for the tasks that they send. If that is used up, they wait for space, and
+      acknowledge nothing before.
+    * Events and commands are stored only while a process listens for them, so an idle worker does
+      not grow the store. They use disk space for ``result_expires``, or for 30 days in a store
+      without results. A process that is stopped while retention moves a command can miss it.
+    * Direct queues are never deleted by themselves, also with ``auto_delete``. So the backend
+      ``rpc://`` leaves a topic for each client.
+    * Queues have no TTL and no length limit, and there are no headers exchanges. Celery's
+      ``expires`` works.
+    * A task has at most 4 MiB, unless you raise ``max_message_size_bytes``. Celery's encoding makes
+      it a third larger.
+    * Under gevent, all greenlets wait during an append. With ``flush_mode=sync``, that includes the
+      sync.
+
+    It uses these topics. A dot in a name becomes ``%2E``.
+
+    * ``celery-QUEUE`` has the tasks of a queue, with their ids as keys. Its group has the same
+      name.
+    * ``celery_exchange-NAME`` has commands, replies and events. The file of this name with
+      ``.lock`` tells senders whether a process listens.
+    * ``celery_bindings`` has the bindings of queues, as scheduled jobs that are never due. Do not
+      cancel them.
+
+    With the URL of a cluster, ``rocketmq://one:9876,two:9876``, these limits apply:
+
+    * Each process routes by its own ``task_queues``. A task that no queue of the sender gets is
+      refused.
+    * A task whose ETA is beyond the broker's ``timerMaxDelaySec`` waits in a worker.
+    * There are no broadcasts. A worker warns that it has no remote control, and does not start with
+      ``--task-events``. ``revoke``, ``inspect``, ``purge`` and monitors fail with UnsupportedError.
+    """
 
     Channel = Channel
     can_parse_url = True

@@ -9,7 +9,7 @@ Add ``"cairnlog.django"`` to ``INSTALLED_APPS``, and name the backend in the set
         }
     }
 
-docs/django.md has all options.
+:class:`TaskBackend` has the options and their limits.
 """
 
 from ._backend import Task, TaskBackend

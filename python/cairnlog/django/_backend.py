@@ -40,7 +40,11 @@ _declared_on_clusters: set[_Declaration] = set()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Task(base.Task):
-    """A task with options of its own: ``@task(retry_delays=[10, 60], time_limit=30)``."""
+    """A task with options of its own: ``@task(retry_delays=[10, 60], time_limit=30)``.
+
+    These options need Django 6.1 or the package django-tasks. Django's own backends refuse them, so
+    use :class:`ImmediateBackend` or :class:`DummyBackend` in tests.
+    """
 
     retry_delays: Sequence[float | timedelta] | None = None
     """One delay for each retry, in seconds or as a timedelta. None means those of the backend."""
@@ -57,7 +61,75 @@ def validate_options(task: Any) -> None:
 
 
 class TaskBackend(backends.BaseTaskBackend):
-    """Keeps tasks and their results in a store. ``manage.py cairnlog_worker`` runs the tasks."""
+    """Keeps tasks and their results in a store. ``manage.py cairnlog_worker`` runs the tasks.
+
+    These are its ``OPTIONS``. A time is a number of seconds or a timedelta.
+
+    * ``path``: the directory of the store, or the URL of a cluster. Give each alias its own.
+      Required.
+    * ``database``: the alias of the database with whose transactions tasks commit. Default: none.
+    * ``retry_delays``: the backoff, with one delay of at most 100 years for each retry. Default: no
+      retries.
+    * ``time_limit``: the longest time of an attempt. Default: no limit.
+    * ``result_ttl``: how long a result stays after its task has finished. Default: 7 days.
+    * ``recurring``: recurring tasks by name. Each has ``task`` and ``schedule``, and can have
+      ``args`` and ``kwargs``.
+    * ``store``: options of :meth:`cairnlog.Store.open`. Default: the preset ``jobs``.
+
+    ``manage.py check`` reports wrong options. A worker reports a wrong schedule when it starts. Any
+    key beside ``BACKEND``, ``QUEUES`` and ``OPTIONS`` causes a warning, because the backend does
+    not follow it.
+
+    **Transactions.** With ``database``, a process relays its task right after the commit, which
+    takes two more syncs. If it dies before that, a worker does so within two seconds. The admin and
+    the metrics of :attr:`outbox` show the tasks that wait. One database serves one store, so a
+    worker with a new directory does not start. To give it the table, relay the rows, stop all
+    relays, and run ``DELETE FROM cairnlog_outbox_store``.
+
+    **Redelivery.** A worker acknowledges a task after it has stored the result and the tasks that
+    it enqueues, and has sent ``task_finished``. If the worker or its child is killed, the task is
+    redelivered at once. After 5 such crashes it fails with :class:`WorkerDiedError`. A stop by a
+    second signal or by reloading redelivers the running tasks, too, but is no crash.
+
+    **Time limits.** A task with a limit runs in a child process of its thread. At the limit, the
+    worker kills this child and the programs that it has started, also if the task is stuck in C
+    code.
+
+    * A child runs one task at a time, so its end affects no other task. It also ends if its worker
+      is killed.
+    * A killed task runs no ``finally`` block. The database rolls its open transaction back.
+      PostgreSQL first finishes a running statement, unless you set
+      ``client_connection_check_interval``.
+    * A program that makes a process group of its own is not killed.
+    * The start of a child, and the time in which it waits to store a result or a task, do not count
+      for the limit.
+    * A child is a new interpreter. It loads the settings that ``DJANGO_SETTINGS_MODULE`` names, and
+      shares the store.
+
+    **Results.** The arguments and the result of a task have at most 4 MiB together, unless you
+    raise ``max_message_size_bytes``. A task with a larger result fails. If its errors are too
+    large, only the beginning of the last one is kept. A task that stays ready or running for longer
+    than ``result_ttl`` still runs, but can have no result until it finishes. A task whose function
+    no longer has its name becomes a dead letter, and ``get_result`` raises ImportError.
+
+    **Signals.** ``task_finished`` is sent after the last attempt, but not for a task that is
+    cancelled or fails with :class:`WorkerDiedError`. The runs of recurring tasks send no
+    ``task_enqueued``.
+
+    **A full disk.** ``enqueue`` raises an error in a web application. Workers use the reserve, also
+    for the tasks that a task enqueues. If that is used up, they wait and continue by themselves. A
+    signal stops a waiting worker, and its task is redelivered.
+
+    **The tool.** Each queue is a topic and a group, such as ``django-default``. A dot in its name
+    becomes ``%2E``. Results are in the topic ``django_results``. The id of a result is a key in
+    both topics. The job has the arguments of a task until it is finished, and then the result has
+    them. If the tool or its web page cancels, deletes or purges a task, it stores no result. So
+    ``get_result`` finds such a task only until retention deletes its job.
+
+    **On a cluster,** tasks have no stored results, so ``get_result`` raises NotImplementedError,
+    and the admin has only counts. The option ``recurring`` is refused. ``run_after`` must be within
+    the broker's ``timerMaxDelaySec``.
+    """
 
     task_class = Task
     supports_defer = supports_async_task = supports_get_result = supports_priority = True

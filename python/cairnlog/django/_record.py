@@ -26,7 +26,10 @@ class TimeLimitError(Exception):
 
 
 class TaskCancelledError(Exception):
-    """The error in the result of a task whose job was cancelled, deleted or purged."""
+    """The error in the result of a task whose job was cancelled, deleted or purged.
+
+    The status is ``FAILED``, and no signal is sent. A running attempt finishes, and gets no retry.
+    """
 
 
 @dataclass(kw_only=True)

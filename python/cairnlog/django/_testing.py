@@ -11,7 +11,10 @@ from ._interface import dummy, exceptions, immediate
 
 
 class DummyBackend(dummy.DummyBackend):
-    """Runs no task. The list `results` has those that were enqueued, until `clear`."""
+    """Runs no task. The list `results` has those that were enqueued, until `clear`.
+
+    It takes every task that `TaskBackend` takes, ignores `OPTIONS`, and opens no store.
+    """
 
     task_class = Task
 
@@ -22,8 +25,11 @@ class DummyBackend(dummy.DummyBackend):
 
 
 class ImmediateBackend(immediate.ImmediateBackend):
-    """Runs each task once, inside `enqueue`: without waiting for `run_after`, without retries, and
-    without a time limit."""
+    """Runs each task once, inside `enqueue`: without waiting for `run_after` or a commit, without
+    retries, and without a time limit.
+
+    It takes every task that `TaskBackend` takes, ignores `OPTIONS`, and opens no store.
+    """
 
     task_class = Task
     supports_defer = True

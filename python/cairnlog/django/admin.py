@@ -27,7 +27,12 @@ _COUNTED = ("ready", "running", "scheduled", "dead")
 
 
 class TaskAdmin(admin.ModelAdmin):
-    """Shows queues and tasks. Each page takes the forms of its buttons at its own address."""
+    """Shows queues and tasks. Each page takes the forms of its buttons at its own address.
+
+    The permission ``cairnlog.view_task`` shows the pages, and ``cairnlog.change_task`` also allows
+    their buttons. ``manage.py migrate`` creates both permissions, and no table. For an admin site
+    of your own, call ``site.register(Task, TaskAdmin)`` with the classes of this module.
+    """
 
     def get_urls(self) -> list[Any]:
         """Replaces the pages for rows. The index of the admin links to `changelist`."""

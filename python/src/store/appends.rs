@@ -20,6 +20,10 @@ append_method! {
     /// The message is in the log when this returns, so the future cannot be cancelled. It is done
     /// when `append` would return. Its callbacks run on a thread of the store. They may append, but
     /// must not close the store.
+    ///
+    /// The futures work with `concurrent.futures`, such as `as_completed`. Callbacks must be short.
+    /// Under gevent, give `result` a timeout. Otherwise gevent raises LoopExit if no other greenlet
+    /// has work.
     Store.append_async(topic, queue_id, priority) -> Py<PyAny> = submit_given
 }
 

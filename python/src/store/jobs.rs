@@ -33,6 +33,14 @@ impl Store {
     ///   key: one of the message's `keys`, or the `offset_message_id` of the append's result
     ///   ready: also cancel jobs that are ready or wait for a retry, in all groups. A running job
     ///       is not counted: it continues, but gets no retry; default False
+    ///
+    /// A debounce key works, too. The key of a recurring job ends the series. So does the id of one
+    /// of its runs, until retention deletes that run. With `ready`, the id of a run that is no
+    /// longer scheduled cancels only this run.
+    ///
+    /// With `ready`, groups that begin later do not get the job either. Dead letters stay, and
+    /// reads that belong to no group still return the message. To find ready jobs by key, the call
+    /// needs `message_index_enable`. An id always works.
     #[pyo3(signature = (topic, key, *, ready=false))]
     fn cancel(&self, py: Python<'_>, topic: &str, key: &str, ready: bool) -> PyResult<u64> {
         let cancel = || match ready {

@@ -57,6 +57,11 @@ impl ReadableStore {
     ///   filter: a Filter, or text with tags, such as "new || urgent"; default None: all messages
     ///
     /// If the log has grown since, you can continue the iterator.
+    ///
+    /// A scan of all topics shows more than consumers see. It has a delayed message when you append
+    /// it, and again when it is due. It has the message of a transaction at its beginning, at each
+    /// question to the checker, and at its commit. It also has the records that the store writes
+    /// for itself.
     #[pyo3(signature = (from_offset=None, *, topic=None, filter=None))]
     fn scan(
         slf: &Bound<'_, Self>,
@@ -129,6 +134,10 @@ impl ReadableStore {
     /// Returns an iterator over a topic or one of its queues. It waits at the end for new messages.
     /// New messages of several queues can come in another order than that of the log, which
     /// `tail_log` keeps.
+    ///
+    /// If retention has deleted the next messages, the iterator continues with the first one that
+    /// is there. If the queue ends before `offset`, as after a power failure or in a restored
+    /// backup, it begins at the end, and the store logs a warning.
     ///
     ///   queue_id: the queue, which need not exist yet; default None: all queues of the topic, also
     ///       those that it gets later

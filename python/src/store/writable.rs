@@ -215,8 +215,8 @@ impl Store {
     ///
     ///   items: the result of `encode_batch`, or a batch that a RocketMQ client encoded
     ///
-    /// The other arguments are those of `Store.append` and apply to every message. A batch cannot
-    /// be delayed.
+    /// The other arguments are those of `Store.append` and apply to every message. A batch can have
+    /// no delay, no time, no unique key and no TTL. In place of a priority, name its queue.
     #[pyo3(signature = (topic, items, *, queue_id=None, tag=None, keys=None, properties=None,
                         wait_store_ok=true, **rare))]
     #[expect(clippy::too_many_arguments, reason = "each is a keyword argument in Python")]
@@ -240,6 +240,8 @@ impl Store {
     /// whose body is `items`.
     ///
     /// A topic takes either inner batches or other messages. The first append decides.
+    ///
+    /// A consumer group retries the messages of an inner batch one by one.
     #[pyo3(signature = (topic, items, *, queue_id=None, tag=None, keys=None, properties=None,
                         wait_store_ok=true, **rare))]
     #[expect(clippy::too_many_arguments, reason = "each is a keyword argument in Python")]
@@ -379,9 +381,17 @@ impl Store {
     /// visibility timeout (`consume_timeout_ms`), its messages count as failed. With
     /// `order="orderly"` it can take as long as it needs.
     ///
+    /// Such a late call keeps its thread, unless `interrupt_on_timeout` ends it, and a warning
+    /// names its job. The job never gets a second thread of this listener: its next attempt waits
+    /// for the first call, and can time out, too.
+    ///
     /// If the function returns, its messages are acknowledged. If it raises an exception or returns
     /// False, the group retries them later. Exceptions go to the logger "cairnlog". The function
     /// can be an `async def` function, or return a future: its result counts.
+    ///
+    /// A cancellation, KeyboardInterrupt, SystemExit and other exceptions that are no `Exception`
+    /// give the messages back if the listener, its store or the program is stopping. At other times
+    /// they are failed attempts, too.
     ///
     /// Keep the returned object. The subscription ends when you close or drop it.
     #[pyo3(signature = (group, topics, listener, *, threads=4, max_batch=None, filter=None,
@@ -418,6 +428,10 @@ impl Store {
 
     /// Stores a message that consumers see only after you commit the transaction. If the message
     /// has a `delay_level`, its delay begins with the commit.
+    ///
+    /// The message can have no `delay`, no `deliver_at`, no unique key and no TTL. In place of a
+    /// priority, name its queue. Set the property `UNIQ_KEY`, so that a transaction checker can
+    /// recognize it.
     fn begin_transaction(
         slf: &Bound<'_, Self>,
         message: &crate::message::Message,
@@ -468,6 +482,8 @@ impl Store {
     /// The function runs on one thread of the store. It may use the store, but must not close it.
     /// `close` waits for it. An `async def` function runs there, too, in an event loop of its own.
     /// If the function refers to the store, the store closes only by `close` or at exit.
+    ///
+    /// A shared store asks in any process that has a checker.
     fn set_transaction_checker(&self, py: Python<'_>, checker: &Bound<'_, PyAny>) -> PyResult<()> {
         let checker = Checker::new(checker)?;
         blocking::run(py, || self.engine.set_transaction_checker(checker)).or_raise(py)
