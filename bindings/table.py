@@ -457,31 +457,12 @@ CALLS = [
 
         With the `retention_rule` `jobs`, which the preset `jobs` chooses, age and size do not
         count. The call then deletes the files whose jobs are finished, and moves the messages that
-        are still needed. The rest describes this rule.
+        are still needed.
 
-        A group counts from its first consumer or committed offset until you delete it.
-        `keep_dead_letters_hours` and `keep_unconsumed_hours` count from when the message was
-        stored, also if the clock is set. The store can keep it longer, and logs a warning when it
-        deletes it. If the log is larger than `max_total_bytes`, the store only logs a warning. A
-        master keeps the files that a slave has not copied, for up to an hour after the slave has
-        disconnected. A slave deletes a file after its master has.
-
-        Needed messages move if they fill at most half of the oldest files, with one file left out
-        of this sum. So the log has at most twice the size of what is needed, plus two files. A copy
-        has the same id, content, keys and properties, and look-ups by id and key find it. A crash
-        during a move leaves each message once.
-
-        A ready or running job moves to a queue of its own in the retry topic of each group that
-        needs it. It keeps its priority and its worker, but reads of the topic and broadcasting
-        consumers miss it. A dead letter moves to the end of the dead letters, so another group that
-        consumes them gets it again. A message of a topic without a group moves to the end of its
-        queue, so tails and broadcasting consumers get it again.
-
-        Some messages do not move. They keep their file and all after it, and the store logs one
-        warning. A running job does not move in the first 5 seconds of its first delivery, or if it
-        is cancelled or an inner batch. Nor does a job move if the last consumers of its topic in
-        its group were orderly, or if its group commits offsets and has had no consumer for the
-        topic. Nor does a message that leaves no room for the properties of a copy.""",
+        The documentation of the option `retention_rule` says how messages move. With that rule, a
+        log that is larger than `max_total_bytes` only causes a warning. A master keeps the files
+        that a slave has not copied, for up to an hour after the slave has disconnected. A slave
+        deletes a file after its master has.""",
         record(REMOVED_FILES),
         writes=True,
         is_slow=True,
