@@ -1,6 +1,5 @@
 //! The options of a store in one table, with the default, unit and limits of each.
 
-use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -22,7 +21,7 @@ use self::values::{self as value, Parsed};
 use crate::files::codec::record::CrcCheck;
 use crate::files::codec::{BATCH_UNIT_BYTES, UNIT_BYTES};
 use crate::files::lock::LockWait;
-use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
+use crate::files::mapped::MAX_SEGMENT_SIZE_BYTES;
 use crate::options::delay_levels::{DEFAULT_DELAY_LEVELS, DelayLevels};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::progress::{Callback, RecoveryListener, RecoveryProgress};
@@ -30,6 +29,7 @@ use crate::types::status::Status;
 
 mod broker_conf;
 pub(crate) mod delay_levels;
+mod limits;
 mod modes;
 mod preset;
 mod properties_file;
@@ -68,7 +68,7 @@ pub struct OptionInfo {
     pub rocketmq: &'static str,
     /// The type of the field in Rust.
     pub kind: &'static str,
-    /// The description of the option, in Markdown.
+    /// The description of the option, in Markdown, as one line. Two spaces end a paragraph.
     pub text: String,
     /// A value that [`StoreOptions::set`] takes.
     pub default: String,
@@ -76,15 +76,23 @@ pub struct OptionInfo {
     pub limits: String,
 }
 
+impl OptionInfo {
+    /// The paragraphs of the description. The first is a summary, and the others have rare cases.
+    #[must_use]
+    pub fn paragraphs(&self) -> Vec<&str> {
+        self.text.split("  ").collect()
+    }
+}
+
 /// Each entry has the text for all languages, the field with its type and default, RocketMQ's name,
 /// the function that reads it from text, and the limits of a number. The store reads a field once,
-/// when it is opened. After a change, run `make generated`.
+/// when it is opened. The first paragraph of a text becomes a table cell of at most 40 words, and
+/// further ones stand below the table. They cannot have lists. After a change, run
+/// `make generated`.
 macro_rules! options {
     ($($(#[doc = $doc:literal])+ $field:ident: $type:ty = $default:expr, $rocketmq:literal,
        $parse:expr $(, from $least:literal $(to $most:literal)?)?;)+) => {
         /// The options of a store. They take effect when the store is opened.
-        ///
-        /// A *sync store* has [`FlushMode::Sync`], an *async store* has [`FlushMode::Async`].
         ///
         /// Build them from [`StoreOptions::default`] and set fields, because later versions can add
         /// more.
@@ -189,19 +197,89 @@ macro_rules! options {
 
 options! {
     /// Creates the store if there is none. With `false`, opening then fails with `STORE_NOT_FOUND`.
+    ///
+    /// A new store's directory has mode 0750, so the members of its group can read it. New files
+    /// get owner, group and permissions from the directory around them, also if root creates them,
+    /// but never write permission for others. Replaced files keep their own.
     create_if_missing: bool = true, "", value::switch;
     /// How long opening waits while the store is in use. Then it fails with `STORE_LOCKED`. With 0
     /// it does not wait.
     lock_timeout_ms: u64 = 0, "", value::ms;
     /// With `jobs`, the store and its consumers get the defaults of a job queue: it is shared, has
     /// small files, and deletes finished jobs. Later openings inherit it, until one names `none`.
+    ///
+    /// With `jobs`, `shared` and `retention_enable` are `true`, and `retention_rule` is `jobs`. A
+    /// store with a `role` is not shared. Neither is one on a network file system, and opening logs
+    /// a warning. An option that you name keeps your value. In Rust, use `StoreOptions::set` to
+    /// name a value that is the default without the preset.
+    ///
+    /// Retention deletes up to 100 files each second, 10 ms apart. A log file has 16 MiB, or at
+    /// least 4 times `max_message_size_bytes`, and a batch must fit into one. `reserve_ahead_bytes`
+    /// is 1 MiB. A queue file has room for 30,000 messages or batches, and an index file has 25,000
+    /// slots and 100,000 entries.
+    ///
+    /// Consumers get other defaults for `start_from`, `competing`, `max_per_poll`, `prefetch` and
+    /// `max_crashes`, unless their mode is `broadcasting`.
+    ///
+    /// A store with the preset keeps its settings, also when it is not shared. If an existing store
+    /// gets the preset, its files keep their sizes. To remove the preset while other processes have
+    /// the store open, name `none` together with `shared`.
     preset: Preset = Preset::None, "", preset::preset;
     /// Lets other processes write to the store and consume from it, too. Each of them must open it
     /// with this option, unless the store has the preset `jobs`.
+    ///
+    /// All processes must run on one machine. On NFS, SMB, 9p and other network file systems,
+    /// opening fails. Under FUSE, nothing notices a second machine. A shared store cannot have a
+    /// `role`.
+    ///
+    /// Clients reach the leader through the file `socket` in the store's directory, which gets the
+    /// owner and the group of the directory. If a cleaner removes it, the leader makes it again
+    /// within about a second. On Linux, durable appends and quick series of calls go through shared
+    /// memory. On macOS, a path of more than 92 bytes needs the right to make a symbolic link in
+    /// `TMPDIR` or `/tmp`. Moving the directory disturbs no process.
+    ///
+    /// The store keeps its settings in `config/settings.json`. A process that does not name a
+    /// setting gets the stored value. One that names another value changes it for all, which takes
+    /// one failover. Both log that. To go back to a default, name it, in Rust with
+    /// `StoreOptions::set`. A program that inherits retention by age or size gets a warning until
+    /// it names these settings. Other options, such as `flush_mode`, count for their process.
+    /// Without `shared` or a preset, nothing is inherited.
+    ///
+    /// The commands of the tool inherit the settings, too. A file that you give to `append`,
+    /// `consume` or `serve` with `--conf` names settings. They stay if a program, `serve` or a
+    /// preset has ever shared the store, and otherwise count only while that command runs. Flags
+    /// such as `retain --max-age` are never stored.
+    ///
+    /// In a failover, consumers keep their unacknowledged messages, unless these have timed out. If
+    /// a process with a consumer is stopped at that time, the others wait for it up to 5 seconds,
+    /// and then get its messages. A leader in which a write or a sync fails resigns. The next one
+    /// stores what was not stored, or reports the error. If no process can open the store, as on a
+    /// full disk, calls fail with the reason, and a consumer keeps its acknowledgements for the
+    /// next leader.
+    ///
+    /// If the leader is stopped, or does not answer for 3 seconds, calls keep their time limits,
+    /// and errors name its process. A call without a time limit waits until the leader runs again,
+    /// or until you close the store. A call that gave up may or may not be carried out. In Python,
+    /// Ctrl-C ends the wait; under `asyncio.run`, press it twice. In Java, an interrupt ends it
+    /// with `WAIT_TIMEOUT`, and `open` with a `StoreLockedException`.
+    ///
+    /// In Python, a forked child joins an inherited store at its first call, and closes it at exit.
+    /// A closed store stays closed. `multiprocessing` forks by default on Linux before Python 3.14,
+    /// and Python 3.12 and later warn about a fork in a program with threads. With `spawn` or
+    /// `forkserver`, each process opens the store itself.
     shared: bool = false, "", value::switch;
     /// The directories of the log, which take new files in turn, as long as their disk is not full.
     /// Without this option it is `commitlog` in the store's directory. Relative paths begin at the
     /// current directory of the process.
+    ///
+    /// Give these paths to every opening and every backup, and to the tool with `--conf`. If you
+    /// move the directories, set their new paths. If a part of the log is not where the options
+    /// say, opening fails and changes nothing.
+    ///
+    /// After "this directory of the log is missing", mount its disk. If its messages are lost for
+    /// good, create the empty directory: the store then opens, if only the oldest files are
+    /// missing. After "the options leave out this directory", add it here. After "this is a part of
+    /// the store DIR", open DIR, not the directory of the log.
     commit_log_paths: Vec<PathBuf> = Vec::new(), "storePathCommitLog", value::paths;
     /// More directories with files of the log. The store reads these files, but never writes or
     /// deletes them.
@@ -210,26 +288,30 @@ options! {
     /// The size of a log file in a new store, a multiple of 4096 from 64 KiB to 1 GiB. With
     /// `max_total_bytes` below 8 GiB, the default is about an eighth of that, and at least 8 times
     /// `max_message_size_bytes`.
+    ///
+    /// A file system without sparse files, such as FAT, needs room for a whole log file. A log of
+    /// very many small files can need more mappings than `vm.max_map_count` allows, which gives
+    /// `OUT_OF_MEMORY`.
     segment_size_bytes: u64 = MAX_SEGMENT_SIZE_BYTES, "mappedFileSizeCommitLog", value::size;
     /// When an append returns: with `async`, when the message is in the page cache; with `sync`,
     /// when it is durable. RocketMQ's `ASYNC_FLUSH` and `SYNC_FLUSH` work, too.
     flush_mode: FlushMode = FlushMode::Async, "flushDiskType", value::flush_mode;
-    /// How long an append to a sync store waits. Then it fails with `FLUSH_TIMEOUT`, although the
+    /// How long an append waits for its sync. Then it fails with `FLUSH_TIMEOUT`, although the
     /// message is in the log and can still become durable.
     sync_flush_timeout_ms: u64 = 5000, "syncFlushTimeout", value::positive_ms, from 1;
-    /// How often an async store checks if there is enough to sync.
+    /// With async flush: how often the store checks if there is enough to sync.
     flush_interval_ms: u64 = 500, "flushIntervalCommitLog", value::positive_ms, from 1;
-    /// How many new pages of 4096 bytes are enough for a sync of an async store.
+    /// With async flush: how many new pages of 4096 bytes are enough for a sync.
     flush_least_pages: u64 = 4, "flushCommitLogLeastPages", value::size;
-    /// After this time an async store syncs even a single message.
+    /// With async flush: after this time the store syncs even a single message.
     flush_thorough_interval_ms: u64 = 10_000, "flushCommitLogThoroughInterval", value::ms;
     /// Keeps `flush_interval_ms` even if appends ask for a sync. `flush` and `wait_durable` never
     /// wait for it.
     flush_timed: bool = true, "flushCommitLogTimed", value::switch;
     /// Without `flush_timed`, each append asks for a sync. With it, this has no effect.
     wake_flush_when_append: bool = false, "wakeFlushWhenPutMessage", value::switch;
-    /// Appends first go to locked private buffers, so a crash of the process can lose messages of
-    /// an async store: those that are not yet copied to the page cache.
+    /// Appends first go to locked private buffers. With async flush, a crash of the process then
+    /// loses the messages that are not yet copied to the page cache.
     transient_store_pool_enable: bool = false, "transientStorePoolEnable", value::switch;
     /// The number of these buffers, with `fast_fail_if_no_buffer` at least 2. Each is as large as a
     /// log file. The store locks them in memory as they fill: with the defaults up to 5 GiB.
@@ -266,6 +348,9 @@ options! {
     /// Installs a handler for `SIGBUS`, so that a call fails, and the process lives, if another
     /// program shortens a log file. The handler stays, and passes on all other signals. Set this to
     /// `false` to keep your own handler.
+    ///
+    /// The protection ends if your program replaces the handler without calling it. The threads of
+    /// a store block your program's signals, and its connections raise no `SIGPIPE`.
     sigbus_guard_enable: bool = true, "", value::switch;
     /// Adds a CRC of the whole record, in the property `__CRC32#`. Without it, only the body has a
     /// CRC. RocketMQ shows this property to its consumers.
@@ -276,6 +361,11 @@ options! {
     check_crc_on_read: bool = true, "", value::switch;
     /// How many microseconds a scan spins before it sleeps, while it waits for another process. It
     /// then gets a message sooner, and keeps a processor busy.
+    ///
+    /// A scan that polls or spins needs no system call, except to list the log files once a second,
+    /// and sees a new message within microseconds. One that sleeps gets it within 0.2 ms, on macOS
+    /// or from a RocketMQ broker within 50 ms. The tail of a queue reads the queue's file, which
+    /// gets a message within 20 ms.
     reader_spin_us: usize = 0, "", value::count, from 0 to 60_000_000;
     /// How opening treats a damaged record that has good records after it. `refuse` fails with
     /// `CORRUPTION` and changes nothing. `truncate` ends the log at the damage and keeps the
@@ -293,6 +383,8 @@ options! {
         "mapperFileSizeBatchConsumeQueue", value::size, from 46 to 1_073_741_824;
     /// How many queue files the store keeps open at most. All stores and readers of a process
     /// together keep up to half of its descriptors (`ulimit -n`).
+    ///
+    /// If calls fail with `TOO_MANY_OPEN_FILES`, raise that limit or lower this option.
     max_open_queue_files: usize = 512, "", value::small, from 1;
     /// How often the store syncs the queues and records in `checkpoint` how far they are durable.
     /// Crash recovery resumes there.
@@ -308,17 +400,25 @@ options! {
     /// How soon the store writes the positions of groups, and new topics, to their files.
     flush_consumer_offset_interval_ms: u64 = 5000,
         "flushConsumerOffsetInterval", value::positive_ms, from 1;
-    /// Lets consumers of a sync store see messages before they are durable. In this name,
+    /// With sync flush: lets consumers see messages before they are durable. In this name,
     /// "uncommitted" means "not yet durable".
     read_uncommitted: bool = false, "readUnCommitted", value::switch;
     /// The delay of each level, as numbers with `s`, `m`, `h` or `d`. The first is level 1. A
     /// change does not affect scheduled messages.
+    ///
+    /// For another delay, add it at the end: with `1d` after the default list, level 19 means one
+    /// day. Pass the same list at each opening. Do not change levels 3 to 18, because they are the
+    /// default backoff.
     message_delay_level: String = DEFAULT_DELAY_LEVELS.to_owned(),
         "messageDelayLevel", value::text;
     /// Deduplication window: how long a unique key blocks duplicates in a topic.
     dedup_window_ms: u64 = 3_600_000, "", value::ms;
     /// Delivers delayed messages when they are due. With `false` they wait until a program opens
     /// the store with `true`.
+    ///
+    /// After a restart of the machine, the store cannot know how long it was off. It then delivers
+    /// by the clock, even by a wrong one. But a message with a delay level waits at most its delay,
+    /// counted from when the store opens.
     schedule_enable: bool = true, "", value::switch;
     /// How soon the store records for a broker which messages with a delay level it has delivered.
     flush_delay_offset_interval_ms: u64 = 10_000,
@@ -333,9 +433,33 @@ options! {
         "transactionCheckInterval", value::positive_ms, from 1;
     /// Deletes old log files while the store is open, and refuses appends when the disk is too
     /// full.
+    ///
+    /// Scheduled messages, unique keys and open transactions are appended again before their file
+    /// is deleted, if they fill at most half of it, or of it and the next files that are due. So
+    /// the log has at most twice their size more than the rules allow, plus one file. A warning
+    /// says why a file stays. Transactions older than `file_reserved_time_hours` are deleted, each
+    /// with a warning.
+    ///
+    /// A group skips deleted messages, and the store logs their number. In `group_progress`,
+    /// `committed` is then below `min_offset`. A message that your program holds keeps its deleted
+    /// file, and the disk space, until you drop it.
     retention_enable: bool = false, "", value::switch;
     /// `age` deletes log files by their age and by the size of the log. `jobs` deletes them when
     /// their jobs are finished: no age, size or full disk deletes an unfinished job.
+    ///
+    /// With `jobs`, one old message does not keep the finished files after it. The store moves it:
+    /// it appends a copy, and deletes the file. So the log has at most twice the size of what is
+    /// needed, plus two files. The documentation of `remove_expired` says which messages move, and
+    /// where.
+    ///
+    /// If you delete the last group of a topic, its moved jobs are appended to the topic again.
+    ///
+    /// With `jobs`, the file `retention.ballast` holds 256 KiB of the disk back, and with three or
+    /// more log files also the size of one, at most 16 MiB. The store frees this space when the
+    /// disk is full; another program can then take it. Appends that finish jobs leave retention
+    /// room to copy two log files, and fail with `DISK_FULL` until it has freed more. Meanwhile it
+    /// also copies files that are more than half needed. A new group, a reset or a deletion fails
+    /// if its copies of moved jobs do not fit.
     retention_rule: RetentionRule = RetentionRule::Age, "", value::retention_rule;
     /// With the rule `jobs`: how long the store keeps the messages of a topic that has no group.
     keep_unconsumed_hours: u64 = 720, "", value::hours, from 0 to 8_760_000;
@@ -343,9 +467,14 @@ options! {
     keep_dead_letters_hours: u64 = 720, "", value::hours, from 0 to 8_760_000;
     /// The age at which a log file expires. Its newest message counts, so a copy of the store does
     /// not become younger.
+    ///
+    /// Files can be deleted too early if the store was closed with a clock that was behind, and the
+    /// machine was started again before the clock was right.
     file_reserved_time_hours: u64 = 72, "fileReservedTime", value::hours, from 0 to 8_760_000;
     /// The hours of the day, in local time, in which the store deletes files that are old enough: 0
     /// to 23, separated by `;`. Empty means never.
+    ///
+    /// In containers, local time is mostly UTC.
     delete_when: String = "04".to_owned(), "deleteWhen", value::text;
     /// The log's size limit, or 0 for none. Above it the oldest files are deleted at any hour, but
     /// never the newest. With the rule `jobs`, the store only logs a warning.
@@ -367,6 +496,14 @@ options! {
         "diskSpaceCleanForciblyRatio", value::per_cent, from 30 to 85;
     /// If the disk is fuller than this, appends and new transactions fail with `DISK_USAGE_HIGH`.
     /// Open transactions can still end. With the rule `jobs`, appends work while 1 GiB is free.
+    ///
+    /// The rest of the disk is a reserve for finishing jobs. Retries, dead letters, due jobs,
+    /// cancellations, purges, unchanged series and retention use it. So does an append with the
+    /// property `CAIRN_FINISHES`, with any value. The store does not keep this property.
+    ///
+    /// If the disk has no room for the retry of a listener's job, or for the dead letter of a
+    /// poison message, the job is ready again after its `retry_delays` or 10 seconds. This is no
+    /// attempt. Other jobs pass it, except in an orderly queue.
     disk_space_warning_ratio: u32 = 90,
         "diskSpaceWarningLevelRatio", value::per_cent, from 35 to 90;
     /// The address in the field "store host" of each record, and so in its message id.
@@ -374,6 +511,25 @@ options! {
         "", value::address;
     /// Copies the log to other machines or from one. Without a role, the other options for
     /// replication have no effect, even if a `broker.conf` sets them.
+    ///
+    /// A `sync_master` counts a slave that lags by at most 256 MiB. An append with `wait_store_ok`
+    /// false waits neither for slaves nor for a sync. When a master closes, its slaves get up to 3
+    /// seconds to copy the rest of the log.
+    ///
+    /// A new slave copies the whole log. A slave with cairnlog confirms a message when it is
+    /// synced, and a slave broker of RocketMQ when it is in memory. A slave takes the offsets of
+    /// groups only when it has the log as far as the master had it then, so one that lags
+    /// redelivers more after `promote`. Until `promote`, it does not listen, delivers no delayed
+    /// messages, and neither ends nor checks transactions.
+    ///
+    /// A slave compares its log with the master's from the end, names the first record that
+    /// differs, and then copies nothing more. If a record of the master is damaged, the slave asks
+    /// for it again, then copies it as it is and logs an error.
+    ///
+    /// A slave deletes files by its own options, but none with a scheduled message, an open
+    /// transaction or an unexpired unique key. If such a file fills its disk, it stops and says
+    /// why. A slave broker begins to delete files a minute after its start, and does not wait for
+    /// space. A master keeps files for its slaves only with the retention rule `jobs`.
     role: Role = Role::None, "", value::role;
     /// For a slave: host and port on which its master sends the log, as in `10.0.0.1:10912`.
     /// Without this option, the slave asks its master on `master_address`.
@@ -391,6 +547,17 @@ options! {
     replication_peers: String = "127.0.0.1".to_owned(), "", value::text;
     /// For a master: host and port of a slave broker that serves the store to RocketMQ's consumers,
     /// as in `127.0.0.1:10921`. The store tells it of new topics, and takes back failed messages.
+    ///
+    /// Without this option, the slave serves only the topics that it had at first, a failed message
+    /// blocks its group, and you must repeat `cairnlog stock-slave` after each start of the slave.
+    /// With it, the store sends topics and offsets every 2 seconds, and consumers get the messages
+    /// of a new topic within a minute. The store only moves an offset forward there, and only while
+    /// its group has no consumer at the slave.
+    ///
+    /// A consumer sends a failed message to the store, which appends a retry or a dead letter. Each
+    /// time, RocketMQ's client logs that the slave did not accept the message. For this, the store
+    /// registers at the slave's name server, with the name of the slave and `-retries`. The
+    /// machines of the consumers must be in `replication_peers`.
     stock_slave_address: String = String::new(), "", value::text;
     /// For a `sync_master`: how many machines must have a message before its append returns, with
     /// this one.
@@ -399,9 +566,21 @@ options! {
     /// with `REPLICA_TIMEOUT` or `FLUSH_TIMEOUT`, although the message is in the log.
     replica_timeout_ms: u64 = 3000, "slaveTimeout", value::positive_ms, from 1;
     /// For a cluster: how long a call waits for a broker that is down, busy or silent.
+    ///
+    /// For this long, a request that a broker has certainly not carried out is sent again. A
+    /// message without a key and a queue id goes to another master meanwhile. An append that a
+    /// broker may have stored is never sent twice.
     cluster_timeout_ms: u64 = 10_000, "", value::positive_ms, from 100 to 3_600_000;
     /// For a cluster: how soon the jobs of a dead worker are redelivered. A living worker renews
     /// this time for its jobs.
+    ///
+    /// Workers wait through a restart of a broker, a paused group and a deleted topic, and log a
+    /// warning. If a retry cannot be stored, the call fails, and the consumer tries again until the
+    /// lease ends.
+    ///
+    /// A retry, a dead letter, a run of a series or a transaction counts as stored when the master
+    /// has it, also if its slave is late. While a synchronous slave is away, its master takes each
+    /// poll and each acknowledgement slowly, so leases can end and jobs can run again.
     cluster_lease_ms: u64 = 30_000, "", value::positive_ms, from 2000 to 3_600_000;
     /// For a cluster: the name of the programs that answer for each other's transactions.
     /// Transactions need one.
@@ -562,156 +741,11 @@ impl StoreOptions {
         Ok(levels.0)
     }
 
-    /// Checks the limits of the options. Opening a store does this, too.
-    ///
-    /// # Errors
-    ///
-    /// - [`Status::InvalidArgument`]: an option is outside its limits.
-    pub fn validate(&self) -> Result<()> {
-        let size = self.segment_size_bytes;
-        let expected = match self.any_segment_size {
-            true => "64 KiB to 1 GiB",
-            false => "a multiple of 4096 from 64 KiB to 1 GiB",
-        };
-        check(
-            (MIN_SEGMENT_SIZE_BYTES..=MAX_SEGMENT_SIZE_BYTES).contains(&size)
-                && (self.any_segment_size || size.is_multiple_of(SEGMENT_SIZE_UNIT_BYTES)),
-            "segment_size_bytes",
-            expected,
-            size,
-        )?;
-        for limited in Self::LIMITED {
-            let value = (limited.get)(self);
-            let expected = limited.text(|number| number.to_string());
-            check(limited.limits.contains(&value), limited.name, expected, value)?;
-        }
-        // Two buffers are needed, because the next file takes its buffer before the current one
-        // returns its own.
-        check(
-            self.transient_store_pool_size >= 2
-                || !(self.transient_store_pool_enable && self.fast_fail_if_no_buffer),
-            "transient_store_pool_size",
-            "2 to 64 with fast_fail_if_no_buffer",
-            self.transient_store_pool_size as u64,
-        )?;
-        if self.consume_queue_enable && self.message_index_enable {
-            let (slots, entries) = (self.max_hash_slot_num.into(), self.max_index_num.into());
-            let limit = i32::MAX as u64;
-            check((1..=limit).contains(&slots), "max_hash_slot_num", "1 to 2147483647", slots)?;
-            check((2..=limit).contains(&entries), "max_index_num", "2 to 2147483647", entries)?;
-        }
-        if (self.retention_rule == RetentionRule::Jobs || self.preset == Preset::Jobs)
-            && !self.consume_queue_enable
-        {
-            let what = "the retention rule and the preset `jobs` need consume_queue_enable";
-            return Err(Error::new(Status::InvalidArgument, what));
-        }
-        self.delays()?;
-        delete_hours(&self.delete_when)?;
-        self.listen_address()?;
-        self.replication_peers()?;
-        let slave = &self.stock_slave_address;
-        let has_port = slave.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-        check(slave.is_empty() || has_port, "stock_slave_address", "a host and a port", slave)?;
-        if self.role == Role::Slave {
-            let lacks_master = self.ha_master_address.is_empty() && self.master_address.is_empty();
-            let what = match (lacks_master, self.consume_queue_enable) {
-                (true, _) => "a slave needs the option ha_master_address or master_address",
-                (false, false) => "a slave needs the option consume_queue_enable",
-                (false, true) => return Ok(()),
-            };
-            return Err(Error::new(Status::InvalidArgument, what));
-        }
-        Ok(())
-    }
-
     /// How many slaves must have a message before a store with this role acknowledges it.
     pub(crate) fn needed_slaves(&self, role: Role) -> usize {
         if role == Role::SyncMaster { self.in_sync_replicas as usize - 1 } else { 0 }
     }
-
-    /// The address on which a master listens for slaves.
-    pub(crate) fn listen_address(&self) -> Result<IpAddr> {
-        ip_address("ha_listen_address", &self.ha_listen_address)
-    }
-
-    /// The addresses that may connect to a master.
-    pub(crate) fn replication_peers(&self) -> Result<Vec<IpAddr>> {
-        let peers = self.replication_peers.split(',').map(str::trim).filter(|it| !it.is_empty());
-        peers.map(|peer| ip_address("replication_peers", peer)).collect()
-    }
-}
-
-fn ip_address(name: &str, text: &str) -> Result<IpAddr> {
-    text.parse().map_err(|_| {
-        Error::new(Status::InvalidArgument, format!("option {name} cannot have this value"))
-            .expected("an IP address, as in 127.0.0.1", format!("{text:?}"))
-    })
-}
-
-/// Fails unless a value is within its limits.
-fn check(
-    ok: bool,
-    name: &str,
-    expected: impl fmt::Display,
-    found: impl fmt::Display,
-) -> Result<()> {
-    if ok {
-        return Ok(());
-    }
-    let theirs =
-        StoreOptions::NAMES.iter().find(|(ours, theirs)| *ours == name && !theirs.is_empty());
-    let theirs = theirs.map(|(_, theirs)| format!(" ({theirs})")).unwrap_or_default();
-    let what = format!("option {name}{theirs} is out of its limits");
-    Err(Error::new(Status::InvalidArgument, what).expected(expected, found))
 }
 
 /// RocketMQ's two switches that together choose an [`AppendLockKind`].
 const LOCK_SWITCHES: [&str; 2] = ["useReentrantLockWhenPutMessage", "useABSLock"];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn refuses_unknown_names_and_impossible_values() {
-        let mut options = StoreOptions::default();
-        assert_eq!(options.set("nope", "1").unwrap_err().status(), Status::InvalidArgument);
-        assert_eq!(
-            options.set("flush_mode", "maybe").unwrap_err().to_string(),
-            "option flush_mode cannot have this value: expected async or sync, found \"maybe\""
-        );
-        options.segment_size_bytes = 65_537;
-        assert_eq!(options.validate().unwrap_err().status(), Status::InvalidArgument);
-        options.set("segment_size_bytes", "64K").unwrap();
-        options.validate().unwrap();
-    }
-
-    #[test]
-    fn limits_of_the_index_are_those_of_opening() {
-        for (name, wrong) in [
-            ("max_index_num", ["1", "2147483648"]),
-            ("max_hash_slot_num", ["2147483648", "4294967295"]),
-        ] {
-            for value in wrong {
-                let mut options = StoreOptions::default();
-                options.set(name, value).unwrap();
-                assert!(options.validate().unwrap_err().to_string().contains(name));
-                options.message_index_enable = false;
-                options.validate().unwrap();
-            }
-        }
-    }
-
-    #[test]
-    fn every_default_can_be_set_by_both_names() {
-        for option in StoreOptions::table() {
-            for name in [option.name, option.rocketmq].iter().filter(|name| !name.is_empty()) {
-                let mut options = StoreOptions::default();
-                options.set(name, &option.default).unwrap();
-                options.segment_size_is_set = false;
-                assert_eq!(options, StoreOptions::default(), "{name}");
-            }
-        }
-    }
-}

@@ -55,11 +55,12 @@ settings! {
     disk_max_used_space_ratio disk_space_clean_forcibly_ratio disk_space_warning_ratio
 }
 
-/// The text of an option, which also says whether it is a setting.
+/// The text of an option, whose first paragraph also says whether it is a setting.
 pub(super) fn with_note(name: &str, text: &str) -> String {
     let is_noted = NAMES.contains(&name) && name != "preset";
     let note = if is_noted { " A shared store keeps it." } else { "" };
-    format!("{text}{note}")
+    let (summary, rest) = text.split_at(text.find("  ").unwrap_or(text.len()));
+    format!("{summary}{note}{rest}")
 }
 
 impl StoreOptions {

@@ -1,7 +1,7 @@
 //! Retention: which log files are removed, and when. A rule for a new reason belongs into
 //! [`RetentionRules::is_due`], which the cleaner and the dry run ask. The cleaner's thread
-//! removes such a file at the hour of removal. `docs/internals/architecture.md` lists who else deletes a log
-//! file.
+//! removes such a file at the hour of removal. `docs/internals/architecture.md` lists who else
+//! deletes a log file.
 //!
 //! With `retention_rule = jobs`, age and size do not count. `claims.rs` finds the messages that
 //! groups still need, `finished.rs` decides whether the oldest file goes, and `moving.rs` moves

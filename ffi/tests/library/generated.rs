@@ -31,6 +31,26 @@ fn generate(
     lines.join("\n") + "\n"
 }
 
+/// Writes the further paragraphs of each option at the end of the section that has its row.
+fn with_rare_cases(table: &[OptionInfo], page: &str) -> String {
+    let marker = "\n<!-- The rest of this section is written by `make generated`. -->\n";
+    let mut sections = Vec::new();
+    for section in page.split("\n## ") {
+        let by_hand = section.split(marker).next().unwrap();
+        let mut cases = String::new();
+        for option in table {
+            let further: Vec<String> =
+                option.paragraphs().into_iter().skip(1).map(|text| wrap(text, "")).collect();
+            if !further.is_empty() && by_hand.contains(&format!("\n| `{}` |", option.name)) {
+                cases += &format!("\n### `{}`\n\n{}\n", option.name, further.join("\n\n"));
+            }
+        }
+        let marker = if cases.is_empty() { "" } else { marker };
+        sections.push(format!("{by_hand}{marker}{cases}"));
+    }
+    sections.join("\n## ")
+}
+
 #[test]
 fn the_page_of_options() {
     let path = root_directory().join("docs/reference/options.md");
@@ -40,17 +60,25 @@ fn the_page_of_options() {
         "" => none.to_owned(),
         _ => format!("`{text}`"),
     };
-    let cells = |OptionInfo { text, default, limits, .. }: &OptionInfo| {
+    let cells = |OptionInfo { default, limits, .. }: &OptionInfo| {
         let limits = if limits.is_empty() { limits } else { &format!("{limits} ") };
-        format!(" {} | {limits}| {text} |", code(default, "none"))
+        format!(" {} | {limits}|", code(default, "none"))
     };
     let start = |option: &OptionInfo| format!("| `{}` |", option.name);
     let stores = generate(StoreOptions::table(), stores, |option| {
-        (start(option), format!(" {} |{}", code(option.rocketmq, "-"), cells(option)))
+        let summary = option.paragraphs()[0];
+        // A column stands for this sentence. The preset is kept, too, and says so in its own words.
+        let text = summary.trim_end_matches(" A shared store keeps it.");
+        let kept = if text != summary || option.name == "preset" { " yes |" } else { " |" };
+        let rocketmq = code(option.rocketmq, "-");
+        (start(option), format!(" {rocketmq} |{}{kept} {text} |", cells(option)))
     });
-    let consumers =
-        generate(ConsumerOptions::table(), consumers, |option| (start(option), cells(option)));
-    let page = stores + &consumers;
+    let consumers = generate(ConsumerOptions::table(), consumers, |option| {
+        (start(option), format!("{} {} |", cells(option), option.paragraphs()[0]))
+    });
+    let mut all = StoreOptions::table();
+    all.extend(ConsumerOptions::table());
+    let page = with_rare_cases(&all, &(stores + &consumers));
     compare_or_bless(&path, &page);
 
     let others = format!("{:#?}", PushOptions::default());
@@ -129,14 +157,14 @@ fn the_help_in_python() {
     write_help("python/src/store/consumer.txt", ConsumerOptions::table(), str::to_owned);
 }
 
-/// Writes the line of each option in a help text. `shorten` gives the part of its text to show.
+/// Writes the line of each option in a help text. `shorten` gives the part of its summary to show.
 fn write_help(file: &str, table: Vec<OptionInfo>, shorten: impl Fn(&str) -> String) {
     let path = root_directory().join(file);
     // Long lines continue with six spaces.
     let text = read_to_string(&path).unwrap().replace("\n      ", " ");
     let text = generate(table, &text, |option| {
-        let OptionInfo { name, text, default, limits, .. } = option;
-        let mut line = format!(" {}", shorten(text).trim_end_matches('.'));
+        let OptionInfo { name, default, limits, .. } = option;
+        let mut line = format!(" {}", shorten(option.paragraphs()[0]).trim_end_matches('.'));
         if !limits.is_empty() {
             line += &format!("; {limits}");
         }
@@ -164,7 +192,9 @@ fn the_methods_in_java() {
 /// Writes a method for each option at the end of the builder of a class.
 fn write_methods(class: &str, table: Vec<OptionInfo>) {
     let mut methods = String::new();
-    for OptionInfo { name, kind, text, default, limits, .. } in table {
+    for option in table {
+        let text = option.paragraphs()[0].to_owned();
+        let OptionInfo { name, kind, default, limits, .. } = option;
         let number = if name.ends_with("_ms") || name.ends_with("_bytes") { "long" } else { "int" };
         let kind = match kind {
             "bool" => "boolean",
