@@ -3,9 +3,9 @@
     python3 tests/installed.py [--unoptimized] [PAGE[#HEADING]] [LANGUAGE...]
 
 The commands are those in the first table of the page, or below its heading: README.md, or
-docs/packages.md for the packages in dist/. They use their own home directory, target/installed, and
-their own copy of the checkout, so that they replace nothing in target/release. Leaves out packages
-that were not built for this machine.
+docs/operations.md#packages for the packages in dist/. They use their own home directory,
+target/installed, and their own copy of the checkout, so that they replace nothing in
+target/release. Leaves out packages that were not built for this machine.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -31,6 +31,7 @@ HOME = WORK / "home"
 CHECKOUT = ROOT / "target" / "installed-checkout"
 M2 = ROOT / "target" / "m2"
 PAGE = next((word for word in sys.argv[1:] if ".md" in word), "README.md")
+PAGE_OF_PACKAGES = "docs/operations.md#packages"
 UNOPTIMIZED = {
     "CARGO_PROFILE_RELEASE_OPT_LEVEL": "0",
     "CARGO_PROFILE_RELEASE_LTO": "off",
@@ -230,8 +231,8 @@ LANGUAGES: dict[str, Callable[[], str]] = {
 
 PAGES: dict[str, Iterable[str]] = {
     "README.md": ("python", "rust", "shell", "c", "java"),
-    "docs/packages.md": LANGUAGES,
-    "docs/packages.md#from-git": ("python", "rust", "shell"),
+    PAGE_OF_PACKAGES: LANGUAGES,
+    "docs/operations.md#from-git": ("python", "rust", "shell"),
 }
 
 
@@ -290,7 +291,7 @@ def main() -> None:
     copy_checkout()
     with Progress() as progress:
         for language in wanted or PAGES[PAGE]:
-            package = PACKAGES.get(language, "*") if PAGE == "docs/packages.md" else ""
+            package = PACKAGES.get(language, "*") if PAGE == PAGE_OF_PACKAGES else ""
             if package and not list((ROOT / "dist").glob(package)):
                 progress.say(f"LEFT OUT: {language}: dist/ has no package for this machine")
                 continue

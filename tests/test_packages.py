@@ -47,6 +47,6 @@ def test_pages_name_packages_of_this_version() -> None:
     assert {name for name, _ in found} >= {
         "README.md",
         "docs/reference/java.md",
-        "docs/packages.md",
+        "docs/operations.md",
     }
     assert {version for _, version in found} == {VERSION}
