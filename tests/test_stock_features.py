@@ -1,6 +1,6 @@
 """cairnlog and a broker 5.x resume from each other's stores, feature by feature.
 
-The table in docs/rocketmq.md names the features.
+"Open the store of a broker" in docs/rocketmq.md names the features.
 
 SPDX-License-Identifier: Apache-2.0
 """
