@@ -7,7 +7,9 @@
 //         std::cout << message.topic() << ": " << message.body() << '\n';
 //     }
 //
-// For everything else, call the C functions with get().
+// The methods have the names of the C functions: cairn_store_backlog is Store::backlog. The comment
+// of the C function has the limits and the rare cases. For everything else, call the C functions
+// with get().
 #ifndef CAIRNLOG_HPP
 #define CAIRNLOG_HPP
 
@@ -68,8 +70,8 @@ public:
     using Error::Error;
 };
 
-// Names and values of options, as in docs/reference/options.md. Where a function takes them, it also takes a
-// container of pairs of texts, such as a std::map.
+// Names and values of options, as in docs/reference/options.md. Where a function takes them, it
+// also takes a container of pairs of texts, such as a std::map.
 using Options = std::initializer_list<std::pair<std::string_view, std::string_view>>;
 
 using Time = std::chrono::time_point<std::chrono::system_clock, std::chrono::milliseconds>;

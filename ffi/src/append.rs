@@ -35,6 +35,9 @@ pub type cairn_append_callback = Option<
 ///
 /// `out_result` can be NULL. After a failure the message is not in the log, unless
 /// `cairn_error_appended` gives its position, as after `CAIRN_STATUS_FLUSH_TIMEOUT`.
+///
+/// After `CAIRN_STATUS_FLUSH_TIMEOUT` or `CAIRN_STATUS_REPLICA_TIMEOUT`, do not append the message
+/// again. Pass the `end_offset` of that position to `cairn_store_wait_durable`.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_append(
@@ -76,6 +79,16 @@ pub unsafe extern "C" fn cairn_store_append(
 /// these times, it delivers one message for all of them after the next opening.
 /// `cairn_store_cancel` with the key ends the series. `out_result` is the position of the scheduled
 /// message. It can be NULL.
+///
+/// With five fields, a day must match either day field, or both if one of them begins with `*`. A
+/// cron expression can also have six fields, with the second first, as in Spring and Quartz. One
+/// day field must then be `*` or `?`, and days of the week need their names. `@hourly`, `@daily`,
+/// `@weekly`, `@monthly` and `@yearly` mean the beginning of each.
+///
+/// A time that daylight saving skips is due right after the gap, and a time that exists twice is
+/// due the first time. If the second, minute or hour begins with `*`, the job follows the real time
+/// instead. The call fails if the machine does not know the time zone, which needs the system's
+/// package `tzdata`.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_every(

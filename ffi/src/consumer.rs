@@ -86,6 +86,13 @@ pub struct cairn_assigned_queues {
 /// In a shared store, a group can have members in several processes. Gives
 /// `CAIRN_STATUS_GROUP_ILLEGAL` or `CAIRN_STATUS_TOPIC_ILLEGAL` for a wrong name, and
 /// `CAIRN_STATUS_INVALID_ARGUMENT` if the options have no topic or the store has no queues.
+///
+/// A consumer is stalled if it has done nothing for its visibility timeout, and all its
+/// unacknowledged messages have timed out. It then loses its queues to the other consumers with the
+/// same filter, until its next poll or seek.
+///
+/// Close or free the consumer, or close its store, before your program ends. Otherwise its
+/// unacknowledged messages count a crash (`max_crashes`).
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_consumer_open(
@@ -153,6 +160,9 @@ pub unsafe extern "C" fn cairn_consumer_poll(
 /// Ends the calls of `cairn_consumer_poll` that wait, with `CAIRN_STATUS_INTERRUPTED`. If none
 /// waits, the next call gives this status. The consumer stays usable, and keeps its unacknowledged
 /// messages.
+///
+/// If several threads share the consumer, one that is busy with a job can miss the interrupt. Let
+/// them check a flag of your own, too. A signal handler must not call this function.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_consumer_interrupt(
@@ -211,6 +221,9 @@ pub unsafe extern "C" fn cairn_delivery_id(batch: *const cairn_batch, index: usi
 
 /// Returns whether the group may have delivered a message before, for example to a worker that then
 /// died. False means that it surely has not.
+///
+/// Retries and messages that were given back count, too. After a power failure, so does each
+/// message that was in the store.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_delivery_is_redelivery(
     batch: *const cairn_batch,
@@ -370,6 +383,9 @@ pub unsafe extern "C" fn cairn_delivery_note_error(
 /// Tells the group that a message failed, and that its retry is due in `delay_ms` milliseconds.
 /// Otherwise like `cairn_delivery_retry_later`. The other arguments are those of
 /// `cairn_delivery_extend`.
+///
+/// The delay is at most 100 years, and gets no jitter. The retry counts towards
+/// `max_reconsume_times`.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_delivery_retry_after(
@@ -420,6 +436,8 @@ pub unsafe extern "C" fn cairn_delivery_give_up(
 /// Lets the group redeliver a message at once, for example because your program stops before the
 /// work is done. This does not count as a failed attempt. The arguments are those of
 /// `cairn_delivery_acknowledge`. In a `cairn_consume_callback`, pass NULL as `consumer`.
+///
+/// If all consumers give the message back, it is redelivered again and again without a pause.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_delivery_give_back(

@@ -32,10 +32,13 @@ pub struct cairn_message {
     /// Set by `CAIRN_MESSAGE_INIT`.
     pub struct_size: u32,
     /// The queue of the topic, from 0, or `CAIRN_ANY_QUEUE`.
+    ///
+    /// The default is queue 0. With `CAIRN_ANY_QUEUE`, in a topic with several queues, messages
+    /// with the same first key go to the same queue, and all others to the queues in turn.
     pub queue_id: i32,
     /// The topic: 1 to 255 ASCII letters, digits, `%`, `-`, `_` and `|`.
     pub topic: cairn_str,
-    /// The body, at least 1 byte.
+    /// The body: 1 byte to 4 MiB, unless you raise the option `max_message_size_bytes`.
     pub body: cairn_bytes,
     /// The tag, by which consumers can filter (property `TAGS`). Empty for none.
     pub tag: cairn_str,
@@ -44,7 +47,7 @@ pub struct cairn_message {
     pub keys: *const cairn_str,
     /// The number of keys.
     pub key_count: usize,
-    /// More properties.
+    /// More properties. With the tag and the keys, they have at most 32767 bytes.
     pub properties: *const cairn_property,
     /// The number of these properties.
     pub property_count: usize,
@@ -77,30 +80,49 @@ pub struct cairn_message {
     /// Set only one of `delay_level`, `delay_ms` and `deliver_at_ms`, and none of them for a batch
     /// or a transaction. The result of the append has the position in the topic
     /// `rmq_sys_wheel_timer`, where the message waits.
+    ///
+    /// A delay keeps its length if the clock is set, unless this happens while the machine is off
+    /// or a RocketMQ broker has the store.
     pub delay_ms: u64,
     /// The time at which consumers get the message, in milliseconds since the Unix epoch. 0 for no
     /// such time. A time in the past means at once.
+    ///
+    /// The time follows the machine's clock, also if the clock is set.
     pub deliver_at_ms: i64,
     /// A key against duplicates (property `UNIQ_KEY`). Empty for none.
     ///
     /// If the topic got a message with this key within the option `dedup_window_ms`, nothing is
     /// appended. The result then has the position of that message, and its `repeated` is 1.
     /// Messages of a batch or a transaction cannot have such a key.
+    ///
+    /// By default the key counts for one hour, also after the job is finished and deleted.
+    /// Cancelling the job frees the key.
     pub unique_key: cairn_str,
     /// The TTL: how long consumers can get the message, in milliseconds from the time at which it
     /// is due. After that they skip it. 0 for no limit. Messages of a batch or a transaction
     /// cannot have one.
+    ///
+    /// A job that a consumer has taken in time never expires, unless a power failure makes the
+    /// group forget that.
     pub expires_ms: u64,
     /// How urgent the message is, in a topic of `cairn_store_create_priority_topic`. Consumers get
     /// messages with a higher number first. If it is not 0, it takes the place of `queue_id`.
     /// Messages of a batch or a transaction must have 0.
+    ///
+    /// A retry or a delayed job keeps its priority. Jobs of other topics count as priority 0.
     pub priority: u64,
     /// A key with which this message replaces the scheduled job of the topic that was appended with
     /// the same `debounce_key`. A job that is ready stays. Empty for none. It needs an empty
     /// `unique_key`.
+    ///
+    /// While new jobs arrive faster than their delay, none of them runs.
     pub debounce_key: cairn_str,
     /// 1 if `unique_key` counts until the job is finished, dead or cancelled, and not for
     /// `dedup_window_ms`. Otherwise 0.
+    ///
+    /// If you repeat an append whose answer was lost, and its job is finished by then, the job runs
+    /// twice. A group that has stopped for good holds the keys of its unfinished jobs until you
+    /// delete it.
     pub unique_until_finished: u32,
     /// For `cairn_store_every`: 1 to skip a run while the last one is unfinished. Otherwise 0.
     pub no_overlap: u32,

@@ -180,8 +180,8 @@ pub unsafe extern "C" fn cairn_options_unknown_name(
     value!(cairn_str::ABSENT, |options| cairn_str::of(options.unknown.get(index)?.as_bytes()))
 }
 
-/// Sets any option by its name, with a value as text. docs/reference/options.md lists them. RocketMQ's names
-/// work, too: `flush_mode` is also `flushDiskType`.
+/// Sets any option by its name, with a value as text. docs/reference/options.md lists them.
+/// RocketMQ's names work, too: `flush_mode` is also `flushDiskType`.
 ///
 /// Sizes and counts are decimal and can end in `K`, `M`, `G` or `T` (powers of 1024). Times can end
 /// in `ms`, `s`, `min`, `h` or `d`. Booleans are `true` and `false`. Several paths are separated by

@@ -128,6 +128,9 @@ impl Drop for cairn_push_consumer {
 ///
 /// It fails like `cairn_consumer_open`, or with `CAIRN_STATUS_OUT_OF_MEMORY` if a thread cannot be
 /// started.
+///
+/// A call that outlasts its visibility timeout is a failed attempt, and a warning names its job.
+/// The next attempt of this job waits for the first call, and can time out, too.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_push_consumer_start(

@@ -30,6 +30,10 @@ pub type cairn_scan_callback = Option<
 /// If retention has removed the message there, gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`. If the
 /// store is closed during the wait, gives `CAIRN_STATUS_STORE_CLOSED`. The callback must not free
 /// the store.
+///
+/// The whole log has more than consumers see. A delayed message appears when it is appended, and
+/// again when it is due. The message of a transaction appears at its beginning, at each question to
+/// the checker, and at its commit. The store's own messages appear, too.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_scan(

@@ -106,7 +106,8 @@ pub unsafe extern "C" fn cairn_store_open(
 }
 
 /// Opens a store like `cairn_store_open`, with its options in a text, such as `"flush_mode=sync"`.
-/// Each line of the text has one option: its name in docs/reference/options.md, `=`, and the value.
+/// Each line of the text has one option: its name in docs/reference/options.md, `=`, and the
+/// value.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an unknown name or an impossible value.
 #[unsafe(no_mangle)]
@@ -284,6 +285,9 @@ pub unsafe extern "C" fn cairn_store_flush(
 /// If it fails, the store is closed, but the last messages may not be durable. A second call
 /// returns the same status. Do not call it from a callback: it would wait for itself. The callback
 /// of `cairn_store_set_transaction_checker` gets `CAIRN_STATUS_INVALID_ARGUMENT`.
+///
+/// It first waits for running callbacks of push consumers, for at most 10 seconds. The jobs of
+/// longer calls are redelivered.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_close(

@@ -113,6 +113,9 @@ impl cairn_tail {
 /// for all messages.
 ///
 /// The tail skips messages that retention has deleted.
+///
+/// If the queue ends before `from_offset`, as after a power failure or in a restored backup, the
+/// tail begins at the end, and the store logs a warning.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_tail_open(

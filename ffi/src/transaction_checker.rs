@@ -139,6 +139,10 @@ impl TransactionChecker for Checker {
 /// set or the store was closed. It is not called if this function fails.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` in a store without queues.
+///
+/// By default, the store asks after 6 seconds, then every 30 seconds, and 15 times in all. So raise
+/// `transaction_check_max` if your work can take more than 7 minutes. A shared store asks in any
+/// process that has a checker.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_set_transaction_checker(

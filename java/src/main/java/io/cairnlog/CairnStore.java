@@ -61,7 +61,7 @@ public final class CairnStore extends ReadableStore {
    * Opens a store, and recovers it after a crash. Creates it if there is none.
    *
    * <p>With {@code Path.of("rocketmq://nameserver:9876")}, the store is a cluster of RocketMQ 5.
-   * {@code docs/rocketmq.md} lists the calls that are weaker or refused there.
+   * The manual's page on RocketMQ lists the calls that are weaker or refused there.
    *
    * @return the store, which you must close
    * @throws StoreLockedException if this or another process has the store open
@@ -164,6 +164,10 @@ public final class CairnStore extends ReadableStore {
    * Appends a message. Returns when it is as safe as the store's {@link FlushMode} and {@link
    * Message.Builder#waitStoreOk} ask for.
    *
+   * <p>After {@link Status#FLUSH_TIMEOUT} or {@link Status#REPLICA_TIMEOUT}, do not append the
+   * message again. Pass the end offset from {@link CairnException#appended()} to
+   * {@link #waitDurable}.
+   *
    * @return its position
    * @throws StoreFencedException if an earlier write or sync failed
    * @throws StorageException if the operating system refuses something; after {@link
@@ -197,6 +201,17 @@ public final class CairnStore extends ReadableStore {
    * <p>The first run is at the next time of the schedule. Runs that are missed while the store is
    * closed become one run after the next opening. {@link #cancel} with the key ends the recurring
    * job.
+   *
+   * <p>With five fields, a day must match either day field, or both if one of them begins with
+   * {@code *}. A cron expression can also have six fields, with the second first, as in Spring and
+   * Quartz. One day field must then be {@code *} or {@code ?}, and days of the week need their
+   * names. {@code @hourly}, {@code @daily}, {@code @weekly}, {@code @monthly} and {@code @yearly}
+   * mean the beginning of each.
+   *
+   * <p>A time that daylight saving skips is due right after the gap, and a time that exists twice
+   * is due the first time. If the second, minute or hour begins with {@code *}, the job follows the
+   * real time instead. The call fails if the machine does not know the time zone, which needs the
+   * system's package {@code tzdata}.
    *
    * @param schedule an interval of at least 1 second, such as {@code 10m} or {@code 1d}, or a cron
    *     expression of five fields, such as {@code 0 9 * * mon-fri}; a time zone can follow the
@@ -268,7 +283,8 @@ public final class CairnStore extends ReadableStore {
    * one of your callbacks waits, the next futures wait, too: attach such a callback with an {@code
    * Async} method. Cancelling a future does not remove the message.
    *
-   * @return completes with the position of the message, or with a {@link CairnException}
+   * @return completes with the position of the message, or with a {@link CairnException} if the
+   *     sync fails. That is the cause of the exception from {@link CompletableFuture#join}
    * @throws CairnException if the message is refused, as {@link #append}
    */
   public CompletableFuture<AppendResult> appendAsync(Message message) {

@@ -15,6 +15,16 @@ import java.util.concurrent.locks.ReentrantLock;
  *
  * <p>A group gets each message at least once. If a consumer closes or is garbage collected with
  * unacknowledged messages, they are redelivered.
+ *
+ * <p>Close it when you are done. Until then, its queues do not go to other members of the group.
+ * Several threads can share one consumer.
+ *
+ * <p>A consumer is stalled if it has done nothing for its visibility timeout, and all its
+ * unacknowledged messages have timed out. It then loses its queues to the other consumers with the
+ * same filter, until its next poll or seek.
+ *
+ * <p>Catch the exceptions of a job, and call {@link #retryLater}. If an exception closes the
+ * consumer instead, no failed attempt counts, and the job is redelivered after each start.
  */
 public final class Consumer extends NativeHandle {
   /** Keeps the store from being garbage collected, which would close it. */
@@ -122,6 +132,9 @@ public final class Consumer extends NativeHandle {
    * Ends the calls of {@link #poll} that wait, with a {@link CancellationException}. If none waits,
    * the next call throws it. The consumer stays usable and keeps its unacknowledged messages. No
    * thread is interrupted, so a running job is not disturbed.
+   *
+   * <p>If several threads share the consumer, one that is busy with a job can miss the interrupt.
+   * Let them check a flag of your own, too.
    */
   public void interrupt() {
     interrupting.lock();
@@ -167,6 +180,8 @@ public final class Consumer extends NativeHandle {
   /**
    * Gives a message back for immediate redelivery, because your program stops before the work is
    * done. This does not count as a failed attempt.
+   *
+   * <p>If all consumers give the message back, it is redelivered again and again without a pause.
    *
    * @param delivery a message that this consumer got
    * @return false if the attempt has already ended

@@ -62,6 +62,9 @@ public final class Delivery {
   /**
    * Returns whether the group may have delivered the message before, for example to a worker that
    * then died. False means that it surely has not.
+   *
+   * <p>Retries and messages that were given back count, too. After a power failure, so does each
+   * message that was in the store.
    */
   public boolean isRedelivery() {
     return isRedelivery;
@@ -70,6 +73,9 @@ public final class Delivery {
   /**
    * Tells the group that the message failed, and when its retry is due. Otherwise like {@link
    * Consumer#retryLater}. It works in a listener, too.
+   *
+   * <p>The delay is at most 100 years, and gets no jitter. The retry counts towards
+   * {@code max_reconsume_times}.
    *
    * @param delay the time until the retry, in milliseconds; at least zero
    * @return false if the attempt has already ended
@@ -97,6 +103,8 @@ public final class Delivery {
    * Gives the message back for immediate redelivery. This does not count as a failed attempt. It
    * works in a listener, too.
    *
+   * <p>If all consumers give the message back, it is redelivered again and again without a pause.
+   *
    * @return false if the attempt has already ended
    */
   public boolean giveBack() {
@@ -107,6 +115,8 @@ public final class Delivery {
    * Sets the message's visibility timeout to this time from now on, in place of the time that is
    * left of {@link ConsumerOptions.Builder#consumeTimeout}. Call it again as often as you like. A
    * message without a visibility timeout still has none.
+   *
+   * <p>With {@link ConsumerOptions.Builder#autoExtend}, you need not call this.
    *
    * @param time at least zero
    * @return false if the attempt has already ended

@@ -11,6 +11,10 @@ import java.util.Optional;
  * <p>In a {@code for} loop it ends at the last message of the log. Later loops continue with new
  * messages. {@link #next(Duration)} waits for new messages instead. Messages that you have read
  * stay valid.
+ *
+ * <p>The whole log has more than consumers see. A delayed message appears when it is appended, and
+ * again when it is due. The message of a transaction appears at its beginning, at each question to
+ * the checker, and at its commit. The store's own messages appear, too.
  */
 public final class LogScan implements Iterator<MessageView>, Iterable<MessageView> {
   private final ReadAhead ahead;

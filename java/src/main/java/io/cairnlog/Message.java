@@ -16,6 +16,9 @@ import java.util.Objects;
  * A message to append. You can append the same one several times.
  *
  * <p>The body is not copied. Do not change it before the append returns.
+ *
+ * <p>A body has 1 byte to 4 MiB, unless you raise {@code max_message_size_bytes}. The properties,
+ * the tag and the keys have at most 32,767 bytes together.
  */
 public final class Message {
   /** Lets the store choose the queue. The native library knows this number. */
@@ -201,6 +204,9 @@ public final class Message {
     /**
      * Sets the queue of the topic.
      *
+     * <p>If you choose none in a topic with several queues, messages with the same first key go to
+     * the same queue, and all others to the queues in turn.
+     *
      * @param queueId the queue, from 0; by default queue 0, unless {@link CairnStore#createTopic}
      *     gave the topic more queues
      */
@@ -347,6 +353,9 @@ public final class Message {
      * <p>A message can have only one of this, {@link #deliverAt} and {@link #delayLevel}. Messages
      * of a batch or a transaction cannot have a delay.
      *
+     * <p>A delay keeps its length if the clock is set, unless this happens while the machine is off
+     * or a RocketMQ broker has the store.
+     *
      * @param delay the time to wait, in milliseconds and as long as you like; default 0, no delay
      */
     public Builder delay(Duration delay) {
@@ -356,6 +365,8 @@ public final class Message {
 
     /**
      * Sets the time at which consumers get the message, as {@link #delay} does.
+     *
+     * <p>The time follows the machine's clock, also if the clock is set.
      *
      * @param time the time, in milliseconds. A time in the past means at once, which is the default
      */
@@ -372,6 +383,9 @@ public final class Message {
      * that message, and its {@link AppendResult#repeated} is true. Messages of a batch or a
      * transaction cannot have such a key.
      *
+     * <p>By default the key counts for one hour, also after the job is finished and deleted.
+     * Cancelling the job frees the key.
+     *
      * @param key the key, not empty
      */
     public Builder uniqueKey(String key) {
@@ -382,6 +396,10 @@ public final class Message {
      * Sets a deduplication key that counts until the job is finished, dead or cancelled.
      * Otherwise like {@link #uniqueKey}.
      *
+     * <p>If you repeat an append whose answer was lost, and its job is finished by then, the job
+     * runs twice. A group that has stopped for good holds the keys of its unfinished jobs until you
+     * delete it.
+     *
      * @param key the key, not empty
      */
     public Builder uniqueUntilFinished(String key) {
@@ -391,6 +409,8 @@ public final class Message {
     /**
      * Lets the message replace the scheduled job of the topic that was appended with the same
      * debounce key. A job that is ready stays. The message cannot also have a unique key.
+     *
+     * <p>While new jobs arrive faster than their delay, none of them runs.
      *
      * @param key the key, not empty
      */
@@ -424,6 +444,9 @@ public final class Message {
      * Sets the TTL of the message. After it has expired, consumers skip the message. Messages of a
      * batch or a transaction cannot have a TTL.
      *
+     * <p>A job that a consumer has taken in time never expires, unless a power failure makes the
+     * group forget that.
+     *
      * @param after the time from the moment at which the message is due, in milliseconds; by
      *     default consumers can always get it
      */
@@ -441,6 +464,8 @@ public final class Message {
      * Sets the priority of the message, in a topic of {@link CairnStore#createPriorityTopic}.
      * Consumers get messages with a higher number first. Messages of a batch or a transaction must
      * have 0.
+     *
+     * <p>A retry or a delayed job keeps its priority. Jobs of other topics count as priority 0.
      *
      * @param priority the number, 0 or more, which takes the place of {@link #queueId} if it is not
      *     0; by default 0

@@ -14,6 +14,9 @@ import java.util.List;
  * <p>A batch keeps its log files mapped until you close it or it is garbage collected. If retention
  * deletes such a file, the batch copies large bodies to the heap, and frees the disk space. A
  * buffer from {@link MessageView#bodyBuffer()} keeps its own file mapped.
+ *
+ * <p>The copy is made a second after the deletion, and all such copies take at most a quarter of
+ * the heap. A delivery that you have neither acknowledged nor failed keeps its file.
  */
 public final class MessageBatch extends NativeHandle implements Iterable<MessageView> {
   private final List<MessageView> messages;

@@ -2,7 +2,13 @@ package io.cairnlog;
 
 import java.util.List;
 
-/** Processes the messages of a {@link PushConsumer}, on several threads at the same time. */
+/**
+ * Processes the messages of a {@link PushConsumer}, on several threads at the same time.
+ *
+ * <p>A call that outlasts its visibility timeout is a failed attempt, and a warning names its job.
+ * The next attempt of this job waits for the first call, and can time out, too. The call keeps its
+ * thread, unless {@link PushOptions#interruptOnTimeout} ends it.
+ */
 @FunctionalInterface
 public interface MessageListener {
   /**
@@ -10,10 +16,12 @@ public interface MessageListener {
    *
    * @param deliveries the messages in the order of the queue, at least one; unmodifiable
    * @return one status for all of them. It does not count for a message after {@link
-   *     Delivery#retryLater}, {@link Delivery#giveUp} or {@link Delivery#giveBack}
+   *     Delivery#retryLater}, {@link Delivery#giveUp} or {@link Delivery#giveBack}. Null is
+   *     logged, and means {@link ConsumeStatus#RETRY_LATER}
    * @throws Exception is logged, and means {@link ConsumeStatus#RETRY_LATER}. While the consumer,
-   *     the store or the virtual machine stops, an {@link InterruptedException} or a {@link
-   *     java.util.concurrent.CancellationException}, also as a cause, means {@link
+   *     the store or the virtual machine stops, an {@link InterruptedException}, a {@link
+   *     java.util.concurrent.CancellationException} or a {@link
+   *     java.nio.channels.ClosedByInterruptException}, also as a cause, means {@link
    *     ConsumeStatus#GIVE_BACK}
    */
   ConsumeStatus consume(List<Delivery> deliveries) throws Exception;

@@ -12,6 +12,9 @@ import java.util.Optional;
  * <p>In a {@code for} loop it ends at the last message. Later loops continue with new messages.
  * {@link #next(Duration)} waits for new messages instead. Messages that retention has deleted are
  * skipped. Messages that you have read stay valid.
+ *
+ * <p>Close it when you are done. Until then its files stay mapped, and deleted log files keep their
+ * disk space.
  */
 public final class MessageTail extends NativeHandle
     implements Iterator<MessageView>, Iterable<MessageView> {

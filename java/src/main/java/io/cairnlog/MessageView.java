@@ -18,6 +18,9 @@ import java.util.Optional;
  * <p>{@link #body()}, {@link #bodyBuffer()}, {@link #content()} and {@link #text()} work until the
  * {@link MessageBatch} of the message is closed. All other values, and buffers that you already
  * have, stay valid, also after the store is closed. A field is decoded when you ask for it.
+ *
+ * <p>A read copies records to the heap, except for bodies above 512 bytes. Up to 64 KiB of records
+ * share an array, or all those of a batch. To keep only a few messages for long, keep their fields.
  */
 public final class MessageView {
   /** Properties that would change the append of a new message that has them. */

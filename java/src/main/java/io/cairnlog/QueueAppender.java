@@ -9,6 +9,9 @@ import java.util.concurrent.Executor;
 /**
  * A topic and queue to append to, from {@link CairnStore#queue}. Does not keep its store open:
  * after the store is closed, appends throw {@link StoreClosedException}.
+ *
+ * <p>Close it when you are done. Until then its files stay mapped, and deleted log files keep their
+ * disk space.
  */
 public final class QueueAppender extends NativeHandle {
   private final CairnStore store;

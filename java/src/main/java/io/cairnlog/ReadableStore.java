@@ -158,6 +158,9 @@ public abstract class ReadableStore extends NativeHandle {
   /**
    * Returns an iterator over the messages of a queue, from a queue offset on.
    *
+   * <p>If the queue ends before this offset, as after a power failure or in a restored backup, the
+   * tail begins at the end, and the store logs a warning.
+   *
    * @param queueId the queue of the topic, which need not exist yet
    * @param offset the queue offset of the first message, at least 0
    * @return the iterator, for one thread, which must close it

@@ -139,7 +139,8 @@ public final class StoreOptions {
      * Sets where the futures of {@link CairnStore#appendAsync} complete. All futures of one sync
      * complete in one task.
      *
-     * @param executor default {@link ForkJoinPool#commonPool()}
+     * @param executor default {@link ForkJoinPool#commonPool()}. If that has no threads, the task
+     *     gets a thread of its own
      */
     public Builder completionExecutor(Executor executor) {
       completionExecutor = Objects.requireNonNull(executor, "executor");

@@ -15,6 +15,9 @@ import java.nio.file.Path;
  * <li>If the writer cuts damaged records off the log, reading there throws a {@link
  * CorruptionException}. Then open the reader again.
  * </ul>
+ *
+ * <p>Close it when you are done. Until then its files stay mapped, and deleted log files keep their
+ * disk space.
  */
 public final class StoreReader extends ReadableStore {
   StoreReader(long reader, Path directory) {

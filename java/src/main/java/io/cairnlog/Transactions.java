@@ -58,6 +58,10 @@ public final class Transactions {
    * Then it ends the transaction and puts the half message into queue 0 of the topic {@code
    * TRANS_CHECK_MAX_TIME_TOPIC}. The count continues after the store is closed and opened again.
    *
+   * <p>By default, the store asks after 6 seconds, then every 30 seconds, and 15 times in all. So
+   * raise {@code transaction_check_max} if your work can take more than 7 minutes. A shared store
+   * asks in any process that has a checker.
+   *
    * @param checker the checker. If it refers to the store, the store is never garbage collected,
    *     and you must close it
    * @throws CairnException {@link Status#INVALID_ARGUMENT} in a store without queues

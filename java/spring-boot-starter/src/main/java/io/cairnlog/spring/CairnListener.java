@@ -14,6 +14,10 @@ import java.lang.annotation.Target;
  * type {@link io.cairnlog.Delivery}. A job whose payload cannot be read is a dead letter at once.
  *
  * <p>Each text can have placeholders, such as <code>${mails.threads:8}</code>.
+ *
+ * <p>Listeners start when the application is ready, and keep it alive. Their threads are virtual
+ * with {@code spring.threads.virtual.enabled}. If a listener is turned off, its group keeps its
+ * jobs.
  */
 @Documented
 @Retention(RetentionPolicy.RUNTIME)

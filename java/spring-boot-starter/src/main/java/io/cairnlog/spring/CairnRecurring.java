@@ -13,6 +13,10 @@ import java.lang.annotation.Target;
  * <p>The store keeps the series under {@code spring.application.name}, which must be set. If you
  * remove the annotation, the series ends at the next start of the application with listeners.
  *
+ * <p>Each application on a store needs its own name. Before you rename an application, end its
+ * series. A series stays if its listener is only turned off, or if its bean is missing in a
+ * profile. No other listener may have the topic of a series.
+ *
  * <p>Each text can have placeholders.
  */
 @Documented

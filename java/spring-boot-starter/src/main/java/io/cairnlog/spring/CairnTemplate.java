@@ -18,6 +18,18 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * <p>Inside a transaction, a job is appended only if the transaction commits. With {@code
  * cairnlog.outbox.enabled}, the job is a row of that transaction. Otherwise it is appended after
  * the commit. If the store refuses it then, the commit throws a {@link JobsNotAppendedException}.
+ *
+ * <p>In both modes, a rollback drops the job, also a rollback to a savepoint. {@code REQUIRES_NEW}
+ * commits only its own jobs. An illegal job fails at once, inside the transaction. A read-only
+ * transaction appends after its commit, also with the outbox. Without a transaction, the job is
+ * appended at once. A reactive transaction counts as none.
+ *
+ * <p>With the outbox, each process runs a relay, which borrows a connection of the pool for each
+ * pass. With a routing {@code DataSource}, the relay reads only the default database, and an append
+ * fails in a transaction of another one. The tables are created after your migrations.
+ *
+ * <p>With {@code cairnlog.propagate-mdc}, a job stores up to 8 KiB of the MDC, and runs with it. On
+ * a full disk, a job can still append its successors.
  */
 public class CairnTemplate {
   private final CairnStore store;
