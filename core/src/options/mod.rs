@@ -447,12 +447,29 @@ options! {
     /// `age` deletes log files by their age and by the size of the log. `jobs` deletes them when
     /// their jobs are finished: no age, size or full disk deletes an unfinished job.
     ///
-    /// With `jobs`, one old message does not keep the finished files after it. The store moves it:
-    /// it appends a copy, and deletes the file. So the log has at most twice the size of what is
-    /// needed, plus two files. The documentation of `remove_expired` says which messages move, and
-    /// where.
+    /// With `jobs`, a group counts from its first consumer or committed offset until you delete it.
+    /// The times for dead letters and for topics without a group count from when the message was
+    /// stored, also if the clock is set. The store can keep it longer, until its log file is
+    /// deleted, and then logs a warning with the topic and the number of messages.
     ///
-    /// If you delete the last group of a topic, its moved jobs are appended to the topic again.
+    /// One old message does not keep the finished files after it. The store moves it: it appends a
+    /// copy with the same id, content, keys and properties, and deletes the file. It does this if
+    /// the needed messages fill at most half of the oldest files, with one file left out of this
+    /// sum. So the log has at most twice the size of what is needed, plus two files. A crash during
+    /// a move leaves each message once, and look-ups by id and by key find the copy.
+    ///
+    /// A ready or running job moves to a queue of its own in the retry topic of each group that
+    /// needs it. It keeps its priority and its worker, but reads of the topic and broadcasting
+    /// consumers miss it. A dead letter moves to the end of the dead letters, so another group that
+    /// consumes them gets it again. A message of a topic without a group moves to the end of its
+    /// queue and has a new queue offset, so `tail` and broadcasting consumers get it again. If you
+    /// delete the last group of a topic, its moved jobs are appended to the topic again.
+    ///
+    /// Some messages do not move. They keep their file and all after it, and the store logs one
+    /// warning. One is a running job that is cancelled, an inner batch, or in the first 5 seconds
+    /// of its first delivery. Others are the jobs of a topic whose last consumers in the group were
+    /// orderly, and those of a group that commits offsets and has had no consumer for the topic.
+    /// The last is a message that leaves no room for the properties of a copy.
     ///
     /// With `jobs`, the file `retention.ballast` holds 256 KiB of the disk back, and with three or
     /// more log files also the size of one, at most 16 MiB. The store frees this space when the
