@@ -1,12 +1,15 @@
 //! The command line, as the user types it.
 //!
-//! Doc comments are the text of `--help`. Clap wraps it at 80 columns, or at the width of a
-//! narrower terminal. The description of a command is at its variant of [`Command`], because clap
-//! ignores the one at the struct if both have one.
+//! Doc comments are the text of `--help`, and so the reference of the tool. `-h` prints only the
+//! first paragraph of each. Clap wraps it at 80 columns, or at the width of a narrower terminal.
+//! The description of a command is at its variant of [`Command`], because clap ignores the one at
+//! the struct if both have one.
 
 mod brokers;
+mod command;
 mod doctor;
 mod groups;
+mod help;
 mod jobs;
 mod later;
 mod usage;
@@ -17,11 +20,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use cairnlog::{Due, Filter, StoreOptions};
-use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
+use clap::{ArgAction, Args, Parser, ValueEnum};
 
 pub(crate) use self::brokers::{
     DEFAULT_BROKER, DEFAULT_NAME_SERVER, FollowBroker, Handover, StockSlave,
 };
+pub(crate) use self::command::Command;
 pub(crate) use self::doctor::Doctor;
 pub(crate) use self::groups::{Consume, Groups, TopicList};
 pub(crate) use self::jobs::{Jobs, Pause, Work};
@@ -37,256 +41,21 @@ use crate::template::{Template, parse_template};
 
 /// Write, read, check and repair cairnlog stores
 ///
-/// A store is a directory of messages in the file format of Apache RocketMQ.
-///
-/// Exit status: 0 success, 1 failure or damage, 2 wrong usage, 130 after a signal.
-///
-/// Sizes can have a unit: 64K, 64MiB, "1 GB". All units are powers of 1024.
-///
-/// Times can be a date (2026-12-18), a date with the time of day ("2026-12-18 12:00" or
-/// 20261218120000), a relative time ("1h ago"), or seconds or milliseconds since 1970. They are
-/// local times unless they name a time zone (2026-12-18T12:00Z).
+/// A store is a directory of messages in the file format of Apache RocketMQ. The tool also works
+/// with the store of a broker. `cairnlog help COMMAND` explains a command with its options and
+/// limits.
 #[derive(Debug, Parser)]
 #[command(name = "cairnlog", version, disable_help_flag = true, max_term_width = 80)]
+#[command(after_long_help = help::RULES)]
 pub(crate) struct Arguments {
     /// Read store options from a broker.conf of RocketMQ
     #[arg(long, global = true, value_name = "FILE", display_order = 100)]
     pub(crate) conf: Option<PathBuf>,
-    /// Print this help
-    #[arg(short, long, global = true, display_order = 101, action = ArgAction::HelpLong)]
+    /// Print the help; -h prints a summary
+    #[arg(short, long, global = true, display_order = 101, action = ArgAction::Help)]
     help: Option<bool>,
     #[command(subcommand)]
     pub(crate) command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum Command {
-    /// Append one message per input line
-    ///
-    /// Creates the store if it does not exist. Programs can use it at the same time if
-    /// they open it with `shared`. While the command runs, the store delivers delayed
-    /// messages that are due, also those of earlier runs.
-    ///
-    /// With --format jsonl, each line is a JSON object with "body" or "body_base64".
-    /// It can also have "topic", "queue_id", "tags", "keys", "properties",
-    /// "delay", "deliver_at", "delay_level", "unique_key", "debounce_key", "expires",
-    /// "priority", "flag", "sys_flag", "born_timestamp", "born_host", "reconsume_times",
-    /// "prepared_transaction_offset" and "wait_store_ok". The other fields that
-    /// cat --json prints are ignored. If the input has the records in which delayed
-    /// messages and transactions waited, those that have ended are left out.
-    ///
-    /// Input files can have a byte-order mark, UTF-16, and the line ends CR LF or CR.
-    ///
-    /// With --acks, each acknowledged message gives one line of four numbers: input
-    /// line, physical offset, queue id, queue offset. If the file has such lines of an
-    /// earlier run, they are first moved to FILE.1, FILE.2 and so on. Any other file
-    /// that is not empty is refused.
-    Append(Append),
-    /// Print message bodies, one per line
-    ///
-    /// Prints in the order of the log. With -t and -q it prints a queue in the order
-    /// of its queue offsets. Changes nothing; the store may be in use.
-    Cat(Cat),
-    /// Find messages by key or id
-    ///
-    /// Prints the bodies, one per line, in the order of the log. Reads the key index.
-    /// Changes nothing; the store may be in use.
-    Query(Query),
-    /// Print the messages that a consumer group has not consumed yet
-    ///
-    /// Prints the bodies, one per line. A message is consumed when it is printed, and
-    /// the group resumes after it next time. If the output is a pipe, the message must also be read
-    /// from it: messages that are unread when the reader ends are redelivered next time. A crash
-    /// can also cause redeliveries.
-    ///
-    /// Other programs can use the store at the same time if they open it with `shared`.
-    /// Delayed messages that are due are delivered meanwhile.
-    Consume(Consume),
-    /// Run a command for each job
-    ///
-    /// The command gets the body as its input, and CAIRNLOG_JOB_ID, CAIRNLOG_TOPIC,
-    /// CAIRNLOG_GROUP and CAIRNLOG_ATTEMPT in its environment. No shell interprets them. Exit
-    /// status 0 acknowledges the job. Otherwise the job is retried, and the end of the command's
-    /// error output is its error.
-    ///
-    /// Each command has a process group of its own, which ends with it, and with this worker. To
-    /// end a command, the worker sends SIGTERM to that group, and SIGKILL after 5 seconds. It does
-    /// so after --time-limit, after --grace, and when the job is cancelled.
-    ///
-    /// After Ctrl-C or SIGTERM, the worker takes no more jobs, and waits for running commands. A
-    /// second signal kills them. With --preset, it creates the store if that does not exist.
-    Work(Work),
-    /// Count, list, retry, delete and cancel jobs
-    ///
-    /// Prints one line per group and topic: the number of jobs in each state, the age of the
-    /// oldest ready job, and whether it is paused. With --state, one line per job: id, topic,
-    /// state, failed attempts, since when it is ready or when it is due, process, and last error.
-    /// Retrying jobs have failed, and are scheduled or ready. Unknown values are "-", in JSON null.
-    ///
-    /// With the options that change something, programs can use the store at the same time only if
-    /// they open it with `shared`. Without them the command changes nothing.
-    Jobs(Jobs),
-    /// Let a group get no more jobs, of one topic or of any
-    ///
-    /// Its workers stay, and running jobs finish. The pause holds for all processes, and after
-    /// restarts, until `cairnlog resume`.
-    Pause(Pause),
-    /// End the pause of one topic, or all pauses of a group
-    ///
-    /// Workers that wait get jobs at once, in all processes.
-    Resume(Pause),
-    /// Keep a store open for other programs
-    ///
-    /// The first process that opens a store with `shared` is its leader, and the others are its
-    /// clients. Start this command first to make it the leader. It ends with Ctrl-C. While the
-    /// command runs, delayed messages are delivered, and old ones deleted if retention is on.
-    Serve(Serve),
-    /// List topics and their queues, or purge or delete one
-    ///
-    /// Prints one line per queue: topic, queue id, first queue offset, next queue
-    /// offset, number of messages, store time of the last message in milliseconds
-    /// since 1970. Then follow the topic's permission (4 read, 2 write), number of
-    /// read queues and number of write queues from config/topics.json. Unknown values
-    /// are "-", in JSON null.
-    ///
-    /// With --purge and --delete, the command asks first at a terminal, and programs can
-    /// use the store at the same time only if they open it with `shared`. Without them it
-    /// changes nothing, and the store may be in use.
-    Topics(TopicList),
-    /// Show or change the positions, jobs and dead letters of groups
-    ///
-    /// Prints one line per group and queue: group, topic, queue id, queue offset that
-    /// the group consumes next, first and next queue offset of the queue, and the lag: the number
-    /// of messages that the group has not consumed. Unknown values are "-", in JSON null.
-    ///
-    /// With --backlog, it prints one line per group and topic, with the number of jobs in
-    /// each state. A topic that has jobs but no group has the group "-". A terminal
-    /// gets both tables.
-    ///
-    /// With --job and the options that change something, programs can use the store at
-    /// the same time only if they open it with `shared`. Without them the command changes
-    /// nothing, and the store may be in use.
-    Groups(Groups),
-    /// Show delayed messages that are not delivered yet
-    ///
-    /// Prints one line per level: level, delay in milliseconds, queue offset that is
-    /// delivered next, number of scheduled messages, and the time when the next one is due in
-    /// milliseconds since 1970. Unknown values are "-", in JSON null. The levels are those of
-    /// --conf, or else RocketMQ's.
-    ///
-    /// Changes nothing; the store may be in use.
-    Delays(Delays),
-    /// Cancel delayed messages before their delivery
-    ///
-    /// Consumers never get them. The exit status is 1 if no undelivered delayed message has this
-    /// key. With --ready, a job that is running is not counted: it finishes, but is not retried.
-    Cancel(Cancel),
-    /// Show the append and sync metrics of a running program
-    ///
-    /// Prints one line per metric, with count, p50, p99 and maximum since the program opened the
-    /// store. With --follow, one line per second.
-    ///
-    /// Changes nothing, and costs the program nothing.
-    Stats(Stats),
-    /// Show a store in the browser
-    ///
-    /// Prints an address, and serves a page there until Ctrl-C: jobs, problems, throughput,
-    /// latency, groups, topics and messages. The address gives access to all messages.
-    ///
-    /// Without --allow-changes the command changes nothing. The store may be in use or
-    /// damaged.
-    Web(Web),
-    /// Show the replication status and lag of a store
-    ///
-    /// Prints one line per connected slave, or one about the master of a slave: the role of
-    /// the store, the end of its log, address and end of the other machine, and the lag of the
-    /// slave, in bytes and milliseconds. Unknown values are "-", in JSON null.
-    ///
-    /// Changes nothing. A program must have the store open with the option role.
-    Replication(List),
-    /// Keep a copy of the store of a running RocketMQ broker
-    ///
-    /// Copies the whole log, then what is new, until you press Ctrl-C. If you start it again,
-    /// it resumes where it stopped. All commands can read the copy meanwhile.
-    FollowBroker(FollowBroker),
-    /// Prepare a store so that a RocketMQ broker can continue with it
-    ///
-    /// Writes broker.conf to the store, with the sizes of its files, and the settings of
-    /// its topics and groups. Prints how to start the broker. The way back needs no command.
-    Handover(Handover),
-    /// Let a broker of RocketMQ copy a store, and serve its messages to consumers
-    ///
-    /// Writes the configuration of a name server and of a slave to TARGET, and prints how to start
-    /// them. When the slave runs, the command tells it where its master is. Do this again
-    /// after each start of the slave.
-    ///
-    /// A program must have the store open with the option role = async_master.
-    StockSlave(StockSlave),
-    /// Delete old messages
-    ///
-    /// Deletes whole log files, oldest first, but never the newest. The rules are
-    /// --max-age, --max-bytes, --before and --consumed; a file is deleted if one of them applies.
-    /// Without a rule, files older than 72 hours are deleted, or what --conf says; at a terminal,
-    /// the command then asks first. Try it with --dry-run first.
-    ///
-    /// Programs can use the store at the same time if they open it with `shared`. With
-    /// --dry-run, the command changes nothing, and the store may be in use.
-    Retain(Retain),
-    /// Show the contents of a store's files
-    ///
-    /// Changes nothing; the store may be in use or damaged.
-    Inspect(Inspect),
-    /// Check all files of a store
-    ///
-    /// Prints one line per finding, then a summary. The exit status is 1 if there is a
-    /// finding. Changes nothing; the store may be in use.
-    Verify(Verify),
-    /// Copy a store, also while a program writes to it
-    ///
-    /// DEST becomes a store of its own, with all messages whose append had returned when the
-    /// copying began, with topics and the positions of groups. If DEST has an older copy, only what
-    /// is new is copied. If the command fails or is stopped, an older copy stays usable; run it
-    /// again to resume.
-    ///
-    /// Changes nothing in DIR; the store may be in use. To restore, copy the copy back to a path
-    /// that does not exist.
-    Backup(Backup),
-    /// Recover a store after a crash, and report what was done
-    ///
-    /// Opening a store does the same, so that this command is needed only to see the
-    /// report, or to cut a damaged log with --truncate. No other process may have the
-    /// store open for writing, except with --dry-run.
-    Recover(Recover),
-    /// Measure appends per second and their latency
-    ///
-    /// Measures in a new directory inside DIR, and deletes it at the end.
-    Bench(Bench),
-    /// Check that a disk and its system can hold a store
-    ///
-    /// Tries locks, syncs, mappings, sparse files, sharing and recovery after a kill. Prints one
-    /// line per check, in a report that can go into a bug report. The exit status is 1 if a check
-    /// has failed. The command cannot test power failures.
-    ///
-    /// Works in a new directory inside DIR, and deletes it at the end. Changes nothing else.
-    Doctor(Doctor),
-    /// List all options of a store, as a file for --conf
-    ///
-    /// Each option has its default. To change one, remove the # before its name.
-    Options,
-    /// Print what a shell needs to complete commands and options
-    ///
-    /// For bash, save it as ~/.local/share/bash-completion/completions/cairnlog
-    Completions {
-        /// The shell
-        shell: clap_complete::Shell,
-    },
-    /// Print the manual page of a command, or of the whole tool
-    ///
-    /// To read it: cairnlog man cat | man -l -
-    Man {
-        /// The command
-        command: Option<String>,
-    },
 }
 
 /// When an append is acknowledged.
@@ -364,6 +133,8 @@ pub(crate) struct Append {
           conflicts_with_all = ["deliver_at", "delay_level"])]
     pub(crate) delay: Option<Due>,
     /// Deliver at this time, for example "tomorrow 9:00" or "2026-12-31 18:30"
+    ///
+    /// It also takes 9:00 (the next time it is nine), "monday 9:00" and 2026-12-31T18:30+01:00.
     #[arg(long, value_name = "TIME", value_parser = parse_deliver_at,
           conflicts_with = "delay_level")]
     pub(crate) deliver_at: Option<Due>,
@@ -407,6 +178,9 @@ pub(crate) struct Append {
     #[arg(long)]
     pub(crate) pool: bool,
     /// Appends per thread that can wait for acknowledgement at a time
+    ///
+    /// Durable appends are faster with more of them, or with more threads, because one sync then
+    /// serves many messages.
     #[arg(long, value_name = "N", default_value_t = 1,
           value_parser = clap::value_parser!(u32).range(1..=1 << 20))]
     pub(crate) inflight: u32,
@@ -417,13 +191,26 @@ pub(crate) struct Append {
     /// Do not wait for the sync of a store with --flush sync
     #[arg(long)]
     pub(crate) no_wait: bool,
-    /// Size of the log files of a new store, for example 64M; default 1G, or as in the preset
+    /// Size of the log files of a new store, from 64K to 1G; default 1G, or as in the preset
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     pub(crate) segment_size: Option<usize>,
     /// Format of the input
+    ///
+    /// With jsonl, each line is a JSON object with "body", or "body_base64" for bytes that are not
+    /// text. It can also have "topic", "queue_id", "tags", "keys", "properties", "delay",
+    /// "deliver_at", "delay_level", "unique_key", "debounce_key", "expires", "priority", "flag",
+    /// "sys_flag", "born_timestamp", "born_host", "reconsume_times", "prepared_transaction_offset"
+    /// and "wait_store_ok". The other fields that cat prints in JSON are ignored.
+    ///
+    /// Such a line has at most six times max_message_size_bytes and 1 MiB. The scheduled messages
+    /// of an input have at most 2 GiB together.
     #[arg(long, default_value = "lines", ignore_case = true)]
     pub(crate) format: Format,
     /// Write a line to this file for each acknowledged message
+    ///
+    /// The line has four numbers: input line, physical offset, queue id, queue offset. If the file
+    /// has such lines of an earlier run, they are first moved to FILE.1, FILE.2 and so on. Any
+    /// other file that is not empty is refused.
     #[arg(long, value_name = "FILE|-")]
     pub(crate) acks: Option<PathBuf>,
     /// Print the id of each acknowledged message, for cancel, query --id and groups --job
@@ -452,9 +239,11 @@ pub(crate) struct Cat {
     #[arg(short, long, value_name = "N", requires = "topic")]
     pub(crate) queue: Option<i32>,
     /// Start at this physical offset, where a record must begin
+    ///
+    /// If none begins there, the command starts at the next one, and ends with exit status 1.
     #[arg(long, value_name = "PHYS")]
     pub(crate) from_offset: Option<u64>,
-    /// Start at this queue offset
+    /// Start at this queue offset; needs -t and -q
     #[arg(long, value_name = "N", requires = "queue")]
     pub(crate) from_queue_offset: Option<u64>,
     /// Start at this store time, for example 2026-12-18 or "1h ago"
@@ -502,6 +291,8 @@ pub(crate) struct MessageShape {
     #[arg(long)]
     pub(crate) json: bool,
     /// Print these fields, for example '{keys}: {body}'; the names are those of --json
+    ///
+    /// {properties.NAME} is a property.
     #[arg(long, value_name = "TEMPLATE", conflicts_with = "json", value_parser = parse_template)]
     pub(crate) format: Option<Template>,
 }
@@ -583,7 +374,7 @@ pub(crate) struct Retain {
     /// Delete files that end at or before this physical offset
     #[arg(long, value_name = "OFFSET")]
     pub(crate) before: Option<u64>,
-    /// Delete files whose messages all groups have consumed
+    /// Delete files whose messages all groups have consumed; has no dry run
     #[arg(long, conflicts_with = "dry_run")]
     pub(crate) consumed: bool,
     /// Only report; change nothing
@@ -619,7 +410,7 @@ pub(crate) struct Stats {
     /// Print a line per second until Ctrl-C, or until the store is closed
     #[arg(long, conflicts_with = "prometheus")]
     pub(crate) follow: bool,
-    /// Print all metrics in the text format of Prometheus
+    /// Print all metrics in the text format of Prometheus, also the gauges of jobs
     #[arg(long, conflicts_with = "json")]
     pub(crate) prometheus: bool,
     /// Print one JSON object per line
@@ -713,6 +504,12 @@ pub(crate) struct Recover {
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Cut the log at a damaged record, also if good ones follow
+    ///
+    /// All messages after it are lost, but lost+found/ has their bytes. Open all readers again
+    /// afterwards.
+    ///
+    /// Damage in the part of the log that the checkpoint says is good is only reported, because all
+    /// other messages can still be read. After a clean shutdown, that is the whole log.
     #[arg(long)]
     pub(crate) truncate: bool,
     /// Print the report as a JSON object
@@ -743,7 +540,10 @@ pub(crate) struct Bench {
     /// Time to measure, in seconds
     #[arg(long, value_name = "N", default_value_t = 5.0, value_parser = parse_seconds)]
     pub(crate) seconds: f64,
-    /// Measure the limit of the machine, too, in turns with the appends
+    /// Measure a baseline of the machine, too, in turns with the appends
+    ///
+    /// The baseline does the least work with the same result: for a durable append one write and
+    /// one sync, for others one copy and one CRC of the body.
     #[arg(long)]
     pub(crate) floor: bool,
     /// Print the result as a JSON object

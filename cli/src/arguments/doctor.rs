@@ -9,6 +9,8 @@ use super::values::parse_milliseconds;
 #[derive(Debug, Args)]
 pub(crate) struct Doctor {
     /// A directory on the disk to check; it may be a store that is in use
+    ///
+    /// It must exist, have 128 MiB free, and not be inside a store.
     pub(crate) dir: PathBuf,
     /// A step that takes longer counts as a hang; a bare number is milliseconds
     #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = parse_timeout)]

@@ -27,6 +27,8 @@ pub(crate) struct Member {
     #[command(flatten)]
     filter: FilterArguments,
     /// Set an option of the consumer, for example group_rate=10/m; repeat it for several
+    ///
+    /// It takes every option of consumers in the manual, such as retry_delays=30s,5m,1h.
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parse_named)]
     named: Vec<(String, String)>,
 }
@@ -129,6 +131,9 @@ pub(crate) struct Groups {
     #[arg(long, group = "action", requires = "group", conflicts_with = "queue")]
     pub(crate) dead_letters: bool,
     /// Set the queue offset that the group consumes next
+    ///
+    /// This concerns all queues of the topic, or with -q one. The value last skips all unconsumed
+    /// messages. A time such as today needs no @, but one in seconds or milliseconds does.
     #[arg(long, value_name = "first|last|OFFSET|@TIME", group = "action", requires = "group",
           requires = "topic", value_parser = parse_reset)]
     pub(crate) reset_to: Option<ResetTo>,

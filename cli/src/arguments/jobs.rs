@@ -37,6 +37,8 @@ pub(crate) struct Jobs {
     #[arg(long, group = "which", conflicts_with = "change")]
     pub(crate) workers: bool,
     /// Make the jobs of --state or --id ready now: dead, retrying or scheduled ones
+    ///
+    /// The exit status is 1 if the job with this id is neither dead nor scheduled.
     #[arg(long, group = "change", visible_alias = "run-now")]
     pub(crate) retry: bool,
     /// Delete the jobs of --state, or the dead letter of --id
@@ -105,6 +107,8 @@ pub(crate) struct Work {
     #[arg(long, value_name = "TIME", value_parser = parse_expires)]
     pub(crate) grace: Option<Duration>,
     /// Stop when there was no job for this time, for example 0 or 5m
+    ///
+    /// Without this option, the worker waits for jobs until Ctrl-C.
     #[arg(long, value_name = "TIME", value_parser = parse_expires)]
     pub(crate) idle: Option<Duration>,
     #[command(flatten)]

@@ -21,6 +21,8 @@ pub(crate) struct Delays {
     pub(crate) dir: PathBuf,
     /// List the messages instead: when they are due, topic, queue id, keys,
     /// schedule, body
+    ///
+    /// In a schedule, _ stands for a space.
     #[arg(short, long)]
     pub(crate) list: bool,
     /// List only messages that will go to this topic

@@ -10,12 +10,18 @@ pub(crate) struct Web {
     /// Directory of the store
     pub(crate) dir: PathBuf,
     /// Port, IP address, or both; default 127.0.0.1:10980, or a free port if that is in use
+    ///
+    /// With 0.0.0.0, other machines can connect, without encryption.
     #[arg(long, value_name = "ADDRESS", value_parser = parse_listen)]
     pub(crate) listen: Option<SocketAddr>,
     /// A name by which browsers reach this machine; IP addresses and localhost need none
     #[arg(long = "host", value_name = "NAME")]
     pub(crate) hosts: Vec<String>,
     /// Print a second address, whose page can pause, retry, cancel and delete in a shared store
+    ///
+    /// This address has a token of its own. Its page can also run a job now and set the position of
+    /// a group, and first says what a change will do. The store must have the preset jobs, or a
+    /// program must have it open with `shared`.
     #[arg(long)]
     pub(crate) allow_changes: bool,
 }
