@@ -1,4 +1,4 @@
-//! Floors: the speed of the machine without a store.
+//! Baselines: the speed of the machine without a store.
 
 use std::fs::File;
 use std::path::Path;

@@ -49,7 +49,7 @@ impl Case for Groups {
 }
 
 impl Groups {
-    /// The floor: reads the queue.
+    /// The baseline: reads the queue.
     fn read_all(&self) -> Result<f64> {
         let (started, mut next) = (Instant::now(), 0);
         while next < i64::try_from(self.amounts.consumed)? {

@@ -21,7 +21,7 @@ const HIT: Figure = Figure {
     target: None,
 };
 
-/// A store, and the data that its floor loads.
+/// A store, and the data that its baseline loads.
 struct Keys {
     amounts: Amounts,
     store: TemporaryStore,

@@ -1,8 +1,8 @@
 //! Measures reading, key queries, tails and groups.
 //!
-//! Each figure has a floor: the speed of the machine without a store, measured in the same round.
-//! Machines are shared, so only the ratio of the two can be compared. The program prints one JSON
-//! object per figure.
+//! Each figure has a baseline: the speed of the machine without a store, measured in the same
+//! round. Machines are shared, so only the ratio of the two can be compared. The program prints one
+//! JSON object per figure.
 #![deny(unsafe_code)]
 
 mod amounts;
@@ -29,7 +29,7 @@ use report::Report;
 /// The result of a function that can fail in any way.
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
-/// Measures reading, key queries, tails and groups, each with its floor.
+/// Measures reading, key queries, tails and groups, each with its baseline.
 #[derive(Debug, Parser)]
 struct Arguments {
     /// The directory for the stores. They are removed afterwards.
@@ -48,7 +48,7 @@ struct Arguments {
 
 /// A part that is measured in rounds.
 trait Case {
-    /// Measures one round: floors and figures in turn.
+    /// Measures one round: baselines and figures in turn.
     fn round(&mut self, report: &mut Report) -> Result<()>;
 }
 

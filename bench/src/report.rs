@@ -8,9 +8,9 @@ use serde::Serialize;
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Figure {
     pub(crate) name: &'static str,
-    /// The unit of the figure and of its floor. A higher value is better, unless it is a time.
+    /// The unit of the figure and of its baseline. A higher value is better, unless it is a time.
     pub(crate) unit: &'static str,
-    /// The work that the floor does.
+    /// The work that the baseline does.
     pub(crate) floor: &'static str,
     /// The target for the figure.
     pub(crate) target: Option<Target>,
@@ -24,7 +24,7 @@ pub(crate) enum Target {
     AtLeast(f64),
     /// At most this value, in the figure's unit.
     AtMost(f64),
-    /// At least this multiple of the floor.
+    /// At least this multiple of the baseline.
     RatioAtLeast(f64),
 }
 
@@ -38,7 +38,7 @@ impl Target {
     }
 }
 
-/// Figures and floors of every round.
+/// Figures and baselines of every round.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     rows: Vec<(Figure, Vec<Sample>)>,
@@ -66,7 +66,7 @@ struct Row {
     value: Spread,
     floor_name: &'static str,
     floor: Spread,
-    /// The figure divided by the floor of the same round.
+    /// The figure divided by the baseline of the same round.
     ratio: Spread,
     target: Option<Target>,
     met: Option<bool>,
@@ -137,7 +137,7 @@ mod tests {
     #[test]
     fn a_ratio_is_that_of_each_round() {
         let mut report = Report::default();
-        // In a slow round, the floor is slow, too.
+        // In a slow round, the baseline is slow, too.
         for (value, floor) in [(6.0, 10.0), (60.0, 100.0), (3.0, 6.0)] {
             report.add(FIGURE, value, floor);
         }

@@ -71,7 +71,7 @@ impl Key {
 }
 
 /// The options that all stores in this benchmark have. They compute the CRC of each record. The
-/// floors compute only that of the body, and only if their names say so.
+/// baselines compute only that of the body, and only if their names say so.
 pub(crate) fn options() -> StoreOptions {
     let mut options = StoreOptions::default();
     options.schedule_enable = false;
@@ -155,8 +155,8 @@ pub(crate) fn touch_memory(bytes: usize) {
 /// Does some work and returns how often it did it.
 pub(crate) type Pass<'a> = dyn FnMut() -> Result<u64> + 'a;
 
-/// The rates per second of a figure and of its floor. Both alternate until `turn` is over, so that
-/// other work of the machine affects them in the same way.
+/// The rates per second of a figure and of its baseline. Both alternate until `turn` is over, so
+/// that other work of the machine affects them in the same way.
 pub(crate) fn rates(
     turn: Duration,
     figure: &mut Pass<'_>,

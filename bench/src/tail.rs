@@ -97,7 +97,7 @@ impl Gate {
     }
 }
 
-/// The floor: wakes a thread, again and again.
+/// The baseline: wakes a thread, again and again.
 fn ping(count: usize) -> Result<Latencies> {
     let (sent, gate) = (Sent::new(count), Gate::default());
     thread::scope(|scope| {

@@ -1,5 +1,5 @@
-"""Measures appends of threads: with `cairnlog bench`, which measures their floor in turn with them,
-and with the same work for other stores."""
+"""Measures appends of threads: with `cairnlog bench`, which measures their baseline in turn with
+them, and with the same work for other stores."""
 
 from __future__ import annotations
 

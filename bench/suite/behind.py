@@ -1,5 +1,5 @@
 """Measures reading, tails and groups with `cairnlog-bench`. That program takes several turns with
-its floor. Their median is the figure of one round here."""
+its baseline. Their median is the figure of one round here."""
 
 from __future__ import annotations
 

@@ -31,7 +31,7 @@ def verdict(ratio: Spread) -> str:
 
 
 def comparison(name: str, unit: str, ours: Sequence[float], theirs: Sequence[float]) -> Row:
-    """Compares cairnlog with a floor, a peer or another build, round by round. A `speed` above 1
+    """Compares cairnlog with a baseline, a peer or another build, round by round. A `speed` above 1
     means that cairnlog is better, also if the unit is a time."""
     pairs = zip(ours, theirs, strict=True)
     speed = spread([other / own if unit in COSTS else own / other for own, other in pairs])
@@ -53,7 +53,7 @@ def row(
     target: dict[str, float] | None = None,
 ) -> Row:
     """Makes the row of one figure. `values` and `floors` have one number for each round. `target`
-    has one key: `at_least`, `at_most`, or `ratio_at_least` for the speed relative to the floor."""
+    has one key: `at_least`, `at_most`, or `ratio_at_least` for the ratio to the baseline."""
     made: Row = {
         "name": name,
         "unit": unit,

@@ -36,7 +36,7 @@ def measure(kind: str, count: int, context: Context) -> Result:
 
 
 def cases(context: Context) -> list[Case]:
-    """For each number of processes, one case for cairnlog, for its floor and for each store."""
+    """For each number of processes, one case for cairnlog, for its baseline and for each store."""
     made = []
     for count in COUNTS:
         group = title(count)

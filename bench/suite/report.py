@@ -9,7 +9,7 @@ from .cases import ROOT
 from .figures import LATENCIES, Row, Spread
 
 # The main table of this page chooses the rows of the first table here, and gives their limits.
-PAGE = ROOT / "docs" / "performance.md"
+PAGE = ROOT / "bench" / "README.md"
 MAIN_HEADER = ["Work", "cairnlog", "Range", "Fastest other store", "Speed / its speed"]
 MAIN_HEADER += ["Speed / floor", "What limits it"]
 AGAINST_HEADER = ["Work", "This build", "Range", "Other build", "Range", "Speed / its speed"]
@@ -99,7 +99,7 @@ def against_lines(rows: list[Row]) -> Iterator[list[str]]:
 
 
 def all_lines(rows: list[Row]) -> Iterator[list[str]]:
-    """For each row, the lines of cairnlog, its floor, and the other stores."""
+    """For each row, the lines of cairnlog, its baseline, and the other stores."""
     for row in rows:
         unit = row["unit"]
         own = [row.get("guarantee", ""), str(len(row["values"])), *reached(row["value"], unit)]

@@ -148,7 +148,7 @@ def measured(way: Counter | None, command: Command, seconds: float) -> Result:
 
 
 def counted(result: Result, syncs: int) -> Result:
-    """The syncs and records of the store in one run. With synchronous flush, the floor makes one
+    """The syncs and records of the store in one run. With synchronous flush, the baseline makes one
     sync for each of its records. These syncs are subtracted."""
     floors = (result.get("floor_messages") or 0) if result["mode"] == "sync" else 0
     records = result.get("appended", result["messages"])
