@@ -14,7 +14,7 @@ OUTSIDE = {"lib", "tests", "fuzzing"}
 
 def layers() -> dict[str, list[str]]:
     """Returns the folders in the order of the table, each with the modules that it names."""
-    page = (ROOT / "docs" / "architecture.md").read_text()
+    page = (ROOT / "docs" / "internals" / "architecture.md").read_text()
     table = page.partition("| In `core/src/` |")[2].partition("\n\n")[0]
     rows = (line.split("|") for line in table.splitlines()[2:])
     return {row[1].strip(" `"): re.findall(r"`(\w+)`", row[2]) for row in rows}
