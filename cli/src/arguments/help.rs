@@ -151,5 +151,6 @@ pub(super) const RECOVER: &str = "Examples:
 
 pub(super) const OPTIONS: &str = "Examples:
   $ cairnlog options > store.conf
+  $ echo max_message_size_bytes=8M >> store.conf
   $ cairnlog --conf store.conf cat data -t orders --last 1
   melon";
