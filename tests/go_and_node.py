@@ -2,8 +2,8 @@
 
     make go-and-node
 
-Also checks the trap of each language that ffi/examples/README.md describes, with a changed copy of the
-example. Packages and caches are in target/go-and-node.
+Also checks the trap of each language that ffi/examples/README.md describes, with a changed copy
+of the example. Packages and caches are in target/go-and-node.
 
 SPDX-License-Identifier: Apache-2.0
 """

@@ -77,3 +77,13 @@ def test_a_job_is_sent_a_failed_one_backs_off_and_the_backup_has_the_nightly_job
     assert counts in [f"{ready} ready, 0 running, {2 - ready} scheduled\n" for ready in range(3)]
     nightly = tool("delays", "backup", "--list", "-t", "mails")
     assert [job["every"] for job in nightly if job["keys"]] == ["0 3 * * * Europe/Berlin"]
+
+    if language == "java":
+        repair = java_program(CHECKOUT / "java/examples/mailer/Repair.java", tmp_path)
+    elif language in ("c", "cc"):
+        repair = c_program(CHECKOUT / f"ffi/examples/mailer/repair.{language}", tmp_path)
+    else:
+        return
+    (failed,) = run(repair, tmp_path).splitlines()
+    assert failed.endswith(" is no address")
+    assert "bob" not in [job["body"] for job in tool("delays", "data", "--list")]

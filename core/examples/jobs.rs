@@ -1,4 +1,4 @@
-//! Jobs that are delayed, recurring or deduplicated, or have a TTL or a priority.
+//! Jobs that are delayed, recurring or deduplicated, have a TTL or a priority, or fail.
 //!
 //! ```sh
 //! cargo run --example jobs -- DIRECTORY
@@ -7,11 +7,13 @@
 
 use std::time::{Duration, SystemTime};
 
-use cairnlog::{DelayQuery, Message, Store, StoreOptions};
+use cairnlog::{ConsumerOptions, DelayQuery, JobSet, Message, Preset, Store, StoreOptions};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let directory = std::env::args().nth(1).ok_or("usage: jobs DIRECTORY")?;
-    let store = Store::open(directory, &StoreOptions::default())?;
+    let mut options = StoreOptions::default();
+    options.preset = Preset::Jobs;
+    let store = Store::open(directory, &options)?;
 
     let job = Message::new("mails", b"remind Ada").keys(&["ada"]);
     store.append(&job.delay(Duration::from_secs(90)))?;
@@ -45,6 +47,28 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     store.create_priority_topic("tasks", 3)?;
     store.append(&Message::new("tasks", b"clean up"))?;
     store.append(&Message::new("tasks", b"call Ada back").priority(2))?;
+
+    fail_one(&store)?;
+    repair(&store)?;
     store.close()?;
+    Ok(())
+}
+
+/// Makes the first job a dead letter.
+fn fail_one(store: &Store) -> cairnlog::Result<()> {
+    let worker = store.consumer("senders", ConsumerOptions::of_topic("mails"))?;
+    for job in worker.poll(1, Duration::from_secs(60))? {
+        job.note_error("no address");
+        job.give_up()?;
+    }
+    Ok(())
+}
+
+fn repair(store: &Store) -> cairnlog::Result<()> {
+    for job in store.jobs("senders", "mails", JobSet::Dead) {
+        let job = job?;
+        println!("{}: {}", job.message.text()?, job.error.as_deref().unwrap_or_default());
+    }
+    store.retry_jobs("senders", "mails", JobSet::Dead)?; // when you have fixed the cause
     Ok(())
 }

@@ -71,7 +71,8 @@ int main(int argc, char **argv) {
     }
     cairn_error *error = NULL;
     cairn_store *store = NULL;
-    must(cairn_store_open(cairn_str_from(argv[1]), NULL, &store, &error), &error);
+    cairn_str options = CAIRN_STR("preset=jobs");
+    must(cairn_store_open_with(cairn_str_from(argv[1]), options, &store, &error), &error);
 
     cairn_str ada = CAIRN_STR("ada");
     cairn_message soon = CAIRN_MESSAGE("mails", "remind Ada");

@@ -53,7 +53,7 @@ fn work_in_group() {
 #[test]
 fn jobs() {
     let waiting = "2 jobs wait\nremind Ada\nremind Bob\n1 cancelled\n";
-    assert_eq!(run("jobs"), format!("{waiting}appended\nrepeated\n"));
+    assert_eq!(run("jobs"), format!("{waiting}appended\nrepeated\ninvoice 42: no address\n"));
 }
 
 #[test]

@@ -44,6 +44,8 @@ int main(void) {
             if (send_mail(job.body)) {
                 must(cairn_delivery_acknowledge(worker, jobs, index, NULL, &error), &error);
             } else {
+                cairn_str reason = CAIRN_STR("the body is no address");
+                must(cairn_delivery_note_error(jobs, index, reason, &error), &error);
                 must(cairn_delivery_retry_later(worker, jobs, index, NULL, &error), &error);
             }
         }

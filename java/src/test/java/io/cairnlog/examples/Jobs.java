@@ -5,6 +5,8 @@ import io.cairnlog.CairnStore;
 import io.cairnlog.DelayedMessage;
 import io.cairnlog.DelayedMessages;
 import io.cairnlog.Message;
+import io.cairnlog.Preset;
+import io.cairnlog.StoreOptions;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
@@ -21,7 +23,8 @@ public final class Jobs {
    * @param arguments the store's directory
    */
   public static void main(String[] arguments) {
-    try (CairnStore store = CairnStore.open(Path.of(arguments[0]))) {
+    StoreOptions options = StoreOptions.builder().preset(Preset.JOBS).build();
+    try (CairnStore store = CairnStore.open(Path.of(arguments[0]), options)) {
       Message.Builder ada = Message.builder("mails", "remind Ada").keys("ada");
       store.append(ada.delay(Duration.ofSeconds(90)).build());
 
