@@ -23,17 +23,61 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! The durability of an acknowledged message depends on the options:
-//!
-//! | Store | `append` returns when the message is | It survives |
-//! |---|---|---|
-//! | [`FlushMode::Async`] (default) | in the page cache | a crash of the process |
-//! | the same with `transient_store_pool_enable` | in a private buffer | nothing until committed |
-//! | [`FlushMode::Sync`] | synced to the device | a power failure |
-//! | the same with `wait_store_ok` false | in the page cache | a crash of the process |
+//! By default, an append that has returned survives a crash of the process. After [`Store::flush`],
+//! or with [`FlushMode::Sync`], it also survives a power failure. The manual's page "Concepts" has
+//! the exact guarantees. For a job queue, set the option `preset` to [`Preset::Jobs`].
 //!
 //! There are two kinds of offset. A [`PhysicalOffset`] is a byte position in the log; a
 //! [`QueueOffset`] is the index of a message in its queue.
+//!
+//! # Lifetimes
+//!
+//! A [`Message`] borrows its topic, body and keys until the append call returns, also for
+//! [`Store::append_async`].
+//!
+//! A [`MessageView`] shows the bytes of a message in the mapped log file. It has no lifetime: you
+//! can keep it, and send it to another thread, also after the store was closed or retention removed
+//! the file. The file keeps its disk space until the last view is dropped. To keep a message for
+//! long, copy its body.
+//!
+//! # Threads and closing
+//!
+//! [`Store`], [`StoreReader`] and [`Consumer`] are `Send` and `Sync`, and need no lock around them.
+//!
+//! Call [`Store::close`] at the end. Dropping the store closes it, too, but only logs failures.
+//! After that, calls of its consumers, its transactions and each [`QueueAppender`] fail with
+//! [`Status::StoreClosed`]. [`std::process::exit`], and a signal that ends the process, drop
+//! nothing.
+//!
+//! # Async tasks
+//!
+//! Futures and streams work with every runtime, and a waiting task costs no thread. All other calls
+//! that wait block their thread. In a task, run them with `spawn_blocking` or its like.
+//!
+//! | Call | Waits until |
+//! |---|---|
+//! | [`Store::append_async`], [`Store::begin_append`] | the message is as safe as after `append` |
+//! | [`Store::begin_flush`] | all messages so far are durable |
+//! | [`Store::wait_durable_async`] | all messages up to a physical offset are durable |
+//! | [`Store::wait_dispatched_async`] | all messages up to a physical offset are in their queues |
+//! | [`Store::wait_message_async`] | a queue has a message |
+//! | [`Store::wait_readable_async`] | the log has a message at a physical offset |
+//! | [`Store::tail_async`] | a queue has its next message; the stream ends when the store closes |
+//!
+//! The message of an append is in the log when the call returns. If you drop the [`Pending`] or the
+//! [`AppendFuture`], you do not learn whether its sync failed. A thread can wait for both, too.
+//!
+//! [`Consumer::poll_async`] returns messages, or a future that ends when there may be some. Poll
+//! again then, and also at the time that [`ConsumerWait::due`] returns.
+//!
+//! # Later versions
+//!
+//! Later versions can add options, statuses and outcomes. So that your program still compiles:
+//!
+//! - Begin with `StoreOptions::default()` or [`ConsumerOptions::of_topic`], and set fields. A
+//!   struct literal does not compile.
+//! - Begin with [`Message::new`] and `PushOptions::default()`.
+//! - Give each `match` on a [`Status`] or a [`ReadOutcome`] an arm for `_`.
 #![deny(unsafe_code)]
 #![cfg_attr(
     not(feature = "cluster"),

@@ -57,6 +57,9 @@ pub unsafe extern "C" fn cairn_store_queue_range(
 /// Gives the queue offset of the message that was stored around a time, in milliseconds since the
 /// Unix epoch. `boundary` is a `cairn_time_boundary`. The result is -1 if the queue has never had a
 /// message.
+///
+/// After the clock was set back, new messages get the store time of the newest message, until the
+/// clock has reached it. A search finds such a message for each time since its born time.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_offset_at_time(

@@ -17,6 +17,9 @@ import javax.sql.DataSource;
  *
  * <p>The database is SQLite, PostgreSQL or MariaDB. Any thread may call any method, and any number
  * of processes may run a relay.
+ *
+ * <p>A relay borrows a connection of the data source for each pass, and sets {@code READ COMMITTED}
+ * itself.
  */
 public final class Outbox implements AutoCloseable {
   private final CairnStore store;

@@ -296,6 +296,9 @@ public abstract class ReadableStore extends NativeHandle {
   /**
    * Finds the message of a queue that was stored around a time.
    *
+   * <p>After the clock was set back, new messages get the store time of the newest message, until
+   * the clock has reached it. A search finds such a message for each time since its born time.
+   *
    * @param time the time; the store's times have milliseconds
    * @param boundary whether to find the first message from this time on, or the last one up to it
    * @return its queue offset; empty if the queue has never had a message
