@@ -109,13 +109,16 @@ class Deployment(Scenario):
         self.judge.figures["processes killed that charge"] = killed
         self.judge.tallies.append(Tally("billing", charged, AT_WORK * killed))
 
-    async def play(self) -> None:
-        for example in (CHECKOUT / "python" / "examples").glob("web_*.py"):
-            shutil.copy(example, self.folder)
-        # The judge reads all orders in the log. The applications inherit this setting.
+    def create_store(self) -> None:
+        """The judge reads all orders in the log. The applications inherit the setting for that."""
         with cairnlog.Store.open(self.store, preset="jobs", retention_enable=False) as store:
             for group in ("billing", *self.other_groups):
                 store.consumer(group, self.topic).close()
+
+    async def play(self) -> None:
+        for example in (CHECKOUT / "python" / "examples").glob("web_*.py"):
+            shutil.copy(example, self.folder)
+        self.create_store()
         with chdir(self.folder):
             await self.deploy()
             self.tell_judge()
@@ -144,6 +147,9 @@ class Kill(Deployment):
 
 class Cron(Deployment):
     """Starts jobs that overlap."""
+
+    def create_store(self) -> None:
+        """Leaves that to the jobs, which all try it at once. They name no preset."""
 
     async def deploy(self) -> None:
         for _ in range(self.rounds):
