@@ -1,4 +1,4 @@
-"""Modules of the engine use only those above them in the table of docs/internals/architecture.md."""
+"""Engine modules use only those above them in the table of docs/internals/architecture.md."""
 
 from __future__ import annotations
 

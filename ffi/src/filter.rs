@@ -25,6 +25,8 @@ impl cairn_filter {
 /// empty text is a filter for all messages. An expression that compares something, for example
 /// `weight > 5`, is a condition as for `cairn_filter_from_sql`.
 ///
+/// Such a condition also selects the messages that have its whole text as their tag.
+///
 /// Gives `CAIRN_STATUS_FILTER_ILLEGAL` if the expression names no tag, compares something but is no
 /// correct condition, is longer than 64 KiB, or is not UTF-8.
 #[unsafe(no_mangle)]

@@ -44,6 +44,8 @@ impl Filter {
     /// "" select every message. An expression that compares something, such as "weight > 5", is a
     /// condition as for `sql`.
     ///
+    /// Such a condition also selects the messages that have its whole text as their tag.
+    ///
     /// Raises FilterError if the expression has no tag, if it compares something but is no correct
     /// condition, or if it is longer than 64 KiB.
     #[staticmethod]

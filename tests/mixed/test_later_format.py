@@ -1,7 +1,7 @@
 """What the last release offers to a later format that must keep it out.
 
-docs/internals/architecture.md has the rule that follows from them. No later format exists yet, so the tests
-add its marker to a store of this checkout, and imitate the greeting of its leader.
+docs/internals/architecture.md has the rule that follows from them. No later format exists yet, so
+the tests add its marker to a store of this checkout, and imitate the greeting of its leader.
 
 SPDX-License-Identifier: Apache-2.0
 """

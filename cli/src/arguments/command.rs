@@ -60,6 +60,10 @@ pub(crate) enum Command {
     ///
     /// Other programs can use the store at the same time if they open it with `shared`. Delayed
     /// messages that are due are delivered meanwhile.
+    ///
+    /// On macOS, what the next program reads from a pipe just before it ends is not acknowledged,
+    /// so it is redelivered. Use --max there, with a program that waits for the end of its input,
+    /// not head. A message for a named pipe is acknowledged there when it is written.
     #[command(after_long_help = help::CONSUME)]
     Consume(Consume),
     /// Run a command for each job
@@ -210,6 +214,9 @@ pub(crate) enum Command {
     ///
     /// If groups consume more than 1,000 topics, their figures are refreshed less often. What
     /// retention has deleted, and new messages in light queues, can then take many minutes to show.
+    ///
+    /// The store of a broker shows no latencies, syncs or processes. A queue shows up to 8
+    /// processes, with the ids that they have in their container.
     Web(Web),
     /// Show the replication status and lag of a store
     ///
@@ -224,20 +231,50 @@ pub(crate) enum Command {
     ///
     /// Copies the whole log, then what is new, until you press Ctrl-C. If you start it again,
     /// it resumes where it stopped. All commands can read the copy meanwhile.
+    ///
+    /// The broker must accept requests without a password. Its rocketmq.serialize.type can be JSON
+    /// or ROCKETMQ.
     FollowBroker(FollowBroker),
     /// Prepare a store so that a RocketMQ broker can continue with it
     ///
     /// Writes broker.conf to the store, with the sizes of its files, and the settings of its topics
     /// and groups. Prints how to start the broker. No other process may have the store open for
     /// writing. The way back needs no command.
+    ///
+    /// The command may deliver due messages meanwhile. It renames rocksdbstore/, because a broker
+    /// would otherwise redeliver delayed messages. It warns of each difference that concerns this
+    /// store and that no setting can change.
+    ///
+    /// The broker gets the directories of the log, the rules of retention, the role, and each
+    /// option that RocketMQ has, too, if it differs from its default. Without retention_enable, it
+    /// deletes nothing. Further settings let it continue delayed messages, redeliveries and
+    /// filters.
+    ///
+    /// A topic's writeQueueNums becomes the number of create_topic, or 1 if only its first queue
+    /// has messages. So messages keep their order, and keys their queue.
+    ///
+    /// The command refuses a name with a space, because POP cannot acknowledge at such a broker. It
+    /// also refuses a path that a broker cannot read: one with a comma, a control character or a
+    /// space at its end, or one that is not UTF-8. For a path that is not ASCII, start the broker
+    /// in a UTF-8 locale, as the printed command does.
+    ///
+    /// If the store has a broker.conf, its comments and settings stay. Paths and sizes change if
+    /// they do not match the store. A setting also changes if you pass an option or a flag for it
+    /// that is not the default. The command lists each changed value, and keeps the earlier file as
+    /// broker.conf.1, or with the next free number. It warns if an unchanged setting, such as a
+    /// short fileReservedTime, makes the broker do less than the store did. If your broker's file
+    /// is elsewhere, copy it to the store first.
     Handover(Handover),
     /// Let a broker of RocketMQ copy a store, and serve its messages to consumers
     ///
     /// Writes the configuration of a name server and of a slave to TARGET, and prints how to start
-    /// them. When the slave runs, the command tells it where its master is. Do this again
-    /// after each start of the slave.
+    /// them. When the slave runs, the command tells it where its master is. Do this again after
+    /// each start of the slave, unless the store has the option stock_slave_address.
     ///
     /// A program must have the store open with the option role = async_master.
+    ///
+    /// An existing broker.conf in TARGET stays as it is. Paths and the name of the slave follow the
+    /// rules of `cairnlog handover`.
     StockSlave(StockSlave),
     /// Delete old messages
     ///
@@ -257,6 +294,9 @@ pub(crate) enum Command {
     ///
     /// Programs can use the store at the same time if they open it with `shared`. With --dry-run,
     /// the command changes nothing, and the store may be in use.
+    ///
+    /// It also works on a disk that is completely full. It needs a few KiB if the last program
+    /// crashed, or if scheduled messages are in the oldest log file.
     #[command(after_long_help = help::RETAIN)]
     Retain(Retain),
     /// Show the contents of a store's files
@@ -284,6 +324,24 @@ pub(crate) enum Command {
     ///
     /// Changes nothing in DIR; the store may be in use. To restore, copy the copy back to a path
     /// that does not exist.
+    ///
+    /// DEST is a new or empty directory, or an older copy of the same store. A copy to which a
+    /// program has appended is refused. If the log has directories of its own, pass --conf; the
+    /// copy has its log in commitlog/. It opens like a closed store, also in RocketMQ. It lacks
+    /// lost+found/, and RocketMQ's compacted topics and RocksDB files.
+    ///
+    /// If the store is in use, the positions in the copy can be 5 seconds old. After a restore,
+    /// jobs that ended in this time run again, and one that had just become a dead letter can
+    /// become one twice.
+    ///
+    /// A copy needs as much space as the store. On btrfs and XFS, full log files on the same disk
+    /// take no space of their own. On macOS they do.
+    ///
+    /// Other tools can copy the files in any order. If such a copy has the file abort, its first
+    /// opening reads the whole log. A copy of a closed store needs no consumequeue/,
+    /// batchconsumequeue/, index/ and checkpoint, which opening builds from the log. Keep config/,
+    /// which has the positions of groups. For a closed store, cp -al works, too. Give tar the flag
+    /// -S: otherwise the archive of a new store has up to 1.5 GB in place of 10 MB.
     #[command(after_long_help = help::BACKUP)]
     Backup(Backup),
     /// Recover a store after a crash, and report what was done

@@ -9,7 +9,7 @@ use crate::output::Output;
 pub(crate) fn run() -> Outcome {
     let mut output = Output::new();
     for option in StoreOptions::table() {
-        output.line(format_args!("# {}", option.text))?;
+        output.line(format_args!("# {}", option.paragraphs()[0]))?;
         for (what, text) in [("Limits", &*option.limits), ("RocketMQ's name", option.rocketmq)] {
             if !text.is_empty() {
                 output.line(format_args!("# {what}: {text}"))?;

@@ -334,6 +334,11 @@ impl ReadableStore {
     /// Finds the queue offset of the message that was stored around a time, in milliseconds since
     /// the Unix epoch. `None` if the queue never had a message.
     ///
+    /// After the clock was set back, new messages get the store time of the newest message, until
+    /// the clock has reached it. A search finds such a message for each time since its born time. A
+    /// message that was stored while the clock was behind is found by the time that the clock
+    /// showed.
+    ///
     /// # Errors
     ///
     /// - [`Status::InvalidArgument`]: the time can only be in seconds.

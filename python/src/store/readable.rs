@@ -181,6 +181,11 @@ impl ReadableStore {
     ///       "upper": the last message stored then or earlier, or the first one; default "lower"
     ///
     /// Returns None if the queue never had a message.
+    ///
+    /// After the clock was set back, new messages get the store time of the newest message, until
+    /// the clock has reached it. A search finds such a message for each time since its born time. A
+    /// message that was stored while the clock was behind is found by the time that the clock
+    /// showed.
     #[pyo3(signature = (topic, queue_id, timestamp_ms, *, boundary="lower"))]
     fn offset_at_time(
         &self,

@@ -282,6 +282,9 @@ impl Store {
     }
 
     /// Returns a QueueAppender, which is faster for many appends to one queue.
+    ///
+    /// It looks up the topic only once. That helps with very many small messages that you append
+    /// one by one, without waiting for the disk.
     fn queue(slf: &Bound<'_, Self>, topic: &str, queue_id: i32) -> PyResult<QueueAppender> {
         let (py, store) = (slf.py(), slf.get());
         let appender = blocking::run(py, || store.engine.queue(topic, queue_id)).or_raise(py)?;

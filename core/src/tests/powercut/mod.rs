@@ -10,9 +10,9 @@
 //!   bytes. Lengths may survive without bytes, and bytes without lengths. Creations, removals and
 //!   renames may survive in part or in another order.
 //!
-//! The model assumes the same of the machine as `docs/internals/design.md`. Data is durable when its sync has
-//! returned. A sector is never torn. A rename that was not synced leaves the old name, the new name
-//! or both.
+//! The model assumes the same of the machine as `docs/internals/design.md`. Data is durable when
+//! its sync has returned. A sector is never torn. A rename that was not synced leaves the old name,
+//! the new name or both.
 //!
 //! After each cut, the test checks the following:
 //!

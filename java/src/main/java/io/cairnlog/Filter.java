@@ -29,6 +29,9 @@ public final class Filter {
    * <p>An expression that compares something, such as {@code weight > 5}, is a condition as for
    * {@link #sql}.
    *
+   * <p>A condition in place of tags also selects the messages that have its whole text as their
+   * tag.
+   *
    * @param expression the tags, for example {@code "new || paid"}; {@code *} or an empty text for
    *     all messages. At most 64 KiB
    * @throws CairnException {@link Status#FILTER_ILLEGAL} if the expression names no tag, is too
