@@ -35,7 +35,7 @@ pytest = $(in_network) $(venv)/bin/python -m pytest -q tests --part $@
 # Recipes start with defined signals, umask, limits and variables. tests/needs.sh reports a missing
 # Python. Builds for users and measurements keep the settings of their caller.
 SHELL := $(if $(shell command -v $(PYTHON) 2>/dev/null),$(PYTHON) -I tests/defined_start.py )/bin/sh
-build install doc clean growth bench bench-quick: SHELL := /bin/sh
+build install clean growth bench bench-quick: SHELL := /bin/sh
 bench-cluster bench-failover bench-steady bench-workers: SHELL := /bin/sh
 
 # The optimized tool `cairnlog` and libraries for C, Java and Python, in target/release.
@@ -157,6 +157,11 @@ browser: python-package
 	supply/venv.sh browser-venv requirements-browser.txt
 	$(in_browser) -m pytest -q -s --confcutdir tests/web $(wildcard tests/web/test_*.py)
 
+# Builds the site, which fails for a broken link. Tries its search and a phone's width in Chromium.
+site: doc
+	target/site-venv/bin/python -m mypy --strict --cache-dir target/site-mypy site/*.py
+	PYTHONPATH=site:tests target/site-venv/bin/python -m pytest -q --confcutdir tests/site tests/site
+
 # Runs the tasks of Django and Celery in real workers, and kills them.
 frameworks: python-package
 	$(pytest)
@@ -199,7 +204,7 @@ cross:
 # Like `installed`, but optimized and for all languages. Also tries the commands with a git URL.
 installed-long:
 	$(PYTHON) tests/installed.py $(LANGUAGES)
-	$(PYTHON) tests/installed.py --unoptimized docs/packages.md#from-git $(LANGUAGES)
+	$(PYTHON) tests/installed.py --unoptimized docs/operations.md#from-git $(LANGUAGES)
 
 # Builds the libraries and the tool without the feature `cluster`. The tool must then use a
 # directory, and refuse a cluster by name.
@@ -443,7 +448,7 @@ counts-bless: counted
 counted:
 	$(CARGO) build --release $(all) --bin cairnlog-counts
 
-# Takes the picture of `cairnlog web` in docs/operations.md. Needs Chromium, and a minute.
+# Takes the picture of `cairnlog web` for the manual. Needs Chromium, and a minute.
 picture: python-package
 	supply/venv.sh browser-venv requirements-browser.txt
 	$(in_browser) tests/web/picture.py
@@ -454,7 +459,7 @@ picture: python-package
 # for Linux also in systems without a compiler.
 dist:
 	$(PYTHON) supply/dist.py $(PLATFORMS)
-	$(PYTHON) tests/installed.py docs/packages.md
+	$(PYTHON) tests/installed.py docs/operations.md#packages
 	$(PYTHON) tests/elsewhere.py
 
 # Installs the C library with its pkg-config file and CMake package.
@@ -518,8 +523,12 @@ growth:
 bench-quick: bench-build
 	$(PYTHON) bench/run.py --quick
 
+# Builds the manual with the references of all languages, as a site in target/site. Needs a JDK and
+# Doxygen. REUSE=1 keeps the tool's help and the references of Java, C and Rust from the last run.
 doc:
-	$(CARGO) doc --no-deps --locked -p cairnlog
+	$(if $(REUSE),,$(CARGO) build-tested --bin cairnlog)
+	supply/venv.sh site-venv requirements-site.txt
+	target/site-venv/bin/python site/build.py $(debug)/cairnlog $(if $(REUSE),--reuse)
 
 clean:
 	$(CARGO) clean

@@ -20,7 +20,7 @@ page=cli/src/commands/web
 
 biome_check() {
     biome check --indent-style=space --line-width=100 --error-on-warnings "$@" "$page"/page.js \
-        "$page"/page.css ffi/examples/node/jobs.js
+        "$page"/page.css ffi/examples/node/jobs.js site/assets site/headers.css
 }
 
 has_go() {
@@ -57,5 +57,5 @@ else
     biome_check
     if has_go; then go_check; fi
     tsc --noEmit --allowJs --checkJs --strict --target es2022 --moduleDetection force \
-        "$page"/page.js
+        "$page"/page.js site/assets/search.js
 fi

@@ -31,8 +31,8 @@ PARTS_OF_FILES = {
     "*": "project",
 }
 collect_ignore_glob = [*WITH_STOCK, "cluster"] if why_not() else []
-# `make browser` runs these.
-collect_ignore = ["web"]
+# `make browser` and `make site` run these.
+collect_ignore = ["web", "site"]
 LEFT_OUT = pytest.StashKey[list[str]]()
 
 

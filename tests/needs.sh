@@ -22,7 +22,8 @@ cmake|test test-long|-|cmake|cmake|cmake|the tests of the installed C library
 pkg-config|tiers|-|pkg-config|pkgconf-pkg-config|pkgconf|the installed C library
 npm|check|-|npm|nodejs-npm|node|the lints of JavaScript, and the example in Node.js
 valgrind|check|-|valgrind|valgrind|valgrind|the counts of instructions
-chromium|check|-|chromium|chromium|chromium|the tests of the web page; CHROMIUM=... names another
+chromium|check|-|chromium|chromium|chromium|the web page and the site; CHROMIUM=... names another
+doxygen|check|-|doxygen|doxygen|doxygen|the reference of C and C++ in the site
 go|check|go|golang-go|golang|go|the example in Go and its lints, with Go 1.21 or later
 redis-server|test-long|redis|redis-server|redis|redis|the comparison in the tests of Celery
 postgres|test-long|databases|postgresql|postgresql-server|postgresql|the outbox with PostgreSQL

@@ -1,4 +1,6 @@
-"""Checks the manual: its commands run, its snippets belong to tested programs, and its links work.
+"""Checks the manual: its commands run, and its snippets belong to tested programs.
+
+`make site` checks its links.
 
 The language of a code block decides what the test does with it:
 
@@ -50,6 +52,7 @@ NAMES_OF_OTHERS = {
     "ofSeconds",
     "mapToLong",
     "orElse",
+    "post_fork",
     "web_application",
     "web_application_async",
 }
@@ -64,6 +67,12 @@ TERMS = {
     "99 of 100": "p99",
     "mend(?:s|ed)?": "fix",
     "whoever|somebody": "the name of the actor",
+    "(?<![`_.])withdraw(?:s|n|al)?": "cancel, purge",
+    "(?:a|the|is|as) suspects?|suspects": "possible poison message",
+    "(?:a|the|its) floors?|floors": "baseline",
+    "a?sync stores?": 'store with `flush_mode="sync"`',
+    "per cent": "percent",
+    "(?:counts?|counted) as (?:a )?crash(?:es)?": "timeout, dead worker",
 }
 # A page that is longer should be shortened or divided.
 MAX_LINES = {
@@ -79,7 +88,6 @@ MAX_COLUMNS = 132
 # A longer text belongs below its table. The texts of options come from the code (`make generated`).
 MAX_WORDS_OF_A_CELL = 40
 BLOCK = re.compile(r"(?:^<!-- (.*?) -->\n)?^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-LINK = re.compile(r"(?<!!)\[[^\]]+\]\(([^)\s]+)\)")
 FILE = re.compile(r"`((?:[\w.-]+/)+[\w.-]*)`")
 
 
@@ -92,7 +100,9 @@ def tracked() -> set[str]:
 
 FILES = tracked()
 PAGES = sorted(
-    name for name in FILES if re.fullmatch(r"(?:(?:docs|python|tests)/)?[\w-]+\.md", name)
+    name
+    for name in FILES
+    if re.fullmatch(r"(?:(?:docs(?:/\w+)?|python|tests|bench|fuzz|ffi/examples)/)?[\w-]+\.md", name)
 )
 
 
@@ -135,17 +145,18 @@ def test_snippets_are_parts_of_programs_that_are_tested(page: str) -> None:
 
 
 @pytest.mark.parametrize("page", PUBLIC_NAMES)
-def test_calls_in_tables_exist(page: str) -> None:
+def test_named_calls_exist(page: str) -> None:
     """Checks the names of functions and arguments, and all names with an underscore."""
-    sources = [
-        (CHECKOUT / name).read_text() for name in FILES if name.startswith(PUBLIC_NAMES[page])
-    ]
+    # A page also names options, and the functions of its examples.
+    starts = (*PUBLIC_NAMES[page], "core/src/options/", "core/src/delivery/group/options.rs")
+    sources = [(CHECKOUT / name).read_text() for name in FILES if name.startswith(starts)]
+    sources += [block.text for block in blocks(page)]
     known = set(re.findall(r"\w+", " ".join(sources)))
-    rows = re.findall(r"^\|.*\|$", prose(CHECKOUT / page), re.MULTILINE)
-    code = " ".join(re.findall(r"`([^`]*)`", re.sub(r'".*?"', "", "\n".join(rows))))
-    names = set(re.findall(r"\w+(?=[(=])|\w+_\w+", code))
-    assert len(names) > 20
-    assert names - known - NAMES_OF_OTHERS == set()
+    code = " ".join(re.findall(r"`([^`]*)`", prose(CHECKOUT / page)))
+    names = set(re.findall(r"\w+(?=[(=])|\w+_\w+", re.sub(r'".*?"', "", code)))
+    assert names
+    # Names in capitals are variables of the environment or of a build.
+    assert {name for name in names - known if not name.isupper()} - NAMES_OF_OTHERS == set()
 
 
 @pytest.mark.parametrize("page", PAGES)
@@ -233,18 +244,9 @@ def matching(shown: str) -> str:
 
 
 @pytest.mark.parametrize("page", PAGES)
-def test_links_and_files_exist(page: str) -> None:
-    text = prose(CHECKOUT / page)
-    directory = (CHECKOUT / page).parent
-    for link in LINK.findall(text):
-        if re.match(r"[a-z]+:", link):
-            continue
-        path, _, heading = link.partition("#")
-        target = (directory / path).resolve() if path else CHECKOUT / page
-        assert target.exists(), f"{link} leads nowhere"
-        assert not heading or heading in anchors(target), f"{target.name} has no heading #{heading}"
+def test_named_files_exist(page: str) -> None:
     top = {name.split("/")[0] for name in FILES if "/" in name}
-    for name in FILE.findall(text):
+    for name in FILE.findall(prose(CHECKOUT / page)):
         if name.split("/")[0] in top:
             assert (CHECKOUT / name).exists(), f"there is no {name}"
 
@@ -252,12 +254,6 @@ def test_links_and_files_exist(page: str) -> None:
 def prose(page: Path) -> str:
     """Returns a page without its code blocks."""
     return re.sub(r"^```.*?^```$", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
-
-
-def anchors(page: Path) -> set[str]:
-    """Returns the names that links use for the headings of a page."""
-    headings = re.findall(r"^#+ (.+)$", prose(page), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
 @pytest.mark.parametrize("page", PAGES)
