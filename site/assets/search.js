@@ -87,7 +87,7 @@ function ranked(sections, question) {
     const count = sections.filter((section) => fit(section, term) > 0).length;
     return Math.log(2 + sections.length / (count + 20));
   });
-  // A name such as append_many or Store.open asks for a call.
+  // A name such as append_many or Store.open asks for the reference of a call or an option.
   const name = /^\S*(\w[_.:]+\w|[a-z][A-Z])\S*$/.test(question.trim()) && question.trim();
 
   /** @param {Section} section */
@@ -97,7 +97,7 @@ function ranked(sections, question) {
     const sum = fits.reduce((total, one, index) => total + one * rarity[index], 0);
     const found = fits.filter(Boolean).length / wanted.length;
     const ofTitle = wanted.filter((term) => title.has(term)).length / (title.size || 1);
-    const isNamed = name && entry.kind === "call" && plain(entry.title).endsWith(name);
+    const isNamed = entry.kind !== "guide" && name && isCalled(plain(entry.title), name);
     const weight = isNamed ? 3 : WEIGHT_OF_KIND[entry.kind];
     return sum * found * (1 + ofTitle / 2) * weight * forLanguage(section, languages);
   }
@@ -107,6 +107,11 @@ function ranked(sections, question) {
     .filter((result) => result.score > 0)
     .sort((a, b) => b.score - a.score)
     .slice(0, MAX_RESULTS);
+}
+
+/** @param {string} title @param {string} name */
+function isCalled(title, name) {
+  return title === name || title.endsWith(`.${name}`) || title.endsWith(`::${name}`);
 }
 
 /** Prefers the pages of the language in the question, and otherwise those for all languages.
