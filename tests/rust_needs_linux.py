@@ -52,7 +52,7 @@ _TESTS_BY_FEATURE = {
             "tests::prefetch",
             "a_crash_counts_only_for_the_job_that_has_started",
             "a_new_limit_of_the_group_ends_the_offers",
-            "a_prefetched_job_is_ready_and_can_be_withdrawn",
+            "a_prefetched_job_is_ready_and_can_be_revoked",
             "a_sole_worker_gets_its_jobs_in_order_also_if_offers_get_old",
             "after_a_failover_a_worker_keeps_its_job_and_repeats_none",
             "an_idle_worker_gets_what_a_busy_one_has_prefetched",

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::failure::Failure;
 use crate::sys::interrupt;
 
-const MOST_ANSWER_BYTES: u64 = 4096;
+const MAX_ANSWER_BYTES: u64 = 4096;
 
 /// Whether a user at a terminal can read a question and type the answer.
 pub(crate) fn can_ask() -> bool {
@@ -21,7 +21,7 @@ pub(crate) fn ask(question: &str) -> Result<bool, Failure> {
     drop(terminal);
     let read = interrupt::unless_interrupted(Duration::ZERO, || {
         let mut line = String::new();
-        io::stdin().lock().take(MOST_ANSWER_BYTES).read_line(&mut line).map(|_| line)
+        io::stdin().lock().take(MAX_ANSWER_BYTES).read_line(&mut line).map(|_| line)
     })?;
     let answer = read.map_err(|error| Failure::failed("cannot read the answer", error))?;
     Ok(["y", "yes"].contains(&answer.trim().to_ascii_lowercase().as_str()))

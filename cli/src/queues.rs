@@ -22,7 +22,7 @@ use crate::sys::interrupt;
 use crate::{open, progress};
 
 /// The largest log that is searched for missing queues, in bytes.
-const MOST_SEARCHED_BYTES: u64 = 64 << 20;
+const MAX_SEARCHED_BYTES: u64 = 64 << 20;
 
 /// A topic and a queue id.
 type Name = (String, i32);
@@ -130,7 +130,7 @@ impl Queues {
 
     /// Adds the messages before `end` whose queues have no files.
     fn find_missing_queues(&mut self, log: &LogReader, end: PhysicalOffset) -> Outcome {
-        if end.get().saturating_sub(log.min_offset().get()) > MOST_SEARCHED_BYTES {
+        if end.get().saturating_sub(log.min_offset().get()) > MAX_SEARCHED_BYTES {
             self.may_lack_queues = true;
             return Ok(());
         }

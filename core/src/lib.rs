@@ -103,6 +103,7 @@ mod log;
 mod opening;
 mod options;
 mod outbox;
+mod protocol;
 mod readable;
 mod replication;
 mod retention;
@@ -157,9 +158,11 @@ pub use options::{
 #[doc(hidden)]
 pub use options::{OptionInfo, PropertiesFile, parse_duration};
 pub use outbox::{Dialect, Outbox, Relay, Row, SqlValue, Statement};
+#[doc(hidden)]
+pub use protocol::remoting::{attach_slave, broker_settings};
 pub use readable::{ReadableStore, StoreReader};
 #[doc(hidden)]
-pub use replication::{BrokerSettings, HiddenProgress, attach_slave, broker_settings};
+pub use replication::{BrokerSettings, HiddenProgress};
 pub use replication::{ReplicationPeer, ReplicationStatus};
 pub use retention::RemovedFiles;
 pub use runtime::error::{Error, Result};

@@ -191,11 +191,11 @@ impl Scene {
 
 /// Appends `count` messages of each kind to a warm store, and checks the number of allocations.
 ///
-/// The appending thread may make at most `most`. Their number depends on how the threads take
+/// The appending thread may make at most `max`. Their number depends on how the threads take
 /// turns. The store's threads may allocate one vector for each group of completions, because the
 /// sink keeps it. They may also allocate buffers for batches of units: there are far fewer batches
 /// than messages, and small buffers are used again.
-fn check_all(mode: FlushMode, paths: &[Path], count: u64, most: u64) {
+fn check_all(mode: FlushMode, paths: &[Path], count: u64, max: u64) {
     let properties = [("region", "north"), ("trace", "0123456789abcdef")];
     for body in [vec![b'x'; 100], vec![b'x'; 1024]] {
         let plain = Message::new("topic", &body);
@@ -208,7 +208,7 @@ fn check_all(mode: FlushMode, paths: &[Path], count: u64, most: u64) {
                 let before = groups();
                 let counted = allocations(|| scene.append_all(path, &message, count));
                 let what = format!("{mode:?}, {path:?}, {} bytes, {counted:?}", body.len());
-                assert!(counted.by_appender <= most, "{what}");
+                assert!(counted.by_appender <= max, "{what}");
                 let groups = groups() - before;
                 assert!(counted.by_engine <= groups + count / 5, "{what}, {groups} groups");
             }

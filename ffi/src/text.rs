@@ -147,11 +147,11 @@ pub(crate) unsafe fn array<'a, T>(data: *const T, length: usize, name: &str) -> 
             invalid(format!("{name} is null, but its length is {length}"))
         }));
     }
-    let most = isize::MAX as usize / size_of::<T>().max(1);
-    if length > most {
+    let max = isize::MAX as usize / size_of::<T>().max(1);
+    if length > max {
         return Err(refusal(move || {
             invalid(format!("the length of {name} exceeds the memory"))
-                .expected(format!("at most {most}"), length)
+                .expected(format!("at most {max}"), length)
         }));
     }
     // SAFETY: the pointer is not null, and the length was checked. The caller guarantees that the

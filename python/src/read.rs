@@ -129,9 +129,9 @@ pub(crate) fn filter(
 
 /// Checks a queue offset. The largest one is 2^63 - 1.
 pub(crate) fn queue_offset(py: Python<'_>, offset: u64) -> PyResult<QueueOffset> {
-    let most = i64::MAX;
+    let max = i64::MAX;
     i64::try_from(offset).ok().and_then(QueueOffset::from_i64).ok_or_else(|| {
-        invalid_argument(py, format!("a queue offset must be at most {most}: found {offset}"))
+        invalid_argument(py, format!("a queue offset must be at most {max}: found {offset}"))
     })
 }
 

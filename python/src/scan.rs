@@ -18,7 +18,7 @@ use crate::view::MessageView;
 use crate::wait::{Wait, try_lock};
 
 /// The most messages that one step looks at. Between steps, signals are checked.
-const MOST_LOOKED_AT: usize = 10_000;
+const MAX_LOOKED_AT: usize = 10_000;
 /// The same for each further message of a read. So a rare message does not wait for the next one.
 const LOOKED_AHEAD: usize = 16;
 /// The least and the most messages that a read takes. The number doubles while there are more.
@@ -37,13 +37,13 @@ pub(crate) enum AtEnd {
 /// can continue it when the log has grown. Threads can share it: each message goes to one of them.
 #[pyclass(frozen, module = "cairnlog")]
 pub(crate) struct Scan {
-    place: Mutex<Option<Place>>,
+    position: Mutex<Option<Position>>,
     at_end: AtEnd,
     store: Py<ReadableStore>,
 }
 
 /// The position of an iterator.
-struct Place {
+struct Position {
     scan: cairnlog::Scan,
     /// Messages that were read but not returned yet.
     ahead: VecDeque<cairnlog::MessageView>,
@@ -53,7 +53,7 @@ struct Place {
     wanted: usize,
 }
 
-impl Place {
+impl Position {
     fn offset(&self) -> PhysicalOffset {
         let ahead = self.ahead.front().map(cairnlog::MessageView::physical_offset);
         ahead.unwrap_or_else(|| self.scan.offset())
@@ -75,7 +75,7 @@ impl Place {
         self.is_at_end = false;
         let mut bytes = 0;
         while self.ahead.len() < self.wanted && bytes < READ_AHEAD_BYTES {
-            match self.scan.look(if bytes == 0 { MOST_LOOKED_AT } else { LOOKED_AHEAD }) {
+            match self.scan.look(if bytes == 0 { MAX_LOOKED_AT } else { LOOKED_AHEAD }) {
                 Some(Ok(Some(message))) => {
                     bytes += message.size_bytes() as usize;
                     let file = message.place().file;
@@ -118,13 +118,14 @@ impl Scan {
         if topic.is_some() || filter.is_some() {
             scan = scan.select(topic, read::filter(py, filter)?);
         }
-        let place = Place { scan, ahead: VecDeque::new(), is_at_end: false, wanted: READ_AHEAD.0 };
-        Ok(Self { place: Mutex::new(Some(place)), at_end, store: store.clone().unbind() })
+        let position =
+            Position { scan, ahead: VecDeque::new(), is_at_end: false, wanted: READ_AHEAD.0 };
+        Ok(Self { position: Mutex::new(Some(position)), at_end, store: store.clone().unbind() })
     }
 
     /// Returns a message that was read ahead. This keeps the interpreter, and never waits.
     fn take_read(&self) -> Option<MessageView> {
-        try_lock(&self.place)?.as_mut()?.ahead.pop_front().map(MessageView::from)
+        try_lock(&self.position)?.as_mut()?.ahead.pop_front().map(MessageView::from)
     }
 
     /// Calls `act` with the position. Detaches from the interpreter first, because another thread
@@ -132,11 +133,11 @@ impl Scan {
     fn with<T: Send>(
         &self,
         py: Python<'_>,
-        act: impl FnOnce(&mut Place) -> T + Send,
+        act: impl FnOnce(&mut Position) -> T + Send,
     ) -> PyResult<T> {
         let outcome = blocking::run(py, || {
-            let mut place = self.place.lock().unwrap_or_else(PoisonError::into_inner);
-            place.as_mut().map(act)
+            let mut position = self.position.lock().unwrap_or_else(PoisonError::into_inner);
+            position.as_mut().map(act)
         })?;
         outcome.ok_or_else(|| closed(py, "the scan was closed"))
     }
@@ -150,7 +151,7 @@ impl Scan {
         let limit = Limit::after(timeout);
         loop {
             let slice = limit.slice();
-            match self.with(py, |place| self.step(place, slice))?.transpose().or_raise(py)? {
+            match self.with(py, |position| self.step(position, slice))?.transpose().or_raise(py)? {
                 Some(Some(message)) => return Ok(Some(message.into())),
                 Some(None) => py.check_signals()?,
                 None => {
@@ -164,14 +165,14 @@ impl Scan {
     }
 
     /// Takes the next message. At the end of the log, waits for one during a slice.
-    fn step(&self, place: &mut Place, slice: Duration) -> Step {
-        if let Some(found) = place.next() {
+    fn step(&self, position: &mut Position, slice: Duration) -> Step {
+        if let Some(found) = position.next() {
             return Some(found);
         }
         let opened = self.store.get().opened();
         // Fails if the store was closed, even if there are more messages to read.
-        match opened.wait_readable(place.offset(), slice) {
-            Ok(true) => place.next(),
+        match opened.wait_readable(position.offset(), slice) {
+            Ok(true) => position.next(),
             Ok(false) if opened.is_closed() => {
                 let what = "the store was closed";
                 Some(Err(cairnlog::Error::new(Status::StoreClosed, what)))
@@ -187,7 +188,7 @@ impl Scan {
     /// The physical offset at which the next read begins.
     #[getter]
     fn offset(&self, py: Python<'_>) -> PyResult<u64> {
-        self.with(py, |place| place.offset()).map(PhysicalOffset::get)
+        self.with(py, |position| position.offset()).map(PhysicalOffset::get)
     }
 
     /// Returns the next message, and waits if there is none yet.
@@ -207,24 +208,25 @@ impl Scan {
     /// Ends the iterator. A second call does nothing.
     fn close(&self, py: Python<'_>) {
         blocking::run_to_end(py, || {
-            *self.place.lock().unwrap_or_else(PoisonError::into_inner) = None;
+            *self.position.lock().unwrap_or_else(PoisonError::into_inner) = None;
         });
     }
 
     /// Returns the next message if it was read ahead, else None. Does not block.
     fn _take(&self, py: Python<'_>) -> PyResult<Option<MessageView>> {
         self.store.get().check_open(py)?;
-        let Some(mut place) = try_lock(&self.place) else {
+        let Some(mut position) = try_lock(&self.position) else {
             return Ok(None);
         };
-        let place = place.as_mut().ok_or_else(|| closed(py, "the scan was closed"))?;
-        Ok(place.ahead.pop_front().map(MessageView::from))
+        let position = position.as_mut().ok_or_else(|| closed(py, "the scan was closed"))?;
+        Ok(position.ahead.pop_front().map(MessageView::from))
     }
 
     /// Returns a wait for the next message, or None if there is more to read. Does not block.
     fn _arrival(&self, py: Python<'_>) -> PyResult<Option<Wait>> {
-        let end = try_lock(&self.place)
-            .and_then(|place| place.as_ref().filter(|place| place.is_at_end).map(Place::offset));
+        let end = try_lock(&self.position).and_then(|position| {
+            position.as_ref().filter(|position| position.is_at_end).map(Position::offset)
+        });
         let (Some(end), opened) = (end, self.store.get().opened()) else {
             return Ok(None);
         };
@@ -234,7 +236,7 @@ impl Scan {
 
     /// Reads messages ahead, unless there are some.
     fn _read_ahead(&self, py: Python<'_>) -> PyResult<()> {
-        self.with(py, Place::read_ahead)?.or_raise(py)
+        self.with(py, Position::read_ahead)?.or_raise(py)
     }
 
     fn __iter__(slf: Py<Self>) -> Py<Self> {
@@ -248,7 +250,7 @@ impl Scan {
                 if let Some(message) = self.take_read() {
                     return Ok(Some(message));
                 }
-                match self.with(py, Place::next)?.transpose().or_raise(py)? {
+                match self.with(py, Position::next)?.transpose().or_raise(py)? {
                     None => return Ok(None),
                     Some(Some(message)) => return Ok(Some(message.into())),
                     Some(None) => py.check_signals()?,

@@ -33,15 +33,15 @@ pub(crate) struct Tail {
     filter: Filter,
     timeout: Option<Duration>,
     /// `None` if the iterator was closed. Not locked while a thread waits for messages.
-    places: Mutex<Option<Places>>,
+    cursors: Mutex<Option<Cursors>>,
     store: Py<ReadableStore>,
 }
 
 /// The positions of a tail in its queues.
-struct Places(Vec<Place>);
+struct Cursors(Vec<Cursor>);
 
 /// The position of a tail in one queue.
-struct Place {
+struct Cursor {
     queue_id: i32,
     /// The queue offset of the next read.
     position: i64,
@@ -99,19 +99,19 @@ impl Tail {
         };
         let from = blocking::run(py, begin).or_raise(py)?;
         // The first read finds the other queues.
-        let places = Places(vec![Place::new(queue_id_or_first, from.to_i64())]);
+        let cursors = Cursors(vec![Cursor::new(queue_id_or_first, from.to_i64())]);
         Ok(Self {
             topic: topic.to_owned(),
             queue_id,
             filter,
             timeout,
-            places: Mutex::new(Some(places)),
+            cursors: Mutex::new(Some(cursors)),
             store: store.clone().unbind(),
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Places>> {
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Option<Cursors>> {
+        self.cursors.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits for the next message in slices. The time counts only at the end of the queue.
@@ -121,8 +121,8 @@ impl Tail {
     fn follow(&self, py: Python<'_>, timeout: Option<Duration>) -> PyResult<Option<MessageView>> {
         let opened = self.store.get().opened();
         // A message that was read ahead needs no release of the interpreter.
-        let places = try_lock(&self.places).filter(|_| !opened.is_closed());
-        if let Some(message) = places.and_then(|mut places| places.as_mut()?.take()) {
+        let cursors = try_lock(&self.cursors).filter(|_| !opened.is_closed());
+        if let Some(message) = cursors.and_then(|mut cursors| cursors.as_mut()?.take()) {
             return Ok(Some(message.into()));
         }
         let limit = Limit::after(timeout);
@@ -144,7 +144,7 @@ impl Tail {
 
     fn step(&self, opened: &StoreHandle, slice: Duration) -> cairnlog::Result<Step> {
         let next = match self.lock().as_mut() {
-            Some(places) => self.take(opened, places)?,
+            Some(cursors) => self.take(opened, cursors)?,
             None => return Ok(Step::Closed),
         };
         match next {
@@ -164,62 +164,62 @@ impl Tail {
     }
 
     /// Takes the next message, with one read of each queue at most.
-    fn take(&self, opened: &StoreHandle, places: &mut Places) -> cairnlog::Result<Next> {
-        if places.next().is_none() {
-            self.read(opened, places)?;
+    fn take(&self, opened: &StoreHandle, cursors: &mut Cursors) -> cairnlog::Result<Next> {
+        if cursors.next().is_none() {
+            self.read(opened, cursors)?;
         } else if opened.is_closed() {
             let what = "the store was closed";
             return Err(cairnlog::Error::new(cairnlog::Status::StoreClosed, what));
         }
-        Ok(match places.take() {
+        Ok(match cursors.take() {
             Some(message) => Next::Message(message),
-            None => places.ends().map_or(Next::More, Next::End),
+            None => cursors.ends().map_or(Next::More, Next::End),
         })
     }
 
     /// Reads the next messages of the queues of which none are left. Without a queue id, looks for
     /// new queues first.
-    fn read(&self, opened: &StoreHandle, places: &mut Places) -> cairnlog::Result<()> {
+    fn read(&self, opened: &StoreHandle, cursors: &mut Cursors) -> cairnlog::Result<()> {
         if self.queue_id.is_none() {
             for queue_id in opened.queues_of(&self.topic)? {
-                if places.0.iter().all(|place| place.queue_id != queue_id) {
-                    places.0.push(Place::new(queue_id, 0));
+                if cursors.0.iter().all(|cursor| cursor.queue_id != queue_id) {
+                    cursors.0.push(Cursor::new(queue_id, 0));
                 }
             }
         }
-        let mut empty = places.0.iter_mut().filter(|place| place.ahead.is_empty());
-        empty.try_for_each(|place| self.read_queue(opened, place))
+        let mut empty = cursors.0.iter_mut().filter(|cursor| cursor.ahead.is_empty());
+        empty.try_for_each(|cursor| self.read_queue(opened, cursor))
     }
 
     /// Reads the next messages of a queue. If the queue ends before the position, the position
     /// stays, and the queue can grow up to it.
-    fn read_queue(&self, opened: &StoreHandle, place: &mut Place) -> cairnlog::Result<()> {
-        let request = ReadRequest::new(&self.topic, place.queue_id, place.position)
-            .max_messages(place.wanted)
+    fn read_queue(&self, opened: &StoreHandle, cursor: &mut Cursor) -> cairnlog::Result<()> {
+        let request = ReadRequest::new(&self.topic, cursor.queue_id, cursor.position)
+            .max_messages(cursor.wanted)
             .max_bytes(READ_AHEAD_BYTES)
             .filter(self.filter.clone());
         let batch = opened.read(&request)?;
         let next = batch.next_offset();
-        place.at_end = next <= place.position || next >= batch.max_offset().to_i64();
-        place.position = place.position.max(next);
-        place.wanted = batch.next_read_ahead();
-        place.ahead.extend(batch.into_messages());
+        cursor.at_end = next <= cursor.position || next >= batch.max_offset().to_i64();
+        cursor.position = cursor.position.max(next);
+        cursor.wanted = batch.next_read_ahead();
+        cursor.ahead.extend(batch.into_messages());
         Ok(())
     }
 
-    /// Looks at the place in the only queue. Fails if there are several queues, because one number
+    /// Looks at the cursor in the only queue. Fails if there are several queues, because one number
     /// cannot say where the tail is.
-    fn only<T: Send>(&self, py: Python<'_>, look: fn(&Place) -> T) -> PyResult<T> {
+    fn only<T: Send>(&self, py: Python<'_>, look: fn(&Cursor) -> T) -> PyResult<T> {
         let looked = blocking::run(py, || {
-            self.lock().as_ref().map(|places| match places.0.as_slice() {
+            self.lock().as_ref().map(|cursors| match cursors.0.as_slice() {
                 [only] => Ok(look(only)),
-                several => Err(several.iter().map(|place| place.queue_id).collect::<Vec<_>>()),
+                several => Err(several.iter().map(|cursor| cursor.queue_id).collect::<Vec<_>>()),
             })
         })?;
         match looked {
             Some(Ok(seen)) => Ok(seen),
             Some(Err(queues)) => {
-                let what = format!("a tail of the topic {:?} has no single place in", self.topic);
+                let what = format!("a tail of the topic {:?} has no single cursor in", self.topic);
                 Err(several_queues(py, &what, &queues))
             }
             None => Err(closed(py, "the tail was closed")),
@@ -233,15 +233,15 @@ fn several_queues(py: Python<'_>, what: &str, queues: &[i32]) -> PyErr {
     invalid_argument(py, format!("{what} {} queues: {advice}", queues.len()))
 }
 
-impl Places {
-    /// The place with the oldest message, so that messages come in the order of the log. `None` if
+impl Cursors {
+    /// The cursor with the oldest message, so that messages come in the order of the log. `None` if
     /// a read must come first.
     fn next(&self) -> Option<usize> {
-        if self.0.iter().any(|place| place.ahead.is_empty() && !place.at_end) {
+        if self.0.iter().any(|cursor| cursor.ahead.is_empty() && !cursor.at_end) {
             return None;
         }
-        let next = |place: &Place| Some(place.ahead.front()?.physical_offset());
-        let found = self.0.iter().enumerate().filter_map(|(at, place)| Some((next(place)?, at)));
+        let next = |cursor: &Cursor| Some(cursor.ahead.front()?.physical_offset());
+        let found = self.0.iter().enumerate().filter_map(|(at, cursor)| Some((next(cursor)?, at)));
         found.min().map(|(_, at)| at)
     }
 
@@ -252,12 +252,12 @@ impl Places {
 
     /// Where all queues end. `None` if the end of one was not reached.
     fn ends(&self) -> Option<Vec<(i32, QueueOffset)>> {
-        let at_end = self.0.iter().all(|place| place.at_end);
-        at_end.then(|| self.0.iter().map(|place| (place.queue_id, place.offset())).collect())
+        let at_end = self.0.iter().all(|cursor| cursor.at_end);
+        at_end.then(|| self.0.iter().map(|cursor| (cursor.queue_id, cursor.offset())).collect())
     }
 }
 
-impl Place {
+impl Cursor {
     fn new(queue_id: i32, position: i64) -> Self {
         Self { queue_id, position, ahead: VecDeque::new(), at_end: false, wanted: READ_AHEAD }
     }
@@ -274,7 +274,7 @@ impl Tail {
     /// there. If the tail follows several queues, this raises InvalidArgumentError.
     #[getter]
     fn offset(&self, py: Python<'_>) -> PyResult<u64> {
-        self.only(py, Place::offset).map(QueueOffset::get)
+        self.only(py, Cursor::offset).map(QueueOffset::get)
     }
 
     /// The topic.
@@ -287,7 +287,7 @@ impl Tail {
     /// InvalidArgumentError.
     #[getter]
     fn queue_id(&self, py: Python<'_>) -> PyResult<i32> {
-        self.queue_id.map_or_else(|| self.only(py, |place| place.queue_id), Ok)
+        self.queue_id.map_or_else(|| self.only(py, |cursor| cursor.queue_id), Ok)
     }
 
     /// Returns the next message, and waits if there is none yet.
@@ -306,23 +306,23 @@ impl Tail {
 
     /// Ends the iterator and drops the messages that it has read ahead. A second call does nothing.
     fn close(&self, py: Python<'_>) {
-        let places = blocking::run_to_end(py, || self.lock().take());
-        drop(places);
+        let cursors = blocking::run_to_end(py, || self.lock().take());
+        drop(cursors);
     }
 
     /// Returns the next message if it was read ahead, else None. Does not block.
     fn _take(&self, py: Python<'_>) -> PyResult<Option<MessageView>> {
         self.store.get().check_open(py)?;
-        let Some(mut places) = try_lock(&self.places) else {
+        let Some(mut cursors) = try_lock(&self.cursors) else {
             return Ok(None);
         };
-        let places = places.as_mut().ok_or_else(|| closed(py, "the tail was closed"))?;
-        Ok(places.take().map(MessageView::from))
+        let cursors = cursors.as_mut().ok_or_else(|| closed(py, "the tail was closed"))?;
+        Ok(cursors.take().map(MessageView::from))
     }
 
     /// Returns a wait for the next message, or None if there is more to read. Does not block.
     fn _arrival(&self, py: Python<'_>) -> PyResult<Option<Wait>> {
-        let ends = try_lock(&self.places).and_then(|places| places.as_ref()?.ends());
+        let ends = try_lock(&self.cursors).and_then(|cursors| cursors.as_ref()?.ends());
         let (Some(ends), opened) = (ends, self.store.get().opened()) else {
             return Ok(None);
         };
@@ -341,7 +341,9 @@ impl Tail {
     /// Reads messages ahead, unless there are some.
     fn _read_ahead(&self, py: Python<'_>) -> PyResult<()> {
         let read = || match self.lock().as_mut() {
-            Some(places) if places.next().is_none() => self.read(self.store.get().opened(), places),
+            Some(cursors) if cursors.next().is_none() => {
+                self.read(self.store.get().opened(), cursors)
+            }
             _ => Ok(()),
         };
         blocking::run(py, read).or_raise(py)

@@ -91,8 +91,8 @@ fn print_all(
         if left == 0 {
             return Ok(());
         }
-        let most = usize::try_from(left).map_or(BATCH_MESSAGES, |left| left.min(BATCH_MESSAGES));
-        let mut batch = consumer.poll(most, Duration::ZERO)?;
+        let max = usize::try_from(left).map_or(BATCH_MESSAGES, |left| left.min(BATCH_MESSAGES));
+        let mut batch = consumer.poll(max, Duration::ZERO)?;
         if batch.is_empty() && printed.is_unread() {
             // The group gives out only a limited number of messages that are not acknowledged. More
             // follow when the reader has read some.
@@ -108,7 +108,7 @@ fn print_all(
             }
             pipe::check_reader()?;
             let slice = if command.follow { LOOK } else { LOOK.min(patience - waited) };
-            batch = consumer.poll(most, slice)?;
+            batch = consumer.poll(max, slice)?;
         }
         if !batch.is_empty() {
             left = left.saturating_sub(batch.len() as u64);

@@ -106,16 +106,20 @@ fn print(output: &mut Output, report: &RecoveryReport, dry_run: bool) -> Outcome
     if let Some(damage) = &report.damage {
         output.line(format!("damage:          {damage}"))?;
     }
-    let place = match &report.set_aside {
+    let directory = match &report.set_aside {
         Some(path) => path.display().to_string(),
         None => "lost+found".to_owned(),
     };
     let (bytes, files) = (report.bytes_set_aside, report.files_removed);
     output.line(match dry_run {
         true => {
-            format!("after the log:   would move {bytes} bytes to {place}, delete {files} files")
+            format!(
+                "after the log:   would move {bytes} bytes to {directory}, delete {files} files"
+            )
         }
-        false => format!("after the log:   moved {bytes} bytes to {place}, deleted {files} files"),
+        false => {
+            format!("after the log:   moved {bytes} bytes to {directory}, deleted {files} files")
+        }
     })?;
     let nanoseconds = u64::try_from(report.duration.as_nanos()).unwrap_or(u64::MAX);
     output.line(format!("time:            {}", human(nanoseconds)))

@@ -27,9 +27,9 @@ const KINDS: [(QueueKind, &str, u64); 2] =
 /// The value of the size field in a filler unit.
 const FILLER_SIZE: i32 = i32::MAX;
 /// The least number of bytes to read at once: a multiple of both unit sizes.
-const LEAST_WINDOW_BYTES: usize = 20 * 23;
+const MIN_WINDOW_BYTES: usize = 20 * 23;
 /// The largest number of bytes to read at once.
-const MOST_WINDOW_BYTES: usize = LEAST_WINDOW_BYTES * 140;
+const MAX_WINDOW_BYTES: usize = MIN_WINDOW_BYTES * 140;
 /// The memory that all queues of a store share for the bytes that they have read.
 const ALL_WINDOWS_BYTES: usize = 8 << 20;
 
@@ -201,8 +201,8 @@ impl ConsumeQueues {
 /// The number of bytes that each of `queues` queues may read at once. The log can have their
 /// messages in any order, so each queue keeps the bytes that it has read last.
 fn window_bytes(queues: usize) -> usize {
-    let share = ALL_WINDOWS_BYTES / queues.max(1) / LEAST_WINDOW_BYTES * LEAST_WINDOW_BYTES;
-    share.clamp(LEAST_WINDOW_BYTES, MOST_WINDOW_BYTES)
+    let share = ALL_WINDOWS_BYTES / queues.max(1) / MIN_WINDOW_BYTES * MIN_WINDOW_BYTES;
+    share.clamp(MIN_WINDOW_BYTES, MAX_WINDOW_BYTES)
 }
 
 /// A queue file with its start and its size. `None` if the path is no queue file or no longer
@@ -252,7 +252,7 @@ impl ConsumeQueue {
             path,
             files: Vec::new(),
             window: None,
-            window_bytes: MOST_WINDOW_BYTES,
+            window_bytes: MAX_WINDOW_BYTES,
             next_number: 0,
         }
     }
@@ -453,7 +453,7 @@ mod tests {
             let bytes = |queue: &ConsumeQueue| queue.window.as_ref().unwrap().bytes.capacity();
             queues.iter().map(bytes).sum::<usize>()
         };
-        assert_eq!(kept(1), MOST_WINDOW_BYTES);
+        assert_eq!(kept(1), MAX_WINDOW_BYTES);
         assert!(kept(1000) <= ALL_WINDOWS_BYTES);
     }
 

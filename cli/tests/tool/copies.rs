@@ -233,7 +233,7 @@ fn only_messages_that_wait_are_copied_as_such() {
 }
 
 #[test]
-fn withdrawn_jobs_with_a_delay_level_are_neither_counted_nor_copied() {
+fn revoked_jobs_with_a_delay_level_are_neither_counted_nor_copied() {
     let (_directory, store) = new_store();
     let append = |topic: &str, text: &[u8], options: &[&str]| {
         let arguments = ["append", &store, "-t", topic, "--delay-level", "18"];

@@ -11,8 +11,8 @@ fn config(store: &str, name: &str) -> PathBuf {
     Path::new(store).join("config").join(name)
 }
 
-fn consume(store: &str, group: &str, most: &str) -> std::process::Output {
-    run(&["consume", store, "-g", group, "-t", "t", "--max", most])
+fn consume(store: &str, group: &str, max: &str) -> std::process::Output {
+    run(&["consume", store, "-g", group, "-t", "t", "--max", max])
 }
 
 /// A store with four messages. One group has consumed one of them, another group three.

@@ -300,8 +300,8 @@ fn a_search_tells_a_person_that_there_are_more_messages() {
     let (_directory, store) = new_store();
     let append = ["append", &store, "-t", "T", "--segment-size", "64K", "--keys", "k"];
     stdout_of(&run_with_input(&append, b"one\ntwo\nthree\n"));
-    let query = |most| ["query", &store, "-t", "T", "--key", "k", "--max", most].map(str::to_owned);
-    let at_terminal = |most| at_terminal(80, &query(most).each_ref().map(String::as_str), &[]);
+    let query = |max| ["query", &store, "-t", "T", "--key", "k", "--max", max].map(str::to_owned);
+    let at_terminal = |max| at_terminal(80, &query(max).each_ref().map(String::as_str), &[]);
     assert_eq!(at_terminal("3"), "one\r\ntwo\r\nthree\r\n");
     let cut = at_terminal("2");
     assert!(cut.starts_with("two\r\nthree\r\ncairnlog: these are the newest 2 "), "{cut:?}");

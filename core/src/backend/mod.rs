@@ -133,7 +133,7 @@ pub(crate) trait Scheduling {
     ) -> Result<AppendResult>;
 }
 
-/// Finds and withdraws jobs in any state.
+/// Finds and revokes jobs in any state.
 pub(crate) trait Controlling {
     fn job_state(&self, group: &str, id: &str) -> Result<JobState>;
     fn cancel_ready(&self, topic: &str, key: &str) -> Result<u64>;

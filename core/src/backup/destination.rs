@@ -80,12 +80,12 @@ impl Destination {
     pub(super) fn take(path: &Path, store: &Path, log_paths: &[PathBuf]) -> Result<Self> {
         let path = paths::real(&paths::absolute(path)?);
         let refused = |what: String| Err(Error::new(Status::InvalidArgument, what).at_path(&path));
-        for place in std::iter::once(store).chain(log_paths.iter().map(PathBuf::as_path)) {
-            let place = paths::real(place);
-            if path.starts_with(&place) || place.starts_with(&path) {
+        for directory in std::iter::once(store).chain(log_paths.iter().map(PathBuf::as_path)) {
+            let directory = paths::real(directory);
+            if path.starts_with(&directory) || directory.starts_with(&path) {
                 return refused(format!(
                     "a backup cannot be in the directory of its store, nor around it ({})",
-                    place.display()
+                    directory.display()
                 ));
             }
         }
@@ -163,10 +163,10 @@ impl Destination {
         if !target.is_older_copy {
             return Ok(target.directory.clone());
         }
-        let place = self.path.join(UNFINISHED);
-        remove(&place)?;
-        OsDisk.create_inside(&place).or_fail("cannot create", &place)?;
-        Ok(place)
+        let directory = self.path.join(UNFINISHED);
+        remove(&directory)?;
+        OsDisk.create_inside(&directory).or_fail("cannot create", &directory)?;
+        Ok(directory)
     }
 
     /// Puts the new files of the timer beside an older log that was continued.
@@ -174,13 +174,13 @@ impl Destination {
         if !target.is_older_copy {
             return Ok(());
         }
-        let place = self.path.join(UNFINISHED);
+        let directory = self.path.join(UNFINISHED);
         for name in TIMER {
             remove(&self.path.join(name))?;
-            put(&place.join(name), &self.path.join(name))?;
+            put(&directory.join(name), &self.path.join(name))?;
         }
         OsDisk.sync_directory(&self.path).or_fail("cannot sync", &self.path)?;
-        remove(&place)
+        remove(&directory)
     }
 
     /// Writes `backup-of`.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crate::options::values::switch;
 use crate::options::{Role, StoreOptions};
 use crate::runtime::error::{Error, Result, unsupported};
 use crate::runtime::paths::CLUSTER_SCHEME;
@@ -58,7 +59,7 @@ impl Address {
     /// A mistake must not leave the connections without encryption.
     fn check_tls(&self) -> Result<()> {
         for (name, value) in &self.options {
-            if ["tls", "tls_verify"].contains(&&**name) && switch(value).is_none() {
+            if ["tls", "tls_verify"].contains(&&**name) && switch(value).is_err() {
                 return Err(illegal(&format!("must have {name}=true or {name}=false")));
             }
             if name.starts_with("tls_") && self.option("tls").is_none() {
@@ -75,7 +76,7 @@ impl Address {
     }
 
     pub(super) fn is_on(&self, name: &str, default: bool) -> bool {
-        self.option(name).and_then(switch).unwrap_or(default)
+        self.option(name).and_then(|value| switch(value).ok()).unwrap_or(default)
     }
 
     /// The options of the program, with those of the address. Options for files have no effect, but
@@ -97,10 +98,6 @@ impl Address {
     pub(super) fn text(&self) -> String {
         format!("{CLUSTER_SCHEME}/{}", self.name_servers.join(","))
     }
-}
-
-fn switch(value: &str) -> Option<bool> {
-    value.to_ascii_lowercase().parse().ok()
 }
 
 fn with_port(host: &str) -> Result<String> {

@@ -21,6 +21,7 @@ mod series;
 mod tests;
 mod timer;
 mod transactions;
+mod warnings;
 
 #[cfg(feature = "fuzzing")]
 pub use client::fuzzing::answered;

@@ -14,7 +14,7 @@ use super::queues::{Queues, SERIES_TOPIC};
 use crate::delivery::group::{GroupProgress, StartFrom, has_failed_jobs_of};
 use crate::delivery::read::{QueueBatch, ReadRequest, RemoteQueues, TimeBoundary};
 use crate::files::codec::pop::pop_origin;
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
 use crate::types::jobs::{Backlog, GroupBacklog};
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, SYSTEM_GROUP_PREFIX, retry_topics};

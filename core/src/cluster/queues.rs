@@ -14,7 +14,7 @@ use super::producer::Producer;
 use crate::delivery::read::{QueueBatch, ReadRequest, RemoteQueues, TimeBoundary};
 use crate::files::codec::properties::PROPERTY_UNIQUE_KEY;
 use crate::log::commit_log::{MessageView, check_queue_id, check_topic};
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};
 use crate::runtime::watermark::Watermark;
@@ -431,9 +431,10 @@ impl RemoteQueues for Queues {
     ) -> Result<Vec<MessageView>> {
         let mut found = BTreeMap::new();
         for (index, broker) in self.brokers_of(topic)?.iter().enumerate() {
-            let place = |it: &MessageView| (it.store_timestamp_ms(), index, it.physical_offset());
+            let sort_key =
+                |it: &MessageView| (it.store_timestamp_ms(), index, it.physical_offset());
             let messages = self.search(broker, (topic, key), times)?.messages;
-            found.extend(messages.into_iter().map(|message| (place(&message), message)));
+            found.extend(messages.into_iter().map(|message| (sort_key(&message), message)));
         }
         let older = found.len().saturating_sub(max_messages);
         Ok(found.into_values().skip(older).collect())

@@ -18,7 +18,7 @@ use crate::files::codec::properties::{
     PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY,
 };
 use crate::log::commit_log::MessageView;
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::{Result, unsupported};
 use crate::types::names::TIMER_TOPIC;
 
@@ -28,7 +28,7 @@ pub(super) struct Timers<'c> {
 }
 
 /// A message that waits.
-struct Waiting {
+struct ScheduledMessage {
     broker: Arc<Peer>,
     message: MessageView,
     unique_key: String,
@@ -39,7 +39,7 @@ struct Waiting {
 impl Timers<'_> {
     pub(super) fn list(&self, topic: &str, key: &str, limit: usize) -> Result<DelayedMessages> {
         let route = self.client.route(topic)?;
-        let listed = |Waiting { broker, message, slot_ms, .. }| {
+        let listed = |ScheduledMessage { broker, message, slot_ms, .. }| {
             let id = number(&message, PROPERTY_REAL_QUEUE_ID).unwrap_or(0) as i32;
             let delayed = number(&message, "TIMER_DELAY_MS")
                 .map(|delay| message.store_timestamp_ms().saturating_add(delay));
@@ -67,7 +67,7 @@ impl Timers<'_> {
     ) -> Result<u64> {
         let mut count = 0;
         let waiting = self.waiting(topic, key)?.into_iter().filter(|it| wanted(&it.message));
-        for Waiting { broker, unique_key, slot_ms, .. } in waiting {
+        for ScheduledMessage { broker, unique_key, slot_ms, .. } in waiting {
             let handle = format!("v1 {topic} {} {} {unique_key}", broker.name, slot_ms + 1);
             let call = Call::new(Request::Recall)
                 .with("topic", topic)
@@ -89,7 +89,7 @@ impl Timers<'_> {
     }
 
     /// The messages of a topic that wait, and have a key or an id.
-    fn waiting(&self, topic: &str, key: &str) -> Result<Vec<Waiting>> {
+    fn waiting(&self, topic: &str, key: &str) -> Result<Vec<ScheduledMessage>> {
         let mut found = Vec::new();
         if let Some((broker, message)) = self.queues.with_offset_id(topic, key)? {
             let mut same = self.not_due(&broker, &unique_key_of(&message))?;
@@ -112,7 +112,7 @@ impl Timers<'_> {
             let ends_it = |it: &MessageView| is_cancellation(it) && slot_ms_of(it) == slot_ms;
             if !self.not_due(&broker, &unique_key)?.iter().any(ends_it) {
                 let name = (broker.name.clone(), unique_key.clone(), slot_ms);
-                waiting.insert(name, Waiting { broker, message, unique_key, slot_ms });
+                waiting.insert(name, ScheduledMessage { broker, message, unique_key, slot_ms });
             }
         }
         Ok(waiting.into_values().collect())

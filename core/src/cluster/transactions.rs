@@ -21,7 +21,7 @@ use crate::files::codec::properties::{
     PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_TRANSACTION_PREPARED, PROPERTY_UNIQUE_KEY,
 };
 use crate::files::codec::record::sys_flag;
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result, unsupported};
 use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::types::message::Message;

@@ -63,7 +63,7 @@ impl Engine {
         if let Some(thread) = &self.retention_thread {
             thread.stop_and_join();
         }
-        self.checkpoint.note_clock(self.writer.jumps.close());
+        self.checkpoint.note_clock(self.writer.clock_steps.close());
         let saved = self.save(&ending);
         self.replication.stop_sending();
         self.writer.acknowledged.copies.close(&store_closed());

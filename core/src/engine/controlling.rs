@@ -1,4 +1,4 @@
-//! Finds and cancels jobs in any state. `purging.rs` withdraws all jobs of a topic.
+//! Finds and cancels jobs in any state. `purging.rs` revokes all jobs of a topic.
 //!
 //! The locks are taken in this order: job table, clock, groups.
 
@@ -12,7 +12,7 @@ use crate::files::codec::RecordView;
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{MessageView, check_topic, find_at};
 use crate::log::jobs::{
-    GroupStates, Identity, JobProperties, RecordState, Table, Withdrawal, check_id,
+    GroupStates, Identity, JobProperties, RecordState, Revocation, Table, check_id,
 };
 use crate::runtime::error::{Error, Result};
 use crate::types::jobs::JobState;
@@ -64,8 +64,8 @@ impl Controlling for Engine {
 }
 
 impl Engine {
-    /// Fails if the store cannot append the note that withdraws jobs of a topic.
-    pub(super) fn check_withdrawal(&self, topic: &str) -> Result<()> {
+    /// Fails if the store cannot append the note that revokes jobs of a topic.
+    pub(super) fn check_revocation(&self, topic: &str) -> Result<()> {
         self.check_steering().and(check_topic(topic))
     }
 
@@ -93,8 +93,8 @@ impl Engine {
         topic: &str,
         key: &str,
     ) -> Result<u64> {
-        self.check_withdrawal(topic)?;
-        self.withdraw(sender, (topic, key), &self.ids_with_key(topic, key)?, false)
+        self.check_revocation(topic)?;
+        self.revoke(sender, (topic, key), &self.ids_with_key(topic, key)?, false)
     }
 
     /// Like [`Engine::cancel_ready_for`], for the job with an id. It counts also if it is running.
@@ -103,11 +103,11 @@ impl Engine {
         self.dispatch_appended()?;
         let records = self.writer.jobs()?.with(|table| table.records_with(id))?;
         let Some(record) = records.first().map(MessageView::record) else { return Ok(0) };
-        self.withdraw(sender, (Identity::of(&record).topic, id), &BTreeSet::new(), true)
+        self.revoke(sender, (Identity::of(&record).topic, id), &BTreeSet::new(), true)
     }
 
-    /// Withdraws the jobs with these ids, and those that a key or an id names in the job table.
-    fn withdraw(
+    /// Revokes the jobs with these ids, and those that a key or an id names in the job table.
+    fn revoke(
         &self,
         sender: Option<&str>,
         (topic, key): (&str, &str),
@@ -119,17 +119,17 @@ impl Engine {
         self.writer.with_jobs(|table, now_ms| {
             count +=
                 delay::cancel(&self.writer, table, (topic, key), SeriesBy::ScheduledRun, sender)?;
-            jobs.begin_withdrawal();
+            jobs.begin_revocation();
             for id in ids.iter().copied().chain(table.find_id(key)?) {
                 jobs.read_new_records(table)?;
                 let states = jobs.states_in_topic(table, id, topic)?;
-                let Some(mut withdrawal) = withdrawal_of(table, topic, &states)? else { continue };
+                let Some(mut revocation) = revocation_of(table, topic, &states)? else { continue };
                 let counts = counts_running || !is_running(&states);
-                self.writer.write_withdrawal(sender.filter(|_| counts), &withdrawal, now_ms)?;
-                if self.end_records(table, &states, &mut withdrawal)? {
+                self.writer.write_revocation(sender.filter(|_| counts), &revocation, now_ms)?;
+                if self.end_records(table, &states, &mut revocation)? {
                     count += u64::from(counts);
                 } else {
-                    self.writer.write_withdrawal(None, &withdrawal, now_ms)?;
+                    self.writer.write_revocation(None, &revocation, now_ms)?;
                     count += u64::from(counts_running);
                 }
             }
@@ -143,7 +143,7 @@ impl Engine {
         Ok(count)
     }
 
-    /// Whether the job of a delivery is withdrawn. Retention can have moved its record.
+    /// Whether the job of a delivery is revoked. Retention can have moved its record.
     pub(crate) fn is_cancelled(&self, record: PhysicalOffset, job: u64) -> Result<bool> {
         self.writer.check_readable()?;
         let jobs = self.writer.jobs()?;
@@ -151,7 +151,7 @@ impl Engine {
             None => jobs.with(|table| table.records_of(job))?.pop(),
             found => found,
         };
-        found.map_or(Ok(false), |message| jobs.is_withdrawn(&message.record()))
+        found.map_or(Ok(false), |message| jobs.is_revoked(&message.record()))
     }
 
     /// The ids of the jobs of a topic that have a key. Some of them may be finished.
@@ -168,21 +168,21 @@ impl Engine {
         self.dispatch_appended()?;
         let groups = self.all_groups()?.consumers_of(topic).into_iter();
         let retries = groups.flat_map(|group| retry_topics(&group));
-        for place in retries.chain([topic.to_owned()]).filter(|_| has_index) {
-            found.extend(self.readable.query_key(&place, key, 0, i64::MAX, usize::MAX)?);
+        for searched_topic in retries.chain([topic.to_owned()]).filter(|_| has_index) {
+            found.extend(self.readable.query_key(&searched_topic, key, 0, i64::MAX, usize::MAX)?);
         }
         let found = found.iter().map(|message| Identity::of(&message.record()));
         Ok(found.filter(|job| job.topic == topic).map(|job| job.id).collect())
     }
 
-    /// Ends the records of a withdrawn job that are ready or wait, so that offsets, brokers and
-    /// retention know it. Returns false if a consumer has taken one meanwhile, which the withdrawal
+    /// Ends the records of a revoked job that are ready or wait, so that offsets, brokers and
+    /// retention know it. Returns false if a consumer has taken one meanwhile, which the revocation
     /// then spares.
     fn end_records(
         &self,
         table: &Table,
         states: &[RecordState],
-        withdrawal: &mut Withdrawal,
+        revocation: &mut Revocation,
     ) -> Result<bool> {
         let (groups, mut is_taken) = (self.all_groups()?, false);
         for one in states.iter().filter(|one| one.is_unfinished()) {
@@ -198,7 +198,7 @@ impl Engine {
                     if one.state == JobState::Ready
                         && it.state(offsets.start) != MessageState::Ready
                     {
-                        withdrawal.spare(group, (topic, record.queue_id()), offsets.clone());
+                        revocation.spare(group, (topic, record.queue_id()), offsets.clone());
                         is_taken = true;
                     }
                     it.finish(offsets);
@@ -214,25 +214,25 @@ fn is_running(states: &[RecordState]) -> bool {
     states.iter().any(|one| one.state == JobState::Running)
 }
 
-/// The note that cancels a job. `None` if the job is finished, withdrawn, or of another topic.
-fn withdrawal_of(table: &Table, topic: &str, states: &[RecordState]) -> Result<Option<Withdrawal>> {
-    let mut withdrawal = Withdrawal::new(topic);
+/// The note that cancels a job. `None` if the job is finished, revoked, or of another topic.
+fn revocation_of(table: &Table, topic: &str, states: &[RecordState]) -> Result<Option<Revocation>> {
+    let mut revocation = Revocation::new(topic);
     for one in states {
         let (record, offsets) = (one.message.record(), one.queue_offsets());
         let identity = Identity::of(&record);
         if let (JobState::Finished | JobState::Running, Some(group)) = (one.state, &one.group) {
-            withdrawal.spare(group, (&record.topic(), record.queue_id()), offsets.clone());
+            revocation.spare(group, (&record.topic(), record.queue_id()), offsets.clone());
         }
         if identity.group.is_none() && !one.is_delayed() {
-            withdrawal.queued.push((record.queue_id(), offsets.start, offsets.end));
+            revocation.queued.push((record.queue_id(), offsets.start, offsets.end));
         }
-        if one.is_unfinished() && identity.topic == topic && !table.is_withdrawn(&record)? {
-            withdrawal.ids.push(identity.id);
+        if one.is_unfinished() && identity.topic == topic && !table.is_revoked(&record)? {
+            revocation.ids.push(identity.id);
             let key = JobProperties::of(&record).unique_key().filter(|_| !is_running(states));
-            withdrawal.key = key.map(|key| String::from_utf8_lossy(key).into_owned());
+            revocation.key = key.map(|key| String::from_utf8_lossy(key).into_owned());
         }
     }
-    withdrawal.ids.dedup();
-    withdrawal.queued.dedup();
-    Ok((!withdrawal.ids.is_empty()).then_some(withdrawal))
+    revocation.ids.dedup();
+    revocation.queued.dedup();
+    Ok((!revocation.ids.is_empty()).then_some(revocation))
 }

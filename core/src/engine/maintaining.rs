@@ -145,7 +145,7 @@ impl Engine {
 
     /// Starts to deliver the delayed messages that the old master has left.
     fn deliver_copied(&self) -> Result<()> {
-        let (disk, path) = self.dispatching()?.queues().place();
+        let (disk, path) = self.dispatching()?.queues().disk_and_path();
         let offsets = StateFiles::delay_offsets(disk, path, &self.writer.options)?;
         if let Some((delays, offsets)) = self.delays.as_ref().zip(offsets) {
             delays.take_over(&offsets)?;

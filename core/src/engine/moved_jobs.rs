@@ -71,10 +71,10 @@ fn return_job(moved: MovedJobs<'_>, copy: &MessageView) -> Result<()> {
     let MovedJobs { writer, groups, group, topic, .. } = moved;
     let (queue, index) = ((topic, moved.queue_id_of(copy)), copy.queue_offset().get());
     writer.jobs()?.with(|table| {
-        if table.is_withdrawn(&copy.record())? {
+        if table.is_revoked(&copy.record())? {
             return Ok(());
         }
-        let clock = writer.jumps.hold();
+        let clock = writer.clock_steps.hold();
         let placed = groups.with_queue(group, &copy.topic(), copy.queue_id(), |position| {
             let is_ready = position.state(index) == MessageState::Ready;
             let placed = is_ready.then(|| return_to_topic(writer, &clock, copy, queue));

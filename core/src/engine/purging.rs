@@ -1,8 +1,8 @@
 //! Purges and deletes topics, and deletes groups.
 //!
-//! One note withdraws all jobs of a topic. They are then marked as done, so that offsets, brokers
+//! One note revokes all jobs of a topic. They are then marked as done, so that offsets, brokers
 //! and retention know it. If a crash comes in between, consumers still skip them. The same note for
-//! a retry topic withdraws the retries and the moved jobs of its group.
+//! a retry topic revokes the retries and the moved jobs of its group.
 
 use std::collections::BTreeMap;
 use std::iter::once;
@@ -10,7 +10,7 @@ use std::iter::once;
 use super::Engine;
 use crate::delivery::group::Groups;
 use crate::log::commit_log::find_at;
-use crate::log::jobs::Withdrawal;
+use crate::log::jobs::Revocation;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::{
     CHECK_MAX_TIME_TOPIC, CLUSTER_RETRY_PREFIX, DEAD_LETTER_TOPIC_PREFIX, HALF_TOPIC,
@@ -33,9 +33,9 @@ const OF_THE_STORE: [&str; 9] = [
 ];
 
 impl Engine {
-    /// Withdraws all jobs of a topic. Returns the queue offset at which each of its queues ended.
+    /// Revokes all jobs of a topic. Returns the queue offset at which each of its queues ended.
     pub(super) fn purge(&self, topic: &str) -> Result<BTreeMap<i32, u64>> {
-        self.check_withdrawal(topic)?;
+        self.check_revocation(topic)?;
         if OF_THE_STORE.iter().any(|beginning| topic.starts_with(beginning)) {
             let what = format!("topic {topic:?} belongs to the store, and cannot be purged");
             return Err(Error::new(Status::TopicIllegal, what)
@@ -50,45 +50,47 @@ impl Engine {
                 groups.with_queue(&group, topic, *queue_id, |queue| queue.finish(0..*end));
             }
         }
-        groups.names().iter().try_for_each(|group| self.finish_withdrawn_failed(groups, group))?;
+        groups.names().iter().try_for_each(|group| self.finish_revoked_failed(groups, group))?;
         self.dispatching()?.dispatcher.interrupt();
         Ok(ends)
     }
 
-    /// The note that withdraws what a topic has now. The caller has the job table.
-    fn begin_purge(&self, topic: &str) -> Result<Withdrawal> {
-        let (writer, mut withdrawal) = (&self.writer, Withdrawal::new(topic));
-        writer.jobs()?.begin_withdrawal();
+    /// The note that revokes what a topic has now. The caller has the job table.
+    fn begin_purge(&self, topic: &str) -> Result<Revocation> {
+        let (writer, mut revocation) = (&self.writer, Revocation::new(topic));
+        writer.jobs()?.begin_revocation();
         // Under the append lock, the ends of the queues fit the end of the log.
         let locked = writer.log.lock()?;
         let mut ends = BTreeMap::from_iter(writer.topics.next_offsets(topic));
-        withdrawal.before = writer.log.queue().published();
+        revocation.before = writer.log.queue().published();
         drop(locked);
         ends.retain(|_, end| *end > 0);
-        withdrawal.queued = ends.iter().map(|(queue_id, end)| (*queue_id, 0, *end)).collect();
-        Ok(withdrawal)
+        revocation.queued = ends.iter().map(|(queue_id, end)| (*queue_id, 0, *end)).collect();
+        Ok(revocation)
     }
 
     /// Writes the note of a purge. The caller has the job table.
     fn write_purge(&self, groups: &Groups, topic: &str, now_ms: i64) -> Result<BTreeMap<i32, u64>> {
-        let (writer, mut withdrawal) = (&self.writer, self.begin_purge(topic)?);
+        let (writer, mut revocation) = (&self.writer, self.begin_purge(topic)?);
         for group in groups.consumers_of(topic) {
-            for place in once(topic.to_owned()).chain(topics_of_failed(&group)) {
-                for (queue_id, _) in groups.ranges_of(writer, &place) {
-                    groups.with_queue(&group, &place, queue_id, |queue| {
+            for searched_topic in once(topic.to_owned()).chain(topics_of_failed(&group)) {
+                for (queue_id, _) in groups.ranges_of(writer, &searched_topic) {
+                    groups.with_queue(&group, &searched_topic, queue_id, |queue| {
                         let spared =
                             once(0..queue.next()).chain(queue.done()).chain(queue.running());
-                        spared.for_each(|it| withdrawal.spare(&group, (&place, queue_id), it));
+                        spared.for_each(|it| {
+                            revocation.spare(&group, (&searched_topic, queue_id), it)
+                        });
                     });
                 }
             }
         }
-        writer.write_withdrawal(None, &withdrawal, now_ms)?;
-        Ok(withdrawal.queued.iter().map(|(queue_id, _, end)| (*queue_id, *end)).collect())
+        writer.write_revocation(None, &revocation, now_ms)?;
+        Ok(revocation.queued.iter().map(|(queue_id, _, end)| (*queue_id, *end)).collect())
     }
 
-    /// Marks the withdrawn retries and dead letters of a group as done.
-    fn finish_withdrawn_failed(&self, groups: &Groups, group: &str) -> Result<()> {
+    /// Marks the revoked retries and dead letters of a group as done.
+    fn finish_revoked_failed(&self, groups: &Groups, group: &str) -> Result<()> {
         let (jobs, queues) = (self.writer.jobs()?, self.dispatching()?.queues());
         for queue in topics_of_failed(group).flat_map(|topic| queues.of_topic(&topic)) {
             let (topic, queue_id, range) = (queue.topic(), queue.queue_id(), queue.range());
@@ -96,7 +98,7 @@ impl Engine {
             for unit in queue.units(next.max(range.start)..range.end) {
                 let unit = unit?;
                 if let Some(message) = find_at(self.writer.log.queue(), unit.physical_offset)
-                    && jobs.is_withdrawn(&message.record())?
+                    && jobs.is_revoked(&message.record())?
                 {
                     let offsets = unit.index..unit.index + 1;
                     groups.with_queue(group, topic, queue_id, |queue| queue.finish(offsets));
@@ -129,7 +131,7 @@ impl Engine {
         groups.persist().map(|()| was_there)
     }
 
-    /// Forgets a group, and withdraws its retries and moved jobs. Returns whether there was one.
+    /// Forgets a group, and revokes its retries and moved jobs. Returns whether there was one.
     pub(super) fn forget_group(&self, group: &str) -> Result<bool> {
         let (groups, paused) = (self.all_groups()?, self.cleaner.pause_moves());
         if paused.is_some() && !groups.has_members(group) && !self.writer.log.is_copy() {
@@ -140,10 +142,10 @@ impl Engine {
             return groups.persist().map(|()| was_known);
         }
         let [usual, of_cluster] = retry_topics(group);
-        self.check_withdrawal(&usual)?;
+        self.check_revocation(&usual)?;
         let was_known = self.writer.with_jobs(|_, now_ms| {
             let purge =
-                |topic| self.writer.write_withdrawal(None, &self.begin_purge(topic)?, now_ms);
+                |topic| self.writer.write_revocation(None, &self.begin_purge(topic)?, now_ms);
             let was_on_cluster = !self.writer.topics.next_offsets(&of_cluster).is_empty();
             let mut topics = once(&*usual).chain(was_on_cluster.then_some(&*of_cluster));
             groups.forget(group, || topics.try_for_each(purge))
@@ -154,7 +156,7 @@ impl Engine {
     }
 
     /// Whether a group has retries or moved jobs that no other group consumes, and that this store
-    /// can withdraw.
+    /// can revoke.
     fn has_own_retries(&self, groups: &Groups, group: &str) -> Result<bool> {
         let topics = retry_topics(group);
         let mut readers = topics.iter().flat_map(|topic| groups.consumers_of(topic));

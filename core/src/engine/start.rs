@@ -32,8 +32,9 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
     let Opening { recovered, queues: found, state, buffers, abort, keep_abort, mut reporter } =
         opening;
     recovered.say_opened();
-    let Recovered { path, options, log, topics, checkpoint, jumps, fence, metrics, plan, .. } =
-        &recovered;
+    let Recovered {
+        path, options, log, topics, checkpoint, clock_steps, fence, metrics, plan, ..
+    } = &recovered;
     let (clock, is_manual) = (&recovered.environment.clock, recovered.environment.is_manual);
     let allocate = recovered.start_allocation(buffers)?;
     let acknowledged = Acknowledged {
@@ -55,8 +56,8 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
     let rules = RetentionRules::new(options)?;
     let disk_limit = DiskLimit {
         store_path: path.to_path_buf(),
-        most_per_cent: rules.warning_per_cent,
-        refusing_per_cent: 0.into(),
+        max_percent: rules.warning_percent,
+        refusing_percent: 0.into(),
         finishing_end: u64::MAX.into(),
     };
     let builder = RecordBuilder::new(options, log.file_size_bytes())?;
@@ -82,10 +83,10 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
                 delays: Arc::clone(&builder.levels),
             },
             dispatched: Arc::clone(dispatching.dispatcher.dispatched()),
-            jumps: Arc::clone(jumps),
+            clock_steps: Arc::clone(clock_steps),
             window_ms: Some(window_ms),
             keeps_jobs: options.retention_rule == RetentionRule::Jobs,
-            tracks_retries: true,
+            rebuilds_retry_links: true,
             access: Access::Write,
         };
         let end = if options.role == Role::Slave { u64::MAX } else { log.published() };
@@ -100,7 +101,7 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
         fence: Arc::clone(fence),
         disk_limit,
         clock: Arc::clone(clock),
-        jumps: Arc::clone(jumps),
+        clock_steps: Arc::clone(clock_steps),
         log: CommitLog::new(parts, options),
         builder,
         topics: Arc::clone(topics),

@@ -7,7 +7,7 @@ use crate::delivery::group::backlog::Selection;
 use crate::delivery::group::dead_letters::Which;
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{MessageView, check_topic, find_at};
-use crate::log::jobs::{Identity, Job, JobProperties, Table, Withdrawal};
+use crate::log::jobs::{Identity, Job, JobProperties, Revocation, Table};
 use crate::runtime::error::{Error, Result};
 use crate::types::jobs::{JobSet, JobState};
 use crate::types::names::is_retry_topic;
@@ -134,7 +134,7 @@ impl Engine {
         topic: &str,
         key: &str,
     ) -> Result<bool> {
-        self.check_withdrawal(topic)?;
+        self.check_revocation(topic)?;
         let (writer, end) = (&self.writer, self.commit_log());
         let is_found = writer.with_jobs(|table, now_ms| {
             let run =
@@ -222,7 +222,7 @@ impl Engine {
     /// Ends the wait of scheduled jobs. A retry ends only for its group.
     fn delete_rows(&self, selection: Selection<'_>) -> Result<u64> {
         self.change_rows(selection, |table, rows, now_ms| {
-            let mut retries = Withdrawal::new(selection.topic);
+            let mut retries = Revocation::new(selection.topic);
             for (row, _) in rows {
                 match is_retry_topic(table.summary.topics.name(row.topic)) {
                     true => retries.ids.push(row.offset),
@@ -231,7 +231,7 @@ impl Engine {
             }
             match retries.ids.is_empty() {
                 true => Ok(()),
-                false => self.writer.write_withdrawal(None, &retries, now_ms),
+                false => self.writer.write_revocation(None, &retries, now_ms),
             }
         })
     }

@@ -25,12 +25,12 @@ use crate::sys::local_time::local_time;
 use crate::sys::{steady_ms, ticks};
 use crate::types::status::Status;
 pub(crate) use steps::{
-    ClockSteps, HeldClock, Jump, KeepClock, KnownClock, LEAST_WARNING_MS, MAX_JUMPS,
+    ClockStep, ClockSteps, HeldClock, KeepClock, KnownClock, LEAST_WARNING_MS, MAX_CLOCK_STEPS,
 };
 
 /// The clocks the store reads.
 pub(crate) trait Clock: Debug + Send + Sync {
-    /// Milliseconds since the Unix epoch. This clock can jump.
+    /// Milliseconds since the Unix epoch. This clock can be stepped.
     fn wall_ms(&self) -> i64;
     /// Like [`Clock::wall_ms`], but cheaper for a caller that asks often. `last` keeps the reading
     /// between two calls.

@@ -211,13 +211,13 @@ pub(crate) type LockWait = dyn Fn() -> bool + Send + Sync;
 const TRY_EVERY: Duration = Duration::from_millis(10);
 
 /// Limits the time for which one opening waits for the lock.
-pub(crate) struct Patience<'a> {
+pub(crate) struct LockDeadline<'a> {
     /// `None` if the clock cannot express it.
     until: Option<Instant>,
     goes_on: Option<&'a LockWait>,
 }
 
-impl<'a> Patience<'a> {
+impl<'a> LockDeadline<'a> {
     /// The time begins now.
     pub(crate) fn new(timeout: Duration, goes_on: Option<&'a LockWait>) -> Self {
         Self { until: Instant::now().checked_add(timeout), goes_on }

@@ -37,9 +37,9 @@ const LIMIT_BYTES: usize = 12;
 const LIMIT_STEP_BYTES: u64 = 16 << 20;
 const CLOCK_AT: usize = 2176;
 /// This block has its own sectors, because it changes seldom and the other one every second.
-const PLACES_AT: usize = 2560;
+const LOCATIONS_AT: usize = 2560;
 const _: () = assert!(LIMIT_AT + LIMIT_BYTES <= CLOCK_AT);
-const _: () = assert!(CLOCK_AT + set_clock::CLOCK_BYTES <= PLACES_AT);
+const _: () = assert!(CLOCK_AT + set_clock::CLOCK_BYTES <= LOCATIONS_AT);
 /// The boot id in the notes if the page cache cannot be trusted although the machine was not
 /// restarted. This is so after a failed sync or a close that failed.
 pub(crate) const UNTRUSTED_CACHE: u64 = u64::MAX;
@@ -93,7 +93,7 @@ pub(crate) struct Checkpoint {
     /// Empty also if RocketMQ or an older cairnlog created the file.
     pub(crate) clock: KnownClock,
     /// `None` also if an older cairnlog wrote the file.
-    pub(crate) places: Option<LogLocations>,
+    pub(crate) locations: Option<LogLocations>,
 }
 
 impl StoreCheckpoint {
@@ -113,7 +113,7 @@ pub(crate) struct CheckpointFile {
     disk: Arc<dyn Disk>,
     store_path: PathBuf,
     content: Mutex<(StoreCheckpoint, Notes)>,
-    places: Mutex<LogLocations>,
+    locations: Mutex<LogLocations>,
     clock: Mutex<KnownClock>,
     /// What the file has durably, if that is known.
     written: Mutex<Vec<u8>>,
@@ -129,28 +129,29 @@ impl CheckpointFile {
         clock: KnownClock,
     ) -> Self {
         let store_path = store_path.to_path_buf();
-        let (content, places) = (Mutex::new((fields, notes)), Mutex::default());
+        let (content, locations) = (Mutex::new((fields, notes)), Mutex::default());
         Self {
             disk,
             store_path,
             content,
-            places,
+            locations,
             clock: Mutex::new(clock),
             written: Mutex::default(),
         }
     }
 
-    /// Writes and syncs the checkpoint of a store that is being opened, with the present places of
+    /// Writes and syncs the checkpoint of a store that is being opened, with the locations of
     /// the store.
-    pub(crate) fn write_places(&self, places: LogLocations) -> Result<()> {
+    pub(crate) fn write_locations(&self, locations: LogLocations) -> Result<()> {
         let identity = self.disk.identity(&self.store_path.join(CHECKPOINT_FILE));
-        *self.places.lock() = LogLocations { identity: identity.unwrap_or_default(), ..places };
+        *self.locations.lock() =
+            LogLocations { identity: identity.unwrap_or_default(), ..locations };
         self.update(|_, _| {})
     }
 
     /// Sets the first offset of the log. The next write stores it.
     pub(crate) fn note_first(&self, offset: u64) {
-        self.places.lock().first_offset = offset;
+        self.locations.lock().first_offset = offset;
     }
 
     /// Sets what is known about the clock. The next write stores it.
@@ -196,17 +197,17 @@ impl CheckpointFile {
     }
 
     fn write(&self, path: &Path, fields: &StoreCheckpoint, notes: &Notes) -> io::Result<()> {
-        let (clock, mut places) = (self.clock.lock(), self.places.lock());
+        let (clock, mut locations) = (self.clock.lock(), self.locations.lock());
         let mut written = self.written.lock();
         // After an error, nothing is known about the file.
         let before = std::mem::take(&mut *written);
         let opened = self.disk.open(path, Access::Write).if_exists()?;
         let is_new = opened.is_none();
         let file = opened.map_or_else(|| self.disk.create(path, 0), Ok)?;
-        if is_new && *places != LogLocations::default() {
-            places.identity = self.disk.identity(path).unwrap_or_default();
+        if is_new && *locations != LogLocations::default() {
+            locations.identity = self.disk.identity(path).unwrap_or_default();
         }
-        let bytes = encode(&self.store_path, fields, notes, &clock, &places);
+        let bytes = encode(&self.store_path, fields, notes, &clock, &locations);
         if is_new {
             file.write_all_at(&bytes, 0)?;
             file.sync_all()?;
@@ -264,8 +265,9 @@ pub(crate) fn read(disk: &dyn Disk, store_path: &Path) -> Result<Option<Checkpoi
     {
         return Ok(None);
     }
-    let places = LogLocations::decode(store_path, block(PLACES_AT));
-    let noted = places.as_ref().map(|places| places.identity).filter(|noted| *noted != (0, 0));
+    let locations = LogLocations::decode(store_path, block(LOCATIONS_AT));
+    let noted =
+        locations.as_ref().map(|locations| locations.identity).filter(|noted| *noted != (0, 0));
     if let (Some(notes), Some(noted)) = (&mut notes, noted) {
         notes.copied = disk.identity(&path).is_some_and(|identity| identity != noted);
     }
@@ -275,7 +277,7 @@ pub(crate) fn read(disk: &dyn Disk, store_path: &Path) -> Result<Option<Checkpoi
             limit.filter(|limit| block(LIMIT_AT).starts_with(&encode_limit(&bytes, *limit)));
     }
     let clock = set_clock::decode(block(CLOCK_AT)).unwrap_or_default();
-    Ok(Some(Checkpoint { fields, notes, clock, places }))
+    Ok(Some(Checkpoint { fields, notes, clock, locations }))
 }
 
 /// The block with the write limit. Its checksum also covers the bytes before it, so that it is
@@ -318,7 +320,7 @@ fn encode(
     fields: &StoreCheckpoint,
     notes: &Notes,
     clock: &KnownClock,
-    places: &LogLocations,
+    locations: &LogLocations,
 ) -> Vec<u8> {
     let mut bytes = vec![0; CHECKPOINT_BYTES];
     let stored = [
@@ -355,8 +357,8 @@ fn encode(
     if *clock != KnownClock::default() {
         place(CLOCK_AT, &set_clock::encode(clock));
     }
-    if *places != LogLocations::default() {
-        place(PLACES_AT, &places.encode(store_path, CHECKPOINT_BYTES - PLACES_AT));
+    if *locations != LogLocations::default() {
+        place(LOCATIONS_AT, &locations.encode(store_path, CHECKPOINT_BYTES - LOCATIONS_AT));
     }
     if let Some(limit) = notes.write_limit {
         let block = encode_limit(&bytes, limit);
@@ -388,7 +390,8 @@ mod tests {
         let bytes = encode(directory.path(), &fields, &notes, &clock, &LogLocations::default());
         std::fs::write(directory.path().join(CHECKPOINT_FILE), &bytes).unwrap();
         let read_back = || read(&OsDisk, directory.path()).unwrap();
-        let written = Checkpoint { fields, notes: Some(notes), clock: clock.clone(), places: None };
+        let written =
+            Checkpoint { fields, notes: Some(notes), clock: clock.clone(), locations: None };
         assert_eq!(read_back(), Some(written));
         let path = directory.path().join(CHECKPOINT_FILE);
         let mut bytes = std::fs::read(&path).unwrap();

@@ -38,7 +38,7 @@ impl Condition {
     /// - [`Status::Io`](crate::Status::Io),
     ///   [`Status::PermissionDenied`](crate::Status::PermissionDenied): a file cannot be read.
     pub fn read(store: &Path, options: &StoreOptions) -> Result<Self> {
-        let fullness = |usage: &DiskUsage| usage.used_per_cent();
+        let fullness = |usage: &DiskUsage| usage.used_percent();
         let own = OsDisk.usage(store).or_fail("cannot read", store)?;
         // One log directory with space is enough.
         let paths = paths_of(store, options);
@@ -46,8 +46,9 @@ impl Condition {
         let usage = logs.min_by_key(fullness).filter(|log| fullness(log) > fullness(&own));
         let usage = usage.unwrap_or(own);
         let clock = checkpoint::read(&OsDisk, store)?.unwrap_or_default().clock;
-        let jumps = clock.jumps.iter().filter(|jump| jump.records.start >= clock.boot_began);
-        let mut set_by_ms = jumps.map(|jump| jump.by_ms).rev();
+        let clock_steps =
+            clock.clock_steps.iter().filter(|step| step.records.start >= clock.boot_began);
+        let mut set_by_ms = clock_steps.map(|step| step.by_ms).rev();
         let set_by_ms = set_by_ms.find(|by_ms| by_ms.unsigned_abs() >= LEAST_WARNING_MS);
         let is_open = is_locked(store);
         Ok(Self {
@@ -55,7 +56,7 @@ impl Condition {
             has_crashed: !is_open && AbortMarker::exists(&OsDisk, store)?,
             metrics: if is_open { metrics::read_file(&OsDisk, store)? } else { None },
             clock_set_by_ms: set_by_ms.filter(|_| boot_id() == Some(clock.boot_id)),
-            used_per_cent: usage.used_per_cent(),
+            used_per_cent: usage.used_percent(),
             available_bytes: usage.available_bytes,
         })
     }

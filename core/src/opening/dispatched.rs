@@ -127,21 +127,21 @@ pub(crate) fn schedule_of(
     let files = log.files();
     let log = MappedFileQueue::new(Arc::new(OsDisk), log.file_size_bytes(), files);
     let (log, clock) = (Arc::new(log), Arc::clone(&reader.clock));
-    let jumps = Arc::new(ClockSteps::of_reader(&clock, reader.boot_id, &log, &known.clock));
+    let clock_steps = Arc::new(ClockSteps::of_reader(&clock, reader.boot_id, &log, &known.clock));
     let (queues, delays) = (Arc::new(queues), Arc::new(DelayLevels::parse(DEFAULT_DELAY_LEVELS)?));
     let parts = JobsParts {
         log,
         levels: Levels { queues: Arc::clone(&queues), delays },
         queues,
         dispatched: Arc::default(),
-        jumps: Arc::clone(&jumps),
+        clock_steps: Arc::clone(&clock_steps),
         window_ms: None,
         keeps_jobs: false,
-        tracks_retries: false,
+        rebuilds_retry_links: false,
         access: Access::Read,
     };
     parts.dispatched.reset(dispatched);
-    Ok(ScheduleReader { jobs: Jobs::new(parts, u64::MAX, clock.wall_ms()), jumps })
+    Ok(ScheduleReader { jobs: Jobs::new(parts, u64::MAX, clock.wall_ms()), clock_steps })
 }
 
 /// The queues of a store, before they are loaded.

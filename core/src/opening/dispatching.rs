@@ -87,7 +87,7 @@ impl Dispatching {
             queues: Arc::clone(&queues),
             topics: Arc::clone(topics),
             index: index.clone(),
-            delays: DueTimes::new(&options.message_delay_level, &recovered.jumps)?,
+            delays: DueTimes::new(&options.message_delay_level, &recovered.clock_steps)?,
             limit,
             fence: Arc::clone(fence),
             flush: Arc::clone(&dispatched),

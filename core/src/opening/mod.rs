@@ -36,7 +36,7 @@ pub(crate) use recovered::{Buffers, Environment, Opening, Recovered};
 
 use crate::files::ballast::Ballast;
 use crate::files::clock::{ClockSteps, KeepClock};
-use crate::files::lock::{ABORT_FILE, AbortMarker, LOCK_FILE, Patience, StoreLock, is_locked};
+use crate::files::lock::{ABORT_FILE, AbortMarker, LOCK_FILE, LockDeadline, StoreLock, is_locked};
 use crate::files::mapped::{FoundFile, MappedFileQueue, QueuePaths, open_files};
 use crate::indexes::consume_queue::{DiscardedQueues, has_queues};
 use crate::log::checkpoint::{self, Checkpoint, CheckpointFile, LogLocations, Notes};
@@ -46,7 +46,7 @@ use crate::log::commit_log::presence::{
     check_is_no_part, find_files, has_store, log_directories, not_found,
 };
 use crate::log::commit_log::recover::{self, Plan, RecoveryReport};
-use crate::log::commit_log::{TopicTable, check_places, next_offsets, open_read_only, paths_of};
+use crate::log::commit_log::{TopicTable, check_locations, next_offsets, open_read_only, paths_of};
 use crate::options::{DamagePolicy, Role, StoreOptions};
 use crate::replication::adopt_options;
 use crate::retention::new_file_bytes;
@@ -77,7 +77,7 @@ impl StoreFiles {
     fn look(path: &Path, options: &StoreOptions, environment: &Environment) -> Result<Self> {
         let disk = &*environment.disk;
         check_is_no_part(disk, path)?;
-        check_places(path, options)?;
+        check_locations(path, options)?;
         let paths = paths_of(path, options);
         let checkpoint = checkpoint::read(disk, path)?;
         check_owner(disk, path, checkpoint.as_ref())?;
@@ -94,7 +94,7 @@ impl StoreFiles {
         let clean_stop = !AbortMarker::exists(disk, path)?;
         let boot_id = environment.boot_id.filter(|boot_id| {
             // Some containers show the same id after each boot.
-            let noted = checkpoint.places.as_ref().map_or(0, |places| places.boot_time_s);
+            let noted = checkpoint.locations.as_ref().map_or(0, |locations| locations.boot_time_s);
             let same_id = notes.is_some_and(|notes| notes.boot_id == *boot_id);
             !same_id || noted == 0 || (noted - boot_time_s()).abs() < CLOCK_CHANGE_S
         });
@@ -125,9 +125,9 @@ pub(crate) fn open<S, U: FnOnce()>(
     let disk = &environment.disk;
     options.check_store(&path)?;
     let timeout = Duration::from_millis(options.lock_timeout_ms);
-    let patience = Patience::new(timeout, options.lock_wait.0.as_deref());
+    let lock_deadline = LockDeadline::new(timeout, options.lock_wait.0.as_deref());
     // Wait before trying to lock, because a writer changes the files at which this looks next.
-    while is_locked(&path) && patience.pause() {}
+    while is_locked(&path) && lock_deadline.pause() {}
     // Look before creating any directory, so that nothing changes if there is no store to open.
     let found = StoreFiles::look(&path, options, environment)?;
     let own_size = found.files.first().map(|file| file.size_bytes);
@@ -142,7 +142,7 @@ pub(crate) fn open<S, U: FnOnce()>(
     };
     let lock = loop {
         match take() {
-            Err(error) if error.status() == Status::StoreLocked && patience.pause() => {}
+            Err(error) if error.status() == Status::StoreLocked && lock_deadline.pause() => {}
             taken => break taken,
         }
     };
@@ -210,14 +210,14 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
     let known = found.checkpoint.clock.at_opening(&**clock, environment.boot_id, plan.end);
     let checkpoint = CheckpointFile::new(Arc::clone(disk), path, fields, notes, known.clone());
     let checkpoint = Arc::new(checkpoint);
-    checkpoint.write_places(LogLocations {
+    checkpoint.write_locations(LogLocations {
         boot_time_s: boot_time_s(),
         first_offset: log.min_offset(),
         directories: log_directories(&**disk, path, options),
         ..LogLocations::default()
     })?;
     let keeper: Arc<dyn KeepClock> = Arc::clone(&checkpoint) as _;
-    let jumps = Arc::new(ClockSteps::new(clock, &log, known, Some(keeper)));
+    let clock_steps = Arc::new(ClockSteps::new(clock, &log, known, Some(keeper)));
     let mut keep_abort = false;
     if !options.consume_queue_enable {
         queues.queues.cut(&behind)?;
@@ -234,7 +234,7 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
         log,
         topics: Arc::new(topics),
         checkpoint,
-        jumps,
+        clock_steps,
         fence: Arc::new(Fence::shown_in(&metrics)),
         metrics,
     };

@@ -68,7 +68,7 @@ pub(crate) struct Recovered {
     pub(crate) log: Arc<MappedFileQueue>,
     pub(crate) topics: Arc<TopicTable>,
     pub(crate) checkpoint: Arc<CheckpointFile>,
-    pub(crate) jumps: Arc<ClockSteps>,
+    pub(crate) clock_steps: Arc<ClockSteps>,
     pub(crate) fence: Arc<Fence>,
     pub(crate) metrics: Arc<Recorder>,
 }

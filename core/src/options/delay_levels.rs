@@ -81,13 +81,13 @@ impl DelayLevels {
 #[derive(Debug)]
 pub(crate) struct DueTimes {
     levels: DelayLevels,
-    jumps: Arc<ClockSteps>,
+    clock_steps: Arc<ClockSteps>,
 }
 
 impl DueTimes {
     /// Takes levels such as `1s 5s 2m 1h 1d`.
-    pub(crate) fn new(levels: &str, jumps: &Arc<ClockSteps>) -> Result<Self> {
-        Ok(Self { levels: DelayLevels::parse(levels)?, jumps: Arc::clone(jumps) })
+    pub(crate) fn new(levels: &str, clock_steps: &Arc<ClockSteps>) -> Result<Self> {
+        Ok(Self { levels: DelayLevels::parse(levels)?, clock_steps: Arc::clone(clock_steps) })
     }
 
     /// When a new record of the schedule topic is due, in milliseconds since 1970. `None` if the
@@ -98,7 +98,7 @@ impl DueTimes {
     pub(crate) fn due_ms(&self, record: &RecordView<'_>) -> Option<i64> {
         let delay = self.levels.delay_of(record)?;
         let offset = record.physical_offset().get();
-        let stored_ms = || self.jumps.stored_ms(offset, record.store_timestamp_ms());
+        let stored_ms = || self.clock_steps.stored_ms(offset, record.store_timestamp_ms());
         let begin_ms = split_own_delay(record).1.unwrap_or_else(stored_ms);
         Some(begin_ms.saturating_add(milliseconds(delay)))
     }

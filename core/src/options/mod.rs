@@ -53,8 +53,8 @@ impl Limited {
     fn text(&self, write: impl Fn(u64) -> String) -> String {
         match (*self.limits.start(), *self.limits.end()) {
             (least, u64::MAX) => format!("at least {}", write(least)),
-            (0, most) => format!("at most {}", write(most)),
-            (least, most) => format!("{} to {}", write(least), write(most)),
+            (0, max) => format!("at most {}", write(max)),
+            (least, max) => format!("{} to {}", write(least), write(max)),
         }
     }
 }
@@ -91,7 +91,7 @@ impl OptionInfo {
 /// `make generated`.
 macro_rules! options {
     ($($(#[doc = $doc:literal])+ $field:ident: $type:ty = $default:expr, $rocketmq:literal,
-       $parse:expr $(, from $least:literal $(to $most:literal)?)?;)+) => {
+       $parse:expr $(, from $least:literal $(to $max:literal)?)?;)+) => {
         /// The options of a store. They take effect when the store is opened.
         ///
         /// Build them from [`StoreOptions::default`] and set fields, because later versions can add
@@ -116,7 +116,7 @@ macro_rules! options {
             $(
                 $(#[doc = $doc])+
                 #[doc = concat!("\n\nDefault `", stringify!($default), "`"
-                    $(, "; at least ", $least $(, " and at most ", $most)?)?, ".")]
+                    $(, "; at least ", $least $(, " and at most ", $max)?)?, ".")]
                 pub $field: $type,
             )+
             pub(crate) recovery_listener: RecoveryListener,
@@ -158,7 +158,7 @@ macro_rules! options {
 
             pub(crate) const LIMITED: &'static [Limited] = &[$($(Limited {
                 name: stringify!($field),
-                limits: $least..=[$($most,)? u64::MAX][0],
+                limits: $least..=[$($max,)? u64::MAX][0],
                 get: |options| options.$field as u64,
                 set: |options, value| options.$field = value as $type,
             },)?)+];
@@ -506,11 +506,11 @@ options! {
     /// it delete young files.
     clean_file_forcibly_enable: bool = true, "cleanFileForciblyEnable", value::switch;
     /// If the disk is fuller than this, expired files are deleted at any hour.
-    disk_max_used_space_ratio: u32 = 75, "diskMaxUsedSpaceRatio", value::per_cent, from 10 to 95;
+    disk_max_used_space_ratio: u32 = 75, "diskMaxUsedSpaceRatio", value::percent, from 10 to 95;
     /// If the disk is fuller than this, the oldest files are deleted at any age, if this can bring
     /// it below the limit.
     disk_space_clean_forcibly_ratio: u32 = 85,
-        "diskSpaceCleanForciblyRatio", value::per_cent, from 30 to 85;
+        "diskSpaceCleanForciblyRatio", value::percent, from 30 to 85;
     /// If the disk is fuller than this, appends and new transactions fail with `DISK_USAGE_HIGH`.
     /// Open transactions can still end. With the rule `jobs`, appends work while 1 GiB is free.
     ///
@@ -522,7 +522,7 @@ options! {
     /// poison message, the job is ready again after its `retry_delays` or 10 seconds. This is no
     /// attempt. Other jobs pass it, except in an orderly queue.
     disk_space_warning_ratio: u32 = 90,
-        "diskSpaceWarningLevelRatio", value::per_cent, from 35 to 90;
+        "diskSpaceWarningLevelRatio", value::percent, from 35 to 90;
     /// The address in the field "store host" of each record, and so in its message id.
     store_host: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 10911),
         "", value::address;

@@ -161,7 +161,7 @@ pub(crate) fn durations(text: &str) -> Parsed<Vec<Duration>> {
 }
 
 /// A percentage, with or without the sign.
-pub(crate) fn per_cent(text: &str) -> Parsed<u32> {
+pub(crate) fn percent(text: &str) -> Parsed<u32> {
     let number = text.strip_suffix('%').unwrap_or(text).trim_end();
     number.parse().map_err(|_| "a number of per cent, as in 75".to_owned())
 }
@@ -385,10 +385,10 @@ mod tests {
     }
 
     #[test]
-    fn switches_and_per_cent() {
+    fn switches_and_percent() {
         assert_eq!((switch("TRUE"), switch("False")), (Ok(true), Ok(false)));
         assert!(switch("yes").is_err());
-        assert_eq!((per_cent("75"), per_cent("75 %")), (Ok(75), Ok(75)));
-        assert!(per_cent("0.75").is_err());
+        assert_eq!((percent("75"), percent("75 %")), (Ok(75), Ok(75)));
+        assert!(percent("0.75").is_err());
     }
 }

@@ -101,7 +101,7 @@ impl StoreReader {
             // Read this before the queues. They then have all messages up to this offset.
             let dispatched = reader.dispatched_offset()?.get();
             let jobs = &mut schedule_of(&reader, dispatched, |_| true)?.jobs;
-            jobs.parts.tracks_retries = follows_ids;
+            jobs.parts.rebuilds_retry_links = follows_ids;
             jobs.parts.keeps_jobs = self.options.retention_rule == RetentionRule::Jobs;
             let (log, queues) = (&*jobs.parts.log, &*jobs.parts.queues);
             found = work(JobSource { log, queues, jobs, dispatched })?;

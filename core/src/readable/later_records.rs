@@ -45,7 +45,7 @@ impl ReadableStore {
                 };
                 let mut schedule =
                     schedule_of(&reader, notes.dispatched_offset, has_later_records)?;
-                schedule.jobs.parts.tracks_retries = true;
+                schedule.jobs.parts.rebuilds_retry_links = true;
                 schedule.jobs.parts.keeps_jobs = options.retention_rule == RetentionRule::Jobs;
                 newest(&schedule.jobs)?
             }
@@ -71,9 +71,9 @@ impl ReadableStore {
             return Ok(found);
         }
         let mut later = Vec::new();
-        let places = groups.iter().flat_map(|group| topics_of_failed(group));
-        for place in places.chain([SCHEDULE_TOPIC, TIMER_TOPIC].map(String::from)) {
-            later.extend(self.search(Some(&place), key, (0, i64::MAX), usize::MAX)?);
+        let failed_topics = groups.iter().flat_map(|group| topics_of_failed(group));
+        for searched_topic in failed_topics.chain([SCHEDULE_TOPIC, TIMER_TOPIC].map(String::from)) {
+            later.extend(self.search(Some(&searched_topic), key, (0, i64::MAX), usize::MAX)?);
         }
         later.sort_by_key(MessageView::physical_offset);
         later.retain(|message| {

@@ -400,7 +400,7 @@ impl ReadableStore {
         match &self.written_by {
             WrittenBy::ThisProcess(writer) => Some(Arc::clone(&writer.registry.as_ref()?.topics)),
             WrittenBy::OtherProcess(_) | WrittenBy::Cluster(_) => {
-                let (disk, path) = queues.place();
+                let (disk, path) = queues.disk_and_path();
                 Topics::load(Arc::clone(disk), path).ok().map(Arc::new)
             }
         }

@@ -5,8 +5,8 @@ use std::ops::Range;
 use serde_json::Value;
 
 use super::own_log::ask_log;
-use super::remoting::{Request, ask, host_and_port, info_address};
 use crate::options::StoreOptions;
+use crate::protocol::remoting::{Request, ask, host_and_port, info_address};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 

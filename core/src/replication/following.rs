@@ -12,9 +12,9 @@ use serde_json::Value;
 
 use super::own_log::ask_log;
 use super::parts::{GROUPS_FILE, ReplicationParts};
-use super::remoting::{Request, ask};
 use crate::delivery::delay::take_timer_state;
 use crate::files::state;
+use crate::protocol::remoting::{Request, ask};
 use crate::runtime::error::Result;
 
 const DELAYS_FILE: &str = "delayOffset.json";
@@ -73,7 +73,8 @@ impl Following {
     }
 
     fn take(&self, parts: &ReplicationParts, request: Request, answer: Vec<u8>) -> Result<()> {
-        let (groups, (disk, path), mut taken) = (parts.groups()?, parts.place(), self.taken.lock());
+        let (groups, (disk, path), mut taken) =
+            (parts.groups()?, parts.disk_and_path(), self.taken.lock());
         if taken.get(&(request as i64)) == Some(&answer) || !parts.writer.log.is_copy() {
             return Ok(());
         }

@@ -7,7 +7,7 @@ use std::ops::Range;
 use parking_lot::Mutex;
 
 use super::incoming::Incoming;
-use super::link::{Link, receive_frame};
+use crate::protocol::link::{Link, receive_frame};
 
 /// A connection on which the other side has sent everything.
 #[derive(Debug)]

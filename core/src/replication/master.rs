@@ -12,11 +12,11 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::lag::Lag;
-use super::link::{Link, receive_report, send_frame};
-use super::listener::{Listener, Socket};
 use super::status::ReplicationPeer;
 use crate::files::mapped::MappedFileQueue;
 use crate::log::flush::Completions;
+use crate::protocol::link::{Link, receive_report, send_frame};
+use crate::protocol::listener::{Listener, Socket};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::replica_acks::ReplicaAcks;
 use crate::runtime::service::{Signal, Wake};

@@ -11,19 +11,15 @@
 //!    that of the log.
 
 mod adopt;
-mod binary_header;
 mod compare;
 mod following;
 #[cfg(feature = "fuzzing")]
 mod fuzzing;
 mod incoming;
 mod lag;
-mod link;
-mod listener;
 mod master;
 mod own_log;
 mod parts;
-pub(crate) mod remoting;
 mod role;
 mod slave;
 mod status;
@@ -40,7 +36,6 @@ pub use fuzzing::copied;
 pub(crate) use incoming::Piece;
 pub(crate) use parts::ReplicationParts;
 pub use parts::{BrokerSettings, HiddenProgress};
-pub use remoting::{attach_slave, broker_settings};
 pub(crate) use role::Replication;
 pub use status::{ReplicationPeer, ReplicationStatus};
 #[cfg(test)]

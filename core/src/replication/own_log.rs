@@ -6,11 +6,11 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::incoming::{Piece, for_each_record};
-use super::remoting::{Request, ask, info_address};
 use crate::delivery::dispatch::Dispatcher;
 use crate::files::mapped::MappedFileQueue;
 use crate::log::commit_log::walk_files::count_in_queue;
 use crate::log::writer::{Caller, Writer};
+use crate::protocol::remoting::{Request, ask, info_address};
 use crate::runtime::error::Result;
 use crate::types::status::Status;
 

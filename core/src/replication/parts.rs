@@ -7,7 +7,6 @@ use serde_json::{Map, Value, json};
 
 use super::master::MasterParts;
 use super::own_log::OwnLog;
-use super::remoting::Request;
 use crate::delivery::delay::timer_state;
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::group::Groups;
@@ -15,6 +14,7 @@ use crate::files::state::{self, ConsumerOffsets, DelayOffsets};
 use crate::indexes::consume_queue::without_queues;
 use crate::log::writer::Writer;
 use crate::options::{FlushMode, Preset, RetentionRule, StoreOptions};
+use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
 use crate::sys::disk::Disk;
 
@@ -56,7 +56,7 @@ pub struct HiddenProgress {
 }
 
 impl ReplicationParts {
-    pub(super) fn place(&self) -> (&Arc<dyn Disk>, &Path) {
+    pub(super) fn disk_and_path(&self) -> (&Arc<dyn Disk>, &Path) {
         (self.writer.log.queue().shared_disk(), &self.path)
     }
 
@@ -85,7 +85,7 @@ impl ReplicationParts {
     /// The body of the answer to a request of a slave, as a broker would give it. `None` for other
     /// requests.
     pub(super) fn answer(&self, request: Request) -> Result<Option<Vec<u8>>> {
-        let (groups, (disk, path)) = (self.groups()?, self.place());
+        let (groups, (disk, path)) = (self.groups()?, self.disk_and_path());
         Ok(Some(match request {
             Request::Topics => groups.topics().to_json()?,
             Request::GroupOffsets => {
@@ -117,7 +117,7 @@ impl ReplicationParts {
     }
 
     pub(crate) fn settings_for_broker(&self) -> Result<BrokerSettings> {
-        let (groups, (disk, path)) = (self.groups()?, self.place());
+        let (groups, (disk, path)) = (self.groups()?, self.disk_and_path());
         groups.collect();
         let progress = |group: String| {
             let (offsets, mut done, mut has_attempts) = (&groups.offsets, 0, false);

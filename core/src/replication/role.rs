@@ -7,16 +7,16 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::following::Following;
-use super::listener::panicked;
 use super::master::Master;
 use super::own_log::ask_log;
 use super::parts::ReplicationParts;
-use super::remoting::{Answering, Command, Request, info_address};
 use super::slave::Slave;
 use super::status::ReplicationStatus;
 use super::stock_slave::{self, StockSlave};
 use crate::log::writer::Caller;
 use crate::options::Role;
+use crate::protocol::listener::panicked;
+use crate::protocol::remoting::{Answering, Command, Request, info_address};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::types::offset::PhysicalOffset;
@@ -82,7 +82,7 @@ impl Replication {
             while let Some(replication) = replication.upgrade() {
                 let status = replication.status();
                 if shown.as_ref() != Some(&status) {
-                    let (disk, path) = replication.parts.place();
+                    let (disk, path) = replication.parts.disk_and_path();
                     if let Err(error) = status.write(&**disk, path) {
                         tracing::debug!(%error, "other processes do not see the replication");
                     }
@@ -207,7 +207,7 @@ impl Replication {
     pub(crate) fn stop_showing(&self) {
         if let Some(thread) = self.showing.get() {
             thread.stop_and_join();
-            let (disk, path) = self.parts.place();
+            let (disk, path) = self.parts.disk_and_path();
             ReplicationStatus::remove(&**disk, path);
         }
     }

@@ -19,11 +19,11 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
-use super::listener::panicked;
 use super::parts::ReplicationParts;
-use super::remoting::{Command, Peer, Request, SUCCESS};
 use crate::delivery::group::{Retry, SentBack};
 use crate::files::state::{self, TopicConfig};
+use crate::protocol::listener::panicked;
+use crate::protocol::remoting::{Command, Peer, Request, SUCCESS};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::types::names::RETRY_TOPIC_PREFIX;
@@ -258,7 +258,7 @@ fn take_back(parts: &ReplicationParts, asked: &Command) -> Result<Command> {
         flag: number("h").unwrap_or(0),
         sys_flag: number("f").unwrap_or(0),
         attempts: number("j").unwrap_or(0),
-        most_retries: number("l"),
+        max_retries: number("l"),
     };
     let placed = Retry { group }.take_sent(&parts.writer, &sent)?;
     let mut answer = Command::success(Vec::new());

@@ -10,11 +10,11 @@ use tempfile::TempDir;
 
 use super::following::Following;
 use super::incoming::{Incoming, Piece};
-use super::link::{Link, MAX_FRAME_BYTES, receive_report, send_frame, send_report};
 use super::master::Senders;
 use super::slave::{Copied, Copier, Ended};
 use crate::delivery::delay::take_timer_state;
 use crate::files::clock::{Clock, SystemClock};
+use crate::protocol::link::{Link, MAX_FRAME_BYTES, receive_report, send_frame, send_report};
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::disk::{Disk, OsDisk};
 use crate::tests::PATIENCE;

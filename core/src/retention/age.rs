@@ -11,7 +11,7 @@ use crate::log::commit_log::{LogItem, Walk, find_at};
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Ages<'a> {
     pub(super) log: &'a MappedFileQueue,
-    pub(super) jumps: &'a ClockSteps,
+    pub(super) clock_steps: &'a ClockSteps,
     /// The age from which on a message or file is old.
     pub(super) old_ms: i64,
 }
@@ -66,7 +66,7 @@ impl NewestTime {
 impl Ages<'_> {
     /// Whether the message at a physical offset is old. `None` if its store time is in the future.
     fn is_old(&self, stored_ms: i64, offset: u64) -> Option<bool> {
-        let age_ms = self.jumps.age_ms(offset, stored_ms);
+        let age_ms = self.clock_steps.age_ms(offset, stored_ms);
         (age_ms >= 0).then_some(age_ms >= self.old_ms)
     }
 
@@ -78,7 +78,7 @@ impl Ages<'_> {
             .iter()
             .filter(|other| (file.start()..self.log.published()).contains(&other.start()));
         let modified = written.filter_map(|other| modified_ms(self.log, other));
-        let mut ages = modified.map(|modified| self.jumps.age_ms(file.end() - 1, modified));
+        let mut ages = modified.map(|modified| self.clock_steps.age_ms(file.end() - 1, modified));
         ages.find(|age_ms| *age_ms >= 0).is_some_and(|age_ms| age_ms >= self.old_ms)
     }
 }

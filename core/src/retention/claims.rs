@@ -104,15 +104,15 @@ impl Queued<'_> {
 
     fn claim(&self, queue: &Arc<ConsumeQueue>, holder: Holder) -> Result<Claim> {
         let (topic, queue_id) = (queue.topic(), queue.queue_id());
-        let mut unneeded = self.writer.jobs()?.withdrawn_in(topic, queue_id)?;
+        let mut unneeded = self.writer.jobs()?.revoked_in(topic, queue_id)?;
         let (all, mut running, now) = (queue.range(), None, self.writer.clock.now());
         if let Some(group) = holder.group() {
             self.groups.with_queue(group, topic, queue_id, |position| {
-                // A withdrawn job gets no copy. Without its file, a failure would lead to a retry.
-                let is_withdrawn = |index| unneeded.iter().any(|it| it.contains(&index));
+                // A revoked job gets no copy. Without its file, a failure would lead to a retry.
+                let is_revoked = |index| unneeded.iter().any(|it| it.contains(&index));
                 let is_pin = |run: &Range<u64>| {
                     run.end > all.start
-                        && (position.is_pinned(run.start, now) || is_withdrawn(run.start))
+                        && (position.is_pinned(run.start, now) || is_revoked(run.start))
                 };
                 running =
                     position.running().into_iter().find(is_pin).map(|run| run.start.max(all.start));

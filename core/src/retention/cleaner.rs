@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::age::NewestTime;
 use super::claims::Queued;
 use super::copy_forward::{copy_forward, copy_waiting};
-use super::finished::{Outlook, Verdict};
+use super::finished::{MoveEstimate, Verdict};
 use super::missed::warn_of_missed;
 use super::moving::{Move, complete_last_move};
 use super::reserve::{AMPLE_BYTES, Reserve};
@@ -33,7 +33,7 @@ struct CleanerState {
     /// The first offset of the log when the queues were last cut.
     followed: u64,
     held: HeldFiles,
-    outlook: Outlook,
+    estimate: MoveEstimate,
     /// In a slave: the log of its master, until the slave has copied all of that.
     master_log: Option<Range<u64>>,
     /// The beginning of the file of which it was last said why it stays.
@@ -126,7 +126,7 @@ impl Cleaner {
     /// `jobs`, removes those whose jobs are finished.
     pub(crate) fn remove_expired(&self) -> Result<RemovedFiles> {
         if self.parts.rules.keeps_jobs {
-            self.state.lock().outlook.forget();
+            self.state.lock().estimate.forget();
             return self.remove_finished(|_| false);
         }
         self.remove_while(|state, oldest| self.is_due(state, oldest), |_| false)
@@ -211,7 +211,7 @@ impl Cleaner {
             return Ok(false);
         }
         let room_bytes = self.reserve().and_then(|reserve| reserve.divide(false));
-        let verdict = state.outlook.decide(parts, queued, (file, dispatched), room_bytes)?;
+        let verdict = state.estimate.decide(parts, queued, (file, dispatched), room_bytes)?;
         state.is_dense = matches!(verdict, Verdict::IsNeeded);
         match verdict {
             Verdict::Goes => {}
@@ -238,7 +238,7 @@ impl Cleaner {
         if stays.is_none() && moving.hide()? {
             return Ok(true);
         }
-        state.outlook.forget();
+        state.estimate.forget();
         Ok(stays.is_some_and(|reason| state.keep(file, &reason)))
     }
 
@@ -291,7 +291,7 @@ impl Cleaner {
     fn is_due_now(&self, pressure: Pressure, state: &mut CleanerState, oldest: &Oldest) -> bool {
         let rules = &self.parts.rules;
         // Above either limit files are removed at once, so the lower one counts.
-        let at_once = rules.clean_forcibly_per_cent.min(rules.warning_per_cent);
+        let at_once = rules.clean_forcibly_percent.min(rules.warning_percent);
         if rules.is_too_much(self.parts.writer.log.queue(), oldest[0].start()) {
             return true;
         }
@@ -302,7 +302,7 @@ impl Cleaner {
             return true;
         }
         let any_hour = pressure.is_unknown()
-            || pressure.is_above(rules.max_used_per_cent.min(at_once))
+            || pressure.is_above(rules.max_used_percent.min(at_once))
             || rules.is_delete_hour(self.parts.writer.clock.local_hour());
         any_hour && self.is_due(state, oldest)
     }
@@ -311,7 +311,7 @@ impl Cleaner {
         let writer = &self.parts.writer;
         let stop = || self.closed.load(Ordering::Acquire);
         let (log, newest) = (writer.log.queue(), &mut state.newest);
-        self.parts.rules.is_due(log, &writer.jumps, newest, [oldest, next], stop)
+        self.parts.rules.is_due(log, &writer.clock_steps, newest, [oldest, next], stop)
     }
 
     /// Removes the oldest file if `release` returns true. Returns its size, or 0.
@@ -383,21 +383,22 @@ impl Cleaner {
         self.make_room();
         let parts = &self.parts;
         let disk = parts.writer.log.queue().disk();
-        let per_cent_of = |usage: DiskUsage| match usage.available_bytes {
+        let percent_of = |usage: DiskUsage| match usage.available_bytes {
             AMPLE_BYTES.. if parts.rules.keeps_jobs => 0,
-            _ => usage.used_per_cent(),
+            _ => usage.used_percent(),
         };
-        let used = |path: &PathBuf| disk.usage(path).map(per_cent_of).ok();
-        let log_per_cent = parts.paths.writable().iter().filter_map(used).min();
+        let used = |path: &PathBuf| disk.usage(path).map(percent_of).ok();
+        let log_percent = parts.paths.writable().iter().filter_map(used).min();
         let queues = QueueKind::ALL.into_iter().filter_map(|kind| parts.usage_of_queues(kind));
-        let queues_per_cent = queues.map(|(usage, _)| per_cent_of(usage)).max();
-        let pressure = Pressure { log_per_cent, queues_per_cent };
-        let full = pressure.is_above(parts.rules.warning_per_cent);
-        let per_cent = log_per_cent.max(queues_per_cent).filter(|_| full).unwrap_or(0);
-        let before = parts.writer.disk_limit.refusing_per_cent.swap(per_cent, Ordering::Relaxed);
+        let queues_percent = queues.map(|(usage, _)| percent_of(usage)).max();
+        let pressure = Pressure { log_percent, queues_percent };
+        let full = pressure.is_above(parts.rules.warning_percent);
+        let percent = log_percent.max(queues_percent).filter(|_| full).unwrap_or(0);
+        let before = parts.writer.disk_limit.refusing_percent.swap(percent, Ordering::Relaxed);
         let path = parts.writer.disk_limit.store_path.display();
-        match (before, per_cent) {
+        match (before, percent) {
             (0, 1..) => {
+                let per_cent = percent; // The released name of the field in the log line.
                 tracing::warn!(%path, per_cent, "the file system is too full: appends fail");
             }
             (1.., 0) => tracing::info!(%path, "there is space again: appends work"),

@@ -36,7 +36,7 @@ pub(super) enum Verdict {
 
 /// What earlier looks at the later files have found.
 #[derive(Debug, Default)]
-pub(super) struct Outlook {
+pub(super) struct MoveEstimate {
     /// It is worth moving what is live before this physical offset.
     worth_before: u64,
     /// The last result of [`state_of`] that a look has seen, and whether the disk was full.
@@ -45,7 +45,7 @@ pub(super) struct Outlook {
     next_ms: Range<u64>,
 }
 
-impl Outlook {
+impl MoveEstimate {
     /// Lets the next decision look at all files.
     pub(super) fn forget(&mut self) {
         *self = Self::default();
@@ -69,8 +69,8 @@ impl Outlook {
         let (log, now_ms) = (parts.writer.log.queue(), parts.writer.clock.monotonic_ms());
         // The newest file is never removed.
         let end = dispatched.min(log.published().saturating_sub(1));
-        let most = usize::try_from((end - file.start()) / file.size_bytes()).unwrap_or(usize::MAX);
-        if room_bytes.is_none() && (most < 2 || now_ms < self.next_ms.start) || most == 0 {
+        let max = usize::try_from((end - file.start()) / file.size_bytes()).unwrap_or(usize::MAX);
+        if room_bytes.is_none() && (max < 2 || now_ms < self.next_ms.start) || max == 0 {
             return Ok(Verdict::IsNeeded);
         }
         let state = (state_of(queued)?, room_bytes.is_some());
@@ -79,14 +79,14 @@ impl Outlook {
         }
         let mut count = 1;
         loop {
-            count = most.min(count * 2);
+            count = max.min(count * 2);
             let Some(mut live) = live_bytes(parts, file, count)? else {
                 return Ok(Verdict::IsNeeded);
             };
             let queues = queued.claims_before(live.end())?;
             claims(&queues).try_for_each(|claim| add_live(queued, claim, &mut live))?;
             let worth = live.worth_copying_before().or_else(|| live.frees_room_before(room_bytes?));
-            if worth.is_none() && count < most {
+            if worth.is_none() && count < max {
                 continue;
             }
             let pin = worth.map(|end| first_pin(queued, &queues, end)).transpose()?.flatten();
@@ -111,12 +111,12 @@ fn state_of(queued: Queued<'_>) -> Result<(u64, u64)> {
 
 /// Whether a message before a physical offset is still needed.
 fn has_live(queued: Queued<'_>, end: u64) -> Result<bool> {
-    let (log, jumps) = (queued.writer.log.queue(), &queued.writer.jumps);
+    let (log, clock_steps) = (queued.writer.log.queue(), &queued.writer.clock_steps);
     for claim in claims(&queued.claims_before(end)?) {
         for unit in claim.units(end) {
             let offset = unit?.physical_offset;
             let message = claim.keep_ms.and_then(|_| find_at(log, offset));
-            if !message.is_some_and(|message| has_expired(jumps, claim, &message)) {
+            if !message.is_some_and(|message| has_expired(clock_steps, claim, &message)) {
                 return Ok(true);
             }
         }
@@ -127,14 +127,15 @@ fn has_live(queued: Queued<'_>, end: u64) -> Result<bool> {
 /// Adds the messages of a claim, without reading them. So a message counts until its whole file
 /// has expired.
 fn add_live(queued: Queued<'_>, claim: &Claim, live: &mut LiveBytes) -> Result<()> {
-    let (log, jumps) = (queued.writer.log.queue(), &queued.writer.jumps);
+    let (log, clock_steps) = (queued.writer.log.queue(), &queued.writer.clock_steps);
     let (mut file_end, mut is_old) = (0, false);
     for unit in claim.units(live.end()) {
         let unit = unit?;
         if let Some(keep_ms) = claim.keep_ms.filter(|_| unit.physical_offset >= file_end) {
             file_end = (unit.physical_offset + 1).next_multiple_of(log.file_size_bytes());
-            is_old = find_at(log, file_end)
-                .is_some_and(|next| jumps.age_ms(file_end, next.store_timestamp_ms()) >= keep_ms);
+            is_old = find_at(log, file_end).is_some_and(|next| {
+                clock_steps.age_ms(file_end, next.store_timestamp_ms()) >= keep_ms
+            });
         }
         if !is_old {
             live.add_queued(unit.physical_offset, unit.size_bytes);

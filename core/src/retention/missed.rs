@@ -25,18 +25,18 @@ pub(super) fn warn_of_missed<T>(
         .collect();
     let removed = warn_of_dead_letters(groups, queues, remove);
     for (group, progress) in before {
-        let (mut missed, mut places) = (0, Vec::new());
+        let (mut missed, mut missed_queues) = (0, Vec::new());
         for GroupProgress { topic, queue_id, committed, min_offset, .. } in progress {
             let first = queues.find(&topic, queue_id).map_or(0, |queue| queue.range().start);
             let removed = first.saturating_sub(committed.max(min_offset).get());
             if removed > 0 && topic.strip_prefix(DEAD_LETTER_TOPIC_PREFIX) != Some(&group) {
                 missed += removed;
-                places.push((topic, queue_id));
+                missed_queues.push((topic, queue_id));
             }
         }
-        if let [(topic, queue_id), ..] = &places[..] {
+        if let [(topic, queue_id), ..] = &missed_queues[..] {
             let what = "messages were removed that the group had not consumed";
-            tracing::warn!(group, queues = places.len(), topic, queue_id, missed, "{what}");
+            tracing::warn!(group, queues = missed_queues.len(), topic, queue_id, missed, "{what}");
         }
     }
     removed

@@ -118,9 +118,9 @@ pub(crate) struct RetentionRules {
     max_total_bytes: u64,
     batch_max: u64,
     clean_forcibly: bool,
-    max_used_per_cent: u32,
-    clean_forcibly_per_cent: u32,
-    pub(crate) warning_per_cent: u32,
+    max_used_percent: u32,
+    clean_forcibly_percent: u32,
+    pub(crate) warning_percent: u32,
 }
 
 impl RetentionRules {
@@ -136,28 +136,28 @@ impl RetentionRules {
             max_total_bytes: options.max_total_bytes,
             batch_max: options.delete_file_batch_max,
             clean_forcibly: options.clean_file_forcibly_enable,
-            max_used_per_cent: options.disk_max_used_space_ratio,
-            clean_forcibly_per_cent: options.disk_space_clean_forcibly_ratio,
-            warning_per_cent: options.disk_space_warning_ratio,
+            max_used_percent: options.disk_max_used_space_ratio,
+            clean_forcibly_percent: options.disk_space_clean_forcibly_ratio,
+            warning_percent: options.disk_space_warning_ratio,
         })
     }
 
     /// Whether the part of the log from a physical offset on is too large.
     fn is_too_much(&self, log: &MappedFileQueue, from: u64) -> bool {
-        let most = self.max_total_bytes;
-        most > 0 && log.published().saturating_sub(from) > most
+        let max = self.max_total_bytes;
+        max > 0 && log.published().saturating_sub(from) > max
     }
 
     /// Whether the oldest file of a log has expired or is too much. `next` is the file after it.
     fn is_due(
         &self,
         log: &MappedFileQueue,
-        jumps: &ClockSteps,
+        clock_steps: &ClockSteps,
         newest: &mut NewestTime,
         [oldest, next]: [&MappedFile; 2],
         stop: impl Fn() -> bool,
     ) -> bool {
-        let ages = Ages { log, jumps, old_ms: self.reserved_ms };
+        let ages = Ages { log, clock_steps, old_ms: self.reserved_ms };
         self.is_too_much(log, oldest.start()) || newest.is_old(&ages, [oldest, next], stop)
     }
 
@@ -169,17 +169,17 @@ impl RetentionRules {
 /// How full the file systems are. `None` if that cannot be measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Pressure {
-    log_per_cent: Option<u32>,
-    queues_per_cent: Option<u32>,
+    log_percent: Option<u32>,
+    queues_percent: Option<u32>,
 }
 
 impl Pressure {
-    fn is_above(self, per_cent: u32) -> bool {
-        self.log_per_cent.max(self.queues_per_cent) > Some(per_cent)
+    fn is_above(self, percent: u32) -> bool {
+        self.log_percent.max(self.queues_percent) > Some(percent)
     }
 
     fn is_unknown(self) -> bool {
-        self.log_per_cent.is_none() || self.queues_per_cent.is_none()
+        self.log_percent.is_none() || self.queues_percent.is_none()
     }
 }
 
@@ -188,7 +188,7 @@ impl Pressure {
 /// Only whole files are removed, and never the newest. With files of 1 GiB, a small
 /// `max_total_bytes` would have no effect.
 pub(crate) fn new_file_bytes(options: &StoreOptions) -> u64 {
-    let (size, most) = (options.segment_size_bytes, options.max_total_bytes);
+    let (size, max) = (options.segment_size_bytes, options.max_total_bytes);
     let is_chosen = options.segment_size_is_set || size != MAX_SEGMENT_SIZE_BYTES;
     if is_chosen {
         return size;
@@ -198,13 +198,13 @@ pub(crate) fn new_file_bytes(options: &StoreOptions) -> u64 {
         Preset::None => size,
         Preset::Jobs => (largest_message * 4).next_power_of_two().clamp(JOB_FILE_BYTES, size),
     };
-    if most == 0 {
+    if max == 0 {
         return size;
     }
     // All messages of a batch must fit into one file. In the log they need more space than in the
     // batch.
     let largest_batch = largest_message * 8;
-    let wanted = (most / FILES_WITHIN_LIMIT).max(largest_batch).max(MIN_SEGMENT_SIZE_BYTES);
+    let wanted = (max / FILES_WITHIN_LIMIT).max(largest_batch).max(MIN_SEGMENT_SIZE_BYTES);
     wanted.checked_next_power_of_two().map_or(size, |wanted| wanted.min(size))
 }
 
@@ -260,11 +260,11 @@ mod tests {
 
     #[test]
     fn the_fuller_file_system_presses() {
-        let pressure = Pressure { log_per_cent: Some(40), queues_per_cent: Some(80) };
+        let pressure = Pressure { log_percent: Some(40), queues_percent: Some(80) };
         assert!(pressure.is_above(79) && !pressure.is_above(80) && !pressure.is_unknown());
-        let pressure = Pressure { log_per_cent: Some(91), queues_per_cent: None };
+        let pressure = Pressure { log_percent: Some(91), queues_percent: None };
         assert!(pressure.is_above(90) && pressure.is_unknown());
-        let pressure = Pressure { log_per_cent: None, queues_per_cent: None };
+        let pressure = Pressure { log_percent: None, queues_percent: None };
         assert!(!pressure.is_above(0));
     }
 }

@@ -49,8 +49,8 @@ const BYTES_PER_TURN: u64 = 1 << 20;
 const REST_BYTES: u64 = 16 << 20;
 
 /// Whether a message of a claim was kept for long enough.
-pub(super) fn has_expired(jumps: &ClockSteps, claim: &Claim, message: &MessageView) -> bool {
-    let age_ms = || jumps.age_ms(message.physical_offset().get(), first_stored_ms(message));
+pub(super) fn has_expired(clock_steps: &ClockSteps, claim: &Claim, message: &MessageView) -> bool {
+    let age_ms = || clock_steps.age_ms(message.physical_offset().get(), first_stored_ms(message));
     claim.keep_ms.is_some_and(|keep_ms| age_ms() >= keep_ms)
 }
 
@@ -126,7 +126,7 @@ impl<'a> Move<'a> {
     fn end_for(&self, claim: &Claim) -> Result<u64> {
         if !is_retry_topic(claim.queue.topic())
             || !matches!(claim.holder, Holder::Group(_))
-            || self.queued.writer.disk_limit.refusing_per_cent.load(Ordering::Relaxed) > 0
+            || self.queued.writer.disk_limit.refusing_percent.load(Ordering::Relaxed) > 0
             || claim.units(self.end).next().is_none()
         {
             return Ok(self.end);
@@ -152,9 +152,9 @@ impl<'a> Move<'a> {
                 && bytes < BYTES_PER_TURN
                 && let Some(unit) = units.next().transpose()?
             {
-                let (writer, jumps) = (self.queued.writer, &self.queued.writer.jumps);
+                let (writer, clock_steps) = (self.queued.writer, &self.queued.writer.clock_steps);
                 let mut message = read_to_move(writer, PhysicalOffset::new(unit.physical_offset))?;
-                if message.take_if(|message| has_expired(jumps, claim, message)).is_some() {
+                if message.take_if(|message| has_expired(clock_steps, claim, message)).is_some() {
                     expired += u64::from(unit.messages);
                 }
                 bytes += u64::from(unit.size_bytes);
@@ -189,11 +189,11 @@ impl<'a> Move<'a> {
         // The job table stays locked, so that no job is cancelled between this test and its copy.
         writer.jobs()?.with(|table| {
             for (_, message) in &mut items {
-                if message.as_ref().map_or(Ok(false), |it| table.is_withdrawn(&it.record()))? {
+                if message.as_ref().map_or(Ok(false), |it| table.is_revoked(&it.record()))? {
                     *message = None;
                 }
             }
-            let clock = writer.jumps.hold();
+            let clock = writer.clock_steps.hold();
             if let Some(group) = claim.holder.group() {
                 return self.copy_for_group(group, claim, &items, &clock);
             }
@@ -261,7 +261,8 @@ impl<'a> Move<'a> {
         if self.is_noted {
             return Ok(());
         }
-        let (log, (disk, path)) = (self.queued.writer.log.queue(), self.queued.queues.place());
+        let (log, (disk, path)) =
+            (self.queued.writer.log.queue(), self.queued.queues.disk_and_path());
         // A record begins there, also after a power failure has cut the log.
         let from = log.published() / log.file_size_bytes() * log.file_size_bytes();
         let earlier = noted(self.queued).filter(|(end, _)| *end == self.end);
@@ -293,7 +294,7 @@ fn is_too_large(status: Status) -> bool {
 
 /// The last move: where its file ends, and where its copies begin.
 fn noted(queued: Queued<'_>) -> Option<(u64, u64)> {
-    let (disk, path) = queued.queues.place();
+    let (disk, path) = queued.queues.disk_and_path();
     let fields = state::read_file(disk, path, FILE).inspect_err(|error| {
         tracing::warn!(%error, "messages that retention was moving may be delivered twice");
     });

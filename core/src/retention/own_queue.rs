@@ -67,8 +67,9 @@ fn append_copy(
     writer.check()?;
     let (record, offset) = (message.record(), message.physical_offset());
     // The copy is younger than these changes of the clock, so its time must include them.
-    let jumps = clock.jumps().iter().filter(|jump| jump.records.contains(&offset.get()));
-    let set_by_ms = jumps.map(|jump| jump.by_ms).fold(0, i64::saturating_add);
+    let clock_steps =
+        clock.clock_steps().iter().filter(|step| step.records.contains(&offset.get()));
+    let set_by_ms = clock_steps.map(|step| step.by_ms).fold(0, i64::saturating_add);
     let added = [
         (PROPERTY_JOB, first_id(&record.topic(), message)),
         (PROPERTY_MOVED, offset.get().to_string()),

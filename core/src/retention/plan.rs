@@ -22,7 +22,7 @@ pub(crate) fn removable_files(
 ) -> Result<Vec<Arc<MappedFile>>> {
     let rules = RetentionRules::new(options)?;
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let jumps = ClockSteps::of_reader(&clock, boot_id(), log, known);
+    let clock_steps = ClockSteps::of_reader(&clock, boot_id(), log, known);
     let (files, end) = (log.files(), log.published());
     let mut newest = NewestTime::default();
     let mut removable = Vec::new();
@@ -32,7 +32,7 @@ pub(crate) fn removable_files(
             || !paths.is_writable(file.path())
             || file.end() > before
                 && (rules.keeps_jobs
-                    || !rules.is_due(log, &jumps, &mut newest, [file, next], || false))
+                    || !rules.is_due(log, &clock_steps, &mut newest, [file, next], || false))
         {
             break;
         }

@@ -59,14 +59,14 @@ impl HeldFiles {
     }
 }
 
-/// Whether to remove a file that has not expired, because the disk is fuller than `per_cent`.
+/// Whether to remove a file that has not expired, because the disk is fuller than `percent`.
 ///
 /// The file is removed only if removing files can help, and if the space that removed files still
 /// hold would not be enough.
-pub(super) fn helps(parts: &CleanerParts, held: &HeldFiles, per_cent: u32) -> bool {
+pub(super) fn helps(parts: &CleanerParts, held: &HeldFiles, percent: u32) -> bool {
     let disk = parts.writer.log.queue().disk();
     let held: Vec<Space> = held.spaces().collect();
-    if falls_to(parts, &held, per_cent) {
+    if falls_to(parts, &held, percent) {
         return false;
     }
     let mut files = parts.writer.log.queue().files();
@@ -83,11 +83,11 @@ pub(super) fn helps(parts: &CleanerParts, held: &HeldFiles, per_cent: u32) -> bo
             bytes: bytes.sum(),
         });
     }
-    falls_to(parts, &all, per_cent)
+    falls_to(parts, &all, percent)
 }
 
-/// Whether at most `per_cent` of the disks with log and queues is used when these spaces are free.
-fn falls_to(parts: &CleanerParts, freed: &[Space], per_cent: u32) -> bool {
+/// Whether at most `percent` of the disks with log and queues is used when these spaces are free.
+fn falls_to(parts: &CleanerParts, freed: &[Space], percent: u32) -> bool {
     let disk = parts.writer.log.queue().disk();
     let fits = |usage: DiskUsage, directory: &Path| {
         let device = device_of(disk, directory);
@@ -98,7 +98,7 @@ fn falls_to(parts: &CleanerParts, freed: &[Space], per_cent: u32) -> bool {
             available_bytes: usage.available_bytes.saturating_add(bytes),
             ..usage
         };
-        after.used_per_cent() <= per_cent
+        after.used_percent() <= percent
     };
     // One log directory with space is enough. See `Cleaner::measure`.
     let log = |path: &PathBuf| Some(fits(disk.usage(path).ok()?, path));

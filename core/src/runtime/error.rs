@@ -79,9 +79,9 @@ impl Error {
         let error = Self::io("cannot map", source);
         let reached = || sys::reached_mapping_limit();
         match (error.status() == Status::OutOfMemory).then(reached).flatten() {
-            Some(most) => error.advise(format!(
+            Some(max) => error.advise(format!(
                 "each log file needs a memory mapping, and this process has reached the limit \
-                 of {most}: raise vm.max_map_count with sysctl, or create stores with larger log \
+                 of {max}: raise vm.max_map_count with sysctl, or create stores with larger log \
                  files"
             )),
             None => error,

@@ -153,11 +153,11 @@ mod tests {
             reporter.look(done);
             std::thread::sleep(Duration::from_micros(300));
         }
-        let most = started.elapsed().as_millis() / TELL_EVERY.as_millis();
+        let max = started.elapsed().as_millis() / TELL_EVERY.as_millis();
         reporter.end(990);
         let told: Vec<_> = told.try_iter().collect();
         let (last, before) = told.split_last().unwrap();
-        assert!((1..=most as usize).contains(&before.len()), "{} calls", before.len());
+        assert!((1..=max as usize).contains(&before.len()), "{} calls", before.len());
         assert!(before.iter().all(|told| !told.is_complete() && told.bytes_total == 1000));
         assert!(before.is_sorted_by_key(|told| told.bytes_done));
         assert_eq!((last.bytes_done, last.bytes_total), (990, 990));

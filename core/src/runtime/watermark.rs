@@ -267,11 +267,11 @@ impl Watermark {
         })
     }
 
-    /// Waits on the condition variable `place`. Calls `mark` under the lock, with true before the
+    /// Waits on the condition variable `condvar`. Calls `mark` under the lock, with true before the
     /// thread sleeps and with false after it has woken.
     fn wait(
         &self,
-        place: &Condvar,
+        condvar: &Condvar,
         position: u64,
         deadline: Option<Instant>,
         give_up: impl Fn() -> bool,
@@ -288,10 +288,10 @@ impl Watermark {
             mark(&mut guard, true);
             in_time = match deadline {
                 None => {
-                    place.wait(&mut guard);
+                    condvar.wait(&mut guard);
                     true
                 }
-                Some(deadline) => !place.wait_until(&mut guard, deadline).timed_out(),
+                Some(deadline) => !condvar.wait_until(&mut guard, deadline).timed_out(),
             };
             mark(&mut guard, false);
         }

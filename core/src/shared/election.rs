@@ -146,7 +146,7 @@ impl Election {
         self.session.check_open()?;
         self.elections.fetch_add(1, Ordering::Relaxed);
         let (begin, [mut pause, longest]) = (Instant::now(), PAUSES);
-        let patience = self.session.patience(limit);
+        let leader_wait = self.session.leader_wait(limit);
         let lock_timeout = Duration::from_millis(self.options().lock_timeout_ms);
         while self.service().is_none() {
             self.session.check_open()?;
@@ -156,7 +156,7 @@ impl Election {
                 return Err(error);
             }
             if waited >= CHECK_EVERY {
-                patience
+                leader_wait
                     .check()
                     .map_err(|stalled| if timeout.is_zero() { error } else { stalled })?;
             }
@@ -236,8 +236,8 @@ impl Election {
                 }
             };
         // This comes first, so that a thread that gets an answer from this process knows that.
-        let place = self.last_term().map_or(&self.terms, |last| &last.next);
-        let leader = &place.get_or_init(|| Box::new(Term { leader, next: OnceLock::new() })).leader;
+        let slot = self.last_term().map_or(&self.terms, |last| &last.next);
+        let leader = &slot.get_or_init(|| Box::new(Term { leader, next: OnceLock::new() })).leader;
         self.session.forget_leader();
         self.keepalive.wakeup();
         leader.serve(socket).inspect_err(|_| drop(leader.resign(self.directory())))

@@ -1,4 +1,4 @@
-//! Finds and withdraws jobs in any state.
+//! Finds and revokes jobs in any state.
 
 use super::Store;
 use crate::runtime::error::Result;

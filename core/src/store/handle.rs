@@ -56,15 +56,15 @@ impl Following {
         }
     }
 
-    /// Waits for a message, and also takes those after it that are there already, up to `most`.
+    /// Waits for a message, and also takes those after it that are there already, up to `max`.
     ///
     /// # Errors
     ///
     /// Those of [`Tail::next_timeout`] and [`Scan::next_timeout`].
-    pub fn take(&mut self, most: usize, timeout: Duration) -> Result<Vec<MessageView>> {
+    pub fn take(&mut self, max: usize, timeout: Duration) -> Result<Vec<MessageView>> {
         let mut messages: Vec<_> = self.next_within(timeout)?.into_iter().collect();
         // After an error the position is the same, so the next call returns the error.
-        while (1..most).contains(&messages.len())
+        while (1..max).contains(&messages.len())
             && let Ok(Some(message)) = self.next_now()
         {
             messages.push(message);

@@ -39,15 +39,15 @@ pub(crate) struct DiskUsage {
 impl DiskUsage {
     /// The used part of the space that this process could use, in per cent, rounded up. `df` shows
     /// the same number. 0 if the file system does not report its size.
-    pub(crate) fn used_per_cent(self) -> u32 {
+    pub(crate) fn used_percent(self) -> u32 {
         if self.total_bytes == 0 {
             return 0;
         }
         let used = u128::from(self.total_bytes.saturating_sub(self.free_bytes));
         let usable = used + u128::from(self.available_bytes);
-        let per_cent = (used * 100).checked_div(usable).unwrap_or(100);
-        let whole = per_cent * usable == used * 100;
-        u32::try_from(per_cent).unwrap_or(100) + u32::from(!whole)
+        let percent = (used * 100).checked_div(usable).unwrap_or(100);
+        let whole = percent * usable == used * 100;
+        u32::try_from(percent).unwrap_or(100) + u32::from(!whole)
     }
 }
 
@@ -147,8 +147,8 @@ pub(crate) trait Disk: Debug + Send + Sync {
 
     // These use the calls above.
 
-    /// Reads a whole file, but at most one byte more than `most_bytes`.
-    fn read_whole(&self, path: &Path, most_bytes: usize) -> io::Result<Vec<u8>> {
+    /// Reads a whole file, but at most one byte more than `max_bytes`.
+    fn read_whole(&self, path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
         let file = self.open(path, Access::Read)?;
         let mut bytes = Vec::new();
         let mut length = FIRST_READ_BYTES;
@@ -159,10 +159,10 @@ pub(crate) trait Disk: Debug + Send + Sync {
             let wanted = rest.len();
             let count = file.read_full_at(rest, filled as u64)?;
             bytes.truncate(filled + count);
-            if count < wanted || length > most_bytes {
+            if count < wanted || length > max_bytes {
                 return Ok(bytes);
             }
-            length = (length * 2).min(most_bytes + 1);
+            length = (length * 2).min(max_bytes + 1);
         }
     }
 
@@ -380,9 +380,9 @@ mod tests {
     }
 
     #[test]
-    fn use_is_whole_per_cent_rounded_up() {
+    fn use_is_whole_percent_rounded_up() {
         let used = |total_bytes, free_bytes, available_bytes| {
-            DiskUsage { total_bytes, free_bytes, available_bytes }.used_per_cent()
+            DiskUsage { total_bytes, free_bytes, available_bytes }.used_percent()
         };
         assert_eq!(used(1000, 250, 250), 75);
         assert_eq!(used(1000, 249, 249), 76);

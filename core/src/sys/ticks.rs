@@ -93,8 +93,8 @@ mod tests {
         Moment::now().elapsed_ns();
         let (before, moment, after) = (Instant::now(), Moment::now(), Instant::now());
         std::thread::sleep(Duration::from_millis(20));
-        let (least, measured, most) = (after.elapsed(), moment.elapsed_ns(), before.elapsed());
+        let (least, measured, max) = (after.elapsed(), moment.elapsed_ns(), before.elapsed());
         let measured = Duration::from_nanos(measured);
-        assert!(measured > least * 9 / 10 && measured < most * 11 / 10, "{measured:?} {most:?}");
+        assert!(measured > least * 9 / 10 && measured < max * 11 / 10, "{measured:?} {max:?}");
     }
 }

@@ -87,7 +87,7 @@ fn it_survives_a_clean_shutdown_and_a_change_of_consumers() {
 
 /// One message takes so long that many others are done before it.
 #[test]
-fn it_survives_far_from_the_first_message_in_hand() {
+fn it_survives_far_from_the_first_unacknowledged_message() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     fill(&store, 20_000);

@@ -63,21 +63,21 @@ fn a_clock_that_was_ahead_shortens_no_delay() {
 
 /// The clock is set while the store is open, and the process is killed. So the next opening has to
 /// know how far the clock was set. With `rebuild`, it also builds the queues again.
-fn kill_after_jumps(jumps: &[i64], rebuild: bool) {
+fn kill_after_steps(clock_steps: &[i64], rebuild: bool) {
     let mut scene = Scene::new(FlushMode::Async);
     let mut expected = Vec::new();
-    for (jump, number) in jumps.iter().zip(0..) {
+    for (step, number) in clock_steps.iter().zip(0..) {
         let store = scene.open().unwrap();
         let mut append = |body: u8| {
             delay(&store, &[body]);
             expected.push(vec![body]);
         };
         append(3 * number);
-        scene.clock.set_wall_by(*jump);
+        scene.clock.set_wall_by(*step);
         if !rebuild {
             append(3 * number + 1);
         }
-        assert!(arrived(&store).is_empty(), "{jumps:?}");
+        assert!(arrived(&store).is_empty(), "{clock_steps:?}");
         scene.clock.advance_wall_and_steady(1000);
         append(3 * number + 2);
         store.flush().unwrap();
@@ -89,40 +89,42 @@ fn kill_after_jumps(jumps: &[i64], rebuild: bool) {
             std::fs::remove_dir_all(scene.path().join("consumequeue")).unwrap();
         }
     }
-    let passed_ms = 1000 * i64::try_from(jumps.len()).unwrap();
+    let passed_ms = 1000 * i64::try_from(clock_steps.len()).unwrap();
     let store = scene.open().unwrap();
     scene.clock.advance_wall_and_steady(MINUTE_MS - passed_ms - 1);
-    assert!(arrived(&store).is_empty(), "{jumps:?}");
+    assert!(arrived(&store).is_empty(), "{clock_steps:?}");
     scene.clock.advance_wall_and_steady(1);
-    assert_eq!(arrived(&store), expected[..if rebuild { 1 } else { 2 }], "{jumps:?}");
+    assert_eq!(arrived(&store), expected[..if rebuild { 1 } else { 2 }], "{clock_steps:?}");
     scene.clock.advance_wall_and_steady(passed_ms);
     let sorted = |mut bodies: Vec<Vec<u8>>| {
         bodies.sort();
         bodies
     };
-    assert_eq!(sorted(arrived(&store)), expected, "{jumps:?}");
+    assert_eq!(sorted(arrived(&store)), expected, "{clock_steps:?}");
     let copy = scene.copy();
     let store = copy.open().unwrap();
-    assert_eq!(sorted(arrived(&store)), expected, "{jumps:?}");
+    assert_eq!(sorted(arrived(&store)), expected, "{clock_steps:?}");
 }
 
 #[test]
 fn no_kill_changes_a_delay_after_the_clock_was_set() {
-    for jumps in [&[DAY_MS][..], &[-DAY_MS], &[-DAY_MS, DAY_MS], &[DAY_MS, -HOUR_MS, 400, -400]] {
-        kill_after_jumps(jumps, false);
-        kill_after_jumps(jumps, true);
+    for clock_steps in
+        [&[DAY_MS][..], &[-DAY_MS], &[-DAY_MS, DAY_MS], &[DAY_MS, -HOUR_MS, 400, -400]]
+    {
+        kill_after_steps(clock_steps, false);
+        kill_after_steps(clock_steps, true);
     }
 }
 
 /// The steady clock shows how long the store was closed, until the machine is started again.
 #[test]
 fn a_clock_that_is_set_while_the_store_is_closed_changes_no_delay() {
-    for jump in [DAY_MS, -DAY_MS] {
+    for step in [DAY_MS, -DAY_MS] {
         let scene = Scene::new(FlushMode::Async);
         let store = scene.open().unwrap();
         delay(&store, b"later");
         store.close().unwrap();
-        scene.clock.set_wall_by(jump);
+        scene.clock.set_wall_by(step);
         let store = scene.open().unwrap();
         assert_arrive_in_a_minute(&scene, &store, &[b"later"]);
     }
@@ -164,14 +166,15 @@ fn a_clock_that_was_ahead_shortens_no_delay_after_an_opening() {
 
 #[test]
 fn delays_do_not_notice_that_the_clock_is_set() {
-    for jumps in [&[DAY_MS, -DAY_MS][..], &[-DAY_MS, DAY_MS], &[DAY_MS], &[-DAY_MS], &[-HOUR_MS; 3]]
+    for clock_steps in
+        [&[DAY_MS, -DAY_MS][..], &[-DAY_MS, DAY_MS], &[DAY_MS], &[-DAY_MS], &[-HOUR_MS; 3]]
     {
         let scene = Scene::new(FlushMode::Async);
         let store = scene.open().unwrap();
         delay(&store, b"0");
         let mut expected = vec![b"0".to_vec()];
-        for (jump, number) in jumps.iter().zip(1..) {
-            scene.clock.set_wall_by(*jump);
+        for (step, number) in clock_steps.iter().zip(1..) {
+            scene.clock.set_wall_by(*step);
             let body = number.to_string().into_bytes();
             delay(&store, &body);
             expected.push(body);
@@ -181,15 +184,15 @@ fn delays_do_not_notice_that_the_clock_is_set() {
         // A copy of the store as after a kill. Only its log tells that the messages were delivered.
         let copy = scene.copy();
         let store = copy.open().unwrap();
-        assert_eq!(arrived(&store), expected, "{jumps:?}");
+        assert_eq!(arrived(&store), expected, "{clock_steps:?}");
     }
 }
 
 /// The messages of the timer can have a delay or a time.
 #[test]
 fn a_delay_is_real_time_and_a_time_follows_the_clock() {
-    let jumps = [DAY_MS, HOUR_MS, 500, -500, -HOUR_MS, -DAY_MS];
-    for (jump, reopens) in jumps.into_iter().flat_map(|jump| [(jump, false), (jump, true)]) {
+    let clock_steps = [DAY_MS, HOUR_MS, 500, -500, -HOUR_MS, -DAY_MS];
+    for (step, reopens) in clock_steps.into_iter().flat_map(|step| [(step, false), (step, true)]) {
         let scene = Scene::new(FlushMode::Async);
         let mut store = scene.open().unwrap();
         let settled = |store: &Store, topic| {
@@ -204,22 +207,22 @@ fn a_delay_is_real_time_and_a_time_follows_the_clock() {
         store.append(&Message::new("orders", b"x").delay(Duration::from_secs(90))).unwrap();
         store.append(&Message::new("times", b"x").deliver_at(time)).unwrap();
         assert_eq!(settled(&store, "orders"), 0);
-        scene.clock.set_wall_by(jump);
-        assert_eq!(settled(&store, "orders"), 0, "{jump}");
+        scene.clock.set_wall_by(step);
+        assert_eq!(settled(&store, "orders"), 0, "{step}");
         if reopens {
             store.close().unwrap();
             store = scene.open().unwrap();
         }
         scene.clock.advance_wall_and_steady(89_999);
-        assert_eq!(settled(&store, "orders"), 0, "{jump} {reopens}");
-        assert_eq!(settled(&store, "times"), u64::from(jump > 0), "{jump} {reopens}");
+        assert_eq!(settled(&store, "orders"), 0, "{step} {reopens}");
+        assert_eq!(settled(&store, "times"), u64::from(step > 0), "{step} {reopens}");
         scene.clock.advance_wall_and_steady(1);
-        assert_eq!(settled(&store, "orders"), 1, "{jump} {reopens}");
+        assert_eq!(settled(&store, "orders"), 1, "{step} {reopens}");
         scene.clock.advance_wall_and_steady(DAY_MS);
         let copy = scene.copy();
         for store in [store, copy.open().unwrap()] {
-            assert_eq!(settled(&store, "orders"), 1, "{jump} {reopens}");
-            assert_eq!(settled(&store, "times"), 1, "{jump} {reopens}");
+            assert_eq!(settled(&store, "orders"), 1, "{step} {reopens}");
+            assert_eq!(settled(&store, "times"), 1, "{step} {reopens}");
         }
     }
 }
@@ -272,8 +275,8 @@ fn retries_do_not_notice_that_the_clock_was_ahead_or_is_set() {
         assert_eq!(deliveries.len(), 1);
         consumer.retry_later(&deliveries[0]).unwrap();
         wait_for_queues(&store);
-        for jump in [DAY_MS, -DAY_MS, -HOUR_MS] {
-            scene.clock.set_wall_by(jump);
+        for step in [DAY_MS, -DAY_MS, -HOUR_MS] {
+            scene.clock.set_wall_by(step);
             store.deliver_due();
         }
         scene.clock.advance_wall_and_steady(pause_ms - 1);
@@ -315,17 +318,17 @@ fn files_from_a_clock_that_was_ahead_are_removed_when_they_are_old() {
 
 #[test]
 fn files_are_not_older_because_the_clock_is_set() {
-    for jumps in [&[365 * DAY_MS][..], &[-365 * DAY_MS], &[365 * DAY_MS, -365 * DAY_MS]] {
+    for clock_steps in [&[365 * DAY_MS][..], &[-365 * DAY_MS], &[365 * DAY_MS, -365 * DAY_MS]] {
         let scene = scene_of_today();
         let store = scene.open().unwrap();
         fill_files(&store, 2);
-        for jump in jumps {
-            scene.clock.set_wall_by(*jump);
-            assert_eq!(store.remove_expired().unwrap(), removed(0), "{jumps:?}");
+        for step in clock_steps {
+            scene.clock.set_wall_by(*step);
+            assert_eq!(store.remove_expired().unwrap(), removed(0), "{clock_steps:?}");
             fill(&store, 3, THIRD);
         }
         scene.clock.advance_wall_and_steady(71 * HOUR_MS);
-        assert_eq!(store.remove_expired().unwrap(), removed(0), "{jumps:?}");
+        assert_eq!(store.remove_expired().unwrap(), removed(0), "{clock_steps:?}");
     }
 }
 
@@ -407,11 +410,11 @@ fn a_query_finds_what_was_stored_after_the_clock_was_ahead() {
 }
 
 #[test]
-fn a_query_finds_what_was_stored_before_and_after_a_jump() {
+fn a_query_finds_what_was_stored_before_and_after_a_clock_step() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
-    for jump in [0, DAY_MS, -DAY_MS] {
-        scene.clock.set_wall_by(jump);
+    for step in [0, DAY_MS, -DAY_MS] {
+        scene.clock.set_wall_by(step);
         let placed = store.append(&Message::new("orders", b"x").keys(&["42"])).unwrap();
         wait_for_queues(&store);
         let now = scene.clock.wall_ms();
@@ -495,7 +498,7 @@ impl<F: Fn() + Send + Sync + 'static> tracing::Subscriber for OnWarning<F> {
 }
 
 #[test]
-fn a_jump_is_logged_once() {
+fn a_clock_step_is_logged_once() {
     let scene = super::retention::scene();
     let store = scene.open().unwrap();
     fill_files(&store, 2);
@@ -514,9 +517,9 @@ fn a_jump_is_logged_once() {
         warnings.load(Ordering::SeqCst)
     };
     assert_eq!(look(), 0);
-    for (jump, logged) in [(-HOUR_MS, 1), (HOUR_MS, 2), (500, 2), (-DAY_MS, 3)] {
-        scene.clock.set_wall_by(jump);
-        assert_eq!(look(), logged, "{jump}");
+    for (step, logged) in [(-HOUR_MS, 1), (HOUR_MS, 2), (500, 2), (-DAY_MS, 3)] {
+        scene.clock.set_wall_by(step);
+        assert_eq!(look(), logged, "{step}");
     }
 }
 

@@ -325,13 +325,13 @@ fn the_next_log_file_goes_to_the_disk_that_has_room() {
 /// The first pages of a file would still fit, but the file could not be filled.
 #[test]
 fn a_disk_without_room_for_a_whole_file_loses_its_turn() {
-    for (used_per_cent, expected) in [([0, 90], [4, 0]), ([95, 90], [0, 4]), ([50, 0], [2, 2])] {
+    for (used_percent, expected) in [([0, 90], [4, 0]), ([95, 90], [0, 4]), ([50, 0], [2, 2])] {
         let mut scene = Scene::new(FlushMode::Async);
         let names = ["log1", "log2"];
         let disks = names.map(|name| scene.path().join(name));
         scene.options.commit_log_paths = disks.to_vec();
-        for (name, per_cent) in names.into_iter().zip(used_per_cent) {
-            scene.disk.fill_to(name, per_cent);
+        for (name, percent) in names.into_iter().zip(used_percent) {
+            scene.disk.fill_to(name, percent);
         }
         let store = scene.open().unwrap();
         fill(&store, 200, 1000);

@@ -85,7 +85,7 @@ enum Fault {
 #[derive(Debug, Default)]
 struct Met {
     /// The largest number of bytes that a write may take.
-    most: Option<usize>,
+    max: Option<usize>,
     /// Names that a listing leaves out.
     hidden: Vec<String>,
 }
@@ -155,7 +155,7 @@ struct Shared {
     rules: Mutex<Vec<Rule>>,
     calls: Mutex<Vec<Made>>,
     /// The reported use of file systems in per cent, by a part of the path. The last match counts.
-    use_per_cent: Mutex<Vec<(String, u64)>>,
+    use_percent: Mutex<Vec<(String, u64)>>,
     /// Whether the disk says that it ignores letter case.
     ignores_case: AtomicBool,
     /// Whether it seems that a whole file system can be synced at once.
@@ -187,7 +187,7 @@ impl Shared {
             match fault {
                 Fault::Fail(errno) => return Err(io::Error::from_raw_os_error(errno)),
                 Fault::Panic => panic!("on purpose"),
-                Fault::Short(bytes) => met.most = Some(bytes),
+                Fault::Short(bytes) => met.max = Some(bytes),
                 Fault::Hold(gate) => gate.pass(),
                 Fault::Hide(name) => met.hidden.push(name),
             }
@@ -245,8 +245,8 @@ impl FaultDisk {
     }
 
     /// Sets the reported use of file systems whose paths contain `path_part`.
-    pub(super) fn fill_to(&self, path_part: &str, per_cent: u64) {
-        self.0.use_per_cent.lock().push((path_part.to_owned(), per_cent));
+    pub(super) fn fill_to(&self, path_part: &str, percent: u64) {
+        self.0.use_percent.lock().push((path_part.to_owned(), percent));
     }
 
     /// Makes the disk say that it ignores letter case. It still has a file for each name.
@@ -368,12 +368,12 @@ impl Disk for FaultDisk {
 
     fn usage(&self, path: &Path) -> io::Result<DiskUsage> {
         self.0.meet(Call::Usage, path)?;
-        let pretended = self.0.use_per_cent.lock();
+        let pretended = self.0.use_percent.lock();
         let text = path.to_string_lossy();
         match pretended.iter().rev().find(|(part, _)| text.contains(part)) {
             None => self.0.disk.usage(path),
-            Some((_, per_cent)) => {
-                let free = (100 - per_cent) << 12;
+            Some((_, percent)) => {
+                let free = (100 - percent) << 12;
                 let (free_bytes, available_bytes) = (free, free);
                 Ok(DiskUsage { total_bytes: 100 << 12, free_bytes, available_bytes })
             }
@@ -410,8 +410,8 @@ impl DiskFile for FaultFile {
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
         let range = offset..offset + bytes.len() as u64;
-        let most = self.shared.meet_at(Call::WriteAt, &self.path, range)?.most;
-        let length = most.unwrap_or(bytes.len()).min(bytes.len());
+        let max = self.shared.meet_at(Call::WriteAt, &self.path, range)?.max;
+        let length = max.unwrap_or(bytes.len()).min(bytes.len());
         self.file.write_at(&bytes[..length], offset)
     }
 

@@ -105,12 +105,15 @@ fn a_failed_message_waits_as_long_as_the_program_says() {
         let consumer = store.consumer("g", options).unwrap();
         let mut delivery = next(&consumer);
         let id = delivery.id();
-        for (tries, delay) in [(1, 100), (2, 700), (3, 700)] {
+        for (failed_attempts, delay) in [(1, 100), (2, 700), (3, 700)] {
             assert!(consumer.retry_later(&delivery).unwrap());
             assert_eq!(lag(store), 1, "it waits for its retry");
             assert_eq!(scheduled(store), 1);
             delivery = time.next_after(delay, &consumer);
-            assert_eq!((delivery.reconsume_times(), delivery.topic()), (tries, "t".to_owned()));
+            assert_eq!(
+                (delivery.reconsume_times(), delivery.topic()),
+                (failed_attempts, "t".to_owned())
+            );
             assert_eq!(delivery.id(), id);
             let message = delivery.message();
             assert_eq!((message.topic(), message.body()), ("%RETRY%g".into(), &b"20 pears"[..]));
@@ -142,7 +145,7 @@ fn an_orderly_queue_pauses_as_long_as_the_program_says() {
 }
 
 #[test]
-fn a_message_stays_in_hand_for_longer() {
+fn a_visibility_timeout_is_extended() {
     in_both(|store, time| {
         fill(store, 4);
         let options = ConsumerOptions { consume_timeout_ms: HOUR_MS, ..first("t") };
@@ -272,8 +275,8 @@ fn a_listener_gets_only_so_many_messages_in_a_second() {
         let counts: Arc<[AtomicUsize; 3]> = Arc::default();
         let (seen, two) = (Arc::clone(&counts), Barrier::new(2));
         let work = move |deliveries: &[Delivery]| {
-            let [running, most, calls] = &*seen;
-            most.fetch_max(running.fetch_add(1, Ordering::AcqRel) + 1, Ordering::AcqRel);
+            let [running, max, calls] = &*seen;
+            max.fetch_max(running.fetch_add(1, Ordering::AcqRel) + 1, Ordering::AcqRel);
             if calls.fetch_add(deliveries.len(), Ordering::AcqRel) < 2 {
                 two.wait();
             }
@@ -282,7 +285,7 @@ fn a_listener_gets_only_so_many_messages_in_a_second() {
             ConsumeStatus::Success
         };
         let push = store.push_consumer("g", options, PushOptions::default(), Arc::new(work));
-        let [_, most, calls] = &*counts;
+        let [_, max, calls] = &*counts;
         for allowed in [20, 40, 60] {
             eventually("the messages of a second", || calls.load(Ordering::Acquire) >= allowed);
             time.pass(1000);
@@ -293,13 +296,13 @@ fn a_listener_gets_only_so_many_messages_in_a_second() {
             time.pass(1);
         }
         push.unwrap().close();
-        assert_eq!(most.load(Ordering::Acquire), 2);
+        assert_eq!(max.load(Ordering::Acquire), 2);
     });
 }
 
 /// The next leader does not know the visibility timeout of the message until the consumer says so.
 #[test]
-fn a_message_stays_in_hand_for_longer_when_the_writer_goes() {
+fn a_visibility_timeout_is_extended_when_the_writer_goes() {
     let scene = Scene::new(FlushMode::Async);
     let [leader, store] = [(); 2].map(|()| scene.open_shared());
     fill(&store, 2);

@@ -1,4 +1,4 @@
-//! Keys, series without overlap and withdrawn jobs, together with time, retention, kills and a
+//! Keys, series without overlap and revoked jobs, together with time, retention, kills and a
 //! rebuilt job table.
 
 use std::time::Duration;
@@ -149,12 +149,12 @@ fn a_debounced_job_is_replaced_after_retention_and_a_change_of_the_clock() {
 }
 
 #[test]
-fn withdrawn_jobs_stay_withdrawn() {
-    let withdrawals: [fn(&Store); 2] = [
+fn revoked_jobs_stay_revoked() {
+    let revocations: [fn(&Store); 2] = [
         |store| assert_eq!(store.cancel_ready("jobs", "k").unwrap(), 5),
         |store| store.purge_topic("jobs").unwrap(),
     ];
-    for (withdraw, mode) in withdrawals.into_iter().zip([FlushMode::Sync, FlushMode::Async]) {
+    for (revoke, mode) in revocations.into_iter().zip([FlushMode::Sync, FlushMode::Async]) {
         let scene = Scene::new(mode);
         let store = scene.open().unwrap();
         let (consumer, keyed) = (join(&store, "g"), job("a").keys(&["k"]));
@@ -162,7 +162,7 @@ fn withdrawn_jobs_stay_withdrawn() {
         let ids = all.map(|message| add(&store, message));
         assert!(consumer.retry_later(&next(&consumer)).unwrap());
         assert!(next(&consumer).retry_after(HOUR).unwrap());
-        withdraw(&store);
+        revoke(&store);
         check_after_kills(&scene, &store, |store| {
             assert!(ids.iter().all(|id| store.job_state("g", id).unwrap() == JobState::Cancelled));
             assert_eq!(scheduled(store), 0);
@@ -177,7 +177,7 @@ fn withdrawn_jobs_stay_withdrawn() {
 
 /// A consumer can append a retry right after the note, because it has looked a moment before.
 #[test]
-fn a_withdrawal_lasts_as_long_as_a_retry_after_it() {
+fn a_revocation_lasts_as_long_as_a_retry_after_it() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     let (consumer, id) = (join(&store, "g"), add(&store, job("a")));

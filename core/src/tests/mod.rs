@@ -1,4 +1,4 @@
-//! The store on failing disks, with damaged directories, and with clocks that jump.
+//! The store on failing disks, with damaged directories, and with clock steps.
 //!
 //! The name of a test can begin with a defect of RocketMQ's Java implementation (F1 to F16, R1 to
 //! R12). The comment above the test describes the defect.

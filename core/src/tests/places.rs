@@ -9,9 +9,9 @@ use super::scene::{SEGMENT, Scene, assert_unchanged, bodies, fill, snapshot};
 use crate::{Error, FlushMode, LogReader, Message, Result, Status, Store, StoreOptions};
 
 /// A directory for a store and other files.
-struct Place(tempfile::TempDir);
+struct TestDirectory(tempfile::TempDir);
 
-impl Place {
+impl TestDirectory {
     fn new() -> Self {
         Self(tempfile::tempdir().unwrap())
     }
@@ -59,66 +59,68 @@ impl Place {
 /// Otherwise the next append would begin a new log there.
 #[test]
 fn a_log_that_is_not_there_is_no_empty_log() {
-    let place = Place::new();
-    let (right, wrong) = (place.options(&["log"]), place.options(&["lgo"]));
-    place.filled(&right, 4);
+    let test_dir = TestDirectory::new();
+    let (right, wrong) = (test_dir.options(&["log"]), test_dir.options(&["lgo"]));
+    test_dir.filled(&right, 4);
     let check = |what: &str| {
-        for options in [&wrong, &place.options(&[])] {
-            for error in place.refusals(options) {
+        for options in [&wrong, &test_dir.options(&[])] {
+            for error in test_dir.refusals(options) {
                 assert_eq!(error.status(), Status::MissingFile, "{what}: {error}");
                 assert!(error.to_string().contains("log of this store is missing"), "{error}");
             }
         }
     };
     check("all files");
-    assert!(place.refusals(&wrong)[0].to_string().contains(place.at("log").to_str().unwrap()));
-    let checkpoint = place.at("store/checkpoint");
+    assert!(
+        test_dir.refusals(&wrong)[0].to_string().contains(test_dir.at("log").to_str().unwrap())
+    );
+    let checkpoint = test_dir.at("store/checkpoint");
     let file = fs::OpenOptions::new().write(true).open(&checkpoint).unwrap();
     file.write_all_at(&[0; 2048], 2048).unwrap();
     check("a checkpoint of RocketMQ");
     fs::remove_file(&checkpoint).unwrap();
     check("queues");
-    assert_eq!(bodies(&Store::open(place.at("store"), &right).unwrap()).len(), 4);
+    assert_eq!(bodies(&Store::open(test_dir.at("store"), &right).unwrap()).len(), 4);
 }
 
 /// One of several disks is not mounted. If the store opened without it, groups would skip its
 /// messages for good.
 #[test]
 fn a_directory_of_the_log_that_is_not_there_is_named() {
-    let place = Place::new();
-    let both = place.options(&["disk1/log", "disk2/log"]);
-    place.filled(&both, 4);
+    let test_dir = TestDirectory::new();
+    let both = test_dir.options(&["disk1/log", "disk2/log"]);
+    test_dir.filled(&both, 4);
     for away in ["disk1", "disk2"] {
-        fs::rename(place.at(away), place.at("away")).unwrap();
-        for error in place.refusals(&both) {
+        fs::rename(test_dir.at(away), test_dir.at("away")).unwrap();
+        for error in test_dir.refusals(&both) {
             assert_eq!(error.status(), Status::MissingFile, "{error}");
-            assert_eq!(error.path(), Some(&*place.at(away).join("log")), "{error}");
+            assert_eq!(error.path(), Some(&*test_dir.at(away).join("log")), "{error}");
         }
-        fs::rename(place.at("away"), place.at(away)).unwrap();
+        fs::rename(test_dir.at("away"), test_dir.at(away)).unwrap();
     }
     // The directory exists, but the options do not list it.
-    for error in place.refusals(&place.options(&["disk2/log"])) {
-        assert_eq!(error.path(), Some(&*place.at("disk1/log")), "{error}");
+    for error in test_dir.refusals(&test_dir.options(&["disk2/log"])) {
+        assert_eq!(error.path(), Some(&*test_dir.at("disk1/log")), "{error}");
     }
     // Opening creates a directory that is new in the list.
-    let more = place.options(&["disk1/log", "disk2/log", "disk3/log"]);
-    assert_eq!(bodies(&Store::open(place.at("store"), &more).unwrap()).len(), 4);
+    let more = test_dir.options(&["disk1/log", "disk2/log", "disk3/log"]);
+    assert_eq!(bodies(&Store::open(test_dir.at("store"), &more).unwrap()).len(), 4);
     // Retention or a user has removed the oldest file.
-    fs::remove_file(place.at("disk1/log").join("0".repeat(20))).unwrap();
-    assert_eq!(bodies(&Store::open(place.at("store"), &more).unwrap()).len(), 1);
+    fs::remove_file(test_dir.at("disk1/log").join("0".repeat(20))).unwrap();
+    assert_eq!(bodies(&Store::open(test_dir.at("store"), &more).unwrap()).len(), 1);
 }
 
 /// RocketMQ's configuration has two paths, one for the store and one for its log. A user may
 /// confuse them.
 #[test]
 fn a_store_is_not_created_in_the_log_of_another() {
-    let place = Place::new();
-    let outside = place.options(&["log"]);
-    place.filled(&outside, 1);
-    let inside = place.options(&[]);
-    drop(Store::open(place.at("other"), &inside).unwrap());
+    let test_dir = TestDirectory::new();
+    let outside = test_dir.options(&["log"]);
+    test_dir.filled(&outside, 1);
+    let inside = test_dir.options(&[]);
+    drop(Store::open(test_dir.at("other"), &inside).unwrap());
     for part in ["log", "other/commitlog", "other/config", "other/index"] {
-        let error = Store::open(place.at(part), &inside).unwrap_err();
+        let error = Store::open(test_dir.at(part), &inside).unwrap_err();
         assert_eq!(error.status(), Status::StoreNotFound, "{error}");
         assert!(error.to_string().contains(": give t"), "{error}");
     }
@@ -150,12 +152,12 @@ const PARTS: [&str; 6] = ["abort", "checkpoint", "commitlog", "config", "consume
 /// File systems list names in any order, so a program may copy the checkpoint last.
 #[test]
 fn a_copy_of_an_open_store_opens_whatever_was_copied_first() {
-    let place = Place::new();
-    let options = place.options(&[]);
+    let test_dir = TestDirectory::new();
+    let options = test_dir.options(&[]);
     for turn in 0..PARTS.len() {
         let mut names = PARTS;
         names.rotate_left(turn);
-        let (from, to) = (place.at("store"), place.at(&format!("copy{turn}")));
+        let (from, to) = (test_dir.at("store"), test_dir.at(&format!("copy{turn}")));
         let store = Store::open(&from, &options).unwrap();
         let append = || {
             for _ in 0..5 {
@@ -188,15 +190,15 @@ fn a_copy_of_an_open_store_opens_whatever_was_copied_first() {
 /// A log that is too short has lost data, unless the store is a copy that was made during appends.
 #[test]
 fn a_short_log_is_refused_if_no_copy_explains_it() {
-    let place = Place::new();
-    let options = place.options(&[]);
-    let store = Store::open(place.at("store"), &options).unwrap();
+    let test_dir = TestDirectory::new();
+    let options = test_dir.options(&[]);
+    let store = Store::open(test_dir.at("store"), &options).unwrap();
     let starts = fill(&store, 3, 5000);
     store.flush().unwrap();
     store.flush_queues().unwrap();
     let copy = |name: &str| {
-        copy_in_order(&place.at("store"), &place.at(name), &PARTS, |_| {});
-        place.at(name)
+        copy_in_order(&test_dir.at("store"), &test_dir.at(name), &PARTS, |_| {});
+        test_dir.at(name)
     };
     let log = |store: &Path| store.join("commitlog").join("0".repeat(20));
     let cut = |store: &Path, from: u64, count: usize| {
@@ -259,13 +261,13 @@ fn an_opening_that_fails_leaves_nothing() {
         assert!(snapshot(new.path()).is_empty(), "{call:?}: {:?}", snapshot(new.path()).keys());
     }
     // This includes directories above the store. Files that do not belong to the store stay.
-    let place = Place::new();
-    fs::create_dir(place.at("log")).unwrap();
-    fs::write(place.at("log/notes.txt"), b"").unwrap();
-    let before = snapshot(place.0.path());
-    let error = Store::open(place.at("a/b/store"), &place.options(&["log"])).unwrap_err();
+    let test_dir = TestDirectory::new();
+    fs::create_dir(test_dir.at("log")).unwrap();
+    fs::write(test_dir.at("log/notes.txt"), b"").unwrap();
+    let before = snapshot(test_dir.0.path());
+    let error = Store::open(test_dir.at("a/b/store"), &test_dir.options(&["log"])).unwrap_err();
     assert_eq!(error.status(), Status::ForeignFile);
-    assert_unchanged(&before, &snapshot(place.0.path()));
+    assert_unchanged(&before, &snapshot(test_dir.0.path()));
 }
 
 /// Some containers hide the boot id. A power failure may have left a hole nevertheless.
@@ -291,22 +293,22 @@ fn a_hole_after_what_was_durable_is_cut_without_a_boot_id() {
 /// This directory never had a file of the log, so no file is missing.
 #[test]
 fn a_read_only_directory_that_never_was_is_missed_by_no_opening() {
-    let place = Place::new();
-    let mut options = place.options(&[]);
-    options.read_only_commit_log_paths = vec![place.at("old")];
+    let test_dir = TestDirectory::new();
+    let mut options = test_dir.options(&[]);
+    options.read_only_commit_log_paths = vec![test_dir.at("old")];
     for count in 1..4 {
-        place.filled(&options, 1);
-        assert_eq!(bodies(&Store::open(place.at("store"), &options).unwrap()).len(), count);
+        test_dir.filled(&options, 1);
+        assert_eq!(bodies(&Store::open(test_dir.at("store"), &options).unwrap()).len(), count);
     }
 }
 
 /// The open that fails must not remove directories that the other one uses.
 #[test]
 fn of_two_openings_of_a_new_store_one_succeeds() {
-    let place = Place::new();
-    let options = place.options(&[]);
+    let test_dir = TestDirectory::new();
+    let options = test_dir.options(&[]);
     for round in 0..20 {
-        let path = place.at(&round.to_string());
+        let path = test_dir.at(&round.to_string());
         let barrier = std::sync::Barrier::new(2);
         let open = || {
             barrier.wait();

@@ -54,7 +54,7 @@ fn consume(store: &Store, count: usize) -> Vec<String> {
 }
 
 #[test]
-fn a_group_gets_what_pop_consumers_had_in_hand() {
+fn a_group_gets_what_pop_consumers_had_not_acknowledged() {
     for wait in [Duration::ZERO, Duration::from_hours(1)] {
         let scene = Scene::new(FlushMode::Async);
         write(&scene, wait, 5);

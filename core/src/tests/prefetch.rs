@@ -150,7 +150,7 @@ fn a_crash_counts_only_for_the_job_that_has_started() {
 }
 
 #[test]
-fn a_prefetched_job_is_ready_and_can_be_withdrawn() {
+fn a_prefetched_job_is_ready_and_can_be_revoked() {
     let workers = Workers::with_jobs(0);
     let ids: Vec<_> = (0..400).map(|number| workers.append(number)).collect();
     let leader = &workers.leader;

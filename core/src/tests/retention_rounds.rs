@@ -101,11 +101,11 @@ fn a_full_disk_lets_files_go() {
         let round = || cleaner.round(|| true).unwrap().files;
         // Up to 75 per cent, retention removes nothing at this hour. Above this it removes expired
         // files, and above 85 per cent any file.
-        for (per_cent, young, expired) in [(75, 0, 0), (76, 0, 1), (85, 0, 1), (86, 1, 1)] {
-            scene.disk.fill_to(path, per_cent);
-            assert_eq!(round(), young, "{path} {per_cent}");
+        for (percent, young, expired) in [(75, 0, 0), (76, 0, 1), (85, 0, 1), (86, 1, 1)] {
+            scene.disk.fill_to(path, percent);
+            assert_eq!(round(), young, "{path} {percent}");
             scene.clock.advance_wall_and_steady(73 * HOUR_MS);
-            assert_eq!(round(), expired, "{path} {per_cent}");
+            assert_eq!(round(), expired, "{path} {percent}");
             scene.clock.set_wall_by(-73 * HOUR_MS);
             assert!(store.append(&Message::new("t", b"there is room")).is_ok());
             settle(&store);

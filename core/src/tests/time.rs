@@ -1,4 +1,4 @@
-//! Clocks that jump, and appends that take long.
+//! Clock steps, and appends that take long.
 
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, fill};

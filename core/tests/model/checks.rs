@@ -107,7 +107,7 @@ impl Pair {
         &self,
         queue: Queue,
         from: usize,
-        (most, bytes): (usize, usize),
+        (max, bytes): (usize, usize),
         wanted: Wanted,
     ) {
         let name = queue.full_name();
@@ -115,7 +115,7 @@ impl Pair {
         let from = from as u64 % (range.end + 3);
         let request = ReadRequest::new(&name.0, name.1, from as i64)
             .filter(wanted.filter())
-            .max_messages(most)
+            .max_messages(max)
             .max_bytes(bytes);
         let batch = self.store.read(&request).unwrap();
         let next = u64::try_from(batch.next_offset()).unwrap();
@@ -145,7 +145,7 @@ impl Pair {
             record.assert_is(view);
         }
         let sum = |of: fn(&Record) -> u64| records.iter().map(|record| of(record)).sum::<u64>();
-        let fits = sum(|record| record.messages) <= most as u64
+        let fits = sum(|record| record.messages) <= max as u64
             && sum(|record| record.end - record.start) <= bytes as u64;
         assert!(fits || records.len() == 1);
         self.read_all(&name, from, wanted);
@@ -218,22 +218,22 @@ impl Pair {
         assert_eq!(upper, Some(expected), "{time_ms} in {queue:?}");
     }
 
-    pub(crate) fn query_key(&self, topic: usize, key: usize, most: usize, at: (usize, usize)) {
+    pub(crate) fn query_key(&self, topic: usize, key: usize, max: usize, at: (usize, usize)) {
         let times: Vec<_> = self.model.records.iter().filter_map(|record| record.time_ms).collect();
         let time = |at: usize| at.checked_rem(times.len()).map_or(0, |at| times[at]);
         let (one, other) = (time(at.0), time(at.1));
-        self.check_key(TOPICS[topic], KEYS[key], most, (one.min(other), one.max(other)));
+        self.check_key(TOPICS[topic], KEYS[key], max, (one.min(other), one.max(other)));
     }
 
-    fn check_key(&self, topic: &str, key: &str, most: usize, (begin, end): (i64, i64)) {
-        let found = self.store.query_key(topic, key, begin, end, most).unwrap();
+    fn check_key(&self, topic: &str, key: &str, max: usize, (begin, end): (i64, i64)) {
+        let found = self.store.query_key(topic, key, begin, end, max).unwrap();
         let has = |record: &&Record| {
             record.queue.0 == topic
                 && record.content.key == Some(key)
                 && record.time_ms.is_none_or(|time| (begin..=end).contains(&time))
         };
         let records = self.model.live(self.limit()).filter(has);
-        let mut records: Vec<_> = records.rev().take(most).collect();
+        let mut records: Vec<_> = records.rev().take(max).collect();
         records.reverse();
         let places: Vec<_> = found.iter().map(|view| view.physical_offset().get()).collect();
         assert_eq!(places.len(), records.len(), "{key} of {topic} at {places:?}: {records:?}");

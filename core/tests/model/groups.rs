@@ -75,7 +75,7 @@ impl Pair {
             id: group.joined,
             subscription,
             consumer,
-            in_hand: Vec::new(),
+            unacknowledged: Vec::new(),
         });
         group.joined += 1;
         if begins {
@@ -130,7 +130,7 @@ impl Pair {
     }
 
     /// Polls as one of the members, and then decides about its unacknowledged messages.
-    pub(crate) fn poll(&mut self, number: usize, which: usize, most: usize, fates: u32) {
+    pub(crate) fn poll(&mut self, number: usize, which: usize, max: usize, fates: u32) {
         if self.groups[number].members.is_empty() {
             self.join(number, which);
         }
@@ -140,19 +140,19 @@ impl Pair {
             group.queues.values_mut().for_each(Progress::time_out);
         }
         let which = which % group.members.len();
-        let found = group.members[which].consumer.poll(most, NO_TIME).unwrap();
+        let found = group.members[which].consumer.poll(max, NO_TIME).unwrap();
         self.check_assignment(number, which);
         if found.is_empty() {
             self.check_nothing_for(number, which);
         } else {
-            self.hand_out(number, which, most, found);
+            self.hand_out(number, which, max, found);
         }
         self.check_offsets(number);
         self.decide(number, which, fates);
     }
 
     /// Checks that a member gets the first free messages of one of its queues that it wants.
-    fn hand_out(&mut self, number: usize, which: usize, most: usize, found: Vec<Delivery>) {
+    fn hand_out(&mut self, number: usize, which: usize, max: usize, found: Vec<Delivery>) {
         let limit = self.limit();
         let group = &mut self.groups[number];
         let queue = queue_of(&found[0]);
@@ -178,22 +178,22 @@ impl Pair {
             });
             let record = record.unwrap_or_else(|| panic!("{offset} of {queue:?} is not free"));
             record.assert_is(delivery.message());
-            let tries = record.attempts + progress.tries(record);
-            assert_eq!(delivery.reconsume_times(), tries, "{record:?}");
+            let failed_attempts = record.attempts + progress.failed_attempts(record);
+            assert_eq!(delivery.reconsume_times(), failed_attempts, "{record:?}");
             assert_eq!(delivery.topic(), record.first_topic());
             messages += record.messages;
-            assert!(messages <= room.min(most) as u64 || found.len() == 1);
+            assert!(messages <= room.min(max) as u64 || found.len() == 1);
             taken.push(record);
         }
         drop(free);
         taken.into_iter().for_each(|record| progress.hand_out(record, id));
         // An earlier delivery of the same message no longer counts.
         let at = |delivery: &Delivery| delivery.message().physical_offset();
-        let earlier = group.members[which].in_hand.iter_mut();
+        let earlier = group.members[which].unacknowledged.iter_mut();
         let earlier = earlier.filter(|(_, old)| found.iter().any(|new| at(new) == at(old)));
         earlier.for_each(|(epoch, _)| *epoch = u32::MAX);
         let found = found.into_iter().map(|delivery| (progress.epoch, delivery));
-        group.members[which].in_hand.extend(found);
+        group.members[which].unacknowledged.extend(found);
         group.queues.insert(queue, progress);
     }
 
@@ -243,16 +243,16 @@ impl Pair {
                 let counts = assigned
                     .iter()
                     .map(|queues| queues.iter().filter(|queue| queue.0 == *topic).count());
-                let (least, most) = (counts.clone().min().unwrap(), counts.max().unwrap());
-                assert!(most - least <= 1, "{assigned:?}");
+                let (least, max) = (counts.clone().min().unwrap(), counts.max().unwrap());
+                assert!(max - least <= 1, "{assigned:?}");
             }
         }
     }
 
     /// Acknowledges, gives back or keeps the unacknowledged messages of a member.
     fn decide(&mut self, number: usize, which: usize, fates: u32) {
-        let in_hand = std::mem::take(&mut self.groups[number].members[which].in_hand);
-        for (position, (epoch, delivery)) in in_hand.into_iter().enumerate() {
+        let unacknowledged = std::mem::take(&mut self.groups[number].members[which].unacknowledged);
+        for (position, (epoch, delivery)) in unacknowledged.into_iter().enumerate() {
             let fate = match fates >> (position * 2 % 32) & 3 {
                 0 | 1 => Fate::Acknowledged,
                 2 => Fate::Failed,
@@ -265,7 +265,7 @@ impl Pair {
             let held = progress.holds(member.id, &record, epoch);
             let was_held = match fate {
                 Fate::Kept => {
-                    member.in_hand.push((epoch, delivery));
+                    member.unacknowledged.push((epoch, delivery));
                     continue;
                 }
                 Fate::Acknowledged => member.consumer.acknowledge(&delivery),
@@ -282,9 +282,9 @@ impl Pair {
     }
 
     /// Adds the retry or the dead letter of a message that was given back after some attempts.
-    fn failed(&mut self, number: usize, which: usize, record: &Record, tries: i32) {
+    fn failed(&mut self, number: usize, which: usize, record: &Record, failed_attempts: i32) {
         let group = &mut self.groups[number];
-        let is_last = tries >= group.tries;
+        let is_last = failed_attempts >= group.failed_attempts;
         let is_orderly = group.is_orderly();
         let progress = group.queues.entry(record.queue.clone()).or_default();
         if is_orderly {

@@ -130,10 +130,9 @@ impl Pair {
     pub(crate) fn remove_expired(&mut self) {
         self.deliver_first();
         let removed = self.store.remove_expired().unwrap();
-        let (most, end) = (self.options.max_total_bytes, self.store.max_offset().get());
-        let may_go = |pair: &Self, min: u64| {
-            most > 0 && end - min > most && min + SEGMENT <= pair.removable()
-        };
+        let (max, end) = (self.options.max_total_bytes, self.store.max_offset().get());
+        let may_go =
+            |pair: &Self, min: u64| max > 0 && end - min > max && min + SEGMENT <= pair.removable();
         self.removed(removed, may_go);
     }
 

@@ -29,16 +29,16 @@ pub(crate) enum Operation {
     Refused { queue: Queue },
     Join { group: usize, which: usize },
     Leave { group: usize, which: usize },
-    Poll { group: usize, which: usize, most: usize, fates: u32 },
+    Poll { group: usize, which: usize, max: usize, fates: u32 },
     CommitOffset { group: Option<usize>, queue: Queue, at: usize },
     Seek { group: usize, which: usize, queue: Queue, at: usize },
     Persist,
     Flush,
     ReadLog { at: usize },
-    ReadQueue { queue: Queue, from: usize, most: usize, bytes: usize, filter: Wanted },
+    ReadQueue { queue: Queue, from: usize, max: usize, bytes: usize, filter: Wanted },
     Tail { queue: Queue, from: usize, filter: Wanted },
     AtTime { queue: Queue, at: usize, shift: i64 },
-    QueryKey { topic: usize, key: usize, most: usize, from: usize, to: usize },
+    QueryKey { topic: usize, key: usize, max: usize, from: usize, to: usize },
     FindId { at: usize },
     RemoveBefore { at: usize, flushes: bool },
     RemoveExpired,
@@ -260,8 +260,8 @@ fn reads() -> impl Strategy<Value = Operation> {
     prop_oneof![
         1 => any_place().prop_map(|at| Operation::ReadLog { at }),
         3 => (any_queue(), any_place(), 1..40usize, 100..40_000usize, wanted()).prop_map(
-            |(queue, from, most, bytes, filter)| {
-                Operation::ReadQueue { queue, from, most, bytes, filter }
+            |(queue, from, max, bytes, filter)| {
+                Operation::ReadQueue { queue, from, max, bytes, filter }
             },
         ),
         1 => (any_queue(), any_place(), wanted())
@@ -269,7 +269,7 @@ fn reads() -> impl Strategy<Value = Operation> {
         1 => (any_queue(), any_place(), -2..=2i64)
             .prop_map(|(queue, at, shift)| Operation::AtTime { queue, at, shift }),
         1 => (0..TOPICS.len(), 0..KEYS.len(), 0..6usize, any_place(), any_place()).prop_map(
-            |(topic, key, most, from, to)| Operation::QueryKey { topic, key, most, from, to },
+            |(topic, key, max, from, to)| Operation::QueryKey { topic, key, max, from, to },
         ),
         1 => any_place().prop_map(|at| Operation::FindId { at }),
     ]
@@ -282,7 +282,7 @@ fn consumption() -> impl Strategy<Value = Operation> {
         3 => (0..GROUPS, place()).prop_map(|(group, which)| Operation::Join { group, which }),
         1 => (0..GROUPS, place()).prop_map(|(group, which)| Operation::Leave { group, which }),
         10 => (0..GROUPS, place(), 1..8usize, any::<u32>()).prop_map(
-            |(group, which, most, fates)| Operation::Poll { group, which, most, fates },
+            |(group, which, max, fates)| Operation::Poll { group, which, max, fates },
         ),
         1 => (prop::option::of(0..GROUPS), any_queue(), at())
             .prop_map(|(group, queue, at)| Operation::CommitOffset { group, queue, at }),

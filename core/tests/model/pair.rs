@@ -68,21 +68,21 @@ impl Pair {
             Operation::Refused { queue } => self.refused(*queue),
             Operation::Join { group, which } => self.join(*group, *which),
             Operation::Leave { group, which } => self.leave(*group, *which),
-            Operation::Poll { group, which, most, fates } => {
-                self.poll(*group, *which, *most, *fates);
+            Operation::Poll { group, which, max, fates } => {
+                self.poll(*group, *which, *max, *fates);
             }
             Operation::CommitOffset { group, queue, at } => self.commit_offset(*group, *queue, *at),
             Operation::Seek { group, which, queue, at } => self.seek(*group, *which, *queue, *at),
             Operation::Persist => self.persist(),
             Operation::Flush => self.flush(),
             Operation::ReadLog { at } => self.read_log(*at),
-            Operation::ReadQueue { queue, from, most, bytes, filter } => {
-                self.read_queue(*queue, *from, (*most, *bytes), *filter);
+            Operation::ReadQueue { queue, from, max, bytes, filter } => {
+                self.read_queue(*queue, *from, (*max, *bytes), *filter);
             }
             Operation::Tail { queue, from, filter } => self.tail(*queue, *from, *filter),
             Operation::AtTime { queue, at, shift } => self.at_time(*queue, *at, *shift),
-            Operation::QueryKey { topic, key, most, from, to } => {
-                self.query_key(*topic, *key, *most, (*from, *to));
+            Operation::QueryKey { topic, key, max, from, to } => {
+                self.query_key(*topic, *key, *max, (*from, *to));
             }
             Operation::FindId { at } => self.find_id(*at),
             Operation::RemoveBefore { at, flushes } => self.remove_before(*at, *flushes),

@@ -30,7 +30,7 @@ pub(crate) struct GroupModel {
     subscriptions: Vec<Subscription>,
     order: ConsumeOrder,
     /// The number of retries of a message.
-    pub(crate) tries: i32,
+    pub(crate) failed_attempts: i32,
     /// Whether the visibility timeout of a message is over as soon as the next poll begins.
     pub(crate) times_out: bool,
     pub(crate) members: Vec<Member>,
@@ -56,7 +56,7 @@ pub(crate) struct Member {
     pub(crate) subscription: usize,
     pub(crate) consumer: Consumer,
     /// Each delivery has the epoch of its queue at that time.
-    pub(crate) in_hand: Vec<(u32, Delivery)>,
+    pub(crate) unacknowledged: Vec<(u32, Delivery)>,
 }
 
 impl GroupModel {
@@ -72,7 +72,7 @@ impl GroupModel {
         let mixed = || {
             vec![of(&TOPICS[..2], Wanted::Tags("Aa || new")), of(&TOPICS[1..], Wanted::Above(2))]
         };
-        let (name, subscriptions, order, tries) = match number {
+        let (name, subscriptions, order, failed_attempts) = match number {
             0 => ("every", all(), concurrent, 2),
             1 => ("tagged", vec![of(&TOPICS[1..], Wanted::Tags("Aa || old"))], orderly, 1),
             2 => ("chosen", vec![of(&TOPICS, Wanted::Above(2))], concurrent, 1),
@@ -86,7 +86,7 @@ impl GroupModel {
             name,
             subscriptions,
             order,
-            tries,
+            failed_attempts,
             times_out: number >= 6,
             members: Vec::new(),
             joined: 0,
@@ -112,7 +112,7 @@ impl GroupModel {
         options.order = self.order;
         options.start_from = StartFrom::First;
         options.max_in_hand = MAX_IN_HAND;
-        options.max_reconsume_times = self.tries;
+        options.max_reconsume_times = self.failed_attempts;
         options.suspend_queue_ms = 0;
         options.consume_timeout_ms = if self.times_out { 1 } else { 0 };
         options
@@ -172,7 +172,7 @@ impl GroupModel {
     /// The failed attempts that the group keeps when it has no members.
     pub(crate) fn failed(&self) -> Failed {
         let of = |at: &Progress| {
-            let failed = at.open.iter().filter(|(_, open)| open.tries > 0);
+            let failed = at.open.iter().filter(|(_, open)| open.failed_attempts > 0);
             failed
                 .map(|(last, open)| (*last, Open { holder: None, is_late: false, ..*open }))
                 .collect()
@@ -277,7 +277,7 @@ struct Open {
     start: u64,
     holder: Option<u64>,
     /// How often the message failed in an orderly queue.
-    tries: i32,
+    failed_attempts: i32,
     /// Its visibility timeout is over. It is redelivered when a member next reads the queue.
     is_late: bool,
 }
@@ -301,8 +301,8 @@ impl Progress {
         held.filter(|open| member.is_none_or(|member| open.holder == Some(member))).count()
     }
 
-    pub(crate) fn tries(&self, record: &Record) -> i32 {
-        self.open.get(&record.last()).map_or(0, |open| open.tries)
+    pub(crate) fn failed_attempts(&self, record: &Record) -> i32 {
+        self.open.get(&record.last()).map_or(0, |open| open.failed_attempts)
     }
 
     pub(crate) fn hand_out(&mut self, record: &Record, member: u64) {
@@ -329,7 +329,7 @@ impl Progress {
         for open in self.open.range_mut(record.last()..).map(|(_, open)| open) {
             open.holder = open.holder.filter(|holder| *holder != member);
         }
-        self.open.entry(record.last()).or_default().tries += 1;
+        self.open.entry(record.last()).or_default().failed_attempts += 1;
     }
 
     /// Releases the unacknowledged messages of a member.
@@ -371,7 +371,7 @@ impl Progress {
     /// The program stores an offset. The group goes back to it, or skips messages that no member
     /// holds. It forgets all failed attempts.
     pub(crate) fn store(&mut self, offset: u64) {
-        self.open.values_mut().for_each(|open| open.tries = 0);
+        self.open.values_mut().for_each(|open| open.failed_attempts = 0);
         if offset < self.committed {
             *self = Self::at(offset, self.epoch + 1);
         } else {

@@ -336,9 +336,9 @@ fn a_topic_keeps_to_the_kind_of_its_first_message() {
     options.segment_size_bytes = 4 << 20;
     let directory = tempfile::tempdir().unwrap();
     let store = TestStore::open(directory.path(), &options).unwrap();
-    let most = self::items(32_767);
+    let max = self::items(32_767);
     let shared = Message::new("t", b"");
-    store.append_inner_batch(&EncodedBatch { shared, items: &most }).unwrap();
+    store.append_inner_batch(&EncodedBatch { shared, items: &max }).unwrap();
     let too_many = self::items(32_768);
     let result = store.append_inner_batch(&EncodedBatch { shared, items: &too_many });
     refused(result, "too many items");

@@ -24,7 +24,7 @@ in_each_role!(
     a_damaged_message_stops_its_queue_alone,
     offsets_are_within_the_queue_and_members_follow_them,
     stored_offsets_never_run_ahead_of_the_log,
-    an_orderly_group_counts_its_tries,
+    an_orderly_group_counts_its_attempts,
     no_failed_message_stays_with_its_listener,
     members_that_replace_each_other_are_one_group,
     no_acknowledgement_sets_an_offset_back,
@@ -283,7 +283,7 @@ fn stored_offsets_never_run_ahead_of_the_log() {
     assert!(store.durable_offset() >= output.end_offset());
 }
 
-fn an_orderly_group_counts_its_tries() {
+fn an_orderly_group_counts_its_attempts() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     append(&store, 0, &["a", "b"]);
@@ -292,9 +292,12 @@ fn an_orderly_group_counts_its_tries() {
     options.suspend_queue_ms = 1;
     options.max_reconsume_times = -1;
     let consumer = store.consumer("g", options).unwrap();
-    for tries in 0..20 {
+    for failed_attempts in 0..20 {
         let delivery = consumer.poll(1, LONG).unwrap().remove(0);
-        assert_eq!((body(&delivery), delivery.reconsume_times()), ("a".to_owned(), tries));
+        assert_eq!(
+            (body(&delivery), delivery.reconsume_times()),
+            ("a".to_owned(), failed_attempts)
+        );
         assert!(consumer.retry_later(&delivery).unwrap());
     }
     assert_eq!(drain_one(&consumer), "a");

@@ -330,14 +330,14 @@ fn a_listener_gets_every_message_and_its_panics_are_failures() {
     let store = open(directory.path());
     fill(&store, "t", 4, 0..200);
     let done: Arc<Mutex<BTreeMap<usize, usize>>> = Arc::default();
-    let (running, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+    let (running, max) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     // The first two calls wait for each other. This proves that they run at the same time.
     let (calls, two) = (AtomicUsize::new(0), Barrier::new(2));
     let listener = {
-        let (done, running, most) = (done.clone(), running.clone(), most.clone());
+        let (done, running, max) = (done.clone(), running.clone(), max.clone());
         move |deliveries: &[Delivery]| {
             let now = running.fetch_add(1, Ordering::SeqCst) + 1;
-            most.fetch_max(now, Ordering::SeqCst);
+            max.fetch_max(now, Ordering::SeqCst);
             if calls.fetch_add(1, Ordering::SeqCst) < 2 {
                 two.wait();
             }
@@ -364,7 +364,7 @@ fn a_listener_gets_every_message_and_its_panics_are_failures() {
     }
     consumer.close();
     assert!(done.lock().unwrap().values().all(|times| *times == 1));
-    assert!((2..=3).contains(&most.load(Ordering::SeqCst)));
+    assert!((2..=3).contains(&max.load(Ordering::SeqCst)));
     wait_for_no_lag(&store);
 }
 
@@ -372,7 +372,7 @@ fn a_listener_that_is_stopped_has_not_failed() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     fill(&store, "t", 1, 0..1);
-    let (tried, tries) = mpsc::channel();
+    let (tried, attempts) = mpsc::channel();
     let calls = AtomicUsize::new(0);
     let listener = move |deliveries: &[Delivery]| {
         tried.send((deliveries[0].reconsume_times(), deliveries[0].id())).unwrap();
@@ -385,10 +385,10 @@ fn a_listener_that_is_stopped_has_not_failed() {
     options.max_reconsume_times = 0;
     let push = PushOptions::default();
     let consumer = store.push_consumer("g", options, push, Arc::new(listener)).unwrap();
-    let first = tries.recv_timeout(LONG).unwrap();
+    let first = attempts.recv_timeout(LONG).unwrap();
     assert_eq!(first.0, 0);
     for _ in 0..3 {
-        assert_eq!(tries.recv_timeout(LONG).unwrap(), first);
+        assert_eq!(attempts.recv_timeout(LONG).unwrap(), first);
     }
     consumer.close();
     assert_eq!(store.group_progress("g").unwrap()[0].lag(), 0);
@@ -439,17 +439,17 @@ fn filters_and_wrong_use() {
     options.max_in_hand = 3;
     let consumer = store.consumer("g", options).unwrap();
     // One read checks at most 800 messages.
-    let mut in_hand = Vec::new();
-    while in_hand.len() < 3 {
-        in_hand.extend(consumer.poll(100, LONG).unwrap());
+    let mut unacknowledged = Vec::new();
+    while unacknowledged.len() < 3 {
+        unacknowledged.extend(consumer.poll(100, LONG).unwrap());
     }
-    assert_eq!(in_hand.iter().map(number).collect::<Vec<_>>(), [499, 999, 1499]);
+    assert_eq!(unacknowledged.iter().map(number).collect::<Vec<_>>(), [499, 999, 1499]);
     assert!(consumer.poll(100, SHORT).unwrap().is_empty(), "three in hand are enough");
     std::thread::scope(|scope| {
         let waiting = scope.spawn(|| consumer.poll(100, 2 * LONG).unwrap());
         std::thread::sleep(Duration::from_millis(20));
         let acknowledged = Instant::now();
-        consumer.acknowledge(&in_hand[1]);
+        consumer.acknowledge(&unacknowledged[1]);
         assert_eq!(waiting.join().unwrap().iter().map(number).collect::<Vec<_>>(), [1999]);
         assert!(acknowledged.elapsed() < LONG, "nobody woke the poll");
     });
@@ -474,5 +474,5 @@ fn filters_and_wrong_use() {
     });
     assert_eq!(consumer.poll(1, SHORT).unwrap_err().status(), Status::StoreClosed);
     assert_eq!(consumer.commit().unwrap_err().status(), Status::StoreClosed);
-    assert!(!consumer.acknowledge(&in_hand[2]), "nothing would remember it");
+    assert!(!consumer.acknowledge(&unacknowledged[2]), "nothing would remember it");
 }

@@ -26,7 +26,7 @@ in_each_role!(
     a_running_job_finishes_but_is_not_retried,
     a_dead_letter_outlives_a_cancellation,
     a_job_either_runs_or_is_counted,
-    a_purge_withdraws_the_jobs_before_it,
+    a_purge_revokes_the_jobs_before_it,
     a_deleted_topic_is_gone_until_its_next_message,
     wrong_arguments_are_refused,
 );
@@ -250,17 +250,17 @@ fn cancel_ready_takes_jobs_in_each_state() {
 }
 
 fn a_running_job_finishes_but_is_not_retried() {
-    let withdrawals: [fn(&Store); 2] = [
+    let revocations: [fn(&Store); 2] = [
         |store| assert_eq!(store.cancel_ready("jobs", "k").unwrap(), 0),
         |store| store.purge_topic("jobs").unwrap(),
     ];
-    for withdraw in withdrawals {
+    for revoke in revocations {
         let directory = tempfile::tempdir().unwrap();
         let store = open(directory.path());
         let (consumer, idle) = (join(&store, "g"), join(&store, "idle"));
         let ids = ["good", "bad"].map(|body| add(&store, job(body).keys(&["k"])));
         let (good, bad) = (next(&consumer), next(&consumer));
-        withdraw(&store);
+        revoke(&store);
         assert_eq!(["g", "idle"].map(|group| state(&store, group, &ids[0])), [Running, Cancelled]);
         assert!(consumer.acknowledge(&good) && consumer.retry_later(&bad).unwrap());
         assert_eq!(ids.map(|id| state(&store, "g", &id)), [Finished; 2]);
@@ -305,7 +305,7 @@ fn a_job_either_runs_or_is_counted() {
     assert!(counted.iter().all(|id| state(&store, "g", id) == Cancelled));
 }
 
-fn a_purge_withdraws_the_jobs_before_it() {
+fn a_purge_revokes_the_jobs_before_it() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     store.purge_topic("jobs").unwrap();

@@ -9,7 +9,7 @@ use crate::common::LONG;
 use crate::roles::open_small;
 
 in_each_role!(
-    a_consumer_has_only_so_many_messages_of_all_queues_in_hand,
+    a_consumer_has_only_so_many_unacknowledged_messages_of_all_queues,
     a_delay_of_more_than_a_century_is_refused,
 );
 
@@ -36,30 +36,30 @@ fn next(consumer: &Consumer) -> Delivery {
     found.pop().expect("a message comes")
 }
 
-fn a_consumer_has_only_so_many_messages_of_all_queues_in_hand() {
+fn a_consumer_has_only_so_many_unacknowledged_messages_of_all_queues() {
     let directory = tempfile::tempdir().unwrap();
     let store = open_small(directory.path());
     fill(&store, 20);
     let mut options = first();
     options.max_in_flight = 3;
     let consumer = store.consumer("g", options).unwrap();
-    let mut in_hand = Vec::new();
-    while in_hand.len() < 3 {
-        in_hand.extend(consumer.poll(2, LONG).unwrap());
+    let mut unacknowledged = Vec::new();
+    while unacknowledged.len() < 3 {
+        unacknowledged.extend(consumer.poll(2, LONG).unwrap());
     }
     assert!(consumer.poll(10, ms(50)).unwrap().is_empty(), "three are enough");
     for done in 0..17 {
         std::thread::scope(|scope| {
             let waiting = scope.spawn(|| next(&consumer));
             std::thread::sleep(ms(done % 3));
-            let delivery = in_hand.remove(0);
+            let delivery = unacknowledged.remove(0);
             let is_free = match done % 4 {
                 // It is redelivered, as the last one.
                 3 => consumer.give_back(&delivery),
                 _ => consumer.acknowledge(&delivery),
             };
             assert!(is_free);
-            in_hand.push(waiting.join().unwrap());
+            unacknowledged.push(waiting.join().unwrap());
         });
         assert!(consumer.poll(10, Duration::ZERO).unwrap().is_empty());
     }

@@ -656,10 +656,10 @@ fn open_with_messages(path: &Path, count: usize) -> Store {
     store
 }
 
-/// Waits until consumers have done so many more messages, or `most` altogether.
-fn wait_for_more(said: &Acknowledged, count: usize, most: usize) {
+/// Waits until consumers have done so many more messages, or `max` altogether.
+fn wait_for_more(said: &Acknowledged, count: usize, max: usize) {
     let ends = || said.lock().unwrap().iter().filter(|(what, _)| what.ends_with("ends")).count();
-    let (begin, enough) = (Instant::now(), most.min(ends() + count));
+    let (begin, enough) = (Instant::now(), max.min(ends() + count));
     while ends() < enough {
         assert!(begin.elapsed() < LONG, "{} are done", ends());
         thread::sleep(Duration::from_millis(1));

@@ -33,7 +33,7 @@ fn threads_when(right: impl Fn(usize) -> bool) -> Vec<String> {
 
 /// The tasks of a reader share one thread. It ends after the last wait. A closed reader holds no
 /// file.
-fn no_lookout_is_left_behind() {
+fn no_tail_poller_is_left_behind() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = patient_options();
     options.segment_size_bytes = 64 * 1024;
@@ -41,11 +41,11 @@ fn no_lookout_is_left_behind() {
     let reader = Store::open_reader(directory.path(), &options).unwrap();
     let wait = |queue_id| reader.wait_message_async("t", queue_id, QueueOffset::new(0)).unwrap();
     let waits: Vec<_> = (0..100).map(wait).collect();
-    assert_eq!(threads_when(|count| count > 0), ["cairn-lookout"]);
+    assert_eq!(threads_when(|count| count > 0), ["cairn-tail-poll"]);
     drop(waits);
     assert_eq!(threads_when(|count| count == 0), Vec::<String>::new());
     let waits: Vec<_> = (0..100).map(wait).collect();
-    assert_eq!(threads_when(|count| count > 0), ["cairn-lookout"]);
+    assert_eq!(threads_when(|count| count > 0), ["cairn-tail-poll"]);
     reader.close();
     drop((waits, reader));
     let maps = std::fs::read_to_string("/proc/self/maps").unwrap();
@@ -59,7 +59,7 @@ fn no_thread_is_left_behind() {
     if ran_in_own_process() {
         return;
     }
-    no_lookout_is_left_behind();
+    no_tail_poller_is_left_behind();
     for mode in [FlushMode::Async, FlushMode::Sync] {
         for gone in [false, true] {
             let directory = tempfile::tempdir().unwrap();

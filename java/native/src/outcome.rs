@@ -54,8 +54,8 @@ pub(crate) fn write_metrics(writer: &mut Writer, metrics: &Metrics) {
     for histogram in metrics.histograms() {
         let used: Vec<_> = histogram.buckets().filter(|(_, count)| *count > 0).collect();
         writer.u64(histogram.sum()).u64(histogram.max()).count(used.len());
-        for (most, count) in used {
-            writer.u64(most).u64(count);
+        for (max, count) in used {
+            writer.u64(max).u64(count);
         }
     }
     writer.text(&metrics.to_prometheus(""));

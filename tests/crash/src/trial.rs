@@ -25,7 +25,7 @@ pub(crate) struct Trial<'a> {
 }
 
 /// The directories of one store.
-struct Places {
+struct Directories {
     /// The parent of the others.
     base: PathBuf,
     store: PathBuf,
@@ -33,7 +33,7 @@ struct Places {
     errors: PathBuf,
 }
 
-impl Places {
+impl Directories {
     fn make(directory: &Path, number: u64) -> Result<Self> {
         let base = directory.join(format!("store-{number}"));
         if base.exists() {
@@ -72,19 +72,19 @@ impl<'a> Trial<'a> {
         let directory = directories
             .get(number as usize % directories.len().max(1))
             .ok_or_else(|| Failure::driver("there is no directory"))?;
-        let places = Places::make(directory, number)?;
+        let paths = Directories::make(directory, number)?;
         let mut plan = StorePlan::new(self.seed, number);
         let options = plan.store_options()?;
         let mut facts = check::Facts::default();
         let mut usual = Usual::default();
         for life_number in 0..plan.lives {
             let life = plan.next_life(life_number);
-            self.run_life(&plan, &life, &places, &mut facts, &mut usual, totals)
-                .and_then(|()| self.check(&life, &places, &options, &mut facts, totals))
-                .map_err(|failure| failure.and(&describe(&plan, &life, &places)))?;
+            self.run_life(&plan, &life, &paths, &mut facts, &mut usual, totals)
+                .and_then(|()| self.check(&life, &paths, &options, &mut facts, totals))
+                .map_err(|failure| failure.and(&describe(&plan, &life, &paths)))?;
             self.lives.fetch_add(1, Ordering::Relaxed);
         }
-        std::fs::remove_dir_all(&places.base)?;
+        std::fs::remove_dir_all(&paths.base)?;
         Ok(())
     }
 
@@ -92,25 +92,25 @@ impl<'a> Trial<'a> {
         &self,
         plan: &StorePlan,
         life: &LifePlan,
-        places: &Places,
+        paths: &Directories,
         facts: &mut check::Facts,
         usual: &mut Usual,
         totals: &mut Totals,
     ) -> Result<()> {
         if life.without_queues {
             for derived in ["consumequeue", "index"] {
-                remove_if_there(&places.store.join(derived))?;
+                remove_if_there(&paths.store.join(derived))?;
             }
         }
-        let pipes = Pipes::make(&places.base, life)?;
+        let pipes = Pipes::make(&paths.base, life)?;
         let mut command = Command::new(self.arguments.hosts.join(life.language.name()));
-        command.arg(&places.store).args(&pipes.paths).args(&plan.options);
+        command.arg(&paths.store).args(&pipes.paths).args(&plan.options);
         if life.slowed {
             command.env("LD_PRELOAD", self.arguments.hosts.join("calls.so"));
             command.env("CALLS_DELAY", "1");
         }
         let lived = pipes.fill(&self.bodies, life, plan.mode.waits, || {
-            run_and_kill(&mut command, life, usual, &places.errors)
+            run_and_kill(&mut command, life, usual, &paths.errors)
         })?;
         if lived.killed {
             totals.kills += 1;
@@ -130,19 +130,19 @@ impl<'a> Trial<'a> {
     fn check(
         &self,
         life: &LifePlan,
-        places: &Places,
+        paths: &Directories,
         options: &StoreOptions,
         facts: &mut check::Facts,
         totals: &mut Totals,
     ) -> Result<()> {
-        let left = check::as_left(&places.store, &self.bodies)?;
+        let left = check::as_left(&paths.store, &self.bodies)?;
         facts.check(&left).map_err(|failure| failure.and("as the kill left it"))?;
         let reopened = if life.reopened_in_place {
-            &places.store
+            &paths.store
         } else {
-            remove_if_there(&places.copy)?;
-            copy_tree(&places.store, &places.copy)?;
-            &places.copy
+            remove_if_there(&paths.copy)?;
+            copy_tree(&paths.store, &paths.copy)?;
+            &paths.copy
         };
         let (log, report) = check::reopened(reopened, options, &self.bodies)?;
         facts.check(&log).map_err(|failure| failure.and("after recovery"))?;
@@ -163,7 +163,7 @@ impl<'a> Trial<'a> {
 }
 
 /// The plan and the paths, for the text of a failure.
-fn describe(plan: &StorePlan, life: &LifePlan, places: &Places) -> String {
+fn describe(plan: &StorePlan, life: &LifePlan, paths: &Directories) -> String {
     format!(
         "mode {}, life {} in {:?} of {} threads{}, killed while {:?}, {}; {}",
         plan.mode.name,
@@ -172,7 +172,7 @@ fn describe(plan: &StorePlan, life: &LifePlan, places: &Places) -> String {
         life.threads,
         if life.slowed { ", slowed" } else { "" },
         life.moment,
-        places.base.display(),
+        paths.base.display(),
         plan.options.join(" ")
     )
 }

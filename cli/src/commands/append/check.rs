@@ -82,8 +82,8 @@ fn check_lines(
             interrupt::check()?;
             for (line, bytes) in chunk.lines() {
                 check(line.ordinal, bytes).map_err(|why| {
-                    let place = format!("{}: line {}", input::name(name), line.number);
-                    Failure::failed(place, format!("{why}; nothing was appended"))
+                    let location = format!("{}: line {}", input::name(name), line.number);
+                    Failure::failed(location, format!("{why}; nothing was appended"))
                 })?;
             }
         }

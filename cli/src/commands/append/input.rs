@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::SyncSender;
 
 use super::text::{Ahead, LineEnd, Text};
-use super::waiting::{MAX_HELD_BYTES, Waiting};
+use super::waiting::{HeldRecords, MAX_HELD_BYTES};
 use crate::arguments::Format;
 use crate::failure::{Failure, Outcome};
 use crate::sys::closed;
@@ -125,7 +125,7 @@ pub(crate) struct Reader<'a> {
     /// The numbers of lines of this input that ended with and without a carriage return.
     line_ends: [u64; 2],
     /// The records that are held back. Only for `--format jsonl`.
-    waiting: Option<Waiting>,
+    waiting: Option<HeldRecords>,
 }
 
 impl<'a> Reader<'a> {
@@ -152,7 +152,7 @@ impl<'a> Reader<'a> {
         for name in all(files) {
             let mut source = open(name).map_err(|error| cannot_read(name, &error))?;
             self.find_line_end(&source, name)?;
-            self.waiting = (format == Format::Jsonl).then(Waiting::default);
+            self.waiting = (format == Format::Jsonl).then(HeldRecords::default);
             self.line_ends = [0; 2];
             if !self.read_source(&mut source, name)? {
                 break;
@@ -256,7 +256,7 @@ impl<'a> Reader<'a> {
             }
             start = next;
         }
-        if self.waiting.as_mut().is_some_and(Waiting::is_too_large) {
+        if self.waiting.as_mut().is_some_and(HeldRecords::is_too_large) {
             let why = format!(
                 "delayed messages and transactions wait in more than {} MiB of the input; copy \
                  such a store with `cairnlog backup`",
@@ -338,7 +338,7 @@ mod tests {
         let (sender, _receiver) = sync_channel(100);
         let progress = InputProgress::default();
         let mut reader = Reader::new(sender, 1000, &progress);
-        reader.waiting = Some(Waiting::default());
+        reader.waiting = Some(HeldRecords::default());
         let line = "{\"topic\":\"SCHEDULE_TOPIC_XXXX\",\"properties\":{\"REAL_TOPIC\":\"t\"}}\n";
         let failure = reader.read_source(&mut line.repeat(20_000).as_bytes(), Path::new("x"));
         assert!(matches!(failure, Err(Failure::Failed(text)) if text.contains("more than 1 MiB")));

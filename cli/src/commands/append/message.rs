@@ -345,8 +345,8 @@ fn is_after_end(error: &serde_json::Error) -> bool {
 /// The text of an error without its position, and without words of programming languages.
 fn in_plain_words(error: &serde_json::Error) -> String {
     let mut text = error.to_string();
-    let place = format!(" at line {} column {}", error.line(), error.column());
-    text.truncate(text.strip_suffix(&place).unwrap_or(&text).len());
+    let location = format!(" at line {} column {}", error.line(), error.column());
+    text.truncate(text.strip_suffix(&location).unwrap_or(&text).len());
     if text == "key must be a string" {
         return "expected a name in double quotes".to_owned();
     }

@@ -61,7 +61,7 @@ type Name = (String, String);
 
 /// The records of one input that are held back.
 #[derive(Debug, Default)]
-pub(super) struct Waiting {
+pub(super) struct HeldRecords {
     delayed: HashMap<Fingerprint, Vec<Delayed>>,
     /// The records that cancelled a message of the timer: the number and the born time of the last
     /// one.
@@ -73,7 +73,7 @@ pub(super) struct Waiting {
     replaced: HashSet<(i64, i64)>,
     /// The scheduled jobs that notes have cancelled: the number of their store, and their physical
     /// offset.
-    withdrawn: HashSet<(u64, i64)>,
+    revoked: HashSet<(u64, i64)>,
     /// For the number of a store and a topic, the physical offset before which it was purged.
     purged: HashMap<(u64, String), i64>,
     /// The number of the present store in the input, and its last physical offset.
@@ -130,7 +130,7 @@ struct Record<'a> {
     properties: BTreeMap<String, String>,
 }
 
-impl Waiting {
+impl HeldRecords {
     /// Returns whether to append a line at once. Otherwise the line is held back or skipped.
     pub(super) fn passes(&mut self, number: u64, line: &[u8]) -> bool {
         let names = |name: &str| memmem::find(line, name.as_bytes()).is_some();
@@ -156,7 +156,7 @@ impl Waiting {
         let held = (number, line.to_vec());
         match &*record.topic {
             TIMER_TOPIC if record.properties.contains_key(PROPERTY_CANCELS) => {
-                self.take_withdrawal(&record);
+                self.take_revocation(&record);
                 let last = (number, record.born_timestamp);
                 match record.properties.get(PROPERTY_ENDS).and_then(|ends| ends.parse().ok()) {
                     Some(offset) => self.named.extend(record.name().zip(Some(offset))),
@@ -191,18 +191,18 @@ impl Waiting {
         let held = delayed.chain(self.halves.values()).chain(&self.others);
         let names = self.cancelled.keys().map(|(topic, key)| topic.len() + key.len());
         let sizes = held.map(|(_, line)| line.len()).chain(names).map(|bytes| bytes + ENTRY_BYTES);
-        let numbers = (self.replaced.len() + self.withdrawn.len() + self.newest.len())
-            * size_of::<[u64; 4]>();
+        let numbers =
+            (self.replaced.len() + self.revoked.len() + self.newest.len()) * size_of::<[u64; 4]>();
         sizes.sum::<usize>() + numbers > MAX_HELD_BYTES
     }
 
-    /// Notes which jobs a record withdraws, if it is such a note.
-    fn take_withdrawal(&mut self, record: &Record<'_>) {
+    /// Notes which jobs a record revokes, if it is such a note.
+    fn take_revocation(&mut self, record: &Record<'_>) {
         type Note = (String, i64, Vec<i64>, IgnoredAny, IgnoredAny, IgnoredAny);
         if record.properties.get(PROPERTY_NOTE).is_some_and(|kind| kind == "withdrawal")
             && let Ok((topic, before, ids, ..)) = serde_json::from_str::<Note>(&record.body)
         {
-            self.withdrawn.extend(ids.into_iter().map(|id| (self.store.0, id)));
+            self.revoked.extend(ids.into_iter().map(|id| (self.store.0, id)));
             self.purged.extend((before > 0).then_some(((self.store.0, topic), before)));
         }
     }
@@ -256,7 +256,7 @@ impl Waiting {
         let is_done = |one: &Delayed| {
             self.replaced.contains(&(one.physical_offset, one.born_timestamp))
                 || one.is_in(&self.cancelled)
-                || self.withdrawn.contains(&(one.goes_to.0, one.physical_offset))
+                || self.revoked.contains(&(one.goes_to.0, one.physical_offset))
                 || self.purged.get(&one.goes_to).is_some_and(|before| one.physical_offset < *before)
                 || one
                     .name

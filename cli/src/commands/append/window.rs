@@ -46,8 +46,8 @@ impl Window {
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             if let Some(slot) = slots.free.pop() {
-                if let Some(place) = slots.in_flight.get_mut(slot) {
-                    *place = Some(append);
+                if let Some(entry) = slots.in_flight.get_mut(slot) {
+                    *entry = Some(append);
                 }
                 return Some(slot as u64);
             }

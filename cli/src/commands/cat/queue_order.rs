@@ -45,8 +45,8 @@ pub(super) fn run(
                 // An inner batch has several queue offsets, but only one damage.
                 if damage != error.to_string() {
                     damage = error.to_string();
-                    let place = format!("{topic} queue {queue_id}, queue offset {from}");
-                    printer.report(&format!("{place}: {damage}"))?;
+                    let location = format!("{topic} queue {queue_id}, queue offset {from}");
+                    printer.report(&format!("{location}: {damage}"))?;
                 }
                 printer.next_index += 1;
                 continue;

@@ -158,7 +158,7 @@ fn require(holds: bool, otherwise: &str) -> Result<(), String> {
 }
 
 /// Checks that `found` has exactly the numbers of these messages, in order.
-fn expect_numbers(place: &str, found: &[u64], expected: Range<u64>) -> Result<(), String> {
+fn expect_numbers(location: &str, found: &[u64], expected: Range<u64>) -> Result<(), String> {
     let (mut found, mut expected) = (found.iter().copied(), expected);
     let name = |number: Option<u64>| number.map_or("no message".into(), |n| format!("message {n}"));
     loop {
@@ -166,7 +166,11 @@ fn expect_numbers(place: &str, found: &[u64], expected: Range<u64>) -> Result<()
             (None, None) => return Ok(()),
             (expected, found) if expected == found => {}
             (expected, found) => {
-                return Err(format!("{place}: expected {}, found {}", name(expected), name(found)));
+                return Err(format!(
+                    "{location}: expected {}, found {}",
+                    name(expected),
+                    name(found)
+                ));
             }
         }
     }

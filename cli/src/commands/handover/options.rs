@@ -196,10 +196,10 @@ fn name_for_broker(option: &str) -> &'static str {
 /// Writes the value of an option under RocketMQ's name.
 fn pass_on(plan: &mut Plan, option: &str, value: &str) {
     let name = name_for_broker(option);
-    let most = if LONG_NUMBERS.contains(&name) { i64::MAX } else { i32::MAX.into() };
-    if value.parse::<u64>().is_ok_and(|number| number > most.unsigned_abs()) {
-        plan.warn(format!("{name} is {most}, because a broker cannot read {value}"));
-        plan.require(name, most);
+    let max = if LONG_NUMBERS.contains(&name) { i64::MAX } else { i32::MAX.into() };
+    if value.parse::<u64>().is_ok_and(|number| number > max.unsigned_abs()) {
+        plan.warn(format!("{name} is {max}, because a broker cannot read {value}"));
+        plan.require(name, max);
     } else {
         plan.require(name, value);
     }

@@ -67,7 +67,7 @@ impl Checked {
     }
 
     /// The file of a unit and the position in it. Without a file, the queue's directory.
-    fn place(&self, unit: &Unit) -> (PathBuf, u64) {
+    fn location(&self, unit: &Unit) -> (PathBuf, u64) {
         match self.queue.locate(unit.number) {
             Some((path, position)) => (path.to_path_buf(), position),
             None => (self.queue.path.clone(), 0),
@@ -155,7 +155,7 @@ impl QueueCheck {
             return Ok(());
         };
         checked.newest = checked.newest.max(Some(offset));
-        let (path, position) = checked.place(&unit);
+        let (path, position) = checked.location(&unit);
         compare(record, &unit)
             .map_or(Ok(()), |difference| findings.add(difference.path(&path).offset(position)))
     }
@@ -180,7 +180,7 @@ impl QueueCheck {
             files_follow(&checked.queue, findings)?;
             still_missing(checked, findings)?;
             for unit in without_record(checked, &log, damaged, units)? {
-                let (path, position) = checked.place(&unit);
+                let (path, position) = checked.location(&unit);
                 if u64::try_from(unit.physical_offset).is_ok_and(|start| start >= log.end) {
                     behind_end += 1;
                     first_behind_end.get_or_insert((path, position, unit));

@@ -13,10 +13,10 @@ pub(super) struct Decompressed {
 }
 
 /// `None` if the body is not compressed, or cannot be decompressed.
-pub(super) fn decompressed(record: &RecordView<'_>, most_bytes: usize) -> Option<Decompressed> {
-    let Ok(Cow::Owned(mut bytes)) = record.content_prefix(most_bytes + 1) else { return None };
-    let is_cut = bytes.len() > most_bytes;
-    bytes.truncate(most_bytes);
+pub(super) fn decompressed(record: &RecordView<'_>, max_bytes: usize) -> Option<Decompressed> {
+    let Ok(Cow::Owned(mut bytes)) = record.content_prefix(max_bytes + 1) else { return None };
+    let is_cut = bytes.len() > max_bytes;
+    bytes.truncate(max_bytes);
     // Text must not end inside a character.
     if let Some(error) = str::from_utf8(&bytes).err().filter(|error| error.error_len().is_none())
         && is_cut
@@ -27,13 +27,13 @@ pub(super) fn decompressed(record: &RecordView<'_>, most_bytes: usize) -> Option
 }
 
 /// The beginning of a body as text, or its size if it is no text.
-pub(super) fn preview(record: &RecordView<'_>, most_bytes: usize) -> String {
-    let found = decompressed(record, most_bytes);
+pub(super) fn preview(record: &RecordView<'_>, max_bytes: usize) -> String {
+    let found = decompressed(record, max_bytes);
     let (bytes, is_cut) =
         found.as_ref().map_or((record.body(), false), |it| (&it.bytes, it.is_cut));
     match str::from_utf8(bytes) {
-        Ok(text) if text.len() <= most_bytes && !is_cut => text.to_owned(),
-        Ok(text) => format!("{} ...", &text[..text.floor_char_boundary(most_bytes)]),
+        Ok(text) if text.len() <= max_bytes && !is_cut => text.to_owned(),
+        Ok(text) => format!("{} ...", &text[..text.floor_char_boundary(max_bytes)]),
         Err(_) if is_cut => format!("({} bytes, compressed)", record.body().len()),
         Err(_) => format!("({} bytes)", bytes.len()),
     }

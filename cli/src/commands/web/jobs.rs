@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use cairnlog::{JobInfo, JobPage};
 use serde_json::{Value, json};
 
-use super::site::{Answer, Asked, MOST_ROWS, Site};
+use super::site::{Answer, Asked, MAX_ROWS, Site};
 use super::views::{PREVIEW_BYTES, has};
 use super::{content, life};
 use crate::commands::group_jobs::BacklogRow;
@@ -13,7 +13,7 @@ use crate::commands::job_row;
 use crate::failure::Failure;
 
 /// The most pages that are read to fill a table. Jobs of other topics can leave some empty.
-const MOST_PAGES: usize = 20;
+const MAX_PAGES: usize = 20;
 
 /// The counts of each group in each topic. Those that need an operator come first.
 pub(super) fn queues(site: &Site, asked: &Asked) -> Answer {
@@ -27,7 +27,7 @@ pub(super) fn queues(site: &Site, asked: &Asked) -> Answer {
     let mut found: Vec<_> = all.iter().filter(is_wanted).collect();
     let count = found.len();
     found.sort_by_key(|row| Reverse((row.paused, row.counts.dead > 0, row.counts.unfinished())));
-    found.truncate(MOST_ROWS);
+    found.truncate(MAX_ROWS);
     // A row keeps its place while its counts change.
     found.sort_by_key(|row| (&row.topic, &row.group));
     let rows: Vec<_> = found.into_iter().map(job_row::counts).collect();
@@ -38,13 +38,13 @@ pub(super) fn jobs(site: &Site, asked: &Asked) -> Answer {
     let (group, topic) = (asked.needed("group")?, asked.needed("topic")?);
     let (set, queues) = (asked.needed("state")?.parse()?, site.queues()?);
     let (mut rows, mut cursor) = (Vec::new(), asked.text("cursor").map(str::to_owned));
-    for _ in 0..MOST_PAGES {
-        let limit = (MOST_ROWS - rows.len()) as u32;
+    for _ in 0..MAX_PAGES {
+        let limit = (MAX_ROWS - rows.len()) as u32;
         let JobPage { jobs, cursor: next, .. } =
             queues.reader.job_page(group, topic, set, cursor.as_deref(), limit)?;
         rows.extend(jobs.iter().map(row));
         cursor = next;
-        if cursor.is_none() || rows.len() == MOST_ROWS {
+        if cursor.is_none() || rows.len() == MAX_ROWS {
             break;
         }
     }
@@ -74,13 +74,13 @@ pub(super) fn job(site: &Site, asked: &Asked) -> Answer {
 pub(super) fn series(site: &Site, asked: &Asked) -> Answer {
     let mut all = site.queues()?.reader.series(None)?;
     all.retain(|series| has(&series.topic, asked) || has(&series.key, asked));
-    let rows: Vec<_> = all.iter().take(MOST_ROWS).map(job_row::series).collect();
+    let rows: Vec<_> = all.iter().take(MAX_ROWS).map(job_row::series).collect();
     Ok(json!({ "count": all.len(), "rows": rows }))
 }
 
 pub(super) fn workers(site: &Site, asked: &Asked) -> Answer {
     let group = asked.needed("group")?;
     let all = site.queues()?.reader.workers(group)?;
-    let rows: Vec<_> = all.iter().take(MOST_ROWS).map(|it| job_row::worker(group, it)).collect();
+    let rows: Vec<_> = all.iter().take(MAX_ROWS).map(|it| job_row::worker(group, it)).collect();
     Ok(json!({ "count": all.len(), "rows": rows }))
 }

@@ -26,9 +26,9 @@ use crate::rocketmq::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, SCHEDULE_TOP
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The most bytes of a compressed body that are decompressed. The page shows no more.
 const SHOWN_BYTES: usize = 65_536;
-const MOST_GROUPS: usize = 20;
+const MAX_GROUPS: usize = 20;
 /// The most waiting retries of a group among which the message is looked for.
-const MOST_WAITING: usize = 10_000;
+const MAX_WAITING: usize = 10_000;
 
 #[derive(Default, Serialize)]
 struct Event {
@@ -97,7 +97,7 @@ impl Life<'_> {
         let has_it =
             |group: &String| offsets.get(group, &first.topic(), first.queue_id()).is_some();
         let groups = offsets.groups().into_iter().filter(has_it);
-        groups.take(MOST_GROUPS).try_for_each(|group| self.in_group(&offsets, &group, &first))
+        groups.take(MAX_GROUPS).try_for_each(|group| self.in_group(&offsets, &group, &first))
     }
 
     /// Tells how a message came into its topic. Returns it as it is there, if it has arrived.
@@ -136,25 +136,25 @@ impl Life<'_> {
     fn in_group(&mut self, offsets: &ConsumerOffsets, group: &str, first: &MessageView) -> Outcome {
         let is_try = |other: &MessageView| first_try(other) == Some(first.physical_offset().get());
         let retry_topic = format!("{RETRY_TOPIC_PREFIX}{group}");
-        let query = DelayQuery { topic: Some(&retry_topic), key: None, limit: MOST_WAITING };
+        let query = DelayQuery { topic: Some(&retry_topic), key: None, limit: MAX_WAITING };
         let waiting = open::reader(&self.site.dir, &self.site.options)?.delays(&query)?;
-        let mut is_cut = waiting.count > MOST_WAITING as u64;
+        let mut is_cut = waiting.count > MAX_WAITING as u64;
         let waiting = waiting.first.into_iter().map(|delayed| delayed.message);
-        let mut tries: Vec<_> = waiting.filter(is_try).collect();
+        let mut attempts: Vec<_> = waiting.filter(is_try).collect();
         for topic in [&retry_topic, &format!("{DEAD_LETTER_TOPIC_PREFIX}{group}")] {
             let (found, was_cut) = self.search(topic, first.store_timestamp_ms(), &is_try)?;
-            tries.extend(found);
+            attempts.extend(found);
             is_cut |= was_cut;
         }
-        tries.sort_by_key(MessageView::physical_offset);
+        attempts.sort_by_key(MessageView::physical_offset);
         let failed = |copy: &MessageView| match copy.reconsume_times() {
             _ if copy.property("CAIRN_MOVED").is_some() => Event::of("Moved by retention", copy),
             0 => Event::of("Dead letter retried", copy),
             times => Event::of(format!("Attempt {times} failed"), copy),
         };
-        let mut events: Vec<_> = tries.iter().map(failed).collect();
-        let last = tries.last().unwrap_or(first);
-        let is_dead = !tries.is_empty() && last.topic().starts_with(DEAD_LETTER_TOPIC_PREFIX);
+        let mut events: Vec<_> = attempts.iter().map(failed).collect();
+        let last = attempts.last().unwrap_or(first);
+        let is_dead = !attempts.is_empty() && last.topic().starts_with(DEAD_LETTER_TOPIC_PREFIX);
         let is_done = offsets.is_done(group, &last.topic(), last.queue_id(), last.queue_offset());
         let (what, time) = if waits(last) {
             ("Next attempt", Some(self.due_ms(last)))

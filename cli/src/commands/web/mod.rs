@@ -40,8 +40,8 @@ use crate::sys::interrupt;
 /// How often to check for Ctrl-C.
 const LOOK: Duration = Duration::from_millis(50);
 /// The limits of requests. The HTTP library allows 8 KiB for address and headers.
-const MOST_CONNECTIONS: usize = 64;
-const MOST_BODY_BYTES: u64 = 64 << 10;
+const MAX_CONNECTIONS: usize = 64;
+const MAX_BODY_BYTES: u64 = 64 << 10;
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The files of the page: name, type and content.
@@ -66,7 +66,7 @@ pub(crate) fn run(command: &Web, options: StoreOptions) -> Outcome {
     Server::new(move |request| respond(&own_guard, &own_site, request))
         .bind(address)
         .with_global_timeout(PATIENCE)
-        .with_max_concurrent_connections(MOST_CONNECTIONS)
+        .with_max_concurrent_connections(MAX_CONNECTIONS)
         .spawn()
         .map_err(cannot_listen)?;
     watch::start(&site);
@@ -124,8 +124,8 @@ fn answer(
     let mut fields = request.uri().query().unwrap_or_default().as_bytes().to_vec();
     if name == guard::ACT {
         fields.clear();
-        let read = request.body_mut().take(MOST_BODY_BYTES + 1).read_to_end(&mut fields);
-        if !read.is_ok_and(|bytes| bytes as u64 <= MOST_BODY_BYTES) {
+        let read = request.body_mut().take(MAX_BODY_BYTES + 1).read_to_end(&mut fields);
+        if !read.is_ok_and(|bytes| bytes as u64 <= MAX_BODY_BYTES) {
             return Err((StatusCode::PAYLOAD_TOO_LARGE, "The request is too large."));
         }
     }

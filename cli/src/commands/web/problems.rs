@@ -11,7 +11,7 @@ const STILL_MS: i64 = 30_000;
 /// The disk counts as nearly full this many per cent before the store refuses appends.
 const NEARLY: u32 = 5;
 /// The most problems of groups.
-const MOST_OF_GROUPS: usize = 10;
+const MAX_OF_GROUPS: usize = 10;
 
 #[derive(Serialize)]
 pub(super) struct Problem {
@@ -30,9 +30,9 @@ pub(super) fn find(condition: &Condition, options: &StoreOptions, seen: &Seen) -
         );
         add(what, "Check the disk, then start the program again. Its log has the error.");
     }
-    let (used, most) = (condition.used_per_cent, options.disk_space_warning_ratio);
-    if used + NEARLY > most {
-        let what = format!("The disk is {used} % full. Above {most} %, the store refuses appends.");
+    let (used, max) = (condition.used_per_cent, options.disk_space_warning_ratio);
+    if used + NEARLY > max {
+        let what = format!("The disk is {used} % full. Above {max} %, the store refuses appends.");
         add(what, "Free some space, or delete old messages with `cairnlog retain`.");
     }
     let mut failures: Vec<_> = seen.failures.iter().collect();
@@ -66,7 +66,7 @@ pub(super) fn find(condition: &Condition, options: &StoreOptions, seen: &Seen) -
         add(format!("The clock is {} behind the newest message.", duration(ahead_ms)), advice);
     }
     let groups = seen.groups.iter().flat_map(|groups| groups.values());
-    found.extend(groups.flat_map(|group| of_group(group, condition, seen)).take(MOST_OF_GROUPS));
+    found.extend(groups.flat_map(|group| of_group(group, condition, seen)).take(MAX_OF_GROUPS));
     found
 }
 

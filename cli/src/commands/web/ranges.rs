@@ -46,9 +46,9 @@ impl Ranges {
 
     /// Reads the log up to `end`. `None` if it cannot, or if reading all topics is quicker.
     fn follow(&mut self, queues: &Queues, end: PhysicalOffset) -> Option<()> {
-        let most = self.order.len() * RECORDS_FOR_A_TOPIC;
+        let max = self.order.len() * RECORDS_FOR_A_TOPIC;
         for (number, message) in queues.reader.scan(self.log_end).ok()?.enumerate() {
-            let message = message.ok().filter(|_| number < most)?;
+            let message = message.ok().filter(|_| number < max)?;
             let record = message.record();
             if message.physical_offset() >= end {
                 break;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use cairnlog::MessageView;
 
-use super::site::{MOST_ROWS, Site, first_in, piece};
+use super::site::{MAX_ROWS, Site, first_in, piece};
 use crate::failure::Outcome;
 use crate::open;
 use crate::queues::Queues;
@@ -59,7 +59,7 @@ impl<'a> Search<'a> {
         if counts && time <= self.times.1 && (self.is_wanted)(&message) {
             self.found.push(message);
         }
-        self.is_cut = self.found.len() >= MOST_ROWS || Instant::now() >= self.deadline;
+        self.is_cut = self.found.len() >= MAX_ROWS || Instant::now() >= self.deadline;
         !self.is_cut
     }
 
@@ -90,7 +90,7 @@ impl<'a> Search<'a> {
                         next.insert((found.physical_offset(), queue_id), (found, left));
                     }
                     Err(error)
-                        if open::is_damage(error.status()) && self.damage.len() < MOST_ROWS =>
+                        if open::is_damage(error.status()) && self.damage.len() < MAX_ROWS =>
                     {
                         self.damage.push(error.to_string());
                         unread.push((queue_id, left));
@@ -120,7 +120,7 @@ impl<'a> Search<'a> {
                         Err(error) => self.damage.push(error.to_string()),
                     }
                 }
-                self.damage.truncate(MOST_ROWS);
+                self.damage.truncate(MAX_ROWS);
                 for message in messages.into_iter().rev() {
                     let counts = topic.is_none_or(|topic| message.topic() == topic);
                     if !self.look_at(message, counts) {

@@ -21,7 +21,7 @@ use crate::queues::Queues;
 pub(super) type Answer = Result<Value, Failure>;
 
 /// The most rows of a table.
-pub(super) const MOST_ROWS: usize = 50;
+pub(super) const MAX_ROWS: usize = 50;
 
 pub(super) struct Site {
     pub(super) dir: PathBuf,

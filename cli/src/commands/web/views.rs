@@ -8,7 +8,7 @@ use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
 use super::search::Search;
-use super::site::{Answer, Asked, MOST_ROWS, Site};
+use super::site::{Answer, Asked, MAX_ROWS, Site};
 use super::{content, problems};
 use crate::arguments::{MessageShape, Query, parse_end_time, parse_time};
 use crate::commands::group_jobs::{BacklogRow, Counts};
@@ -20,7 +20,7 @@ use crate::rocketmq::TIMER_TOPIC;
 /// The most bytes of a body in a list.
 pub(super) const PREVIEW_BYTES: usize = 160;
 /// The most messages with one key.
-const MOST_WITH_KEY: u32 = 1000;
+const MAX_WITH_KEY: u32 = 1000;
 
 /// Leaves out the seconds up to the time `after`, which the page has.
 pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
@@ -53,7 +53,7 @@ pub(super) fn groups(site: &Site, asked: &Asked) -> Answer {
     let mut found: Vec<_> = all.values().filter(|group| has(&group.group, asked)).collect();
     found.sort_by_key(|group| Reverse(group.counts.map(Counts::unfinished)));
     let count = found.len();
-    found.truncate(MOST_ROWS);
+    found.truncate(MAX_ROWS);
     Ok(json!({ "count": count, "rows": found, "topics": backlogs(site, None, asked) }))
 }
 
@@ -61,7 +61,7 @@ pub(super) fn group(site: &Site, asked: &Asked) -> Answer {
     let (name, all) = (asked.needed("group")?, site.groups()?);
     let group = all.get(name).ok_or_else(|| Failure::failed(name, "there is no such group"))?;
     let found: Vec<_> = group.queues.iter().filter(|queue| has(&queue.row.topic, asked)).collect();
-    let (rows, topics) = (&found[..found.len().min(MOST_ROWS)], backlogs(site, Some(name), asked));
+    let (rows, topics) = (&found[..found.len().min(MAX_ROWS)], backlogs(site, Some(name), asked));
     Ok(json!({ "group": group, "count": found.len(), "rows": rows, "topics": topics }))
 }
 
@@ -71,14 +71,14 @@ fn backlogs(site: &Site, group: Option<&str>, asked: &Asked) -> Value {
     let is_wanted = |row: &&BacklogRow| row.group.as_deref() == group && has(&row.topic, asked);
     let mut found: Vec<_> = all.iter().filter(is_wanted).collect();
     found.sort_by_key(|row| Reverse(row.counts.unfinished()));
-    let rows: Vec<_> = found.iter().copied().take(MOST_ROWS).map(job_row::counts).collect();
+    let rows: Vec<_> = found.iter().copied().take(MAX_ROWS).map(job_row::counts).collect();
     json!({ "count": found.len(), "rows": rows })
 }
 
 /// The newest dead letters of a group.
 pub(super) fn dead_letters(site: &Site, asked: &Asked) -> Answer {
     let letters = site.queues()?.reader.dead_letters(asked.needed("group")?)?;
-    let rows = letters.iter().rev().take(MOST_ROWS).map(|(id, topic, message)| {
+    let rows = letters.iter().rev().take(MAX_ROWS).map(|(id, topic, message)| {
         let mut row = row(message);
         (row["id"], row["topic"]) = (json!(id), json!(topic));
         row
@@ -98,7 +98,7 @@ pub(super) fn topics(site: &Site, asked: &Asked) -> Answer {
     names.retain(|name| has(name, asked));
     let mut later = names.iter().filter(|name| Some(name.as_str()) > asked.text("after"));
     let (mut rows, mut last) = (Vec::new(), None);
-    while rows.len() < MOST_ROWS
+    while rows.len() < MAX_ROWS
         && let Some(topic) = later.next()
     {
         rows.extend(topics::rows(&queues, &configs, topic)?);
@@ -122,7 +122,7 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
     } else if topic.is_none() && id.is_none() {
         return Err(Failure::failed("topic", "a search for a key needs it"));
     } else if let Some(log) = open::log(&site.dir, &site.options)? {
-        let (dir, (begin, end), max) = (site.dir.clone(), search.times, MOST_WITH_KEY);
+        let (dir, (begin, end), max) = (site.dir.clone(), search.times, MAX_WITH_KEY);
         let shape = MessageShape { json: true, format: None };
         let query = Query { dir, topic, key, id, begin, end, max, shape };
         let (found, _) = query::found(&query, &site.options, &log)?;
@@ -140,7 +140,7 @@ fn parse_to(text: &str) -> Result<i64, String> {
 
 /// The delayed messages that are due first.
 pub(super) fn delayed(site: &Site, asked: &Asked) -> Answer {
-    let query = DelayQuery { topic: asked.text("topic"), key: asked.text("key"), limit: MOST_ROWS };
+    let query = DelayQuery { topic: asked.text("topic"), key: asked.text("key"), limit: MAX_ROWS };
     let Some(log) = open::log(&site.dir, &site.options)? else {
         return Ok(json!({ "count": 0, "rows": [] }));
     };

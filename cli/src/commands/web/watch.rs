@@ -29,8 +29,8 @@ const REST: u32 = 10;
 /// A longer log is read in pieces that are spread evenly, and have this many bytes together.
 const SURVEYED_BYTES: u64 = 64 << 20;
 const PIECES: u64 = 256;
-const MOST_TOPICS: usize = 10;
-const MOST_DAMAGE: usize = 5;
+const MAX_TOPICS: usize = 10;
+const MAX_DAMAGE: usize = 5;
 
 pub(super) fn start(site: &Arc<Site>) {
     let mut before = None;
@@ -186,7 +186,7 @@ fn survey(site: &Site) -> Outcome {
                         let bytes = topics.entry(record.topic().into_owned()).or_default();
                         *bytes += u64::from(record.size_bytes());
                     }
-                    Err(error) if found.damage.len() < MOST_DAMAGE => {
+                    Err(error) if found.damage.len() < MAX_DAMAGE => {
                         found.damage.push(error.to_string());
                     }
                     Err(_) => {}
@@ -199,7 +199,7 @@ fn survey(site: &Site) -> Outcome {
     let scaled = |(topic, bytes)| (topic, (bytes as f64 * scale) as u64);
     found.topics = topics.into_iter().map(scaled).collect();
     found.topics.sort_by(|one, other| other.1.cmp(&one.1).then_with(|| one.0.cmp(&other.0)));
-    found.topics.truncate(MOST_TOPICS);
+    found.topics.truncate(MAX_TOPICS);
     site.seen().survey = Some(found);
     Ok(())
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::failure::line_of;
 
 /// Beyond this many unwritten bytes, a command must wait.
-const MOST_BYTES: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 /// If the reader takes nothing for so long, further output is dropped until it continues.
 const STALL: Duration = Duration::from_secs(1);
 
@@ -41,7 +41,7 @@ impl Forwarder {
     }
 
     pub(super) fn send(&self, bytes: &[u8]) {
-        if !bytes.is_empty() && self.wait_for(MOST_BYTES) {
+        if !bytes.is_empty() && self.wait_for(MAX_BYTES) {
             self.sent_bytes.fetch_add(bytes.len(), Ordering::SeqCst);
             // The thread ends only after this value.
             let _ = self.parts.send(bytes.to_vec());
@@ -54,11 +54,11 @@ impl Forwarder {
     }
 
     /// Waits until at most so many bytes are unwritten. Returns false if the reader stalls.
-    fn wait_for(&self, most_bytes: usize) -> bool {
+    fn wait_for(&self, max_bytes: usize) -> bool {
         let (mut seen, mut since) = (0, Instant::now());
         loop {
             let written = self.written_bytes.load(Ordering::SeqCst);
-            if self.sent_bytes.load(Ordering::SeqCst) <= written + most_bytes {
+            if self.sent_bytes.load(Ordering::SeqCst) <= written + max_bytes {
                 return true;
             }
             if written != seen {

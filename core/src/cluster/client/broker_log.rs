@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{Call, Client, Peer};
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
 
 /// Physical offsets. The broker may be further, but is never behind them.
@@ -20,7 +20,7 @@ impl BrokerLog {
         let answer = client.call(broker, &Call::new(Request::State))?.accepted()?;
         let state = Value::Object(answer.json()?);
         let bytes = |name| {
-            state["table"][name].as_str().and_then(most_bytes).ok_or_else(|| answer.malformed(name))
+            state["table"][name].as_str().and_then(max_bytes).ok_or_else(|| answer.malformed(name))
         };
         // The broker reads its end before the other two.
         let end = bytes("commitLogMaxOffset")?;
@@ -33,7 +33,7 @@ impl BrokerLog {
 }
 
 /// The most bytes that a text such as `17`, `17 B` or `1.5 KiB` can stand for.
-fn most_bytes(text: &str) -> Option<u64> {
+fn max_bytes(text: &str) -> Option<u64> {
     let (number, unit) = text.split_once(' ').unwrap_or((text, "B"));
     let power = ["B", "KiB", "MiB", "GiB", "TiB"].iter().position(|known| *known == unit)?;
     if power == 0 {
@@ -52,6 +52,6 @@ mod tests {
     fn a_rounded_size_counts_as_its_largest_value() {
         let texts = ["17", "-3", "0 B", "1.5 KiB", "1,5 KiB", "2.0 MiB", "much"];
         let expected = [17, 0, 0, 1638, 1638, 2_202_009].map(Some);
-        assert_eq!(texts.map(most_bytes), [&expected[..], &[None]].concat()[..]);
+        assert_eq!(texts.map(max_bytes), [&expected[..], &[None]].concat()[..]);
     }
 }

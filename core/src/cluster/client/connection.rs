@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use super::request::{Answer, Call, Keys};
 use super::tls::Tls;
-use crate::replication::remoting::{self, Command, Link, Request};
+use crate::protocol::remoting::{self, Command, Link, Request};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::types::status::Status;
@@ -42,12 +42,12 @@ struct Line {
 
 struct Requests {
     /// `None` after the connection has ended.
-    waiting: Option<HashMap<i32, Waiting>>,
+    waiting: Option<HashMap<i32, PendingRequest>>,
     next_opaque: i32,
     checked_at: Instant,
 }
 
-struct Waiting {
+struct PendingRequest {
     request: Request,
     deadline: Instant,
     callback: Callback,
@@ -115,7 +115,7 @@ impl Connection {
             return callback(Err(not_sent("the connection has ended".to_owned())));
         };
         let deadline = Instant::now() + timeout + call.wait;
-        waiting.insert(opaque, Waiting { request: call.request, deadline, callback });
+        waiting.insert(opaque, PendingRequest { request: call.request, deadline, callback });
         drop(requests);
         let header = call.header(opaque, keys);
         let writing = line.writing.lock();
@@ -162,12 +162,13 @@ impl Line {
             return;
         }
         let opaque = command.header["opaque"].as_i64().and_then(|it| i32::try_from(it).ok());
-        if let Some(Waiting { request, callback, .. }) = opaque.and_then(|it| self.take(it)) {
+        if let Some(PendingRequest { request, callback, .. }) = opaque.and_then(|it| self.take(it))
+        {
             callback(Ok(Answer { request, command, from }));
         }
     }
 
-    fn take(&self, opaque: i32) -> Option<Waiting> {
+    fn take(&self, opaque: i32) -> Option<PendingRequest> {
         self.requests.lock().waiting.as_mut()?.remove(&opaque)
     }
 
@@ -190,7 +191,7 @@ impl Line {
     fn end(&self, why: &str) {
         self.socket.close();
         let waiting = self.requests.lock().waiting.take().unwrap_or_default();
-        for Waiting { request, callback, .. } in waiting.into_values() {
+        for PendingRequest { request, callback, .. } in waiting.into_values() {
             let what = format!("{} did not answer {request:?}: {why}", self.address);
             callback(Err(Error::new(Status::OutcomeUnknown, what)));
         }

@@ -2,8 +2,8 @@
 
 use super::{Answer, Records};
 use crate::log::commit_log::MessageView;
+use crate::protocol::remoting::{Request, receive};
 use crate::replication::Sent;
-use crate::replication::remoting::{Request, receive};
 
 /// The code of each answer in these frames, with the records of its body if it has valid ones. Ends
 /// at the first frame that is malformed.

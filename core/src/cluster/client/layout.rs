@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{Call, Client, Peer, now_ms};
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
 
 const NAMESPACE: &str = "CAIRNLOG_TOPICS";

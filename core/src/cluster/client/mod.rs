@@ -38,7 +38,7 @@ use tls::Tls;
 use super::address::Address;
 use crate::log::writer::KeyGenerator;
 use crate::options::{FlushMode, StoreOptions};
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::runtime::watermark::Watermark;
@@ -131,8 +131,8 @@ impl Client {
     /// Ends the thread that waits for `signal`. Its requests still get their answers.
     pub(super) fn join(&self, signal: &Arc<Signal>) {
         let mut threads = self.threads.lock();
-        let place = threads.iter().position(|(other, _)| Arc::ptr_eq(other, signal));
-        let found = place.map(|place| threads.remove(place));
+        let index = threads.iter().position(|(other, _)| Arc::ptr_eq(other, signal));
+        let found = index.map(|index| threads.remove(index));
         drop(threads);
         found.iter().for_each(|(_, thread)| thread.stop_and_join());
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::{Answer, Call, Client, Peer, is_unanswered};
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 

@@ -13,7 +13,7 @@ use sha1::Sha1;
 
 use crate::files::state::parse_json;
 use crate::options::{Secret, StoreOptions};
-use crate::replication::remoting::{Command, Request, VERSION};
+use crate::protocol::remoting::{Command, Request, VERSION};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 

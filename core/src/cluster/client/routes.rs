@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::layout::{Layout, Share};
 use super::{Call, Client, Peer, code, is_unanswered};
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
 use crate::types::status::Status;
 

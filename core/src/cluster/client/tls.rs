@@ -17,7 +17,7 @@ use rustls::{
 };
 
 use crate::cluster::address::Address;
-use crate::replication::remoting::Link;
+use crate::protocol::remoting::Link;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 

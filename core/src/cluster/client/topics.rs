@@ -11,7 +11,7 @@ use super::routes::{Reports, settings_of};
 use super::{Call, Client, Peer, Route, code};
 use crate::files::codec::java_hash;
 use crate::log::commit_log::check_topic;
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 

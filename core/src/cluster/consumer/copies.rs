@@ -137,9 +137,9 @@ impl CopyLog for OnBroker<'_> {
         }
         client.ensure_queues(self.broker, copy.topic, copy.queue_id + 1)?;
         self.append(copy, &attempts).or_else(|error| {
-            if let Some(most) = max_delay(&error) {
+            if let Some(max) = max_delay(&error) {
                 // An early retry does less harm than none.
-                return self.append(&Message { due: Due::After(most), ..*copy }, &attempts);
+                return self.append(&Message { due: Due::After(max), ..*copy }, &attempts);
             }
             // An operator may have deleted the topic.
             let is_restored = error.status() == Status::BrokerRefused

@@ -16,7 +16,7 @@ use super::leases::{Ending, Handle, Lease, State};
 use super::sources::LOOK_EVERY;
 use crate::cluster::client::{Answer, Call, Client, RETRY_AFTER, Slot};
 use crate::delivery::group::{Failure, Reason, TIMED_OUT};
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::service::{Signal, Wake};
 
 /// The most acknowledgements in one request.

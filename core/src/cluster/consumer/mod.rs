@@ -34,9 +34,10 @@ use super::client::{Client, is_unanswered};
 use super::offsets::Offsets;
 use super::producer::Producer;
 use super::series::Series;
+use super::warnings::WarningLimit;
 use crate::delivery::group::{
-    Backoff, ConsumeMode, ConsumeOrder, ConsumerOptions, ConsumerWait, Delivery, Failure,
-    Interrupts, Leaseholder, Member, Polled, Receipt, StartFrom,
+    Backoff, ConsumeMode, ConsumeOrder, ConsumerOptions, ConsumerWait, Delivery, DeliveryOwner,
+    Failure, Interrupts, Member, Polled, Receipt, StartFrom,
 };
 use crate::delivery::read::WaitFuture;
 use crate::files::clock::{Clock, SystemClock};
@@ -47,9 +48,6 @@ use crate::runtime::watermark::Watermark;
 use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
-
-/// How often a consumer logs that it waits for its brokers.
-const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Leaves the group when it is dropped.
 #[derive(Debug)]
@@ -80,7 +78,7 @@ pub(super) struct Session {
     is_closed: AtomicBool,
     /// Whether the program must not wait for the copy of a job.
     defers_endings: AtomicBool,
-    warned_at: Mutex<Option<Instant>>,
+    warnings: WarningLimit,
     /// Counts the messages that had expired.
     expired: Arc<AtomicU64>,
 }
@@ -123,7 +121,7 @@ impl ClusterConsumer {
             is_stopped: AtomicBool::new(false),
             is_closed: AtomicBool::new(false),
             defers_endings: AtomicBool::new(false),
-            warned_at: Mutex::default(),
+            warnings: WarningLimit::default(),
             expired: Arc::clone(expired),
         });
         // Each poll looks again for the sources on a broker that is down.
@@ -203,10 +201,7 @@ impl Session {
 
     /// An outage repeats its failures, so most of them are not logged.
     fn warn(&self, error: &Error, effect: &str) {
-        let mut warned_at = self.warned_at.lock();
-        if self.is_usable() && warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
-            *warned_at = Some(Instant::now());
-            drop(warned_at);
+        if self.is_usable() && self.warnings.allows() {
             tracing::warn!(%error, group = &*self.copies.group, "{effect}");
         }
     }
@@ -335,11 +330,11 @@ impl Member for ClusterConsumer {
 
     fn acknowledge(&self, delivery: &Delivery) -> bool {
         let session = &self.session;
-        session.is_usable() && session.acknowledge(delivery.lease())
+        session.is_usable() && session.acknowledge(delivery.delivery_id())
     }
 
     fn retry_later(&self, delivery: &Delivery) -> Result<bool> {
-        Leaseholder::fail(&*self.session, delivery, Failure::Retry)
+        DeliveryOwner::fail(&*self.session, delivery, Failure::Retry)
     }
 
     fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()> {
@@ -362,7 +357,7 @@ impl Member for ClusterConsumer {
     }
 }
 
-impl Leaseholder for Session {
+impl DeliveryOwner for Session {
     fn extend(&self, message: &Receipt, time: Duration) -> bool {
         let is_held = self.is_usable() && self.leases.lock().extend(message.queue_index, time);
         if is_held {
@@ -378,12 +373,12 @@ impl Leaseholder for Session {
     fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
         self.client.check()?;
         let ending = Ending::Failed(failure, delivery.reason());
-        self.end_for_program(delivery.lease(), ending).inspect(|_| delivery.forget_error())
+        self.end_for_program(delivery.delivery_id(), ending).inspect(|_| delivery.forget_error())
     }
 
     fn release(&self, delivery: &Delivery) -> bool {
         let ending = Ending::GivenBack { is_crash: false };
-        self.is_usable() && self.end_for_program(delivery.lease(), ending).unwrap_or(false)
+        self.is_usable() && self.end_for_program(delivery.delivery_id(), ending).unwrap_or(false)
     }
 
     fn is_cancelled(&self, _: &Delivery) -> bool {

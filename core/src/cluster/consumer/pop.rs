@@ -10,7 +10,7 @@ use super::sources::{Content, LOOK_EVERY, Popped, Source};
 use crate::cluster::client::{Answer, Call, Records, code, is_unanswered, now_ms};
 use crate::cluster::producer::{PROPERTY_ATTEMPTS, PROPERTY_ORIGIN_GROUP};
 use crate::delivery::group::{
-    Delivery, Failure, Leaseholder, Outcome, Rate, Reason, Receipt, Receiver, first_topic,
+    Delivery, DeliveryOwner, Failure, Outcome, Rate, Reason, Receipt, Receiver, first_topic,
 };
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
@@ -18,7 +18,7 @@ use crate::files::codec::properties::{
     PROPERTY_DELIVERED, PROPERTY_EXPIRES, PROPERTY_MOVED, PROPERTY_RETRY_TOPIC,
 };
 use crate::log::commit_log::MessageView;
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::status::Status;
@@ -101,12 +101,12 @@ impl Session {
     /// How many messages the next POP may take. If none, when to look again.
     fn reserve(&self, max_messages: usize, now: Instant) -> std::result::Result<usize, Instant> {
         let (options, mut leases) = (&self.options, self.leases.lock());
-        let most = match options.max_in_flight {
+        let max = match options.max_in_flight {
             0 => options.max_in_hand,
-            most => most.min(options.max_in_hand),
+            max => max.min(options.max_in_hand),
         };
         let allowed = self.rate().map_or(usize::MAX, |rate| leases.window.allowed(rate, now));
-        let room = most.saturating_sub(leases.held()).min(allowed).saturating_sub(leases.reserved);
+        let room = max.saturating_sub(leases.held()).min(allowed).saturating_sub(leases.reserved);
         // A broker counts an attempt for all messages of an orderly POP when one of them fails.
         let per_pop = if self.is_orderly() { 1 } else { MAX_POPPED };
         let count = options.per_poll(max_messages).min(per_pop).min(room);
@@ -176,7 +176,7 @@ impl Session {
             self.restore(&mut records, index, &taken);
             all.push(taken);
         }
-        let consumer: std::sync::Weak<dyn Leaseholder> = self.own.clone();
+        let consumer: std::sync::Weak<dyn DeliveryOwner> = self.own.clone();
         let receiver = Receiver::new(Arc::clone(&self.copies.group), consumer);
         let restored = |(taken, message): (Taken, _)| match taken.is_revived && !taken.is_foreign {
             true => self.original(&source.broker, message).map(|message| (taken, message)),
@@ -307,7 +307,7 @@ impl Session {
                     offset,
                     queue_index: id,
                     epoch: 0,
-                    tries: 0,
+                    failed_attempts: 0,
                     was_delivered,
                     physical_offset,
                     job: physical_offset.get(),
@@ -326,7 +326,7 @@ impl Session {
         let options = &self.options;
         let is_exempt = options.auto_extend || self.is_listener && self.is_orderly();
         let timeout = Duration::from_millis(options.consume_timeout_ms);
-        let max_crashes = i32::try_from(options.max_crashes).ok().filter(|most| *most > 0);
+        let max_crashes = i32::try_from(options.max_crashes).ok().filter(|max| *max > 0);
         ConsumerLimits {
             timeout: (!is_exempt && !timeout.is_zero()).then_some(timeout),
             max_crashes: max_crashes.unwrap_or(i32::MAX),

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::Session;
 use crate::cluster::client::{Call, Peer};
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
 use crate::types::names::retry_topics;
 

@@ -49,7 +49,7 @@ pub(super) struct Producer {
     router: Router,
     senders: Mutex<HashMap<String, Arc<Sender>>>,
     completions: Completions,
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<Unsent>,
     answered: Condvar,
     pub(super) undispatched: Ends,
     pub(super) unsynced: Ends,
@@ -59,7 +59,7 @@ pub(super) struct Producer {
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Unsent {
     bytes: usize,
     /// How many messages of each epoch wait. A wait for the messages so far begins a new epoch.
     epochs: BTreeMap<u64, usize>,

@@ -15,7 +15,7 @@ use crate::files::codec::properties::{
 use crate::files::codec::record::sys_flag;
 use crate::log::commit_log::{RecordBuilder, check_topic, properties_of, waits};
 use crate::options::delay_levels::{DEFAULT_DELAY_LEVELS, DelayLevels};
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result, unsupported};
 use crate::types::message::{Due, EncodedBatch, Message, milliseconds};
 use crate::types::names::RETRY_TOPIC_PREFIX;
@@ -238,10 +238,10 @@ fn check_names(names: &[&[u8]]) -> Result<()> {
     }
 }
 
-fn check_size(bytes: usize, most: usize) -> Result<()> {
-    if bytes > most {
+fn check_size(bytes: usize, max: usize) -> Result<()> {
+    if bytes > max {
         return Err(Error::new(Status::PropertiesTooLarge, "the properties are too large")
-            .expected(format!("at most {most} bytes"), bytes));
+            .expected(format!("at most {max} bytes"), bytes));
     }
     Ok(())
 }

@@ -20,6 +20,7 @@ use super::offsets::Offsets;
 use super::producer::Producer;
 use super::queues::SERIES_TOPIC;
 use super::timer::Timers;
+use super::warnings::WarningLimit;
 use crate::delivery::delay::Recurrence;
 use crate::delivery::read::RemoteQueues;
 use crate::files::codec::properties::PROPERTY_EVERY;
@@ -34,8 +35,6 @@ use crate::types::status::Status;
 const PAUSE: Duration = Duration::from_millis(500);
 /// How often a worker looks for new series of its topics.
 const LIST_EVERY: Duration = Duration::from_secs(5);
-/// How often the same kind of failure is logged.
-const WARN_EVERY: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(super) struct Series {
@@ -45,6 +44,7 @@ pub(super) struct Series {
     /// The lock of a broker does not keep the threads of one client apart.
     changing: Mutex<()>,
     signal: Arc<Signal>,
+    warnings: WarningLimit,
 }
 
 #[derive(Debug, Default)]
@@ -56,7 +56,6 @@ struct State {
     listed_at: Option<Instant>,
     /// Series from before a handover that are not in the table yet, with their last due time.
     unsaved: Vec<(Job, i64)>,
-    warned_at: Option<Instant>,
 }
 
 #[derive(Debug, Clone)]
@@ -71,7 +70,8 @@ impl Series {
     pub(super) fn new(producer: &Arc<Producer>, offsets: &Offsets) -> Arc<Self> {
         let (producer, offsets) = (Arc::clone(producer), offsets.clone());
         let (state, changing, signal) = Default::default();
-        Arc::new(Self { producer, offsets, state, changing, signal })
+        let warnings = WarningLimit::default();
+        Arc::new(Self { producer, offsets, state, changing, signal, warnings })
     }
 
     pub(super) fn every(
@@ -233,10 +233,7 @@ impl Series {
     }
 
     fn warn(&self, error: &Error) {
-        let mut state = self.state.lock();
-        if state.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
-            state.warned_at = Some(Instant::now());
-            drop(state);
+        if self.warnings.allows() {
             tracing::warn!(%error, "recurring jobs can be late");
         }
     }

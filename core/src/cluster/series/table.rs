@@ -14,7 +14,7 @@ use super::job::{Job, hash};
 use crate::cluster::client::{Call, Queue, Route, code};
 use crate::cluster::offsets::Offsets;
 use crate::cluster::queues::SERIES_TOPIC;
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::scripted::{Broker, Reply};
 use super::{LONG, job, open, wait_until};
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::{Status, Store, StoreOptions};
 
 const SENDS: &[Request] = &[Request::Send, Request::SendBatch];

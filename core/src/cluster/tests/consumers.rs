@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::scripted::{Broker, Reply};
 use super::{LONG, job, open, wait_until};
-use crate::replication::remoting::Request;
+use crate::protocol::remoting::Request;
 use crate::{
     Consumer, ConsumerOptions, ConsumerWait, Delivery, Polled, Status, Store, StoreOptions,
 };

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::queues::SERIES_TOPIC;
 use crate::files::codec::batch::BatchItems;
-use crate::replication::remoting::{Command, Request};
+use crate::protocol::remoting::{Command, Request};
 
 pub(super) enum Reply {
     /// The broker does its work and answers.

@@ -23,7 +23,7 @@ pub(crate) trait Scheduled {
 #[derive(Debug)]
 pub(crate) struct ScheduleReader {
     pub(crate) jobs: Jobs,
-    pub(crate) jumps: Arc<ClockSteps>,
+    pub(crate) clock_steps: Arc<ClockSteps>,
 }
 
 impl Scheduled for ScheduleReader {
@@ -34,7 +34,7 @@ impl Scheduled for ScheduleReader {
         self.jobs.with(|table| {
             // A count does not depend on the clock.
             if query.limit > 0 {
-                table.follow_clock_in_memory(&self.jumps.hold())?;
+                table.follow_clock_in_memory(&self.clock_steps.hold())?;
             }
             timer::list(table, query)
         })

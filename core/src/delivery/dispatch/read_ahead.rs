@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use super::{DispatchParts, Dispatcher, MAX_BATCH_RECORDS};
-use crate::files::codec::light_queue::light_places;
+use crate::files::codec::light_queue::light_positions;
 use crate::files::codec::properties::{PROPERTY_KEYS, PROPERTY_TAGS, PROPERTY_UNIQUE_KEY};
 use crate::files::codec::record::{CrcCheck, sys_flag};
 use crate::files::codec::{QueueKind, RecordView, java_hash};
@@ -150,9 +150,11 @@ impl Reader {
             return;
         }
         if has_properties && unit.physical_offset < self.light_queues_below {
-            for place in light_places(record).iter().filter(|place| place.index <= MAX_INDEX) {
-                let unit = Unit { index: place.index, messages: 1, ..unit };
-                let queue = (place.topic.as_bytes(), place.queue_id);
+            for position in
+                light_positions(record).iter().filter(|position| position.index <= MAX_INDEX)
+            {
+                let unit = Unit { index: position.index, messages: 1, ..unit };
+                let queue = (position.topic.as_bytes(), position.queue_id);
                 batch.add(&parts.queues, queue, QueueKind::Simple, unit);
             }
         }

@@ -37,7 +37,8 @@ pub(crate) struct QueueAccess<'g> {
 
 impl QueueAccess<'_> {
     fn position(&self) -> &Position {
-        let active = self.active.as_ref().and_then(|(state, place)| state.position(*place));
+        let active =
+            self.active.as_ref().and_then(|(state, queue_index)| state.position(*queue_index));
         active.unwrap_or(&self.saved)
     }
 
@@ -98,12 +99,12 @@ impl QueueAccess<'_> {
         let copy = Retry { group }.move_forward(writer, message, deliveries)?;
         let Some(copy) = copy else { return Ok(()) };
         let queue = (format!("{RETRY_TOPIC_PREFIX}{group}"), copy.queue_id);
-        if let (Some((state, place)), Some(group)) = (&mut self.active, self.group) {
+        if let (Some((state, queue_index)), Some(group)) = (&mut self.active, self.group) {
             if self.groups.add_queue(group, state, queue.clone()) {
                 state.assign();
             }
             if is_running {
-                state.move_running((*place, offset), (&queue, &copy));
+                state.move_running((*queue_index, offset), (&queue, &copy));
                 return Ok(());
             }
         }
@@ -140,10 +141,10 @@ impl QueueAccess<'_> {
     }
 
     fn change(&mut self, change: impl FnOnce(&mut Position)) {
-        if let Some((state, place)) = &mut self.active {
-            let was_held_up = state.is_held_up(*place);
-            state.change(*place, change);
-            if was_held_up && !state.is_held_up(*place) {
+        if let Some((state, queue_index)) = &mut self.active {
+            let was_held_up = state.is_held_up(*queue_index);
+            state.change(*queue_index, change);
+            if was_held_up && !state.is_held_up(*queue_index) {
                 state.wake();
                 self.has_freed = true;
             }
@@ -170,8 +171,9 @@ impl Groups {
     ) -> T {
         let all = self.active.lock();
         let mut state = all.get(group).map(|group| group.state.lock());
-        let place = state.as_ref().and_then(|state| state.place(&(topic.to_owned(), queue_id)));
-        let next = self.offsets.get(group, topic, queue_id).filter(|_| place.is_none());
+        let queue_index =
+            state.as_ref().and_then(|state| state.queue_index(&(topic.to_owned(), queue_id)));
+        let next = self.offsets.get(group, topic, queue_id).filter(|_| queue_index.is_none());
         let resume = |next: QueueOffset| {
             Position::resume(next.get(), &self.offsets.ahead(group, topic, queue_id), None)
         };
@@ -179,7 +181,7 @@ impl Groups {
             groups: self,
             name: (group, topic, queue_id),
             group: all.get(group).map(|group| &**group),
-            active: state.as_deref_mut().zip(place),
+            active: state.as_deref_mut().zip(queue_index),
             saved: next.map(resume).unwrap_or_default(),
             has_changed: false,
             has_freed: false,
@@ -187,7 +189,7 @@ impl Groups {
         };
         let outcome = work(&mut access);
         let QueueAccess { saved, has_changed, has_freed, crashed, .. } = access;
-        if has_changed && place.is_none() {
+        if has_changed && queue_index.is_none() {
             let next = QueueOffset::new(saved.committed());
             self.offsets.keep(group, topic, queue_id, next, saved.ahead());
         }

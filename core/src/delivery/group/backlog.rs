@@ -47,7 +47,7 @@ use positions::{Consumed, GroupPositions};
 
 /// How often a count begins at most. It begins again if the log files change meanwhile.
 pub(crate) const MAX_COUNTS: usize = 16;
-/// The number of records that are checked together for being withdrawn.
+/// The number of records that are checked together for being revoked.
 const RECORDS_AT_ONCE: usize = 1024;
 
 /// The parts of a store in which jobs are found.
@@ -178,10 +178,10 @@ impl JobSource<'_> {
             for (queue_id, range) in contents.ranges(topic) {
                 let consumed = queues.get(&queue_id).unwrap_or(Consumed::NOTHING);
                 let messages = contents.messages(topic, queue_id, without([range], &consumed.done));
-                self.for_each(messages, |message, is_withdrawn| {
+                self.for_each(messages, |message, is_revoked| {
                     let is_running = !is_dead && consumed.is_running(message.queue_offset().get());
-                    // A job that is withdrawn while it runs still finishes.
-                    if is_running || !is_withdrawn {
+                    // A job that is revoked while it runs still finishes.
+                    if is_running || !is_revoked {
                         let counts = counts.entry(first_topic(group, topic, message)).or_default();
                         match (is_dead, is_running) {
                             (true, _) => counts.dead += 1,
@@ -200,7 +200,8 @@ impl JobSource<'_> {
     }
 
     fn note_age(&self, counts: &mut Backlog, ready: &MessageView) {
-        let age_ms = self.jobs.parts.jumps.age_ms(ready.physical_offset().get(), queued_ms(ready));
+        let age_ms =
+            self.jobs.parts.clock_steps.age_ms(ready.physical_offset().get(), queued_ms(ready));
         let age = Duration::from_millis(age_ms.try_into().unwrap_or(0));
         counts.oldest_ready_age = counts.oldest_ready_age.max(age);
     }
@@ -221,7 +222,7 @@ impl JobSource<'_> {
             if ready.is_empty() {
                 continue;
             }
-            let ready = without(ready, &self.jobs.withdrawn_in(topic, queue_id)?);
+            let ready = without(ready, &self.jobs.revoked_in(topic, queue_id)?);
             counts.ready += length(&ready);
             let first = Vec::from_iter(ready.first().map(|it| it.start..it.start + 1));
             // Damage does not change the counts.
@@ -242,11 +243,11 @@ impl JobSource<'_> {
         let Timed { counts: mut scheduled, retries } = timed;
         // A record that cannot be read is never delivered.
         let retries = retries.into_iter().filter_map(|offset| find_at(self.log, offset)).map(Ok);
-        self.for_each(retries, |message, is_withdrawn| {
+        self.for_each(retries, |message, is_revoked| {
             let topic = message.property(PROPERTY_REAL_TOPIC).unwrap_or_default();
             let group = group_of_retries(&topic);
             match group.and_then(|group| Some((group, groups.get_mut(group)?))) {
-                _ if is_withdrawn => {}
+                _ if is_revoked => {}
                 Some((group, counts)) => {
                     counts.entry(first_topic(group, &topic, message)).or_default().scheduled += 1;
                 }
@@ -268,8 +269,8 @@ impl JobSource<'_> {
             if some.is_empty() {
                 return Ok(());
             }
-            let withdrawn = self.jobs.take_withdrawn(&mut some, MessageView::record)?;
-            withdrawn.iter().try_for_each(|message| visit(message, true))?;
+            let revoked = self.jobs.take_revoked(&mut some, MessageView::record)?;
+            revoked.iter().try_for_each(|message| visit(message, true))?;
             some.iter().try_for_each(|message| visit(message, false))?;
         }
     }

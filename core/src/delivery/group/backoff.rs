@@ -8,7 +8,7 @@ use crate::options::StoreOptions;
 use crate::runtime::error::Result;
 
 /// The number of retries in RocketMQ if the consumer sets no limit.
-pub(super) const DEFAULT_TRIES: i32 = 16;
+pub(super) const DEFAULT_MAX_RETRIES: i32 = 16;
 /// The delay level of the first retry. Each further one takes the next level.
 pub(super) const FIRST_LEVEL: i32 = 3;
 
@@ -32,9 +32,9 @@ pub(crate) enum Outcome {
 #[derive(Debug)]
 pub(crate) struct Backoff {
     /// How often a message can fail before it is given up.
-    most: i32,
+    max: i32,
     delays: Vec<Duration>,
-    jitter_per_cent: u32,
+    jitter_percent: u32,
 }
 
 impl Backoff {
@@ -50,16 +50,16 @@ impl Backoff {
     }
 
     fn without_levels(options: &ConsumerOptions) -> Self {
-        let most = match (options.max_reconsume_times, options.order) {
+        let max = match (options.max_reconsume_times, options.order) {
             (-1, ConsumeOrder::Orderly) => i32::MAX,
-            (-1, ConsumeOrder::Concurrent) => DEFAULT_TRIES,
+            (-1, ConsumeOrder::Concurrent) => DEFAULT_MAX_RETRIES,
             (limit, _) => limit,
         };
         let mut delays = options.retry_delays.clone();
         if delays.is_empty() && options.order == ConsumeOrder::Orderly {
             delays.push(Duration::from_millis(options.suspend_queue_ms));
         }
-        Self { most, delays, jitter_per_cent: options.retry_jitter_per_cent as u32 }
+        Self { max, delays, jitter_percent: options.retry_jitter_per_cent as u32 }
     }
 
     /// For how long an orderly queue pauses at least, for the arguments of [`Self::outcome`].
@@ -68,7 +68,7 @@ impl Backoff {
         failure: Failure,
         before: i32,
     ) -> Option<Duration> {
-        let backoff = Self { jitter_per_cent: 0, ..Self::without_levels(options) };
+        let backoff = Self { jitter_percent: 0, ..Self::without_levels(options) };
         match backoff.outcome(failure, before) {
             Outcome::Retry(delay) => delay,
             Outcome::DeadLetter => None,
@@ -78,7 +78,7 @@ impl Backoff {
     /// The outcome for a message that failed now, and `before` times before.
     pub(crate) fn outcome(&self, failure: Failure, before: i32) -> Outcome {
         match failure {
-            _ if before >= self.most => Outcome::DeadLetter,
+            _ if before >= self.max => Outcome::DeadLetter,
             Failure::GiveUp => Outcome::DeadLetter,
             Failure::RetryAfter(delay) => Outcome::Retry(Some(delay)),
             Failure::Retry => {
@@ -91,6 +91,6 @@ impl Backoff {
     fn with_jitter(&self, delay: Duration) -> Duration {
         const WHOLE: u32 = 1_000_000;
         let random = (RandomState::new().hash_one(()) % u64::from(WHOLE)) as u32;
-        delay + delay * self.jitter_per_cent * random / 100 / WHOLE
+        delay + delay * self.jitter_percent * random / 100 / WHOLE
     }
 }

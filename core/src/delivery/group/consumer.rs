@@ -142,13 +142,14 @@ impl Consumer {
 
     /// Schedules a redelivery of a message that could not be processed now.
     ///
-    /// - With [`ConsumeOrder::Concurrent`], it goes to the retry topic of the group. It is
-    ///   redelivered after the backoff: `retry_delays`, or by default a delay that grows with each
-    ///   attempt.
-    /// - With [`ConsumeOrder::Orderly`], its queue pauses for the backoff (`retry_delays`, or by
-    ///   default `suspend_queue_ms`) and then resumes with this message.
+    /// - With [`ConsumeOrder::Concurrent`](crate::ConsumeOrder::Concurrent), it goes to the retry
+    ///   topic of the group. It is redelivered after the backoff: `retry_delays`, or by default a
+    ///   delay that grows with each attempt.
+    /// - With [`ConsumeOrder::Orderly`](crate::ConsumeOrder::Orderly), its queue pauses for the
+    ///   backoff (`retry_delays`, or by default `suspend_queue_ms`) and then resumes with this
+    ///   message.
     /// - After `max_reconsume_times` retries, it goes to the dead-letter topic of the group.
-    /// - With [`ConsumeMode::Broadcasting`], it is dropped.
+    /// - With [`ConsumeMode::Broadcasting`](crate::ConsumeMode::Broadcasting), it is dropped.
     ///
     /// Returns false if the consumer no longer holds the message.
     ///
@@ -171,8 +172,8 @@ impl Consumer {
     /// if the program is stopped while it works on the message: this does not count as a failed
     /// attempt. If all consumers give a message back, it circles without a pause.
     ///
-    /// With [`ConsumeOrder::Orderly`], this consumer's later unacknowledged messages of the queue
-    /// are redelivered, too.
+    /// With [`ConsumeOrder::Orderly`](crate::ConsumeOrder::Orderly), this consumer's later
+    /// unacknowledged messages of the queue are redelivered, too.
     ///
     /// Returns false if the consumer no longer holds the message.
     pub fn give_back(&self, delivery: &Delivery) -> bool {

@@ -32,7 +32,7 @@ pub struct Delivery {
     /// The queue offset of the message in the queue from which it was read.
     pub(super) offset: u64,
     pub(super) epoch: u32,
-    pub(super) tries: i32,
+    pub(super) failed_attempts: i32,
     /// Whether the group may have delivered this record before.
     pub(super) was_delivered: bool,
 }
@@ -89,7 +89,7 @@ impl Delivery {
     /// The number of earlier failed attempts of the message.
     #[must_use]
     pub fn reconsume_times(&self) -> i32 {
-        self.message.reconsume_times().saturating_add(self.tries)
+        self.message.reconsume_times().saturating_add(self.failed_attempts)
     }
 
     /// Whether the group may have delivered the message before: it failed, timed out, or was given
@@ -138,7 +138,7 @@ impl Delivery {
         self.end(|consumer| Ok(consumer.release(self))).unwrap_or(false)
     }
 
-    fn end(&self, call: impl FnOnce(&dyn Leaseholder) -> Result<bool>) -> Result<bool> {
+    fn end(&self, call: impl FnOnce(&dyn DeliveryOwner) -> Result<bool>) -> Result<bool> {
         let consumer = self.way.receiver.consumer.upgrade();
         consumer.map_or(Ok(false), |consumer| call(&*consumer)).map(|it| self.note_end(it))
     }
@@ -253,13 +253,13 @@ impl Delivery {
 #[derive(Debug)]
 pub(crate) struct Receiver {
     group: Arc<str>,
-    consumer: Weak<dyn Leaseholder>,
+    consumer: Weak<dyn DeliveryOwner>,
     /// Why messages fail. They are here, so that a message without an error costs nothing more.
     reasons: Mutex<BTreeMap<PhysicalOffset, Reason>>,
 }
 
 impl Receiver {
-    pub(crate) fn new(group: Arc<str>, consumer: Weak<dyn Leaseholder>) -> Arc<Self> {
+    pub(crate) fn new(group: Arc<str>, consumer: Weak<dyn DeliveryOwner>) -> Arc<Self> {
         Arc::new(Self { group, consumer, reasons: Mutex::default() })
     }
 
@@ -270,7 +270,7 @@ impl Receiver {
 
 /// The consumer of a message, as a [`Delivery`] needs it. Each method returns false if the consumer
 /// no longer holds the message.
-pub(crate) trait Leaseholder: std::fmt::Debug + Send + Sync {
+pub(crate) trait DeliveryOwner: std::fmt::Debug + Send + Sync {
     /// Like [`Delivery::extend`].
     fn extend(&self, message: &Receipt, time: Duration) -> bool;
     /// Like [`Delivery::set_started`].
@@ -292,7 +292,7 @@ pub(crate) struct Receipt {
     pub(crate) offset: u64,
     pub(crate) queue_index: u64,
     pub(crate) epoch: u32,
-    pub(crate) tries: i32,
+    pub(crate) failed_attempts: i32,
     pub(crate) was_delivered: bool,
     pub(crate) physical_offset: PhysicalOffset,
     /// The physical offset in the id of the job, by which a later leader finds a copy.
@@ -312,12 +312,12 @@ impl Delivery {
 
     /// On a cluster and in a shared store, the `queue_index` of a delivery is a number by which its
     /// consumer tells it from all others.
-    pub(crate) fn lease(&self) -> u64 {
+    pub(crate) fn delivery_id(&self) -> u64 {
         self.queue_index as u64
     }
 
-    pub(crate) fn set_lease(&mut self, lease: u64) {
-        self.queue_index = lease as usize;
+    pub(crate) fn set_delivery_id(&mut self, delivery_id: u64) {
+        self.queue_index = delivery_id as usize;
     }
 
     /// The queue from which the message was read, and its offset there.
@@ -332,7 +332,7 @@ impl Delivery {
             offset: self.offset,
             queue_index: self.queue_index as u64,
             epoch: self.epoch,
-            tries: self.tries,
+            failed_attempts: self.failed_attempts,
             was_delivered: self.was_delivered,
             physical_offset: self.message.physical_offset(),
             job: Identity::of(&self.message.record()).id,
@@ -347,7 +347,7 @@ impl Delivery {
             queue_index: of.address().0,
             offset: of.offset,
             epoch: of.epoch,
-            tries: of.tries,
+            failed_attempts: of.failed_attempts,
             was_delivered: of.was_delivered,
         }
     }

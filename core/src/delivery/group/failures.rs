@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::backoff::{Failure, Outcome};
-use super::delivery::{Delivery, Leaseholder, Receipt};
+use super::delivery::{Delivery, DeliveryOwner, Receipt};
 use super::errors::Reason;
 use super::history::TIMED_OUT;
 use super::membership::{Membership, PAUSE_AFTER_ERROR, offset_in};
@@ -47,15 +47,15 @@ impl Membership {
         let Some(first) = held.first() else { return Ok(false) };
         let (mut failed, mut errors, mut pause) = (Vec::new(), Vec::new(), None);
         for delivery in &held {
-            // A withdrawn job leaves its queue, and no dead letter is appended for it.
-            let is_withdrawn = self.writer.jobs()?.is_withdrawn(&delivery.message.record())?;
-            let failure = if is_withdrawn { Failure::GiveUp } else { failure };
+            // A revoked job leaves its queue, and no dead letter is appended for it.
+            let is_revoked = self.writer.jobs()?.is_revoked(&delivery.message.record())?;
+            let failure = if is_revoked { Failure::GiveUp } else { failure };
             match self.backoff.outcome(failure, delivery.reconsume_times()) {
                 Outcome::DeadLetter => drop(self.send_back(delivery, Outcome::DeadLetter)?),
                 Outcome::Retry(delay) => {
                     errors.push((delivery.offset, self.error_of(delivery)));
                     delivery.forget_error();
-                    failed.push((delivery.offset, delivery.tries));
+                    failed.push((delivery.offset, delivery.failed_attempts));
                     pause = pause.or(delay);
                 }
             }
@@ -79,15 +79,16 @@ impl Membership {
     /// member does not have it.
     pub(super) fn send_back(&self, delivery: &Delivery, outcome: Outcome) -> Result<bool> {
         let mut state = self.group.state.lock();
-        let (place, offset, epoch) = state.resolve(delivery.address());
-        let began = state.change(place, |position| position.begin_return(self.id, offset, epoch));
+        let (queue_index, offset, epoch) = state.resolve(delivery.address());
+        let began =
+            state.change(queue_index, |position| position.begin_return(self.id, offset, epoch));
         drop(state);
         if began != Some(true) {
             return Ok(false);
         }
         let error = self.error_of(delivery);
-        let sent = self.append_failed((place, offset), &delivery.message, outcome, error);
-        self.end_return(place, offset, epoch, sent.is_ok());
+        let sent = self.append_failed((queue_index, offset), &delivery.message, outcome, error);
+        self.end_return(queue_index, offset, epoch, sent.is_ok());
         sent.inspect(|()| delivery.forget_error()).map(|()| true)
     }
 
@@ -98,15 +99,15 @@ impl Membership {
     /// Appends nothing for a job that was cancelled or purged while it ran.
     fn append_failed(
         &self,
-        (place, offset): (usize, u64),
+        (queue_index, offset): (usize, u64),
         job: &MessageView,
         outcome: Outcome,
         error: JobError,
     ) -> Result<()> {
         let mut wanted = vec![job];
-        self.writer.jobs()?.take_withdrawn(&mut wanted, |job| job.record())?;
+        self.writer.jobs()?.take_revoked(&mut wanted, |job| job.record())?;
         let log_end = Some(self.writer.log.queue().published());
-        let earlier = self.group.state.lock().change(place, |position| {
+        let earlier = self.group.state.lock().change(queue_index, |position| {
             position.note_return(offset, log_end);
             position.errors_of(offset).to_vec()
         });
@@ -115,9 +116,9 @@ impl Membership {
         wanted.into_iter().try_for_each(|job| retry.send_back(&*self.writer, job, outcome, &errors))
     }
 
-    fn end_return(&self, place: usize, offset: u64, epoch: u32, arrived: bool) {
+    fn end_return(&self, queue_index: usize, offset: u64, epoch: u32, arrived: bool) {
         let mut state = self.group.state.lock();
-        state.change(place, |position| position.end_return(offset, epoch, arrived));
+        state.change(queue_index, |position| position.end_return(offset, epoch, arrived));
         self.unlock(state);
     }
 
@@ -126,17 +127,17 @@ impl Membership {
     pub(super) fn postpone(&self, deliveries: &[Delivery]) {
         let (mut state, now) = (self.group.state.lock(), self.now());
         for one in deliveries {
-            let (place, offset, epoch) = state.resolve(one.address());
+            let (queue_index, offset, epoch) = state.resolve(one.address());
             if self.options.order == ConsumeOrder::Orderly {
-                state.change(place, |position| position.give_back(self.id, offset, epoch));
-                state.pause(place, now + PAUSE_AFTER_ERROR);
+                state.change(queue_index, |position| position.give_back(self.id, offset, epoch));
+                state.pause(queue_index, now + PAUSE_AFTER_ERROR);
                 continue;
             }
             let delay = match self.backoff.outcome(Failure::Retry, one.reconsume_times()) {
                 Outcome::Retry(Some(delay)) => delay.max(PAUSE_AFTER_ERROR),
                 Outcome::Retry(None) | Outcome::DeadLetter => POSTPONEMENT,
             };
-            state.change(place, |at| at.postpone(self.id, (offset, epoch), now + delay));
+            state.change(queue_index, |at| at.postpone(self.id, (offset, epoch), now + delay));
         }
         self.unlock(state);
         self.wake_others();
@@ -145,8 +146,8 @@ impl Membership {
     /// Like [`Delivery::give_back`].
     pub(super) fn release_at(&self, address: Address) -> bool {
         let mut state = self.lock_as_active();
-        let (place, offset, epoch) = state.resolve(address);
-        let was_held = state.change(place, |position| {
+        let (queue_index, offset, epoch) = state.resolve(address);
+        let was_held = state.change(queue_index, |position| {
             let is_held = position.holds(self.id, offset, epoch);
             match self.options.order {
                 ConsumeOrder::Orderly if is_held => position.fail(self.id, offset, &[]),
@@ -176,12 +177,12 @@ impl Membership {
                     let outcome = self.backoff.outcome(Failure::Retry, view.reconsume_times());
                     let error = Reason::new(TIMED_OUT, "")
                         .into_error(view.reconsume_times(), self.reading.clock.wall_ms());
-                    self.append_failed((message.place, message.offset), view, outcome, error)
+                    self.append_failed((message.queue_index, message.offset), view, outcome, error)
                 }
                 // Retention removed it.
                 _ => Ok(()),
             });
-            self.end_return(message.place, message.offset, message.epoch, sent.is_ok());
+            self.end_return(message.queue_index, message.offset, message.epoch, sent.is_ok());
             failure = failure.or(sent.err());
         }
         self.wake_others();
@@ -191,15 +192,16 @@ impl Membership {
     }
 }
 
-impl Leaseholder for Membership {
+impl DeliveryOwner for Membership {
     fn extend(&self, message: &Receipt, time: Duration) -> bool {
         if self.writer.check_readable().is_err() {
             return false;
         }
         let due = self.now().checked_add(time);
         let mut state = self.lock_as_active();
-        let (place, offset, epoch) = state.resolve(message.address());
-        let was_held = state.change(place, |position| position.extend(self.id, offset, epoch, due));
+        let (queue_index, offset, epoch) = state.resolve(message.address());
+        let was_held =
+            state.change(queue_index, |position| position.extend(self.id, offset, epoch, due));
         self.unlock(state);
         // The new time can be earlier than the one for which these threads wait.
         self.wake_others();
@@ -212,9 +214,9 @@ impl Leaseholder for Membership {
             return false;
         }
         let mut state = self.lock_as_active();
-        let (place, offset, epoch) = state.resolve(message.address());
+        let (queue_index, offset, epoch) = state.resolve(message.address());
         let was_held =
-            state.change(place, |it| it.set_started(self.id, (offset, epoch), is_started));
+            state.change(queue_index, |it| it.set_started(self.id, (offset, epoch), is_started));
         self.unlock(state);
         was_held == Some(true)
     }
@@ -230,6 +232,6 @@ impl Leaseholder for Membership {
 
     fn is_cancelled(&self, delivery: &Delivery) -> bool {
         let jobs = self.writer.check_readable().and_then(|()| self.writer.jobs());
-        jobs.and_then(|jobs| jobs.is_withdrawn(&delivery.message.record())).unwrap_or(false)
+        jobs.and_then(|jobs| jobs.is_revoked(&delivery.message.record())).unwrap_or(false)
     }
 }

@@ -577,9 +577,9 @@ impl Groups {
         let known = active.get(group).cloned();
         let mut state = known.as_ref().map(|group| group.state.lock());
         let queue = (topic.to_owned(), queue_id);
-        let place = state.as_ref().and_then(|state| state.place(&queue));
-        if let (Some(state), Some(place)) = (&mut state, place) {
-            state.change(place, |position| position.store(offset.get()));
+        let queue_index = state.as_ref().and_then(|state| state.queue_index(&queue));
+        if let (Some(state), Some(queue_index)) = (&mut state, queue_index) {
+            state.change(queue_index, |position| position.store(offset.get()));
         } else if let Some(live) = &self.live
             && let Some(live) = live.position(group, topic, queue_id)
         {

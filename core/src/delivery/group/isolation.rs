@@ -47,80 +47,80 @@ impl Refusal {
 #[derive(Debug, Clone)]
 pub(super) struct CrashLimit {
     /// At least 2.
-    pub(super) most: usize,
+    pub(super) max: usize,
     pub(super) process: Arc<Process>,
 }
 
 impl CrashLimit {
     /// A message that has reached the limit is no suspect, because it does not run.
     pub(super) fn is_suspect(&self, crashes: Crashes) -> bool {
-        (SUSPECT_AFTER.min(self.most - 1)..self.most).contains(&crashes.count.into())
+        (SUSPECT_AFTER.min(self.max - 1)..self.max).contains(&crashes.count.into())
     }
 }
 
 /// Shows that a process has messages, until its last clone is dropped or they time out.
 #[derive(Debug)]
-pub(super) struct Lease {
+pub(super) struct Admission {
     /// `None` without a time limit.
     due: Mutex<Option<Instant>>,
 }
 
-impl Lease {
+impl Admission {
     pub(super) fn extend(&self, to: Option<Instant>) {
         let mut due = self.due.lock();
         *due = due.zip(to).map(|(due, to)| due.max(to));
     }
 }
 
-fn is_held(lease: &Weak<Lease>, now: Instant) -> bool {
-    lease.upgrade().is_some_and(|lease| lease.due.lock().is_none_or(|due| due > now))
+fn is_held(admission: &Weak<Admission>, now: Instant) -> bool {
+    admission.upgrade().is_some_and(|admission| admission.due.lock().is_none_or(|due| due > now))
 }
 
 /// The messages that one process has from all groups.
 #[derive(Debug, Default)]
-pub(super) struct Process(Mutex<Leases>);
+pub(super) struct Process(Mutex<Admissions>);
 
 #[derive(Debug, Default)]
-struct Leases {
-    all: Vec<Weak<Lease>>,
-    of_suspect: Weak<Lease>,
+struct Admissions {
+    all: Vec<Weak<Admission>>,
+    of_suspect: Weak<Admission>,
     drains_until: Option<Instant>,
 }
 
-impl Leases {
-    fn add(&mut self, is_suspect: bool, due: Option<Instant>) -> Arc<Lease> {
+impl Admissions {
+    fn add(&mut self, is_suspect: bool, due: Option<Instant>) -> Arc<Admission> {
         if self.all.len() == self.all.capacity() {
-            self.all.retain(|lease| lease.strong_count() > 0);
+            self.all.retain(|admission| admission.strong_count() > 0);
         }
-        let lease = Arc::new(Lease { due: Mutex::new(due) });
-        self.all.push(Arc::downgrade(&lease));
+        let admission = Arc::new(Admission { due: Mutex::new(due) });
+        self.all.push(Arc::downgrade(&admission));
         if is_suspect {
-            (self.of_suspect, self.drains_until) = (Arc::downgrade(&lease), None);
+            (self.of_suspect, self.drains_until) = (Arc::downgrade(&admission), None);
         }
-        lease
+        admission
     }
 }
 
 impl Process {
-    /// A lease for new messages. `None` if the process cannot have them now.
+    /// An admission for new messages. `None` if the process cannot have them now.
     pub(super) fn admit(
         &self,
         is_suspect: bool,
         due: Option<Instant>,
         now: Instant,
-    ) -> Option<Arc<Lease>> {
-        let mut leases = self.0.lock();
-        if is_suspect && leases.all.iter().any(|lease| is_held(lease, now)) {
-            leases.drains_until = Some(now + DRAIN);
+    ) -> Option<Arc<Admission>> {
+        let mut admissions = self.0.lock();
+        if is_suspect && admissions.all.iter().any(|admission| is_held(admission, now)) {
+            admissions.drains_until = Some(now + DRAIN);
             return None;
         }
-        let drains = leases.drains_until.is_some_and(|until| until > now);
-        (is_suspect || !drains && !is_held(&leases.of_suspect, now))
-            .then(|| leases.add(is_suspect, due))
+        let drains = admissions.drains_until.is_some_and(|until| until > now);
+        (is_suspect || !drains && !is_held(&admissions.of_suspect, now))
+            .then(|| admissions.add(is_suspect, due))
     }
 
-    /// A lease for a message that the process got from an earlier writer of the store.
-    pub(super) fn claim(&self, is_suspect: bool, due: Option<Instant>) -> Arc<Lease> {
+    /// An admission for a message that the process got from an earlier writer of the store.
+    pub(super) fn claim(&self, is_suspect: bool, due: Option<Instant>) -> Arc<Admission> {
         self.0.lock().add(is_suspect, due)
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::backoff::{Backoff, Failure};
 use super::consumer::Member;
-use super::delivery::{Delivery, Leaseholder, Receipt, Receiver};
+use super::delivery::{Delivery, DeliveryOwner, Receipt, Receiver};
 use super::groups::Groups;
 use super::history::Cause;
 use super::interrupts::Interrupts;
@@ -85,7 +85,7 @@ impl LocalConsumer {
         let timeout = Duration::from_millis(options.consume_timeout_ms);
         let backoff = Backoff::new(&options, &writer.options)?;
         let crash_limit = (options.max_crashes > 0)
-            .then(|| CrashLimit { most: options.max_crashes, process: groups.process(session) });
+            .then(|| CrashLimit { max: options.max_crashes, process: groups.process(session) });
         let untracked_before = groups.offsets.untracked_before(group);
         let joining = Joining {
             topics: options.subscriptions.clone(),
@@ -159,15 +159,16 @@ impl LocalConsumer {
         };
         let offsets = offset..offset + u64::from(message.record().message_count_in(&key.0));
         let mut state = member.group.state.lock();
-        let known_place = state.place(&known)?;
-        let known_epoch = state.position(known_place)?.epoch();
-        let (place, epoch) = state.claim(member.id, &key, &offsets, one.tries, member.now())?;
+        let known_index = state.queue_index(&known)?;
+        let known_epoch = state.position(known_index)?.epoch();
+        let (queue_index, epoch) =
+            state.claim(member.id, &key, &offsets, one.failed_attempts, member.now())?;
         if is_copy {
-            let copy = ((place, offset, epoch), message.physical_offset());
-            state.forward((known_place, one.offset, known_epoch), copy);
+            let copy = ((queue_index, offset, epoch), message.physical_offset());
+            state.forward((known_index, one.offset, known_epoch), copy);
         }
         member.unlock(state);
-        Some(Receipt { queue_index: known_place as u64, epoch: known_epoch, ..one.clone() })
+        Some(Receipt { queue_index: known_index as u64, epoch: known_epoch, ..one.clone() })
     }
 
     /// The newest copy of a job that retention has moved to the retry topic of the group.
@@ -188,20 +189,20 @@ impl LocalConsumer {
         let is_broadcasting = self.member.options.mode == ConsumeMode::Broadcasting;
         let (mut state, now) = (self.member.group.state.lock(), self.member.now());
         for (queue, number) in queues {
-            let Some(place) = state.place(&queue) else { continue };
+            let Some(queue_index) = state.queue_index(&queue) else { continue };
             if is_broadcasting {
-                state.change(place, |position| position.store(number));
+                state.change(queue_index, |position| position.store(number));
             } else if let Some(until) = now.checked_add(Duration::from_millis(number))
-                && state.position(place).is_some_and(|at| at.failed().next().is_some())
+                && state.position(queue_index).is_some_and(|at| at.failed().next().is_some())
             {
-                state.pause(place, until);
+                state.pause(queue_index, until);
             }
         }
         let moved = if is_broadcasting { state.take_moved() } else { Vec::new() };
         moved.into_iter().map(|one| ((*one.key).clone(), one.next)).collect()
     }
 
-    /// Like [`Leaseholder::fail`].
+    /// Like [`DeliveryOwner::fail`].
     pub(crate) fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
         self.member.fail_all(std::slice::from_ref(delivery), failure)
     }
@@ -234,8 +235,8 @@ impl LocalConsumer {
     /// Whether the member can still acknowledge a message.
     pub(crate) fn holds(&self, receipt: &Receipt) -> bool {
         let state = self.member.group.state.lock();
-        let (place, offset, epoch) = state.resolve(receipt.address());
-        state.position(place).is_some_and(|at| at.holds(self.member.id, offset, epoch))
+        let (queue_index, offset, epoch) = state.resolve(receipt.address());
+        state.position(queue_index).is_some_and(|at| at.holds(self.member.id, offset, epoch))
     }
 
     /// The record of an unacknowledged message. That of the receipt is gone if it has moved.
@@ -489,8 +490,9 @@ impl Member for LocalConsumer {
             return false;
         }
         let mut state = self.member.group.state.lock();
-        let place = state.place(&queue);
-        let moved = place.and_then(|at| state.change(at, |position| position.seek(offset.get())));
+        let queue_index = state.queue_index(&queue);
+        let moved =
+            queue_index.and_then(|at| state.change(at, |position| position.seek(offset.get())));
         self.member.unlock(state);
         self.member.wake_others();
         moved.is_some()

@@ -155,13 +155,13 @@ impl Membership {
                 let topic = first_topic(&self.group.name, &turn.key.0, job);
                 state.absent_filter(&topic, job).map(|filter| (topic, filter.to_string()))
             });
-            let was_full = state.is_full(turn.place);
+            let was_full = state.is_full(turn.queue_index);
             let taken = state.end_turn(self.id, &turn, &read, now);
-            turn.lease = None;
+            turn.admission = None;
             let has_rate = state.has_rate();
-            let is_full = state.is_full(turn.place);
+            let is_full = state.is_full(turn.queue_index);
             let again = (end > start && taken.iter().all(Option::is_none))
-                .then(|| state.turn_at(self.id, turn.place, turn.purpose, now));
+                .then(|| state.turn_at(self.id, turn.queue_index, turn.purpose, now));
             self.unlock(state);
             self.group.read_ended.notify_all();
             if let Some((topic, filter)) = absent {
@@ -185,7 +185,7 @@ impl Membership {
                     if has_rate && before > 0 {
                         let (skipped, time) =
                             (before - found.len(), both_times(&*self.reading.clock));
-                        self.group.state.lock().save_window(turn.place, skipped, time);
+                        self.group.state.lock().save_window(turn.queue_index, skipped, time);
                     }
                     if found.len() < before {
                         self.wake_others();
@@ -193,7 +193,12 @@ impl Membership {
                     if before == 0 || !found.is_empty() {
                         return Ok(found);
                     }
-                    match self.group.state.lock().turn_at(self.id, turn.place, turn.purpose, now) {
+                    match self.group.state.lock().turn_at(
+                        self.id,
+                        turn.queue_index,
+                        turn.purpose,
+                        now,
+                    ) {
                         Next::Turn(next) => turn = next,
                         _ => return Ok(found),
                     }
@@ -216,21 +221,21 @@ impl Membership {
         );
         self.warn_of_missed(turn, &batch);
         let mut messages = batch.into_messages();
-        if turn.lease.is_some() {
+        if turn.admission.is_some() {
             messages.retain(|message| offset_in(&turn.key, message) < turn.free.end);
         }
         if !turn.kept_for.is_empty() {
             messages.retain(|message| turn.kept_for.iter().any(|filter| filter.matches(message)));
         }
-        self.writer.jobs()?.take_withdrawn(&mut messages, MessageView::record)?;
+        self.writer.jobs()?.take_revoked(&mut messages, MessageView::record)?;
         Ok((messages, end))
     }
 
     /// Ends a message that must not run, and returns false then. `crashes` is `None` for its first
     /// delivery.
     fn screen(&self, one: &Delivery, crashes: Option<Crashes>) -> bool {
-        let most = self.options.max_crashes;
-        if let Some(crashes) = crashes.filter(|it| most > 0 && usize::from(it.count) >= most) {
+        let max = self.options.max_crashes;
+        if let Some(crashes) = crashes.filter(|it| max > 0 && usize::from(it.count) >= max) {
             self.bury(one, crashes);
         } else if crashes.is_none() && self.is_expired(one) || self.is_refused(one) {
             self.finish(one.address());
@@ -259,7 +264,7 @@ impl Membership {
         let end = expires_ms(&one.message.record());
         // A message that has failed was taken in time.
         let is_over = end.is_some_and(|end| end <= self.reading.clock.wall_ms())
-            && one.tries == 0
+            && one.failed_attempts == 0
             && (!is_of_failed_messages(&one.way.queue.0) || is_moved_unfailed(&one.message));
         if is_over {
             self.writer.counters.expired.fetch_add(1, Ordering::Relaxed);
@@ -287,9 +292,9 @@ impl Membership {
         }
         let (mut state, mut first, mut wakes) = (self.lock_as_active(), None, false);
         for address in addresses {
-            let (place, offset, epoch) = state.resolve(address);
-            let (is_done, frees) =
-                state.finish(self.id, place, |position| position.finish(self.id, offset, epoch));
+            let (queue_index, offset, epoch) = state.resolve(address);
+            let (is_done, frees) = state
+                .finish(self.id, queue_index, |position| position.finish(self.id, offset, epoch));
             first.get_or_insert(is_done);
             wakes |= frees;
         }
@@ -325,16 +330,16 @@ impl Membership {
         let way = Way::new(Arc::clone(&turn.key), &self.receiver);
         let mut deliveries = Vec::with_capacity(taken.len());
         for ((message, (offsets, _)), taken) in messages.into_iter().zip(&read.found).zip(taken) {
-            let Some(Taken { tries, crashes, epoch }) = *taken else { continue };
+            let Some(Taken { failed_attempts, crashes, epoch }) = *taken else { continue };
             let was_delivered =
                 crashes.is_some() || existed_before(&message, self.untracked_before);
             let delivery = Delivery {
                 message,
                 way: Arc::clone(&way),
-                queue_index: turn.place,
+                queue_index: turn.queue_index,
                 offset: offsets.start,
                 epoch,
-                tries,
+                failed_attempts,
                 was_delivered,
             };
             if self.screen(&delivery, crashes) {

@@ -53,7 +53,7 @@ pub(crate) use backoff::{Backoff, Failure, Outcome};
 pub use consumer::Consumer;
 pub(crate) use consumer::Member;
 pub use delivery::Delivery;
-pub(crate) use delivery::{Leaseholder, Receipt, Receiver};
+pub(crate) use delivery::{DeliveryOwner, Receipt, Receiver};
 pub(crate) use errors::Reason;
 pub use groups::GroupProgress;
 pub(crate) use groups::{ConfigService, Groups, LogSync};

@@ -39,7 +39,7 @@ struct Message {
     holder: Option<(MemberId, Instant)>,
     /// It is being appended to the retry topic.
     goes_back: bool,
-    tries: i32,
+    failed_attempts: i32,
     /// At some time there were members, and none of them wanted it.
     was_unwanted: bool,
 }
@@ -71,7 +71,7 @@ struct Member {
     /// The rest of its round through the queues, the next step last.
     round: Vec<Step>,
     reading: Option<Turn>,
-    in_hand: Vec<Got>,
+    unacknowledged: Vec<Got>,
     sleep: Option<Sleep>,
     polls: Polls,
 }
@@ -152,8 +152,8 @@ impl World {
                 if offset < *committed || is_in(&ahead.done, offset) {
                     message.holder = None;
                 } else {
-                    let tries = attempts_of(ahead, offset);
-                    *message = Message { tag: message.tag, tries, ..Message::default() };
+                    let failed_attempts = attempts_of(ahead, offset);
+                    *message = Message { tag: message.tag, failed_attempts, ..Message::default() };
                 }
             }
         }
@@ -189,9 +189,18 @@ impl World {
         };
         let (id, polls) = (self.group.join(wants, self.now), Polls::new(self.now));
         self.former.retain(|(former, _)| *former != wish);
-        let (round, reading, in_hand, sleep) = (Vec::new(), None, Vec::new(), None);
-        let member =
-            Member { wish, order, is_listener, is_limited, round, reading, in_hand, sleep, polls };
+        let (round, reading, unacknowledged, sleep) = (Vec::new(), None, Vec::new(), None);
+        let member = Member {
+            wish,
+            order,
+            is_listener,
+            is_limited,
+            round,
+            reading,
+            unacknowledged,
+            sleep,
+            polls,
+        };
         self.members.insert(id, member);
         self.look();
         id
@@ -254,7 +263,10 @@ impl World {
                 assert!(is_saved || !message.is_done, "done message {offset} would come again");
                 let is_over = message.is_done || message.was_unwanted;
                 assert!(is_over || !is_saved, "message {offset} would never come");
-                assert!(is_saved || attempts_of(&ahead, offset) == message.tries, "{offset}");
+                assert!(
+                    is_saved || attempts_of(&ahead, offset) == message.failed_attempts,
+                    "{offset}"
+                );
             }
             (self.committed[queue], self.ahead[queue]) = (next, ahead);
         }
@@ -280,7 +292,7 @@ impl World {
                 *message = Message { tag: message.tag, ..Message::default() };
             }
             message.was_unwanted |= at < offset;
-            message.tries = 0;
+            message.failed_attempts = 0;
         }
         self.restarts[queue] += u32::from(restarts == Some(true));
         (self.committed[queue], self.ahead[queue]) = (offset as u64, Ahead::default());
@@ -314,7 +326,7 @@ impl World {
             Next::Nothing => return true,
         };
         let queue = turn.key.1 as usize;
-        let is_over = self.queues[queue].iter().all(|it| it.is_done || it.tries == 0);
+        let is_over = self.queues[queue].iter().all(|it| it.is_done || it.failed_attempts == 0);
         let may_continue = self.paused[queue] <= self.now || self.has_failed[queue] && is_over;
         assert!(may_continue, "queue {queue} pauses");
         let is_next = |message: &Message| self.may_have(id, message.tag) && self.is_free(message);
@@ -334,7 +346,7 @@ impl World {
 
     /// Ends a read and returns how many messages the member got. `None` if there was nothing to
     /// look at.
-    fn end_read(&mut self, id: MemberId, most: usize) -> Option<usize> {
+    fn end_read(&mut self, id: MemberId, max: usize) -> Option<usize> {
         let (is_awake, has_retries) = (self.is_awake(id), self.may_have(id, RETRY));
         let member = self.members.get_mut(&id).unwrap();
         let turn = member.reading.take()?;
@@ -343,7 +355,7 @@ impl World {
         let (start, end) = (turn.free.start, turn.free.end.min(messages.len() as u64));
         let mut read = Read { epoch: turn.epoch, range: start..start, found: Vec::new() };
         for offset in start..end.max(start) {
-            if read.found.len() == most.min(turn.room) {
+            if read.found.len() == max.min(turn.room) {
                 break;
             }
             read.range.end = offset + 1;
@@ -365,12 +377,12 @@ impl World {
             let held = messages.iter().filter(|message| message.holder.is_some());
             assert!(held.clone().all(|message| message.holder.unwrap().1 <= self.now), "{held:?}");
         }
-        for (offset, Taken { tries, epoch, .. }) in &taken {
+        for (offset, Taken { failed_attempts, epoch, .. }) in &taken {
             let message = &mut messages[*offset as usize];
             assert!(!message.is_done, "message {offset} was done");
             assert!(*offset >= self.committed[queue], "message {offset} is before the offset");
             assert!(wants(member.wish, message.tag) || message.tag == RETRY && has_retries);
-            assert_eq!(message.tries, *tries);
+            assert_eq!(message.failed_attempts, *failed_attempts);
             if let Some((holder, due)) = message.holder {
                 assert!(due <= self.now, "message {offset} is in the hand of {holder}");
             }
@@ -379,7 +391,7 @@ impl World {
                 message.holder = Some((id, self.now + TIMEOUT * 1000));
             }
             let (epoch, restarts) = (*epoch, self.restarts[queue]);
-            member.in_hand.push(Got { queue, offset: *offset, epoch, restarts });
+            member.unacknowledged.push(Got { queue, offset: *offset, epoch, restarts });
         }
         let has =
             |message: &&Message| message.holder.is_some_and(|(h, due)| h == id && due > self.now);
@@ -446,8 +458,9 @@ impl World {
 
     /// Takes one of the messages that a member got. Says also whether the member still has it.
     fn choose(&mut self, id: MemberId, which: usize) -> Option<(Got, bool)> {
-        let in_hand = &mut self.members.get_mut(&id).unwrap().in_hand;
-        let got = (!in_hand.is_empty()).then(|| in_hand.swap_remove(which % in_hand.len()))?;
+        let unacknowledged = &mut self.members.get_mut(&id).unwrap().unacknowledged;
+        let got = (!unacknowledged.is_empty())
+            .then(|| unacknowledged.swap_remove(which % unacknowledged.len()))?;
         let message = &self.queues[got.queue][got.offset as usize];
         let is_held = message.holder.is_some_and(|(holder, _)| holder == id)
             && got.restarts == self.restarts[got.queue]
@@ -472,7 +485,7 @@ impl World {
         let Some((got, is_held)) = self.choose(id, which) else { return };
         self.note_active(id);
         let member = self.members.get_mut(&id).unwrap();
-        member.in_hand.push(got);
+        member.unacknowledged.push(got);
         let due = self.now + TIMEOUT / 2 * (which as u32 % 5);
         let extend = |at: &mut Position| at.extend(id, got.offset, got.epoch, Some(due));
         let is_extended = self.group.change(got.queue, extend) == Some(true);
@@ -506,7 +519,7 @@ impl World {
             self.returning.push(got);
             return;
         }
-        messages[0].tries += 1;
+        messages[0].failed_attempts += 1;
         for message in messages {
             message.holder = message.holder.filter(|(holder, _)| *holder != id);
         }
@@ -524,7 +537,7 @@ impl World {
         let late_count = self.queues.iter().flatten().filter(is_late).count();
         assert_eq!(overdue.len(), late_count, "{overdue:?}");
         for message in overdue {
-            let (queue, offset) = (message.place, message.offset);
+            let (queue, offset) = (message.queue_index, message.offset);
             let model = &mut self.queues[queue][offset as usize];
             assert!(model.holder.is_some_and(|(_, due)| due <= self.now), "not overdue");
             model.goes_back = true;
@@ -563,11 +576,11 @@ impl World {
     fn work(&mut self, ids: &[MemberId]) {
         for _ in 0..1000 {
             ids.iter().for_each(|id| self.wait(*id));
-            if ids.iter().all(|id| self.members[id].in_hand.is_empty()) {
+            if ids.iter().all(|id| self.members[id].unacknowledged.is_empty()) {
                 return;
             }
             for id in ids {
-                while !self.members[id].in_hand.is_empty() {
+                while !self.members[id].unacknowledged.is_empty() {
                     self.finish(*id, 0);
                 }
             }

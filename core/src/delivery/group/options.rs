@@ -210,7 +210,7 @@ consumer_options! {
     /// the consumer is killed with it, the first crash of the running job may not count.
     prefetch: usize = 0, value::count, "at most 32" if |&count| count <= MAX_PREFETCH;
     /// How many unacknowledged messages of one queue the consumer can have.
-    max_in_hand: usize = 1000, value::count, "at least 1" if |&most| most >= 1;
+    max_in_hand: usize = 1000, value::count, "at least 1" if |&max| max >= 1;
     /// How many unacknowledged messages the consumer can have in all its queues together. The
     /// threads of a listener share this limit. 0 means no limit.
     max_in_flight: usize = 0, value::count;
@@ -265,7 +265,7 @@ consumer_options! {
     ///
     /// If you poll messages ahead of their work, call `set_started`, so that no crash counts for
     /// them before their work begins.
-    max_crashes: usize = 0, value::count, "0, or 2 to 10000" if |&most| most != 1 && most <= 10_000;
+    max_crashes: usize = 0, value::count, "0, or 2 to 10000" if |&max| max != 1 && max <= 10_000;
     /// How many retries a message gets before it goes to the dead-letter topic, `%DLQ%` followed by
     /// the group's name. -1 means 16, and with `orderly` no limit.
     ///
@@ -519,7 +519,7 @@ mod tests {
             suspend_queue_ms: 0,
             ..ConsumerOptions::default()
         };
-        let most = ConsumerOptions {
+        let max = ConsumerOptions {
             mode: ConsumeMode::Broadcasting,
             order: ConsumeOrder::Orderly,
             start_from: StartFrom::Timestamp(i64::MAX),
@@ -535,7 +535,7 @@ mod tests {
             ..ConsumerOptions::default()
         };
         let first = ConsumerOptions { start_from: StartFrom::First, ..ConsumerOptions::default() };
-        let all = [ConsumerOptions::default(), least, most, first];
+        let all = [ConsumerOptions::default(), least, max, first];
         for sent in &all {
             // No value of the receiver may remain.
             for mut received in all.clone() {

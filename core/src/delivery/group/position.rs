@@ -23,7 +23,7 @@ use std::time::Instant;
 pub(crate) use self::attempts::Attempts;
 use super::by_offset::ByOffset;
 use super::history::{Cause, Crashes, History};
-use super::isolation::Lease;
+use super::isolation::Admission;
 use crate::files::state::consumer_offsets::Ahead;
 use crate::files::state::{Counts, LivePosition, Return};
 use crate::types::jobs::JobError;
@@ -41,8 +41,8 @@ const MAX_WAITING: usize = if cfg!(test) { 100 } else { 100_000 };
 #[derive(Debug, Default)]
 pub(super) struct Position {
     next: u64,
-    in_hand: ByOffset<InHand>,
-    waiting: BTreeMap<u64, Waiting>,
+    unacknowledged: ByOffset<Unacknowledged>,
+    waiting: BTreeMap<u64, ReadyRange>,
     /// How often messages have failed. See [`Ahead::attempts`].
     attempts: BTreeMap<u64, i32>,
     /// Why they have failed, by their first queue offsets. This is not saved.
@@ -71,7 +71,7 @@ pub(super) struct Position {
 }
 
 #[derive(Debug)]
-struct InHand {
+struct Unacknowledged {
     end: u64,
     holder: Holder,
     epoch: u32,
@@ -81,7 +81,7 @@ struct InHand {
     is_old: bool,
 }
 
-impl InHand {
+impl Unacknowledged {
     /// Whether a member that got the message in an epoch can acknowledge it.
     fn is_of(&self, member: MemberId, epoch: u32) -> bool {
         self.holder.member == member && self.epoch == epoch && !self.goes_back
@@ -106,7 +106,7 @@ pub(super) struct Holder {
     #[expect(dead_code, reason = "the number of its clones counts")]
     pub(super) in_flight: Option<Arc<()>>,
     /// `None` if the member does not count crashes.
-    pub(super) lease: Option<Arc<Lease>>,
+    pub(super) admission: Option<Arc<Admission>>,
     /// Whether the consumer may not have returned the message from a poll.
     pub(super) is_prefetched: bool,
     /// False while the program says that work on the message has not started.
@@ -115,7 +115,7 @@ pub(super) struct Holder {
 
 impl Holder {
     fn counts_crashes(&self) -> bool {
-        self.lease.is_some() && !self.is_prefetched && self.is_started
+        self.admission.is_some() && !self.is_prefetched && self.is_started
     }
 }
 
@@ -123,7 +123,7 @@ impl Holder {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Taken {
     /// How often it failed in an orderly queue.
-    pub(super) tries: i32,
+    pub(super) failed_attempts: i32,
     /// `None` for a first delivery.
     pub(super) crashes: Option<Crashes>,
     pub(super) epoch: u32,
@@ -138,7 +138,7 @@ pub(crate) enum MessageState {
 }
 
 #[derive(Debug, Clone, Default)]
-struct Waiting {
+struct ReadyRange {
     end: u64,
     /// The interests of members that have read these messages and do not want them.
     passed_by: Vec<InterestId>,
@@ -147,7 +147,7 @@ struct Waiting {
     is_postponed: bool,
 }
 
-impl Waiting {
+impl ReadyRange {
     fn is_for(&self, interest: InterestId) -> bool {
         !self.is_postponed && !self.passed_by.contains(&interest)
     }
@@ -179,7 +179,7 @@ impl Position {
         let mut position = Self { live, attempts, ..Self::new(next) };
         for (start, end) in &ahead.done {
             if *start > position.next {
-                let left = Waiting { end: *start, ..Waiting::default() };
+                let left = ReadyRange { end: *start, ..ReadyRange::default() };
                 position.waiting.insert(position.next, left);
             }
             position.next = position.next.max(*end);
@@ -204,7 +204,8 @@ impl Position {
     }
 
     fn crashes(&self) -> Vec<(u64, i32)> {
-        let counted = self.in_hand.iter().filter(|(_, message)| message.holder.counts_crashes());
+        let counted =
+            self.unacknowledged.iter().filter(|(_, message)| message.holder.counts_crashes());
         self.history.to_save(counted.map(|(offset, _)| offset))
     }
 
@@ -241,7 +242,7 @@ impl Position {
     /// The state of the message that begins at a queue offset.
     pub(super) fn state(&self, offset: u64) -> MessageState {
         let waiting = self.waiting.range(..=offset).next_back();
-        if self.in_hand.get(offset).is_some() {
+        if self.unacknowledged.get(offset).is_some() {
             MessageState::Running
         } else if offset >= self.next || waiting.is_some_and(|(_, range)| range.end > offset) {
             MessageState::Ready
@@ -252,22 +253,24 @@ impl Position {
 
     /// The unacknowledged messages.
     pub(super) fn running(&self) -> impl Iterator<Item = Range<u64>> {
-        self.in_hand.iter().map(|(start, message)| start..message.end)
+        self.unacknowledged.iter().map(|(start, message)| start..message.end)
     }
 
     /// Whether a message was first delivered before a time, or before its present delivery, and
     /// nothing is ending it. A copy of an inner batch would be several messages.
     pub(super) fn can_move(&self, offset: u64, before: Instant) -> bool {
-        self.in_hand.get(offset).is_some_and(|InHand { end, holder, goes_back, is_old, .. }| {
-            let has_lasted = *is_old || holder.since <= before;
-            *end == offset + 1 && !goes_back && !holder.is_prefetched && has_lasted
-        })
+        self.unacknowledged.get(offset).is_some_and(
+            |Unacknowledged { end, holder, goes_back, is_old, .. }| {
+                let has_lasted = *is_old || holder.since <= before;
+                *end == offset + 1 && !goes_back && !holder.is_prefetched && has_lasted
+            },
+        )
     }
 
     /// Marks a running message as done, because its holder gets a copy of it. Also returns the
     /// epoch of its delivery.
     pub(super) fn hand_over(&mut self, offset: u64) -> Option<(u32, (Holder, Crashes))> {
-        let message = self.in_hand.remove(offset)?;
+        let message = self.unacknowledged.remove(offset)?;
         let crashes = self.history.claim(offset);
         self.save_done(offset..message.end);
         Some((message.epoch, (message.holder, crashes)))
@@ -311,7 +314,7 @@ impl Position {
     /// Lets the messages up to a queue offset wait, as far as no member has read them.
     fn read_to(&mut self, end: u64) {
         if end > self.next {
-            self.waiting.insert(self.next, Waiting { end, ..Waiting::default() });
+            self.waiting.insert(self.next, ReadyRange { end, ..ReadyRange::default() });
             self.next = end;
         }
     }
@@ -336,9 +339,10 @@ impl Position {
 
     /// The messages after [`Position::committed`] that are done, too.
     pub(super) fn done(&self) -> Vec<(u64, u64)> {
-        let in_hand = self.in_hand.iter().map(|(start, message)| (start, message.end));
+        let unacknowledged =
+            self.unacknowledged.iter().map(|(start, message)| (start, message.end));
         let waiting = self.waiting.iter().map(|(start, range)| (*start, range.end));
-        let mut open: Vec<_> = in_hand.chain(waiting).collect();
+        let mut open: Vec<_> = unacknowledged.chain(waiting).collect();
         open.sort_unstable();
         let mut from = self.committed();
         let mut done = Vec::new();
@@ -383,12 +387,12 @@ impl Position {
     /// The offset of the first message that is not done.
     pub(super) fn committed(&self) -> u64 {
         // The program can store an offset that is after unacknowledged messages.
-        let mut in_hand = self.in_hand.iter();
-        let in_hand = in_hand.find(|(_, message)| message.end > self.stored);
-        let in_hand = in_hand.map(|(offset, _)| offset);
+        let mut unacknowledged = self.unacknowledged.iter();
+        let unacknowledged = unacknowledged.find(|(_, message)| message.end > self.stored);
+        let unacknowledged = unacknowledged.map(|(offset, _)| offset);
         let waiting = self.waiting.first_key_value().map(|(offset, _)| *offset);
         debug_assert!(self.stored <= self.next, "messages are done that no member has read");
-        [in_hand, waiting].into_iter().flatten().fold(self.next, u64::min).max(self.stored)
+        [unacknowledged, waiting].into_iter().flatten().fold(self.next, u64::min).max(self.stored)
     }
 
     pub(super) fn first_unread(&self) -> u64 {
@@ -405,20 +409,20 @@ impl Position {
     }
 
     pub(super) fn in_flight(&self) -> usize {
-        self.in_hand.len()
+        self.unacknowledged.len()
     }
 
-    pub(super) fn is_in_hand(&self) -> bool {
-        self.in_hand.len() > 0
+    pub(super) fn has_unacknowledged(&self) -> bool {
+        self.unacknowledged.len() > 0
     }
 
     /// How many more unacknowledged messages a member can have.
-    pub(super) fn room(&self, member: MemberId, most: usize) -> usize {
-        if self.in_hand.len() < most {
-            return most - self.in_hand.len();
+    pub(super) fn room(&self, member: MemberId, max: usize) -> usize {
+        if self.unacknowledged.len() < max {
+            return max - self.unacknowledged.len();
         }
-        let held = self.in_hand.values().filter(|message| message.holder.member == member);
-        most.saturating_sub(held.count())
+        let held = self.unacknowledged.values().filter(|message| message.holder.member == member);
+        max.saturating_sub(held.count())
     }
 
     /// The queue offsets that a member with this interest may read next. `None` if too many
@@ -489,7 +493,7 @@ impl Position {
             let take = |(offsets, _): &(Range<u64>, bool)| {
                 self.hold(offsets, holder.clone());
                 Some(Taken {
-                    tries: 0,
+                    failed_attempts: 0,
                     crashes: self.history.deliver(offsets.start),
                     epoch: self.epoch,
                 })
@@ -506,7 +510,7 @@ impl Position {
                 self.hold(offsets, holder.clone());
                 let crashes = self.history.deliver(offsets.start);
                 return Some(Taken {
-                    tries: self.attempts_of(offsets),
+                    failed_attempts: self.attempts_of(offsets),
                     crashes,
                     epoch: self.epoch,
                 });
@@ -528,23 +532,23 @@ impl Position {
         taken
     }
 
-    /// Gives a message to a member that got it from an earlier writer of the store. `tries` is how
-    /// often it failed before that. `None` if the message is done, or if another member has it.
-    /// `holder` gets the crashes of the message.
+    /// Gives a message to a member that got it from an earlier writer of the store.
+    /// `failed_attempts` is how often it failed before that. `None` if the message is done, or if
+    /// another member has it. `holder` gets the crashes of the message.
     pub(super) fn claim(
         &mut self,
         offsets: &Range<u64>,
         holder: impl FnOnce(Crashes) -> Holder,
         interest: InterestId,
-        tries: i32,
+        failed_attempts: i32,
     ) -> Option<()> {
         self.read_to(offsets.end);
         self.take_waiting(offsets, interest)?;
         let holder = holder(self.history.claim(offsets.start));
         self.hold(offsets, holder.clone());
         self.save_delivery(&holder);
-        if tries > self.attempts_of(offsets) {
-            self.attempts.insert(last_of(offsets.end), tries);
+        if failed_attempts > self.attempts_of(offsets) {
+            self.attempts.insert(last_of(offsets.end), failed_attempts);
             self.save_attempts();
         }
         Some(())
@@ -557,35 +561,36 @@ impl Position {
         let (end, epoch, is_old) =
             (offsets.end, self.epoch, offsets.start < self.history.delivered);
         self.history.delivered = self.history.delivered.max(end);
-        self.in_hand.insert(offsets.start, InHand { end, holder, epoch, goes_back: false, is_old });
+        self.unacknowledged
+            .insert(offsets.start, Unacknowledged { end, holder, epoch, goes_back: false, is_old });
     }
 
     /// Removes the waiting range at the start of `offsets`, at most up to their end, and returns
     /// it. `None` if no message waits there for this interest.
-    fn take_waiting(&mut self, offsets: &Range<u64>, interest: InterestId) -> Option<Waiting> {
+    fn take_waiting(&mut self, offsets: &Range<u64>, interest: InterestId) -> Option<ReadyRange> {
         let (_, found) = self.waiting.range(..=offsets.start).next_back()?;
         if found.is_for(interest) { self.cut_waiting(offsets) } else { None }
     }
 
     /// Like [`Position::take_waiting`], for any interest.
-    fn cut_waiting(&mut self, offsets: &Range<u64>) -> Option<Waiting> {
+    fn cut_waiting(&mut self, offsets: &Range<u64>) -> Option<ReadyRange> {
         let found = self.waiting.range(..=offsets.start).next_back();
         let start = *found.filter(|(_, found)| found.end > offsets.start)?.0;
         let found = self.waiting.remove(&start)?;
         if start < offsets.start {
-            self.waiting.insert(start, Waiting { end: offsets.start, ..found.clone() });
+            self.waiting.insert(start, ReadyRange { end: offsets.start, ..found.clone() });
         }
         if offsets.end < found.end {
             self.waiting.insert(offsets.end, found.clone());
         }
-        Some(Waiting { end: offsets.end.min(found.end), ..found })
+        Some(ReadyRange { end: offsets.end.min(found.end), ..found })
     }
 
     /// Marks a message as done. Returns false if the member does not hold it.
     pub(super) fn finish(&mut self, member: MemberId, offset: u64, epoch: u32) -> bool {
         let before = if cfg!(debug_assertions) { self.committed() } else { 0 };
-        let is_held = |message: &InHand| message.is_of(member, epoch);
-        let Some(message) = self.in_hand.remove_if(offset, is_held) else { return false };
+        let is_held = |message: &Unacknowledged| message.is_of(member, epoch);
+        let Some(message) = self.unacknowledged.remove_if(offset, is_held) else { return false };
         debug_assert!(before <= self.committed(), "a group goes back by itself");
         self.save_done(offset..message.end);
         true
@@ -600,7 +605,7 @@ impl Position {
 
     /// Whether a member can acknowledge a message.
     pub(super) fn holds(&self, member: MemberId, offset: u64, epoch: u32) -> bool {
-        self.in_hand.get(offset).is_some_and(|message| message.is_of(member, epoch))
+        self.unacknowledged.get(offset).is_some_and(|message| message.is_of(member, epoch))
     }
 
     /// Extends the visibility timeout of a message until `due`, unless it has none. Returns false
@@ -613,10 +618,10 @@ impl Position {
         due: Option<Instant>,
     ) -> bool {
         let is_held = self.holds(member, offset, epoch);
-        let message = self.in_hand.get_mut(offset).filter(|_| is_held);
+        let message = self.unacknowledged.get_mut(offset).filter(|_| is_held);
         if let Some(message) = message.filter(|message| message.holder.due.is_some()) {
             message.holder.due = due;
-            message.holder.lease.iter().for_each(|lease| lease.extend(due));
+            message.holder.admission.iter().for_each(|admission| admission.extend(due));
             self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
         }
         is_held
@@ -624,8 +629,8 @@ impl Position {
 
     /// Extends the visibility timeouts of a member that end before `due`.
     pub(super) fn extend_all(&mut self, member: MemberId, due: Option<Instant>) {
-        let is_short = |it: &InHand| it.holder.member == member && it.holder.due < due;
-        let short = self.in_hand.iter().filter(|(_, message)| is_short(message));
+        let is_short = |it: &Unacknowledged| it.holder.member == member && it.holder.due < due;
+        let short = self.unacknowledged.iter().filter(|(_, message)| is_short(message));
         for (offset, epoch) in short.map(|(at, it)| (at, it.epoch)).collect::<Vec<_>>() {
             self.extend(member, offset, epoch, due);
         }
@@ -635,12 +640,14 @@ impl Position {
     /// order. `failed` has the offsets of those with one more failed attempt, each with its count
     /// at its delivery. An earlier leader can have counted this attempt already.
     pub(super) fn fail(&mut self, member: MemberId, from: u64, failed: &[(u64, i32)]) {
-        let is_behind = |offset, message: &InHand| {
+        let is_behind = |offset, message: &Unacknowledged| {
             message.holder.member == member && offset >= from && !message.goes_back
         };
         let mut has_failed = false;
         for (offset, before) in failed {
-            if let Some(message) = self.in_hand.get(*offset).filter(|one| is_behind(*offset, one)) {
+            if let Some(message) =
+                self.unacknowledged.get(*offset).filter(|one| is_behind(*offset, one))
+            {
                 let count = self.attempts.entry(last_of(message.end)).or_default();
                 (*count, has_failed) = (count.saturating_add(i32::from(*count <= *before)), true);
             }
@@ -656,8 +663,8 @@ impl Position {
         self.wait_where(cause, |_, message| message.holder.member == member);
     }
 
-    fn wait_where(&mut self, cause: Cause, which: impl Fn(u64, &InHand) -> bool) {
-        let chosen = self.in_hand.iter().filter(|(offset, message)| which(*offset, message));
+    fn wait_where(&mut self, cause: Cause, which: impl Fn(u64, &Unacknowledged) -> bool) {
+        let chosen = self.unacknowledged.iter().filter(|(offset, message)| which(*offset, message));
         self.wait(chosen.map(|(offset, _)| offset).collect::<Vec<_>>(), cause);
     }
 
@@ -667,9 +674,10 @@ impl Position {
         self.epoch = self.epoch.wrapping_add(1);
         self.epochs_since_seek = self.epochs_since_seek.saturating_add(1);
         for offset in offsets {
-            let message = self.in_hand.remove(offset).filter(|message| message.end > self.stored);
-            let Some(InHand { end, holder, .. }) = message else { continue };
-            self.waiting.insert(offset, Waiting { end, ..Waiting::default() });
+            let message =
+                self.unacknowledged.remove(offset).filter(|message| message.end > self.stored);
+            let Some(Unacknowledged { end, holder, .. }) = message else { continue };
+            self.waiting.insert(offset, ReadyRange { end, ..ReadyRange::default() });
             self.looked.values_mut().for_each(|looked| *looked = (*looked).min(offset));
             let is_counted = holder.counts_crashes();
             self.history.take_back(offset, if is_counted { cause } else { Cause::Release });
@@ -687,14 +695,15 @@ impl Position {
         if self.overdue_from.is_none_or(|first| first > now) {
             return has_resumed;
         }
-        let is_overdue = |_, message: &InHand| !message.holder.is_listener && message.is_due(now);
+        let is_overdue =
+            |_, message: &Unacknowledged| !message.holder.is_listener && message.is_due(now);
         self.wait_where(Cause::Timeout, is_overdue);
         self.find_next_due();
         true
     }
 
     fn find_next_due(&mut self) {
-        let waited_for = self.in_hand.values().filter(|message| !message.goes_back);
+        let waited_for = self.unacknowledged.values().filter(|message| !message.goes_back);
         self.overdue_from = waited_for.filter_map(|message| message.holder.due).min();
     }
 
@@ -702,21 +711,21 @@ impl Position {
     /// their listener has not sent them back yet.
     pub(super) fn next_due(&self, now: Instant) -> Option<Instant> {
         if self.overdue_from.is_none_or(|first| first > now) {
-            return self.overdue_from.filter(|_| self.is_in_hand());
+            return self.overdue_from.filter(|_| self.has_unacknowledged());
         }
-        let due = self.in_hand.values().filter_map(|message| message.holder.due);
+        let due = self.unacknowledged.values().filter_map(|message| message.holder.due);
         due.filter(|due| *due > now).min()
     }
 
     /// When each unacknowledged message of a member is overdue. `None` without a time limit.
     pub(super) fn dues_of(&self, member: MemberId) -> impl Iterator<Item = Option<Instant>> {
-        let holders = self.in_hand.values().map(|message| &message.holder);
+        let holders = self.unacknowledged.values().map(|message| &message.holder);
         holders.filter(move |holder| holder.member == member).map(|holder| holder.due)
     }
 
     /// Whether a listener has unacknowledged messages, on other threads than these.
     pub(super) fn is_listened_to(&self, except: &[ThreadId]) -> bool {
-        let mut held = self.in_hand.values().map(|message| &message.holder);
+        let mut held = self.unacknowledged.values().map(|message| &message.holder);
         held.any(|holder| holder.is_listener && !except.contains(&holder.thread))
     }
 

@@ -41,22 +41,27 @@ impl LocalConsumer {
     /// Ends a prefetch. The timeouts of running messages begin now.
     pub(crate) fn settle(&self, prefetched: &[Receipt], used: Used) {
         let (member, id, now) = (&self.member, self.member.id, self.member.now());
-        let Some((place, _, epoch)) = prefetched.first().map(Receipt::address) else { return };
+        let Some((queue_index, _, epoch)) = prefetched.first().map(Receipt::address) else {
+            return;
+        };
         let (started, unused) = prefetched.split_at(used.started.min(prefetched.len()));
         let (mut state, mut wakes) = (member.group.state.lock(), !unused.is_empty());
         let due = state.due_of(id, now);
         for (index, Receipt { offset, .. }) in started.iter().enumerate() {
             if used.acknowledged >> index & 1 == 1 {
-                wakes |= state.finish(id, place, |position| position.finish(id, *offset, epoch)).1;
+                wakes |=
+                    state.finish(id, queue_index, |position| position.finish(id, *offset, epoch)).1;
             } else {
-                state.change(place, |position| position.start(id, (*offset, epoch), (now, due)));
+                state.change(queue_index, |position| {
+                    position.start(id, (*offset, epoch), (now, due))
+                });
                 // Other members must wake when it times out.
                 wakes = true;
             }
         }
         if !unused.is_empty() {
             let offsets = unused.iter().map(|one| one.offset);
-            state.change(place, |position| position.revoke(id, offsets, epoch));
+            state.change(queue_index, |position| position.revoke(id, offsets, epoch));
         }
         member.unlock(state);
         if wakes {

@@ -9,7 +9,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use super::backoff::{DEFAULT_TRIES, FIRST_LEVEL, Outcome};
+use super::backoff::{DEFAULT_MAX_RETRIES, FIRST_LEVEL, Outcome};
 use super::errors::{self, errors_of};
 use crate::files::codec::batch::{BatchItem, BatchItems};
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
@@ -183,7 +183,7 @@ pub(crate) struct SentBack<'m> {
     /// The number of failed attempts of the message.
     pub(crate) attempts: i32,
     /// `None` if the client has not said it.
-    pub(crate) most_retries: Option<i32>,
+    pub(crate) max_retries: Option<i32>,
 }
 
 /// Where the copies of messages are appended: the log, or a broker.
@@ -272,7 +272,7 @@ impl Retry<'_> {
     /// Appends a message of a client to the retry topic, or to the dead-letter topic after its last
     /// attempt.
     pub(crate) fn take_sent(&self, writer: &Writer, sent: &SentBack<'_>) -> Result<AppendResult> {
-        let is_dead = sent.attempts > sent.most_retries.unwrap_or(DEFAULT_TRIES);
+        let is_dead = sent.attempts > sent.max_retries.unwrap_or(DEFAULT_MAX_RETRIES);
         let prefix = if is_dead { DEAD_LETTER_TOPIC_PREFIX } else { RETRY_TOPIC_PREFIX };
         let topic = format!("{prefix}{}", self.group);
         let text = |bytes| std::str::from_utf8(bytes).ok();

@@ -34,7 +34,7 @@ use self::stall::{Activity, Reviews};
 pub(super) use self::turn::{Next, Purpose, Turn};
 use super::allocate::share;
 use super::history::Cause;
-use super::isolation::{CrashLimit, Lease, Refusal};
+use super::isolation::{Admission, CrashLimit, Refusal};
 use super::limits::Limits;
 use super::options::ConsumeOrder;
 use super::position::{Holder, InterestId, MemberId, Position};
@@ -99,7 +99,7 @@ struct Member {
 #[derive(Debug, Default)]
 struct Level {
     /// The indexes of the queues in [`GroupState::queues`].
-    places: Vec<usize>,
+    queue_indexes: Vec<usize>,
     /// The number of the next one.
     turn: usize,
 }
@@ -109,7 +109,7 @@ pub(super) type Step = (Reverse<i32>, usize);
 
 impl Member {
     /// The member as the holder of a message that it gets now, on this thread.
-    fn holder(&self, id: MemberId, lease: Option<Arc<Lease>>, now: Instant) -> Holder {
+    fn holder(&self, id: MemberId, admission: Option<Arc<Admission>>, now: Instant) -> Holder {
         Holder {
             member: id,
             thread: std::thread::current().id(),
@@ -117,7 +117,7 @@ impl Member {
             due: self.due(now),
             is_listener: self.wants.is_listener,
             in_flight: self.limits.as_ref().map(|limits| Arc::clone(&limits.in_flight)),
-            lease,
+            admission,
             is_prefetched: false,
             is_started: true,
         }
@@ -197,7 +197,7 @@ pub(super) struct GroupState {
     /// The filters of all members so far, as text. The index of a text is its [`InterestId`].
     interests: Vec<String>,
     queues: Vec<Queue>,
-    places: BTreeMap<QueueKey, usize>,
+    queue_indexes: BTreeMap<QueueKey, usize>,
     /// The topics that the group has begun to consume.
     begun: HashSet<String>,
     /// Those of them with priorities.
@@ -228,7 +228,7 @@ pub(super) struct Moved {
 /// A message that a listener has not acknowledged within the visibility timeout.
 #[derive(Debug)]
 pub(super) struct Overdue {
-    pub(super) place: usize,
+    pub(super) queue_index: usize,
     pub(super) key: Arc<QueueKey>,
     pub(super) offset: u64,
     pub(super) epoch: u32,
@@ -303,8 +303,8 @@ impl GroupState {
         wants.any(|it| it.order == ConsumeOrder::Orderly && it.topics.contains_key(topic))
     }
 
-    pub(super) fn position(&self, place: usize) -> Option<&Position> {
-        self.queues.get(place).map(|queue| &queue.position)
+    pub(super) fn position(&self, queue_index: usize) -> Option<&Position> {
+        self.queues.get(queue_index).map(|queue| &queue.position)
     }
 
     /// Keeps messages for members that join soon. If the members of a group have different filters,
@@ -354,7 +354,7 @@ impl GroupState {
     }
 
     pub(super) fn knows(&self, queue: &QueueKey) -> bool {
-        self.places.contains_key(queue)
+        self.queue_indexes.contains_key(queue)
     }
 
     /// Adds a queue with the position of the group in it. Call [`GroupState::assign`] after it.
@@ -367,7 +367,7 @@ impl GroupState {
         if self.knows(&key) {
             return;
         }
-        self.places.insert(key.clone(), self.queues.len());
+        self.queue_indexes.insert(key.clone(), self.queues.len());
         self.queues.push(Queue {
             key: Arc::new(key),
             position,
@@ -387,11 +387,11 @@ impl GroupState {
     pub(super) fn assign(&mut self) {
         let linked = self.link_moved();
         let mut by_topic: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
-        for (key, place) in &self.places {
-            by_topic.entry(&key.0).or_default().push(*place);
+        for (key, queue_index) in &self.queue_indexes {
+            by_topic.entry(&key.0).or_default().push(*queue_index);
         }
         for member in self.members.values_mut() {
-            member.levels.values_mut().for_each(|level| level.places.clear());
+            member.levels.values_mut().for_each(|level| level.queue_indexes.clear());
         }
         for (topic, queues) in by_topic {
             let mut readers: BTreeMap<InterestId, Vec<MemberId>> = BTreeMap::new();
@@ -417,24 +417,31 @@ impl GroupState {
                         true => &queues,
                         false => share(&queues, position, readers.len()),
                     };
-                    for place in own {
-                        processes.entry(*place).or_default().insert(member.wants.process);
-                        let Some(queue) = self.queues.get(*place) else { continue };
-                        let source = queue.source().filter(|_| linked.contains(place));
+                    for queue_index in own {
+                        processes.entry(*queue_index).or_default().insert(member.wants.process);
+                        let Some(queue) = self.queues.get(*queue_index) else { continue };
+                        let source = queue.source().filter(|_| linked.contains(queue_index));
                         if !source.is_some_and(|(topic, _)| member.interests.contains_key(topic)) {
                             let priority = if is_ranked { queue.priority(&self.ranked) } else { 0 };
-                            member.levels.entry(Reverse(priority)).or_default().places.push(*place);
+                            member
+                                .levels
+                                .entry(Reverse(priority))
+                                .or_default()
+                                .queue_indexes
+                                .push(*queue_index);
                         }
                     }
                 }
             }
-            for place in queues {
-                if let Some(queue) = self.queues.get_mut(place) {
+            for queue_index in queues {
+                if let Some(queue) = self.queues.get_mut(queue_index) {
                     if queue.interests != interests {
                         queue.position.skip_unwanted(&interests);
                     }
                     queue.position.save();
-                    queue.position.save_processes(&processes.remove(&place).unwrap_or_default());
+                    queue
+                        .position
+                        .save_processes(&processes.remove(&queue_index).unwrap_or_default());
                     queue.interests.clone_from(&interests);
                     queue.has_moved = true;
                 }
@@ -462,7 +469,8 @@ impl GroupState {
     /// The topics of which a member got no queue, because members with equal filters have them all.
     pub(super) fn topics_without_queue(&self, member: MemberId) -> Vec<String> {
         let own: HashSet<&str> = self.queues_of(member).map(|queue| &*queue.key.0).collect();
-        let with_queues: HashSet<&str> = self.places.keys().map(|(topic, _)| &**topic).collect();
+        let with_queues: HashSet<&str> =
+            self.queue_indexes.keys().map(|(topic, _)| &**topic).collect();
         let has_none = |topic: &&String| {
             let topic = topic.as_str();
             !is_retry_topic(topic) && with_queues.contains(topic) && !own.contains(topic)
@@ -474,41 +482,42 @@ impl GroupState {
     fn queues_of(&self, member: MemberId) -> impl Iterator<Item = &Queue> {
         let levels =
             self.members.get(&member).into_iter().flat_map(|member| member.levels.values());
-        let places = levels.flat_map(|level| &level.places);
-        let queues = places.filter_map(|place| self.queues.get(*place));
+        let queue_indexes = levels.flat_map(|level| &level.queue_indexes);
+        let queues = queue_indexes.filter_map(|queue_index| self.queues.get(*queue_index));
         queues.flat_map(|queue| {
             queue.moved.and_then(|at| self.queues.get(at)).into_iter().chain([queue])
         })
     }
 
     /// Gives a message to a member that got it from an earlier writer of the store. Returns the
-    /// place of the queue and its epoch. `None` if the member cannot have the message.
+    /// index of the queue and its epoch. `None` if the member cannot have the message.
     pub(super) fn claim(
         &mut self,
         member: MemberId,
         key: &QueueKey,
         offsets: &Range<u64>,
-        tries: i32,
+        failed_attempts: i32,
         now: Instant,
     ) -> Option<(usize, u32)> {
-        let (state, place) = (self.members.get(&member)?, self.place(key)?);
+        let (state, queue_index) = (self.members.get(&member)?, self.queue_index(key)?);
         let interest = *state.interests.get(&key.0)?;
         let holder = |crashes| {
             let limit = state.wants.crash_limit.as_ref();
-            let lease = limit.map(|it| it.process.claim(it.is_suspect(crashes), state.due(now)));
-            state.holder(member, lease, now)
+            let admission =
+                limit.map(|it| it.process.claim(it.is_suspect(crashes), state.due(now)));
+            state.holder(member, admission, now)
         };
-        let queue = self.queues.get_mut(place)?;
-        queue.position.claim(offsets, holder, interest, tries)?;
+        let queue = self.queues.get_mut(queue_index)?;
+        queue.position.claim(offsets, holder, interest, failed_attempts)?;
         let epoch = queue.position.epoch();
         queue.has_moved = true;
         self.note_move();
-        Some((place, epoch))
+        Some((queue_index, epoch))
     }
 
     /// Whether so many messages of a queue wait for other members that no member reads new ones.
-    pub(super) fn is_full(&self, place: usize) -> bool {
-        self.queues.get(place).is_some_and(|queue| queue.position.is_full())
+    pub(super) fn is_full(&self, queue_index: usize) -> bool {
+        self.queues.get(queue_index).is_some_and(|queue| queue.position.is_full())
     }
 
     /// The error of one of a member's queues that cannot be read.
@@ -584,17 +593,17 @@ impl GroupState {
     /// to the retry topic.
     pub(super) fn begin_returns(&mut self, now: Instant) -> Vec<Overdue> {
         let mut overdue = Vec::new();
-        for (place, queue) in self.queues.iter_mut().enumerate() {
+        for (queue_index, queue) in self.queues.iter_mut().enumerate() {
             for (offset, epoch) in queue.position.begin_returns(now) {
-                overdue.push(Overdue { place, key: Arc::clone(&queue.key), offset, epoch });
+                overdue.push(Overdue { queue_index, key: Arc::clone(&queue.key), offset, epoch });
             }
         }
         overdue
     }
 
     /// The index of a queue in [`GroupState::queues`].
-    pub(super) fn place(&self, key: &QueueKey) -> Option<usize> {
-        self.places.get(key).copied()
+    pub(super) fn queue_index(&self, key: &QueueKey) -> Option<usize> {
+        self.queue_indexes.get(key).copied()
     }
 
     /// Changes the position in a queue after a member is done with a message. Also returns whether
@@ -602,19 +611,19 @@ impl GroupState {
     pub(super) fn finish(
         &mut self,
         member: MemberId,
-        place: usize,
+        queue_index: usize,
         finish: impl FnOnce(&mut Position) -> bool,
     ) -> (bool, bool) {
         let holder = self.members.get(&member);
-        let most = holder.map_or(0, |member| member.wants.max_in_hand);
+        let max = holder.map_or(0, |member| member.wants.max_in_hand);
         let was_full = holder.is_some_and(Member::is_full);
-        let Some(queue) = self.queues.get_mut(place) else { return (false, false) };
-        let was_full = was_full || queue.position.room(member, most) == 0;
+        let Some(queue) = self.queues.get_mut(queue_index) else { return (false, false) };
+        let was_full = was_full || queue.position.room(member, max) == 0;
         let is_done = finish(&mut queue.position);
         queue.has_moved = true;
         let frees = was_full
             || self.limits.max_in_flight.is_some()
-            || self.is_orderly && !queue.position.is_in_hand();
+            || self.is_orderly && !queue.position.has_unacknowledged();
         if was_full && let Some(member) = self.members.get_mut(&member) {
             member.full_since = None;
         }
@@ -626,14 +635,14 @@ impl GroupState {
     /// Changes the position in a queue so that members can read what they could not before.
     pub(super) fn change<R>(
         &mut self,
-        place: usize,
+        queue_index: usize,
         change: impl FnOnce(&mut Position) -> R,
     ) -> Option<R> {
         self.note_move();
         self.generation += 1;
         // A member can lose the messages that kept it from stalling.
         self.reviews.is_due = true;
-        let queue = self.queues.get_mut(place)?;
+        let queue = self.queues.get_mut(queue_index)?;
         queue.has_moved = true;
         let has_failed = |queue: &Queue| queue.position.failed().next().is_some();
         let is_in_backoff = queue.paused_until.is_some() && has_failed(queue);
@@ -647,8 +656,8 @@ impl GroupState {
     }
 
     /// Keeps all members from reading a queue until this time.
-    pub(super) fn pause(&mut self, place: usize, until: Instant) {
-        if let Some(queue) = self.queues.get_mut(place) {
+    pub(super) fn pause(&mut self, queue_index: usize, until: Instant) {
+        if let Some(queue) = self.queues.get_mut(queue_index) {
             queue.paused_until = Some(until);
         }
     }

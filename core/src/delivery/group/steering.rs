@@ -89,14 +89,14 @@ impl Groups {
     ) -> u64 {
         let Some(group) = self.active.lock().get(group).cloned() else { return 0 };
         let mut state = group.state.lock();
-        let places = state.in_backoff(is_meant, now);
-        for place in places.iter().filter(|_| ends) {
-            state.pause(*place, now);
+        let queue_indexes = state.in_backoff(is_meant, now);
+        for queue_index in queue_indexes.iter().filter(|_| ends) {
+            state.pause(*queue_index, now);
             state.wake();
         }
         drop(state);
         group.wake_tasks();
-        places.len() as u64
+        queue_indexes.len() as u64
     }
 
     /// Whether a member of a group subscribes to a topic.

@@ -341,10 +341,10 @@ impl Reading {
         request: &ReadRequest<'_>,
     ) -> Result<QueueBatch> {
         let wanted = request.max_messages as u64;
-        let most = SCANNED_UNITS.max(wanted).min(range.end - offset);
+        let max = SCANNED_UNITS.max(wanted).min(range.end - offset);
         // The unit after the wanted ones shows that the batch is full. If a filter leaves out
         // messages, the loop below reads more units.
-        let first = wanted.saturating_add(1).max(FIRST_UNITS).min(most);
+        let first = wanted.saturating_add(1).max(FIRST_UNITS).min(max);
         let units = queue.read(offset, first)?;
         let count = units.len();
         if let Some(next) = self.index_behind_gap(queue, offset, &units)? {
@@ -368,10 +368,10 @@ impl Reading {
             let full = self.fill(&mut batch, &mut filling, queue, &units, request)?;
             let count = units.len() as u64;
             seen += count;
-            if full || seen >= most {
+            if full || seen >= max {
                 break;
             }
-            units = queue.read_on(&units, count.saturating_mul(2).min(most - seen))?;
+            units = queue.read_on(&units, count.saturating_mul(2).min(max - seen))?;
             if units.len() == 0 {
                 break;
             }

@@ -101,10 +101,10 @@ impl Follower {
                 ended.join();
             }
             let follower = Arc::clone(self);
-            let thread = thread::Builder::new().name("cairn-lookout".to_owned());
+            let thread = thread::Builder::new().name("cairn-tail-poll".to_owned());
             let handle = without_signals(|| thread.spawn(move || follower.look_out())).map_err(
                 |source| {
-                    Error::io("cannot start the thread cairn-lookout", source)
+                    Error::io("cannot start the thread cairn-tail-poll", source)
                         .with_status(Status::OutOfMemory)
                 },
             )?;

@@ -345,7 +345,7 @@ impl Transactions {
             tracing::warn!(%half, "retention removed the message of an open transaction");
             return None;
         }
-        let (times, most) = (open.times, self.writer.options.transaction_check_max);
+        let (times, max) = (open.times, self.writer.options.transaction_check_max);
         let message = match self.read_half(half) {
             Ok(message) => message,
             Err(error) => {
@@ -354,7 +354,7 @@ impl Transactions {
             }
         };
         match real_queue(&message) {
-            Ok((topic, queue_id)) if times < most => {
+            Ok((topic, queue_id)) if times < max => {
                 let times = times + 1;
                 let record = message.record();
                 let name = PROPERTY_TRANSACTION_CHECK_TIMES;

@@ -148,7 +148,8 @@ impl Transactions {
         let times = message.property(PROPERTY_TRANSACTION_CHECK_TIMES);
         let times = times.and_then(|times| times.parse().ok()).unwrap_or(0);
         // If the clock was set ahead since then, the check must not be earlier.
-        let set_by_ms = self.writer.jumps.since(message.physical_offset().get()).set_by_ms.max(0);
+        let set_by_ms =
+            self.writer.clock_steps.since(message.physical_offset().get()).set_by_ms.max(0);
         let stored_ms = message.store_timestamp_ms().saturating_add(set_by_ms);
         let ask_at_ms = match times {
             0 => {

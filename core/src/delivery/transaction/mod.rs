@@ -327,7 +327,7 @@ impl Transactions {
         let record = message.record();
         let (topic, queue_id) = real_queue(&message)?;
         let level = self.writer.builder.stored_delay_level(&record);
-        let clock = (level > 0).then(|| self.writer.jumps.hold());
+        let clock = (level > 0).then(|| self.writer.clock_steps.hold());
         let (topic, queue_id) = match level.checked_sub(1) {
             Some(waiting) => (SCHEDULE_TOPIC, waiting.cast_signed()),
             None => (&*topic, queue_id),
@@ -365,7 +365,7 @@ impl Transactions {
         let old_ms = self.writer.options.file_reserved_time_hours.saturating_mul(3_600_000);
         // A half message that was appended again keeps the time at which its transaction began.
         let begun = beginning(&half.record());
-        let age_ms = self.writer.jumps.age_ms(begun, half.born_timestamp_ms());
+        let age_ms = self.writer.clock_steps.age_ms(begun, half.born_timestamp_ms());
         u64::try_from(age_ms).unwrap_or(0) >= old_ms
     }
 

@@ -1,10 +1,10 @@
 //! How far the wall clock was set since a record was appended.
 //!
-//! A record keeps the time that the clock showed when it was stored. The later jumps of the clock
+//! A record keeps the time that the clock showed when it was stored. The later steps of the clock
 //! are added to this time. Otherwise a delayed message would be delivered too early or too late,
 //! and a file removed too early.
 //!
-//! The store keeps the jumps for its next opening. Until the machine is started again, the steady
+//! The store keeps the steps for its next opening. Until the machine is started again, the steady
 //! clock also shows how far the wall clock was set while the store was closed.
 
 use std::ops::Range;
@@ -17,15 +17,15 @@ use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::Result;
 
 /// The clock counts as set if it is off by at least this much. Reading both clocks is more exact.
-const LEAST_JUMP_MS: u64 = 100;
-/// The store logs a warning for a jump of at least this much.
+const MIN_STEP_MS: u64 = 100;
+/// The store logs a warning for a step of at least this much.
 pub(crate) const LEAST_WARNING_MS: u64 = 1000;
-/// The number of jumps that the store keeps. If there are more, it adds up the oldest ones.
-pub(crate) const MAX_JUMPS: usize = 10;
+/// The number of steps that the store keeps. If there are more, it adds up the oldest ones.
+pub(crate) const MAX_CLOCK_STEPS: usize = 10;
 
 /// A change of the wall clock.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Jump {
+pub(crate) struct ClockStep {
     pub(crate) by_ms: i64,
     /// The physical offsets of the records that were stored before, in the same boot of the
     /// machine. For older records it is unknown how far the clock was set since then.
@@ -40,13 +40,13 @@ pub(crate) struct KnownClock {
     /// The steady clock when this was last stored. Some containers show the same boot id after each
     /// boot, and then the steady clock begins again.
     pub(crate) seen_ms: u64,
-    /// The wall clock minus the steady clock, after the last jump.
+    /// The wall clock minus the steady clock, after the last step.
     pub(crate) ahead_ms: i64,
     /// The end of the log, and the steady clock, when the store was first opened in this boot.
     pub(crate) boot_began: u64,
     pub(crate) boot_began_ms: u64,
     /// In the order in which they happened.
-    pub(crate) jumps: Vec<Jump>,
+    pub(crate) clock_steps: Vec<ClockStep>,
 }
 
 /// Keeps what is known about the clock where the next opening finds it.
@@ -62,16 +62,16 @@ impl KnownClock {
         boot_id: Option<u64>,
         log_end: u64,
     ) -> Self {
-        for jump in &mut self.jumps {
+        for step in &mut self.clock_steps {
             // Recovery may have removed the end of the log.
-            jump.records.end = jump.records.end.min(log_end);
+            step.records.end = step.records.end.min(log_end);
         }
-        self.jumps.retain(|jump| !jump.records.is_empty());
+        self.clock_steps.retain(|step| !step.records.is_empty());
         self.boot_began = self.boot_began.min(log_end);
         let now = read(clock);
         if boot_id == Some(self.boot_id) && now.steady_ms >= self.seen_ms {
             self.seen_ms = now.steady_ms;
-            self.add_jump(now.ahead_ms(), log_end, 0);
+            self.add_step(now.ahead_ms(), log_end, 0);
             return self;
         }
         Self {
@@ -80,29 +80,29 @@ impl KnownClock {
             ahead_ms: now.ahead_ms(),
             boot_began: log_end,
             boot_began_ms: now.steady_ms,
-            jumps: self.jumps,
+            clock_steps: self.clock_steps,
         }
     }
 
     /// How far the clock was set, if it is now this far ahead of the steady clock. `None` if it was
     /// not set.
-    fn jump_to(&self, ahead_ms: i64) -> Option<i64> {
+    fn step_to(&self, ahead_ms: i64) -> Option<i64> {
         let by_ms = ahead_ms.saturating_sub(self.ahead_ms);
-        (by_ms.unsigned_abs() >= LEAST_JUMP_MS).then_some(by_ms)
+        (by_ms.unsigned_abs() >= MIN_STEP_MS).then_some(by_ms)
     }
 
-    /// Adds a jump if the clock was set. The log begins at `log_min`, and ended at `log_end` when
+    /// Adds a step if the clock was set. The log begins at `log_min`, and ended at `log_end` when
     /// the clock was set. Returns how far the clock was set.
-    fn add_jump(&mut self, ahead_ms: i64, log_end: u64, log_min: u64) -> Option<i64> {
-        let by_ms = self.jump_to(ahead_ms)?;
+    fn add_step(&mut self, ahead_ms: i64, log_end: u64, log_min: u64) -> Option<i64> {
+        let by_ms = self.step_to(ahead_ms)?;
         self.ahead_ms = ahead_ms;
-        self.jumps.push(Jump { by_ms, records: self.boot_began..log_end });
-        if self.jumps.len() > MAX_JUMPS {
-            self.jumps.retain(|jump| jump.records.end > log_min);
+        self.clock_steps.push(ClockStep { by_ms, records: self.boot_began..log_end });
+        if self.clock_steps.len() > MAX_CLOCK_STEPS {
+            self.clock_steps.retain(|step| step.records.end > log_min);
         }
-        while self.jumps.len() > MAX_JUMPS {
-            let first = self.jumps.remove(0);
-            if let Some(second) = self.jumps.first_mut() {
+        while self.clock_steps.len() > MAX_CLOCK_STEPS {
+            let first = self.clock_steps.remove(0);
+            if let Some(second) = self.clock_steps.first_mut() {
                 // If in doubt, messages are younger, so that none is deleted too early.
                 second.by_ms = second.by_ms.max(first.by_ms.saturating_add(second.by_ms));
                 second.records.start = second.records.start.min(first.records.start);
@@ -171,8 +171,8 @@ struct Seen {
     keeper: Option<Arc<dyn KeepClock>>,
 }
 
-/// While this exists, no jump is noticed. So records that are appended meanwhile count as stored at
-/// `now_ms`, before the next jump.
+/// While this exists, no step is noticed. So records that are appended meanwhile count as stored at
+/// `now_ms`, before the next step.
 #[derive(Debug)]
 pub(crate) struct HeldClock<'c> {
     seen: MutexGuard<'c, Seen>,
@@ -182,16 +182,16 @@ pub(crate) struct HeldClock<'c> {
 }
 
 impl HeldClock<'_> {
-    pub(crate) fn jumps(&self) -> &[Jump] {
-        &self.seen.known.jumps
+    pub(crate) fn clock_steps(&self) -> &[ClockStep] {
+        &self.seen.known.clock_steps
     }
 
     /// What the clock says about the record at this physical offset.
     pub(crate) fn since(&self, offset: u64) -> Since {
         let (known, now) =
             (&self.seen.known, Reading { wall_ms: self.now_ms, steady_ms: self.steady_ms });
-        let later = known.jumps.iter().filter(|jump| jump.records.contains(&offset));
-        let set_by_ms = later.map(|jump| jump.by_ms).fold(0, i64::saturating_add);
+        let later = known.clock_steps.iter().filter(|step| step.records.contains(&offset));
+        let set_by_ms = later.map(|step| step.by_ms).fold(0, i64::saturating_add);
         let is_of_boot = offset >= known.boot_began;
         let least_age_ms = match self.opened {
             _ if !is_of_boot => now.steady_ms.saturating_sub(known.boot_began_ms),
@@ -239,8 +239,8 @@ impl ClockSteps {
         KnownClock { seen_ms: self.clock.steady_ms(), ..seen.known.clone() }
     }
 
-    /// Looks for a jump since the last call, and holds the clock. A delayed record is appended
-    /// while it is held. Otherwise a jump before the append could count as one after it.
+    /// Looks for a step since the last call, and holds the clock. A delayed record is appended
+    /// while it is held. Otherwise a step before the append could count as one after it.
     pub(crate) fn hold(&self) -> HeldClock<'_> {
         loop {
             let (mut seen, now) = (self.seen.lock(), read(&*self.clock));
@@ -249,12 +249,12 @@ impl ClockSteps {
                 return HeldClock { seen, now_ms, steady_ms, opened: self.opened };
             };
             drop(seen);
-            warn_of_jump(by_ms);
+            warn_of_step(by_ms);
         }
     }
 
     /// Returns what the clock says about the record at this physical offset. Keeps and logs a new
-    /// jump.
+    /// step.
     pub(crate) fn since(&self, offset: u64) -> Since {
         self.hold().since(offset)
     }
@@ -282,22 +282,22 @@ impl ClockSteps {
         if is_of_boot { stored_ms.min(wall_ms.saturating_sub(set_by_ms)) } else { stored_ms }
     }
 
-    /// Adds a jump to those that are known, and keeps them. Other threads wait in [`Self::hold`]
-    /// until then. So after a kill, it is known which delayed records are older than the jump.
+    /// Adds a step to those that are known, and keeps them. Other threads wait in [`Self::hold`]
+    /// until then. So after a kill, it is known which delayed records are older than the step.
     fn notice(&self, seen: &mut Seen, now: Reading) -> Option<i64> {
-        seen.known.jump_to(now.ahead_ms())?;
-        let jump = seen.known.add_jump(now.ahead_ms(), self.log.published(), self.log.min_offset());
+        seen.known.step_to(now.ahead_ms())?;
+        let step = seen.known.add_step(now.ahead_ms(), self.log.published(), self.log.min_offset());
         seen.known.seen_ms = now.steady_ms;
         if let Some(keeper) = &seen.keeper
             && let Err(error) = keeper.keep_clock(seen.known.clone())
         {
             tracing::error!(%error, "cannot note that the clock was set");
         }
-        jump
+        step
     }
 }
 
-fn warn_of_jump(by_ms: i64) {
+fn warn_of_step(by_ms: i64) {
     if by_ms.unsigned_abs() >= LEAST_WARNING_MS {
         tracing::warn!(by_ms, "somebody set the wall clock while the store is open");
     }

@@ -24,16 +24,16 @@ pub(super) fn decompress(
     sys_flag: i32,
     prefix_bytes: Option<usize>,
 ) -> io::Result<Vec<u8>> {
-    let most_bytes = prefix_bytes.map_or(u64::MAX, |bytes| bytes as u64);
+    let max_bytes = prefix_bytes.map_or(u64::MAX, |bytes| bytes as u64);
     match sys_flag & METHOD {
         LZ4 if !has_lz4_end(body) => Err(io::ErrorKind::UnexpectedEof.into()),
-        LZ4 => read_all(lz4_flex::frame::FrameDecoder::new(body).take(most_bytes)),
+        LZ4 => read_all(lz4_flex::frame::FrameDecoder::new(body).take(max_bytes)),
         ZSTD => {
-            let window_bytes = most_bytes.clamp(MAX_WINDOW_BYTES_OF_PREFIX, MAX_WINDOW_BYTES);
+            let window_bytes = max_bytes.clamp(MAX_WINDOW_BYTES_OF_PREFIX, MAX_WINDOW_BYTES);
             let decoder = StreamingDecoder::new_with_max_window_size(body, window_bytes);
-            read_all(decoder.map_err(io::Error::other)?.take(most_bytes))
+            read_all(decoder.map_err(io::Error::other)?.take(max_bytes))
         }
-        _ => read_all(flate2::read::ZlibDecoder::new(body).take(most_bytes)),
+        _ => read_all(flate2::read::ZlibDecoder::new(body).take(max_bytes)),
     }
 }
 

@@ -18,7 +18,7 @@ const WITHOUT: [&str; 3] = [RETRY_TOPIC_PREFIX, SYSTEM_TOPIC_PREFIX, SCHEDULE_TO
 
 /// The position of a message in a light queue. `index` is its queue offset there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct LightPlace<'a> {
+pub(crate) struct LightPosition<'a> {
     pub(crate) topic: &'a str,
     pub(crate) queue_id: i32,
     pub(crate) index: u64,
@@ -38,14 +38,14 @@ impl RecordView<'_> {
         if self.queue_id() == queue_id && self.topic_bytes() == topic.as_bytes() {
             return Some(self.queue_offset());
         }
-        let places = light_places(self);
-        let place = places.iter().find(|at| at.topic == topic && at.queue_id == queue_id)?;
-        Some(QueueOffset::new(place.index))
+        let positions = light_positions(self);
+        let position = positions.iter().find(|at| at.topic == topic && at.queue_id == queue_id)?;
+        Some(QueueOffset::new(position.index))
     }
 }
 
 /// The positions of a message in its light queues.
-pub(crate) fn light_places<'a>(record: &RecordView<'a>) -> Vec<LightPlace<'a>> {
+pub(crate) fn light_positions<'a>(record: &RecordView<'a>) -> Vec<LightPosition<'a>> {
     let list = |name| record.properties().find(name).and_then(|list| str::from_utf8(list).ok());
     let (Some(indexes), Some(topics)) = (list(PROPERTY_LIGHT_QUEUE_OFFSETS), list(PROPERTY_QUEUES))
     else {
@@ -56,10 +56,10 @@ pub(crate) fn light_places<'a>(record: &RecordView<'a>) -> Vec<LightPlace<'a>> {
     if without || topics.split(',').count() != indexes.split(',').count() {
         return Vec::new();
     }
-    let place = |(topic, index): (&'a str, &str)| {
+    let position = |(topic, index): (&'a str, &str)| {
         let queue_id = if topic.starts_with(LIGHT_QUEUE_PREFIX) { 0 } else { record.queue_id() };
         let index = index.parse().ok()?;
-        (topic.as_bytes() != own_topic).then_some(LightPlace { topic, queue_id, index })
+        (topic.as_bytes() != own_topic).then_some(LightPosition { topic, queue_id, index })
     };
-    topics.split(',').zip(indexes.split(',')).filter_map(place).collect()
+    topics.split(',').zip(indexes.split(',')).filter_map(position).collect()
 }

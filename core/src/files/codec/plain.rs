@@ -46,7 +46,7 @@ impl<'m> PlainBody<'m> {
 
     /// More bytes than its record and a blank have, in any topic.
     #[inline(always)]
-    pub(crate) fn most_record_bytes(&self) -> u64 {
+    pub(crate) fn max_record_bytes(&self) -> u64 {
         self.body.len() as u64 + PLAIN_OVERHEAD_BYTES
     }
 }

@@ -604,9 +604,9 @@ mod tests {
             text.parse::<u32>().ok().filter(|_| digits.iter().all(u8::is_ascii_digit))
         };
         for start in [*b"0000000000", *b"9999999993", *b"5927694924", *b"1234567890"] {
-            for (place, byte) in (0..10).flat_map(|place| (0..=255).map(move |it| (place, it))) {
+            for (index, byte) in (0..10).flat_map(|index| (0..=255).map(move |it| (index, it))) {
                 let mut digits = start;
-                digits[place] = byte;
+                digits[index] = byte;
                 assert_eq!(number_of(&digits), by_loop(&digits), "{digits:?}");
             }
         }

@@ -297,8 +297,8 @@ impl<'a> RecordView<'a> {
         }
         let count = self.property(PROPERTY_INNER_NUM).and_then(|count| count.parse::<u32>().ok());
         // The property may be wrong, so the length of the body limits the number.
-        let most = u32::try_from(self.body().len() / MIN_ITEM_BYTES).unwrap_or(u32::MAX);
-        count.unwrap_or(1).clamp(1, most.max(1))
+        let max = u32::try_from(self.body().len() / MIN_ITEM_BYTES).unwrap_or(u32::MAX);
+        count.unwrap_or(1).clamp(1, max.max(1))
     }
 
     /// The number of queue offsets that the record takes in a queue of this topic. A light queue

@@ -74,7 +74,7 @@ pub(crate) struct AllocateSettings {
 }
 
 impl AllocateSettings {
-    fn most_populated_bytes(&self) -> u64 {
+    fn max_populated_bytes(&self) -> u64 {
         if self.synced_often { LEAST_POPULATED_BYTES } else { self.reserve_ahead_bytes }
     }
 }
@@ -444,12 +444,12 @@ impl Allocator {
             let first = (used < FIRST_POPULATED_BYTES / 2).then(|| FIRST_POPULATED_BYTES - used);
             // The appender nearly caught up, so it is faster than assumed.
             if first.is_none() && state.populated < position + state.populate_ahead / 4 {
-                let most = self.settings.most_populated_bytes();
-                state.populate_ahead = (state.populate_ahead * 2).min(most);
+                let max = self.settings.max_populated_bytes();
+                state.populate_ahead = (state.populate_ahead * 2).min(max);
             }
             (state.populated.max(position), first.unwrap_or(state.populate_ahead))
         };
-        let fast = ahead == self.settings.most_populated_bytes();
+        let fast = ahead == self.settings.max_populated_bytes();
         if next_is_due && fast && !self.settings.synced_often {
             ahead *= POPULATED_BEFORE_A_FILE;
         }

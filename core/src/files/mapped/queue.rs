@@ -191,9 +191,9 @@ fn usual_size(files: &[FoundFile]) -> u64 {
     for file in files {
         *counts.entry(file.size_bytes).or_default() += 1;
     }
-    let most = counts.values().max().copied().unwrap_or(0);
+    let max = counts.values().max().copied().unwrap_or(0);
     let usual =
-        files.iter().map(|file| file.size_bytes).find(|size| counts.get(size) == Some(&most));
+        files.iter().map(|file| file.size_bytes).find(|size| counts.get(size) == Some(&max));
     usual.unwrap_or(0)
 }
 

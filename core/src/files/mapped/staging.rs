@@ -36,14 +36,14 @@ impl StagingBuffer {
     }
 
     /// The most bytes that a piece may have.
-    pub(crate) fn most_bytes(&self) -> u64 {
+    pub(crate) fn max_bytes(&self) -> u64 {
         self.ring_bytes / 4
     }
 
-    /// The index at which to write a piece of at most [`StagingBuffer::most_bytes`] at a physical
+    /// The index at which to write a piece of at most [`StagingBuffer::max_bytes`] at a physical
     /// offset. `None` while uncommitted bytes from before `position` are still there. The caller
     /// holds the append lock, and everything between `committed` and `position` is in the ring.
-    pub(crate) fn place(&self, position: u64, length: u64, committed: u64) -> Option<usize> {
+    pub(crate) fn index_of(&self, position: u64, length: u64, committed: u64) -> Option<usize> {
         let index = position % self.ring_bytes;
         let overruns = index + length > self.ring_bytes;
         let overlaps = position + length > committed.saturating_add(self.ring_bytes);
@@ -123,10 +123,11 @@ mod tests {
 
         fn append(&mut self, bytes: &[u8]) {
             let length = bytes.len() as u64;
-            let index = self.staging.place(self.position, length, self.committed).or_else(|| {
-                self.commit();
-                self.staging.place(self.position, length, self.committed)
-            });
+            let index =
+                self.staging.index_of(self.position, length, self.committed).or_else(|| {
+                    self.commit();
+                    self.staging.index_of(self.position, length, self.committed)
+                });
             let mut writer =
                 RegionWriter::new(&self.staging.region, index.unwrap(), bytes.len()).unwrap();
             writer.put_size(bytes[..4].try_into().unwrap());
@@ -161,14 +162,14 @@ mod tests {
     #[test]
     fn nothing_is_placed_over_what_is_not_committed() {
         let staging = StagingBuffer::new(RING).unwrap();
-        assert_eq!(staging.place(0, 16, 0), Some(0));
-        assert_eq!(staging.place(48, 16, 0), Some(48));
-        assert_eq!(staging.place(64, 4, 0), None, "the first piece stands there");
-        assert_eq!(staging.place(64, 4, 4), Some(0));
+        assert_eq!(staging.index_of(0, 16, 0), Some(0));
+        assert_eq!(staging.index_of(48, 16, 0), Some(48));
+        assert_eq!(staging.index_of(64, 4, 0), None, "the first piece stands there");
+        assert_eq!(staging.index_of(64, 4, 4), Some(0));
         // One piece goes past the ring's end, and another one does a lap later. Their ends share
         // the same memory.
-        assert_eq!(staging.place(60, 16, 20), Some(60));
-        assert_eq!(staging.place(124, 8, 75), None, "the end of the piece before stands there");
-        assert_eq!(staging.place(124, 8, 76), Some(60));
+        assert_eq!(staging.index_of(60, 16, 20), Some(60));
+        assert_eq!(staging.index_of(124, 8, 75), None, "the end of the piece before stands there");
+        assert_eq!(staging.index_of(124, 8, 76), Some(60));
     }
 }

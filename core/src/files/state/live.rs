@@ -82,8 +82,8 @@ struct Table {
     /// The number of words in use.
     used: usize,
     /// Where the positions are, by key and queue id.
-    places: HashMap<String, HashMap<i32, usize>>,
-    /// Where the extra blocks are, by the place of their position.
+    block_indexes: HashMap<String, HashMap<i32, usize>>,
+    /// Where the extra blocks are, by the block index of their position.
     extras: HashMap<usize, Vec<usize>>,
     /// Whether there is no room for more. Also after the store was closed.
     is_full: bool,
@@ -102,18 +102,18 @@ pub(crate) struct LivePosition {
 #[derive(Debug)]
 struct Block {
     words: Arc<Words<0>>,
-    place: usize,
+    block_index: usize,
 }
 
 impl Block {
     #[inline]
     fn get(&self, at: usize) -> u64 {
-        self.words.load(self.place + at)
+        self.words.load(self.block_index + at)
     }
 
     #[inline]
     fn set(&self, at: usize, value: u64) {
-        self.words.store(self.place + at, value);
+        self.words.store(self.block_index + at, value);
     }
 
     /// Sets the bit of a message in the ring of so many words that begins at `start`.
@@ -164,9 +164,10 @@ impl LivePositions {
     ) -> io::Result<Arc<Self>> {
         let (disk, path) = (Arc::clone(disk), beside(path, SUFFIX));
         disk.remove(&path).if_exists()?;
-        let (head, places, used) = ([0; HEAD_WORDS], HashMap::new(), HEAD_WORDS);
+        let (head, block_indexes, used) = ([0; HEAD_WORDS], HashMap::new(), HEAD_WORDS);
         let (words, extras) = (None, HashMap::new());
-        let mut table = Table { disk, path, head, words, used, places, extras, is_full: false };
+        let mut table =
+            Table { disk, path, head, words, used, block_indexes, extras, is_full: false };
         MARKS_AT.iter().for_each(|at| table.set_head(*at, mark));
         table.set_head(BOOT_AT, boot_id);
         table.set_head(MAGIC_AT, MAGIC);
@@ -190,14 +191,15 @@ impl LivePositions {
     /// The position of a group in a queue. `None` if there is no room for it.
     pub(super) fn position(self: &Arc<Self>, key: &str, queue_id: i32) -> Option<LivePosition> {
         let mut table = self.table.lock();
-        let known = table.places.get(key).and_then(|queues| queues.get(&queue_id)).copied();
-        let place = known.or_else(|| table.add(key, queue_id))?;
-        let position = Block { words: table.words.clone()?, place };
-        let done = usize::try_from(position.get(DONE_AT)).ok().filter(|place| *place > 0);
-        let block = |place| Block { words: Arc::clone(&position.words), place };
+        let known = table.block_indexes.get(key).and_then(|queues| queues.get(&queue_id)).copied();
+        let block_index = known.or_else(|| table.add(key, queue_id))?;
+        let position = Block { words: table.words.clone()?, block_index };
+        let done =
+            usize::try_from(position.get(DONE_AT)).ok().filter(|block_index| *block_index > 0);
+        let block = |block_index| Block { words: Arc::clone(&position.words), block_index };
         let done = done.map(block);
         let extras =
-            Extras::new(table.extras.get(&place).into_iter().flatten().copied().map(block));
+            Extras::new(table.extras.get(&block_index).into_iter().flatten().copied().map(block));
         Some(LivePosition { positions: Arc::clone(self), position, done, extras })
     }
 
@@ -205,10 +207,10 @@ impl LivePositions {
     pub(super) fn forget(&self, is_gone: impl Fn(&str) -> bool) {
         let mut table = self.table.lock();
         let Some(words) = table.words.clone() else { return };
-        table.places.retain(|key, queues| {
+        table.block_indexes.retain(|key, queues| {
             let is_gone = is_gone(key);
             let gone = queues.values().filter(|_| is_gone);
-            gone.for_each(|place| words.store(place + OFFSET_AT, 0));
+            gone.for_each(|block_index| words.store(block_index + OFFSET_AT, 0));
             !is_gone
         });
     }
@@ -240,9 +242,9 @@ impl Table {
             word.iter_mut().zip(part).for_each(|(to, from)| *to = *from);
             block.set(KEY_AT + at, u64::from_ne_bytes(word));
         }
-        block.set(0, (self.used - block.place) as u64 | IS_POSITION);
-        self.places.entry(key.to_owned()).or_default().insert(queue_id, block.place);
-        Some(block.place)
+        block.set(0, (self.used - block.block_index) as u64 | IS_POSITION);
+        self.block_indexes.entry(key.to_owned()).or_default().insert(queue_id, block.block_index);
+        Some(block.block_index)
     }
 
     /// Takes words that are zero. The caller stores their number into the first one.
@@ -263,7 +265,7 @@ impl Table {
                 return None;
             }
         }
-        let block = Block { words: self.words.clone()?, place: self.used };
+        let block = Block { words: self.words.clone()?, block_index: self.used };
         self.used += count;
         Some(block)
     }
@@ -302,8 +304,8 @@ impl LivePosition {
     pub(crate) fn store_processes(&self, processes: &BTreeSet<u32>) {
         let end = (self.position.get(0) & !IS_POSITION) as usize;
         let words = processes.iter().map(|id| u64::from(*id)).chain(std::iter::repeat(0));
-        let places = end.saturating_sub(PROCESS_WORDS)..end;
-        places.zip(words).for_each(|(at, word)| self.position.set(at, word));
+        let block_indexes = end.saturating_sub(PROCESS_WORDS)..end;
+        block_indexes.zip(words).for_each(|(at, word)| self.position.set(at, word));
     }
 
     /// Stores the offset that the program has set. It may be before messages that are done.
@@ -337,7 +339,7 @@ impl LivePosition {
         let mut table = self.positions.table.lock();
         let block = table.reserve(DONE_WORDS)?;
         block.set(0, DONE_WORDS as u64);
-        self.position.set(DONE_AT, block.place as u64);
+        self.position.set(DONE_AT, block.block_index as u64);
         Some(block)
     }
 }
@@ -392,46 +394,54 @@ pub(super) fn left_for(
         return Ok(Vec::new());
     }
     let (mut positions, mut extras) = (Vec::new(), HashMap::<u64, Vec<usize>>::new());
-    let mut place = HEAD_WORDS;
-    while word(place) != 0 {
-        if word(place) & IS_POSITION != 0 {
-            positions.push(place);
-        } else if word(place) != DONE_WORDS as u64 {
-            extras.entry(word(place + extra::OWNER_AT)).or_default().push(place);
+    let mut block_index = HEAD_WORDS;
+    while word(block_index) != 0 {
+        if word(block_index) & IS_POSITION != 0 {
+            positions.push(block_index);
+        } else if word(block_index) != DONE_WORDS as u64 {
+            extras.entry(word(block_index + extra::OWNER_AT)).or_default().push(block_index);
         }
-        let length = (word(place) & !IS_POSITION).clamp(1, MAX_BYTES as u64);
-        place += length as usize;
+        let length = (word(block_index) & !IS_POSITION).clamp(1, MAX_BYTES as u64);
+        block_index += length as usize;
     }
-    let left = |place: usize| {
-        position_at(&bytes, word, place, &extras.remove(&(place as u64)).unwrap_or_default())
+    let left = |block_index: usize| {
+        position_at(
+            &bytes,
+            word,
+            block_index,
+            &extras.remove(&(block_index as u64)).unwrap_or_default(),
+        )
     };
     Ok(positions.into_iter().filter_map(left).collect())
 }
 
-/// The position at a place, with its extra blocks. `None` if the group has lost it.
+/// The position at a block index, with its extra blocks. `None` if the group has lost it.
 fn position_at(
     bytes: &[u8],
     word: impl Fn(usize) -> u64 + Copy,
-    place: usize,
+    block_index: usize,
     extras: &[usize],
 ) -> Option<Left> {
-    let offset = word(place + OFFSET_AT).checked_sub(1)?;
-    let queue = word(place + QUEUE_AT);
-    let (start, length) = ((place + KEY_AT) * 8, (queue & u64::from(u32::MAX)) as usize);
+    let offset = word(block_index + OFFSET_AT).checked_sub(1)?;
+    let queue = word(block_index + QUEUE_AT);
+    let (start, length) = ((block_index + KEY_AT) * 8, (queue & u64::from(u32::MAX)) as usize);
     let key = std::str::from_utf8(bytes.get(start..start + length)?).ok()?.to_owned();
-    let near = usize::try_from(word(place + DONE_AT)).ok().filter(|at| (1..MAX_BYTES).contains(at));
-    let far = extras.iter().filter_map(|place| extra::ring_at(word, *place));
-    let rings = near.map(|place| (place + 1, RING_WORDS)).into_iter().chain(far);
+    let near =
+        usize::try_from(word(block_index + DONE_AT)).ok().filter(|at| (1..MAX_BYTES).contains(at));
+    let far = extras.iter().filter_map(|block_index| extra::ring_at(word, *block_index));
+    let rings = near.map(|block_index| (block_index + 1, RING_WORDS)).into_iter().chain(far);
     let mut done = rings.flat_map(|ring| done_in(word, ring, offset)).collect();
     extra::unite(&mut done);
     let queue_id = ((queue >> 32) as u32).cast_signed();
-    let after_key = KEY_AT + length.div_ceil(8)..(word(place) & !IS_POSITION) as usize;
-    let processes = after_key.take(PROCESS_WORDS).map(|at| word(place + at) as u32);
+    let after_key = KEY_AT + length.div_ceil(8)..(word(block_index) & !IS_POSITION) as usize;
+    let processes = after_key.take(PROCESS_WORDS).map(|at| word(block_index + at) as u32);
     let processes = processes.filter(|id| *id > 0).collect();
-    let counts = Counts::ALL
-        .map(|kind| extras.iter().rev().find_map(|place| extra::counts_at(word, *place, kind)));
-    let delivered = extras.iter().find_map(|place| extra::delivered_at(word, *place)).unwrap_or(0);
-    let was_set = word(place + WAS_SET_AT) != 0;
+    let counts = Counts::ALL.map(|kind| {
+        extras.iter().rev().find_map(|block_index| extra::counts_at(word, *block_index, kind))
+    });
+    let delivered =
+        extras.iter().find_map(|block_index| extra::delivered_at(word, *block_index)).unwrap_or(0);
+    let was_set = word(block_index + WAS_SET_AT) != 0;
     Some(Left { key, queue_id, offset, was_set, done, counts, delivered, processes })
 }
 

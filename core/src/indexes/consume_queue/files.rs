@@ -89,9 +89,9 @@ impl QueueFiles {
         Self { shared, directory, starts, unsynced: Mutex::default() }
     }
 
-    /// Notes that the log skips queue offsets here. `place` describes the first such place.
-    pub(super) fn note_skipped(&self, place: impl FnOnce() -> String) {
-        self.shared.first_skipped.lock().get_or_insert_with(place);
+    /// Notes that the log skips queue offsets here. `location` describes the first such place.
+    pub(super) fn note_skipped(&self, location: impl FnOnce() -> String) {
+        self.shared.first_skipped.lock().get_or_insert_with(location);
         self.shared.skipped.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -216,8 +216,8 @@ impl QueueFiles {
     /// Adds a file to the list.
     fn add(&self, start: u64) {
         let mut starts = self.starts.write();
-        if let Err(place) = starts.binary_search(&start) {
-            starts.insert(place, start);
+        if let Err(location) = starts.binary_search(&start) {
+            starts.insert(location, start);
         }
     }
 
@@ -458,9 +458,9 @@ fn zero_behind(disk: &dyn Disk, path: &Path, from: u64, to: u64) -> std::io::Res
     for range in file.data_ranges(from..to)? {
         let mut position = range.start.max(from);
         while position < range.end {
-            let most = usize::try_from(range.end - position).unwrap_or(usize::MAX);
-            let most = most.min(buffer.len());
-            let part = buffer.get_mut(..most).unwrap_or_default();
+            let max = usize::try_from(range.end - position).unwrap_or(usize::MAX);
+            let max = max.min(buffer.len());
+            let part = buffer.get_mut(..max).unwrap_or_default();
             let count = file.read_full_at(part, position)?;
             let part = part.get_mut(..count).unwrap_or_default();
             if count == 0 {

@@ -124,10 +124,10 @@ impl HandleCache {
         if open.is_closed {
             return;
         }
-        let most = self.max_open.min(share(CACHES.lock().len()));
-        if open.files.len() >= most {
+        let max = self.max_open.min(share(CACHES.lock().len()));
+        if open.files.len() >= max {
             // Closes half of the files at once, so that this search is not needed for every file.
-            open.shrink_to(most / 2);
+            open.shrink_to(max / 2);
         }
         let last_use = open.uses;
         open.files.insert(key, OpenFile { file, last_use });

@@ -85,8 +85,8 @@ struct Topic {
 
 impl Topic {
     fn find(&self, queue_id: i32) -> Option<&Arc<ConsumeQueue>> {
-        let place = self.queues.binary_search_by_key(&queue_id, |(id, _)| *id).ok()?;
-        self.queues.get(place).map(|(_, queue)| queue)
+        let index = self.queues.binary_search_by_key(&queue_id, |(id, _)| *id).ok()?;
+        self.queues.get(index).map(|(_, queue)| queue)
     }
 }
 
@@ -248,8 +248,8 @@ impl ConsumeQueues {
         if topic.kind != kind {
             return false;
         }
-        let place = topic.queues.partition_point(|(id, _)| *id < queue_id);
-        topic.queues.insert(place, (queue_id, Arc::clone(&queue)));
+        let index = topic.queues.partition_point(|(id, _)| *id < queue_id);
+        topic.queues.insert(index, (queue_id, Arc::clone(&queue)));
         let count = topic.queues.len() as u64;
         self.version.fetch_add(1, Ordering::Release);
         if let Some(mark) = table.counts.get(queue.topic()) {
@@ -258,7 +258,7 @@ impl ConsumeQueues {
         true
     }
 
-    pub(crate) fn place(&self) -> (&Arc<dyn Disk>, &Path) {
+    pub(crate) fn disk_and_path(&self) -> (&Arc<dyn Disk>, &Path) {
         (&self.shared.disk, &self.store_path)
     }
 

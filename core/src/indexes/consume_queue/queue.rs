@@ -252,12 +252,12 @@ impl ConsumeQueue {
         Ok(woken)
     }
 
-    /// Reads at most `most` units of one file, from the unit that contains `index`. Returns none if
+    /// Reads at most `max` units of one file, from the unit that contains `index`. Returns none if
     /// the file is missing.
-    pub(crate) fn read(&self, index: u64, most: u64) -> Result<Units> {
+    pub(crate) fn read(&self, index: u64, max: u64) -> Result<Units> {
         let end = self.end.load(Ordering::Acquire);
         let from = self.number_of(index, end)?;
-        self.files.read(from, end.min(from.saturating_add(most)))
+        self.files.read(from, end.min(from.saturating_add(max)))
     }
 
     /// The units of the messages with these indexes, in order. Skips fillers and missing files.
@@ -297,13 +297,13 @@ impl ConsumeQueue {
         Ok(found)
     }
 
-    /// Reads at most `most` units that follow `units` in the same file. Returns none at the end of
+    /// Reads at most `max` units that follow `units` in the same file. Returns none at the end of
     /// the file.
-    pub(crate) fn read_on(&self, units: &Units, most: u64) -> Result<Units> {
+    pub(crate) fn read_on(&self, units: &Units, max: u64) -> Result<Units> {
         let from = units.first + units.len() as u64;
         let same_file = self.files.first_beside(from) == self.files.first_beside(units.first);
         let end = if same_file { self.end.load(Ordering::Acquire) } else { from };
-        self.files.read(from, end.min(from.saturating_add(most)))
+        self.files.read(from, end.min(from.saturating_add(max)))
     }
 
     /// The number of the unit that contains `index`, or of the next unit if none does.

@@ -125,15 +125,16 @@ impl Look<'_> {
         let mut at = data.start + (self.size_bytes - data.start) % entry;
         let mut bytes = Vec::new();
         while at < data.end && at <= last && left.bytes > 0 {
-            let places = (data.end - at).min(CHUNK_BYTES).min(left.bytes).div_ceil(entry);
-            let wanted = (places * entry + SAMPLE_BYTES).min(self.size_bytes - at);
+            let entry_count = (data.end - at).min(CHUNK_BYTES).min(left.bytes).div_ceil(entry);
+            let wanted = (entry_count * entry + SAMPLE_BYTES).min(self.size_bytes - at);
             bytes.resize(usize::try_from(wanted).unwrap_or(0), 0);
             let read = self.file.read_full_at(&mut bytes, at)?;
             bytes.truncate(read);
-            left.bytes = left.bytes.saturating_sub((places * entry).max(LEAST_BYTES));
-            for place in 0..places {
-                let position = at + place * entry;
-                let here = usize::try_from(place * entry).ok().and_then(|from| bytes.get(from..));
+            left.bytes = left.bytes.saturating_sub((entry_count * entry).max(LEAST_BYTES));
+            for entry_index in 0..entry_count {
+                let position = at + entry_index * entry;
+                let here =
+                    usize::try_from(entry_index * entry).ok().and_then(|from| bytes.get(from..));
                 let Some(geometry) = here.and_then(|here| self.begins(here, position)) else {
                     continue;
                 };
@@ -145,7 +146,7 @@ impl Look<'_> {
                     return Ok(None);
                 }
             }
-            at += places * entry;
+            at += entry_count * entry;
         }
         Ok(None)
     }

@@ -49,8 +49,8 @@ impl IndexSettings {
         let entries = bytes.checked_sub(self.slot_position(self.slots))?;
         let whole = entries.is_multiple_of(ENTRY_BYTES as u64);
         let entries = u32::try_from(entries / ENTRY_BYTES as u64).ok()?;
-        let most = i32::MAX.unsigned_abs();
-        let possible = (1..=most).contains(&self.slots) && (2..=most).contains(&entries);
+        let max = i32::MAX.unsigned_abs();
+        let possible = (1..=max).contains(&self.slots) && (2..=max).contains(&entries);
         (whole && possible).then_some(Self { slots: self.slots, entries })
     }
 }

@@ -115,23 +115,23 @@ mod tests {
     #[test]
     fn places_come_back_and_move_with_their_store() {
         let directory = |path: &str, is_mounted| LogDirectory { path: path.into(), is_mounted };
-        let mut places = LogLocations {
+        let mut locations = LogLocations {
             identity: (1, 2),
             boot_time_s: 3,
             first_offset: 4,
             directories: vec![directory("/store/commitlog", false), directory("/disk", true)],
         };
-        let block = places.encode(Path::new("/store"), 1000);
-        assert_eq!(LogLocations::decode(Path::new("/store"), &block).as_ref(), Some(&places));
-        places.directories[0].path = "/moved/commitlog".into();
-        assert_eq!(LogLocations::decode(Path::new("/moved"), &block).as_ref(), Some(&places));
+        let block = locations.encode(Path::new("/store"), 1000);
+        assert_eq!(LogLocations::decode(Path::new("/store"), &block).as_ref(), Some(&locations));
+        locations.directories[0].path = "/moved/commitlog".into();
+        assert_eq!(LogLocations::decode(Path::new("/moved"), &block).as_ref(), Some(&locations));
         for index in 0..block.len() {
             let mut damaged = block.clone();
             damaged[index] ^= 1;
             assert_eq!(LogLocations::decode(Path::new("/store"), &damaged), None, "{index}");
         }
         // A path that does not fit is left out.
-        let little = places.encode(Path::new("/moved"), block.len() - 1);
+        let little = locations.encode(Path::new("/moved"), block.len() - 1);
         let kept = LogLocations::decode(Path::new("/moved"), &little).unwrap().directories;
         assert_eq!(kept, [directory("/moved/commitlog", false)]);
     }

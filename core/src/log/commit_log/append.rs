@@ -68,8 +68,8 @@ impl CommitLogParts {
     /// Fails if a write to the mapping was lost, because another program shortened the file or its
     /// device fails. This also fences the store, because nothing is known about the file any more.
     #[inline(always)]
-    fn check(&self, place: &WriteTarget<'_>, position: u64, length: u32) -> Result<()> {
-        let Err(error) = place.check(position, length) else { return Ok(()) };
+    fn check(&self, write_target: &WriteTarget<'_>, position: u64, length: u32) -> Result<()> {
+        let Err(error) = write_target.check(position, length) else { return Ok(()) };
         self.fence.close(&error);
         Err(error)
     }
@@ -200,7 +200,7 @@ impl CommitLog {
     ) -> Option<Result<AppendResult>> {
         let mut locked =
             LockedLog { log: self, state: self.lock.try_lock()?, unpublished_ms: None };
-        if self.check_open().is_err() || !locked.has_room(body.most_record_bytes()) {
+        if self.check_open().is_err() || !locked.has_room(body.max_record_bytes()) {
             return None;
         }
         calls.add(1);
@@ -423,14 +423,15 @@ impl LockedLog<'_> {
             now_ms,
         };
         debug_assert!(!MAPPED || target.buffer.is_none() && parts.queue.staging().is_none());
-        let place = match MAPPED {
+        let write_target = match MAPPED {
             true => WriteTarget::Mapping(&target.file),
             false => WriteTarget::find(parts, target, first, size)?,
         };
         for record in records {
-            let mut writer = place.writer(parts, stamp.physical_offset, record.size_bytes())?;
+            let mut writer =
+                write_target.writer(parts, stamp.physical_offset, record.size_bytes())?;
             record.encode(stamp, &mut writer);
-            parts.check(&place, stamp.physical_offset, record.size_bytes())?;
+            parts.check(&write_target, stamp.physical_offset, record.size_bytes())?;
             parts.finish(writer, stamp.physical_offset)?;
             stamp.physical_offset += u64::from(record.size_bytes());
             stamp.queue_offset += u64::from(takes_offset);
@@ -448,11 +449,11 @@ impl LockedLog<'_> {
         queue.topic.messages.add(u64::from(message_count));
         queue.topic.bytes.add(size);
         parts.metrics.appended(u64::from(message_count), size);
-        match (publish, &place) {
+        match (publish, &write_target) {
             (Publish::Later, WriteTarget::Mapping(_)) => {
                 self.unpublished_ms = Some((now_ms, store_timestamp_ms));
             }
-            _ => parts.publish(state.position, place.is_mapped()),
+            _ => parts.publish(state.position, write_target.is_mapped()),
         }
         Ok(AppendResult {
             physical_offset: PhysicalOffset::new(first),
@@ -491,18 +492,18 @@ impl LockedLog<'_> {
         if written > target.file.reserved_end() {
             parts.allocate.wait_reserved(&target.file, written)?;
         }
-        let place = WriteTarget::find(parts, target, first, u64::from(length))?;
-        let mut writer = place.writer(parts, first, length)?;
+        let write_target = WriteTarget::find(parts, target, first, u64::from(length))?;
+        let mut writer = write_target.writer(parts, first, length)?;
         if let Some((size, rest)) = bytes.split_first_chunk() {
             writer.put_size(*size);
             writer.put(rest);
         }
-        parts.check(&place, first, length)?;
+        parts.check(&write_target, first, length)?;
         parts.finish(writer, first)?;
         state.position = end;
         state.last_timestamp_ms = state.last_timestamp_ms.max(newest_ms);
-        parts.publish(end, place.is_mapped());
-        drop(place);
+        parts.publish(end, write_target.is_mapped());
+        drop(write_target);
         if is_full {
             state.target = None;
         }
@@ -597,12 +598,13 @@ fn roll(parts: &CommitLogParts, state: &mut AppendState) -> Result<()> {
     let next = parts.allocate.take(start)?;
     if let Some(finished) = &state.target {
         let room = u32::try_from(finished.file.end() - state.position).unwrap_or(u32::MAX);
-        let place = WriteTarget::find(parts, finished, state.position, u64::from(BLANK_BYTES))?;
-        let mut writer = place.writer(parts, state.position, BLANK_BYTES)?;
+        let write_target =
+            WriteTarget::find(parts, finished, state.position, u64::from(BLANK_BYTES))?;
+        let mut writer = write_target.writer(parts, state.position, BLANK_BYTES)?;
         encode_blank(room, &mut writer);
-        parts.check(&place, state.position, BLANK_BYTES)?;
+        parts.check(&write_target, state.position, BLANK_BYTES)?;
         parts.finish(writer, state.position)?;
-        parts.queue.publish(start, place.is_mapped());
+        parts.queue.publish(start, write_target.is_mapped());
         if finished.buffer.is_some() && next.buffer.is_none() {
             // If the process is killed, records in a buffer are lost, but records in a mapping are
             // not. So commit the buffer before the first record goes to a mapping. Otherwise a
@@ -645,18 +647,19 @@ impl<'p> WriteTarget<'p> {
         let Some(staging) = parts.queue.staging() else {
             return Ok(Self::Mapping(file));
         };
-        if size > staging.most_bytes() {
+        if size > staging.max_bytes() {
             // Records in the mapping are committed at once. So commit all records before them
             // first.
             parts.commit()?;
             return Ok(Self::MappingAlone(file, parts.queue.hold_writes()));
         }
-        let place = || staging.place(position, size, parts.queue.committed().get());
-        if let Some(index) = place() {
+        let write_target = || staging.index_of(position, size, parts.queue.committed().get());
+        if let Some(index) = write_target() {
             return Ok(Self::Staging(file, staging, index, position));
         }
         parts.commit()?;
-        let index = place().ok_or_else(|| parts.bug("the staging buffer has no room", position))?;
+        let index =
+            write_target().ok_or_else(|| parts.bug("the staging buffer has no room", position))?;
         Ok(Self::Staging(file, staging, index, position))
     }
 

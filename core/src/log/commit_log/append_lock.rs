@@ -10,7 +10,7 @@ use crate::sys::sync::{Mutex, MutexGuard, thread};
 /// How often a spinning thread tries before it yields the processor.
 const SPINS_BEFORE_YIELD: u32 = 1 << 10;
 /// How often an adaptive lock tries before it sleeps: the lowest and the highest number.
-const ADAPTIVE_TRIES: std::ops::RangeInclusive<u32> = 16..=4096;
+const ADAPTIVE_SPINS: std::ops::RangeInclusive<u32> = 16..=4096;
 
 /// Protects the state that only the appending thread may use.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub(crate) struct AppendLock<T> {
     /// thread reads the clock. So the holder never has to, which saves time because other threads
     /// seldom wait.
     met: AtomicU64,
-    adaptive_tries: AtomicU32,
+    adaptive_spins: AtomicU32,
 }
 
 impl<T> AppendLock<T> {
@@ -34,7 +34,7 @@ impl<T> AppendLock<T> {
             state: Mutex::new(state),
             turn: AtomicU64::new(0),
             met: AtomicU64::new(0),
-            adaptive_tries: AtomicU32::new(*ADAPTIVE_TRIES.start()),
+            adaptive_spins: AtomicU32::new(*ADAPTIVE_SPINS.start()),
         }
     }
 
@@ -61,13 +61,13 @@ impl<T> AppendLock<T> {
     }
 
     fn spin(&self) -> MutexGuard<'_, T> {
-        let mut tries: u32 = 0;
+        let mut spins: u32 = 0;
         loop {
             if let Some(state) = self.state.try_lock() {
                 return state;
             }
-            tries = tries.wrapping_add(1);
-            if tries.is_multiple_of(SPINS_BEFORE_YIELD) {
+            spins = spins.wrapping_add(1);
+            if spins.is_multiple_of(SPINS_BEFORE_YIELD) {
                 thread::yield_now();
             } else {
                 std::hint::spin_loop();
@@ -78,17 +78,17 @@ impl<T> AppendLock<T> {
     /// Spins, then sleeps until the lock is free. Each time that spinning succeeds, the next thread
     /// spins up to twice as long. Each time that it fails, half as long.
     fn adapt(&self) -> MutexGuard<'_, T> {
-        let most = self.adaptive_tries.load(Ordering::Relaxed);
-        for _ in 0..most {
+        let max = self.adaptive_spins.load(Ordering::Relaxed);
+        for _ in 0..max {
             if let Some(state) = self.state.try_lock() {
-                let longer = (most * 2).min(*ADAPTIVE_TRIES.end());
-                self.adaptive_tries.store(longer, Ordering::Relaxed);
+                let longer = (max * 2).min(*ADAPTIVE_SPINS.end());
+                self.adaptive_spins.store(longer, Ordering::Relaxed);
                 return state;
             }
             std::hint::spin_loop();
         }
-        let shorter = (most / 2).max(*ADAPTIVE_TRIES.start());
-        self.adaptive_tries.store(shorter, Ordering::Relaxed);
+        let shorter = (max / 2).max(*ADAPTIVE_SPINS.start());
+        self.adaptive_spins.store(shorter, Ordering::Relaxed);
         self.state.lock()
     }
 

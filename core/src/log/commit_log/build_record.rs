@@ -44,7 +44,7 @@ pub(crate) struct RecordBuilder {
     store_host: EncodedHost,
     record_crc: bool,
     /// The longest body of a plain record. 0 if this store writes none.
-    most_plain_bytes: usize,
+    max_plain_bytes: usize,
     /// The highest delay level.
     max_delay_level: u32,
     /// For each delay level, from 1 on: the encoded property with the delay itself. Because of it,
@@ -65,7 +65,7 @@ impl RecordBuilder {
     pub(crate) fn new(options: &StoreOptions, file_size_bytes: u64) -> Result<Self> {
         let levels = DelayLevels::parse(&options.message_delay_level)?;
         let room = file_size_bytes.saturating_sub(PLAIN_OVERHEAD_BYTES);
-        let most_plain_bytes = match options.append_record_crc && crc::is_fast() {
+        let max_plain_bytes = match options.append_record_crc && crc::is_fast() {
             true => u64::from(options.max_message_size_bytes).min(room) as usize,
             false => 0,
         };
@@ -75,7 +75,7 @@ impl RecordBuilder {
             file_size_bytes,
             store_host: EncodedHost::new(options.store_host),
             record_crc: options.append_record_crc,
-            most_plain_bytes,
+            max_plain_bytes,
             max_delay_level: i32::try_from(levels.count()).unwrap_or(i32::MAX).unsigned_abs(),
             own_delays: (1..=levels.count())
                 .map(|level| levels.own_delay_property(level))
@@ -288,7 +288,7 @@ impl RecordBuilder {
     /// has more than a body, or may be illegal. It then takes the way of all others.
     #[inline(always)]
     pub(crate) fn plain<'m>(&self, message: &Message<'m>, topic: &str) -> Option<PlainBody<'m>> {
-        let fits = (1..=self.most_plain_bytes).contains(&message.body.len());
+        let fits = (1..=self.max_plain_bytes).contains(&message.body.len());
         let host = self.store_host.as_ipv4()?;
         (message.has_only_body() && fits && topic.len() <= MAX_V1_TOPIC_BYTES)
             .then(|| PlainBody::new(message.body, host))
@@ -423,18 +423,18 @@ impl RecordBuilder {
     #[inline(always)]
     fn check_size(&self, record: &NewRecord<'_>) -> Result<()> {
         let size = u64::from(record.size_bytes());
-        let most = u64::from(self.max_message_size_bytes) + RECORD_OVERHEAD_BYTES;
-        if size > most && self.are_new {
-            return Err(too_large("the record is too large", most, size));
+        let max = u64::from(self.max_message_size_bytes) + RECORD_OVERHEAD_BYTES;
+        if size > max && self.are_new {
+            return Err(too_large("the record is too large", max, size));
         }
         self.check_fits(size)
     }
 
     /// Fails if the records of one call do not fit into one log file together with its blank.
     fn check_fits(&self, size: u64) -> Result<()> {
-        let most = self.file_size_bytes - u64::from(BLANK_BYTES);
-        if size > most {
-            return Err(too_large("the message does not fit into a commit log file", most, size));
+        let max = self.file_size_bytes - u64::from(BLANK_BYTES);
+        if size > max {
+            return Err(too_large("the message does not fit into a commit log file", max, size));
         }
         Ok(())
     }
@@ -491,8 +491,8 @@ pub(crate) fn properties_of<'m>(message: &Message<'m>, raw: &'m [u8]) -> Propert
 }
 
 #[cold]
-fn too_large(what: &'static str, most: u64, size: u64) -> Error {
-    Error::new(Status::MessageTooLarge, what).expected(format!("at most {most} bytes"), size)
+fn too_large(what: &'static str, max: u64, size: u64) -> Error {
+    Error::new(Status::MessageTooLarge, what).expected(format!("at most {max} bytes"), size)
 }
 
 /// The delay level of a message, from its field or its property. 0 for none.

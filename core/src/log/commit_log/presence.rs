@@ -106,13 +106,14 @@ pub(crate) fn find_files(
             return if had { Err(log_is_missing(paths.writable(), known)) } else { listed };
         }
         Ok(files) => {
-            let noted = known.places.as_ref().map_or(u64::MAX, |places| places.first_offset);
+            let noted =
+                known.locations.as_ref().map_or(u64::MAX, |locations| locations.first_offset);
             files.first().is_some_and(|first| first.start > noted)
         }
         Err(error) if error.status() == Status::MissingFile => true,
         Err(_) => return listed,
     };
-    let noted = known.places.iter().flat_map(|places| &places.directories);
+    let noted = known.locations.iter().flat_map(|locations| &locations.directories);
     let read_only = absolute_paths(&options.read_only_commit_log_paths);
     let directories: Vec<_> = paths.writable().iter().chain(&read_only).collect();
     for directory in &directories {
@@ -151,7 +152,7 @@ fn is_absent(disk: &dyn Disk, directory: &Path) -> bool {
 
 fn log_is_missing(directories: &[PathBuf], known: &Checkpoint) -> Error {
     let directory = directories.first().map(PathBuf::as_path).unwrap_or(Path::new(""));
-    let noted = known.places.iter().flat_map(|places| &places.directories);
+    let noted = known.locations.iter().flat_map(|locations| &locations.directories);
     let noted: Vec<_> = noted.map(|noted| noted.path.display().to_string()).collect();
     let mut error = Error::new(Status::MissingFile, "the log of this store is missing");
     if !noted.is_empty() && !noted.iter().any(|noted| Path::new(noted) == directory) {

@@ -83,7 +83,7 @@ pub enum LogEntry {
 /// Fails if one of the store's directories is a file or a symbolic link. Through a link, the store
 /// would write and remove files outside its directory. Directories that the options name can be
 /// links.
-pub(crate) fn check_places(store_path: &Path, options: &StoreOptions) -> Result<()> {
+pub(crate) fn check_locations(store_path: &Path, options: &StoreOptions) -> Result<()> {
     let log = options.commit_log_paths.is_empty().then_some("commitlog");
     let beside = [LOST_AND_FOUND, "index", "config", JOB_TABLE_DIRECTORY];
     let queues = QueueKind::ALL.map(QueueKind::directory);
@@ -111,7 +111,7 @@ pub(crate) fn open_log(
 ) -> Result<(Checkpoint, Vec<FoundFile>, MappedFileQueue)> {
     options.check_store(store_path)?;
     check_is_no_part(&**disk, store_path)?;
-    check_places(store_path, options)?;
+    check_locations(store_path, options)?;
     // Read the checkpoint before the log. A log that grows then has everything that the checkpoint
     // says. Without a readable checkpoint, only the log says where it ends.
     let known = checkpoint::read(&**disk, store_path).ok().flatten();

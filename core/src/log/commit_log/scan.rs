@@ -153,11 +153,11 @@ impl Scan {
         self
     }
 
-    /// Like `next`, but looks at no more than `most` messages. `Some(Ok(None))` if it did not find
+    /// Like `next`, but looks at no more than `max` messages. `Some(Ok(None))` if it did not find
     /// one and did not reach the end.
     #[doc(hidden)]
-    pub fn look(&mut self, most: usize) -> Option<Result<Option<MessageView>>> {
-        for _ in 0..most {
+    pub fn look(&mut self, max: usize) -> Option<Result<Option<MessageView>>> {
+        for _ in 0..max {
             match self.step()? {
                 Ok(message) if !self.is_wanted(&message) => {}
                 found => return Some(found.map(Some)),

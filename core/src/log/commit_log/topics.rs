@@ -258,8 +258,8 @@ impl RecentQueues {
         topic: &str,
         queue_id: i32,
     ) -> Arc<QueueState> {
-        let place = self.0.get_mut(Self::place(topic, queue_id));
-        match place.and_then(Option::take) {
+        let slot = self.0.get_mut(Self::slot_of(topic, queue_id));
+        match slot.and_then(Option::take) {
             Some(queue) if queue.queue_id == queue_id && queue.topic_name() == topic => queue,
             _ => table.queue(topic, queue_id),
         }
@@ -267,14 +267,14 @@ impl RecentQueues {
 
     #[inline(always)]
     pub(crate) fn give_back(&mut self, queue: Arc<QueueState>) {
-        if let Some(place) = self.0.get_mut(Self::place(queue.topic_name(), queue.queue_id)) {
-            *place = Some(queue);
+        if let Some(slot) = self.0.get_mut(Self::slot_of(queue.topic_name(), queue.queue_id)) {
+            *slot = Some(queue);
         }
     }
 
     /// The index of a queue in the cache: a simple hash of its topic and queue id.
     #[inline]
-    fn place(topic: &str, queue_id: i32) -> usize {
+    fn slot_of(topic: &str, queue_id: i32) -> usize {
         let byte = |byte: Option<&u8>| usize::from(byte.copied().unwrap_or_default());
         let (first, last) = (byte(topic.as_bytes().first()), byte(topic.as_bytes().last()));
         let name = first.wrapping_mul(7) ^ last.wrapping_mul(3) ^ topic.len();
@@ -317,7 +317,7 @@ mod tests {
             }
         }
         let places: std::collections::BTreeSet<_> =
-            names.iter().map(|name| RecentQueues::place(name, 0)).collect();
+            names.iter().map(|name| RecentQueues::slot_of(name, 0)).collect();
         assert!(places.len() < names.len(), "no names share a place");
     }
 }

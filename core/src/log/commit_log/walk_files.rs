@@ -83,7 +83,7 @@ pub(super) fn walk_files(
         queue,
         before,
         crc,
-        most_ahead: 2 * threads,
+        max_ahead: 2 * threads,
         cut: AtomicUsize::new(files.len()),
         files,
         topics,
@@ -127,7 +127,7 @@ struct FileWalks<'q> {
     files: Vec<Range<u64>>,
     /// How many files can be read before an earlier one is done. Their results stay in memory until
     /// then.
-    most_ahead: usize,
+    max_ahead: usize,
     /// The first file that is known not to be good to its end. Later files do not matter.
     cut: AtomicUsize,
     topics: &'q TopicTable,
@@ -184,7 +184,7 @@ impl FileWalks<'_> {
         if state.merged >= last {
             return Task::End;
         }
-        if state.next >= last || state.next >= state.merged + self.most_ahead {
+        if state.next >= last || state.next >= state.merged + self.max_ahead {
             return Task::Wait;
         }
         state.next += 1;

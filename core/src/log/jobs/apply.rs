@@ -10,10 +10,10 @@ use std::sync::LazyLock;
 use memchr::memmem::Finder;
 
 use super::record::{
-    CLOCK_NOTE, JobProperties, KEYS_NOTE, OUTBOX_NOTE, Rule, SECOND_MARKER, WITHDRAWAL_NOTE,
+    CLOCK_NOTE, JobProperties, KEYS_NOTE, OUTBOX_NOTE, REVOCATION_NOTE, Rule, SECOND_MARKER,
 };
 use super::table::{Job, QueuedRecord, ROWS_AT_ONCE, Table, broker_hash, kind, word_of};
-use crate::files::clock::{HeldClock, Jump};
+use crate::files::clock::{ClockStep, HeldClock};
 use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_DUE, PROPERTY_RETRY_TOPIC};
 use crate::files::codec::{QueueKind, RecordView, fnv_1a};
 use crate::files::state::Delivered;
@@ -86,7 +86,7 @@ impl Table {
         match properties.note.map(str::from_utf8) {
             Some(Ok(CLOCK_NOTE)) => return self.apply_clock_note(record),
             Some(Ok(KEYS_NOTE)) => return self.apply_keys_note(record),
-            Some(Ok(WITHDRAWAL_NOTE)) => return self.apply_withdrawal(record),
+            Some(Ok(REVOCATION_NOTE)) => return self.apply_revocation(record),
             Some(Ok(OUTBOX_NOTE)) => return self.apply_outbox_note(record),
             Some(_) => return Ok(()),
             None => {}
@@ -111,7 +111,7 @@ impl Table {
             return Ok(());
         }
         if self.track(record, &properties, first)? {
-            // The job was withdrawn while its consumer appended this retry.
+            // The job was revoked while its consumer appended this retry.
             self.summary.last_change = offset;
         } else if !delivered.is_some_and(|delivered| delivered.has(queue_offset, out_ms)) {
             self.insert(record, &properties, due_ms, first.unwrap_or(offset));
@@ -221,16 +221,16 @@ impl Table {
     }
 
     /// Whether the clock was set since the table last looked.
-    pub(crate) fn lacks(&self, jumps: &[Jump]) -> bool {
-        jumps.iter().any(|jump| jump.records.end > self.summary.clock_end)
+    pub(crate) fn lacks(&self, clock_steps: &[ClockStep]) -> bool {
+        clock_steps.iter().any(|step| step.records.end > self.summary.clock_end)
     }
 
     /// The changes of the clock that move a job or a unique key, and that the table does not have.
     /// Returns the body of a note that tells them.
-    pub(crate) fn missing_jumps(&mut self, jumps: &[Jump]) -> Result<Option<Vec<u8>>> {
-        let missing = jumps.iter().filter(|jump| jump.records.end > self.summary.clock_end);
+    pub(crate) fn missing_steps(&mut self, clock_steps: &[ClockStep]) -> Result<Option<Vec<u8>>> {
+        let missing = clock_steps.iter().filter(|step| step.records.end > self.summary.clock_end);
         let note: ClockNote =
-            missing.map(|jump| (jump.records.start, jump.records.end, jump.by_ms)).collect();
+            missing.map(|step| (step.records.start, step.records.end, step.by_ms)).collect();
         for (start, end, _) in &note {
             let mut jobs = self.by_offset(*start..*end);
             let relative = jobs.find(|job| !job.as_ref().is_ok_and(|job| !job.is_relative));
@@ -247,7 +247,7 @@ impl Table {
     /// that, because it has more than the log says.
     pub(crate) fn follow_clock_in_memory(&mut self, clock: &HeldClock<'_>) -> Result<()> {
         self.writes = false;
-        let note = self.missing_jumps(clock.jumps())?;
+        let note = self.missing_steps(clock.clock_steps())?;
         note.map_or(Ok(()), |note| self.move_times(&note, self.summary.position))?;
         self.limit_waits(clock)
     }

@@ -49,7 +49,7 @@ impl Levels {
 
     /// Reads `delayOffset.json`, without what does not [fit](Self::fit) the log.
     pub(super) fn offsets(&self, log: &MappedFileQueue, newest_ms: i64) -> Result<DelayOffsets> {
-        let (disk, store) = self.queues.place();
+        let (disk, store) = self.queues.disk_and_path();
         let offsets = DelayOffsets::load(Arc::clone(disk), store)?;
         self.fit(&offsets, log, newest_ms).map(|_| offsets)
     }

@@ -48,7 +48,7 @@ impl Table {
             first = self.end(older, record)?;
         }
         if self.track(record, &properties, None)? {
-            // The job was withdrawn while its consumer appended this retry.
+            // The job was revoked while its consumer appended this retry.
             self.summary.level_change = record.end_offset().get();
         } else {
             self.insert(record, &properties, self.levels.due_ms(record)?, first.min(offset));
@@ -111,7 +111,7 @@ impl Table {
     /// was set back by an unknown amount, for example while the machine was off. The table must
     /// have the known changes of the clock.
     pub(crate) fn limit_waits(&mut self, clock: &HeldClock<'_>) -> Result<()> {
-        if self.limited_with.as_deref() == Some(clock.jumps()) {
+        if self.limited_with.as_deref() == Some(clock.clock_steps()) {
             return Ok(());
         }
         let newest = self.levels.used().iter().filter_map(|queue| queue.last_offset()).max();
@@ -142,7 +142,7 @@ impl Table {
             })?;
             self.summary.has_limited_waits = is_limited;
         }
-        self.limited_with = Some(clock.jumps().to_vec());
+        self.limited_with = Some(clock.clock_steps().to_vec());
         Ok(())
     }
 }

@@ -21,7 +21,7 @@ const WITH_LEVELS: &[u8] = b"CAIRNJT2";
 const COMPARED_BYTES: u64 = 4096;
 
 /// Position, CRC of the log before it, last change, end for the clock, the newest record of the
-/// timer, the topics, the runs and the last withdrawal.
+/// timer, the topics, the runs and the last revocation.
 type Fields = (
     u64,
     u32,
@@ -65,7 +65,7 @@ pub(super) fn read(
     };
     let (fields, level_change, has_limited_waits) =
         fields.ok_or_else(|| wrong("the file is damaged"))?;
-    let (position, sum, last_change, clock_end, newest, counts, runs, last_withdrawal) = fields;
+    let (position, sum, last_change, clock_end, newest, counts, runs, last_revocation) = fields;
     if position <= log.min_offset() {
         return Ok(None);
     }
@@ -86,7 +86,7 @@ pub(super) fn read(
         last_change,
         level_change,
         has_limited_waits,
-        last_withdrawal,
+        last_revocation,
         clock_end,
         newest,
         topics,
@@ -111,7 +111,7 @@ pub(super) fn write(
         summary.newest.map(|newest| (newest.offset, newest.size_bytes, newest.queue_offset)),
         counts.map(|(number, (topic, count))| (*number, topic.to_string(), *count)).collect(),
         runs.map(|run| (run.number, run.changes, run.removals, run.index_crc)).collect(),
-        summary.last_withdrawal,
+        summary.last_revocation,
     );
     let (path, new) = (path_in(directory), directory.join(format!("{FILE}.new")));
     let replace = || {

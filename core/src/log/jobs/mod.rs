@@ -1,5 +1,5 @@
 //! The job table: which jobs wait for their time, which unique keys are taken, where the records of
-//! a job are, which jobs are withdrawn, and which rows of outboxes are relayed.
+//! a job are, which jobs are revoked, and which rows of outboxes are relayed.
 //!
 //! 1. *The table follows from the log.* It changes by applying records in their order (`apply.rs`),
 //!    in a writer, a slave, a reader and after a crash alike. The exceptions are a job whose
@@ -23,11 +23,11 @@ mod manifest;
 mod outboxes;
 mod record;
 mod replay;
+mod revoked;
 mod states;
 mod table;
 mod tracking;
 mod unique_keys;
-mod withdrawn;
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -38,13 +38,13 @@ pub(crate) use level_queues::{Levels, level_of};
 pub(crate) use outboxes::{OutboxNote, RelayedRow};
 use parking_lot::Mutex;
 pub(crate) use record::{
-    CLOCK_NOTE, FILE_NOTE, Identity, JobProperties, KEYS_NOTE, OUTBOX_NOTE, Rule, SECOND_MARKER,
-    WITHDRAWAL_NOTE,
+    CLOCK_NOTE, FILE_NOTE, Identity, JobProperties, KEYS_NOTE, OUTBOX_NOTE, REVOCATION_NOTE, Rule,
+    SECOND_MARKER,
 };
+pub(crate) use revoked::Revocation;
 pub(crate) use states::{GroupStates, RecordState, check_id};
 use table::Summary;
 pub(crate) use table::{Job, Table, TableSnapshot};
-pub(crate) use withdrawn::Withdrawal;
 
 use crate::files::clock::ClockSteps;
 use crate::files::mapped::MappedFileQueue;
@@ -72,13 +72,13 @@ pub(crate) struct JobsParts {
     pub(crate) levels: Levels,
     /// All records before this physical offset are in their queues.
     pub(crate) dispatched: Arc<Watermark>,
-    pub(crate) jumps: Arc<ClockSteps>,
+    pub(crate) clock_steps: Arc<ClockSteps>,
     /// For how long a unique key counts. `None` if keys are of no interest.
     pub(crate) window_ms: Option<i64>,
     /// Whether retention keeps little but unfinished jobs, so that a rebuild can read all.
     pub(crate) keeps_jobs: bool,
     /// Whether a rebuild must lead from each job to all its retries and dead letters.
-    pub(crate) tracks_retries: bool,
+    pub(crate) rebuilds_retry_links: bool,
     pub(crate) access: Access,
 }
 
@@ -98,9 +98,9 @@ pub(crate) struct Jobs {
     state: Mutex<State>,
     unread: Mutex<Unread>,
     groups: OnceLock<Weak<dyn GroupStates>>,
-    /// No job with this or a later physical offset in its id is withdrawn. It changes only under
+    /// No job with this or a later physical offset in its id is revoked. It changes only under
     /// the lock of `state`, and is `u64::MAX` while only the table knows.
-    withdrawn_before: AtomicU64,
+    revoked_before: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -150,7 +150,7 @@ impl Jobs {
     /// The table of a log that ends at `end` with a record of the time `newest_ms`. If the log
     /// grows by other means than [`Self::note`], `end` is `u64::MAX`.
     pub(crate) fn new(parts: JobsParts, end: u64, newest_ms: i64) -> Self {
-        let (disk, store) = parts.queues.place();
+        let (disk, store) = parts.queues.disk_and_path();
         let directory = store.join(JOB_TABLE_DIRECTORY);
         let had_files = !disk.find(&manifest::path_in(&directory)).is_ok_and(|it| it.is_none());
         let unread = Unread { all_before: end, newest_ms, ranges: Vec::new(), has_table: false };
@@ -162,7 +162,7 @@ impl Jobs {
             state: Mutex::default(),
             unread: Mutex::new(unread),
             groups: OnceLock::new(),
-            withdrawn_before: AtomicU64::new(if may_have_notes { u64::MAX } else { 0 }),
+            revoked_before: AtomicU64::new(if may_have_notes { u64::MAX } else { 0 }),
         }
     }
 
@@ -314,7 +314,7 @@ impl Jobs {
     }
 
     fn load_or_build(&self, is_damaged: bool, offsets: Option<&DelayOffsets>) -> Result<OpenTable> {
-        let (parts, (disk, store)) = (&self.parts, self.parts.queues.place());
+        let (parts, (disk, store)) = (&self.parts, self.parts.queues.disk_and_path());
         let table_of = |summary, runs: &[RunId]| {
             let set = SortedSet::open(disk, self.directory.clone(), runs)?;
             Ok(Table::new(parts, set, summary))
@@ -448,7 +448,7 @@ impl Jobs {
         if let Some(snapshot) = staged.take_if(is_durable) {
             table.set.make_directory()?;
             table.set.sync(&snapshot.content)?;
-            let (disk, store) = self.parts.queues.place();
+            let (disk, store) = self.parts.queues.disk_and_path();
             manifest::write(&**disk, &self.directory, log, &snapshot)?;
             if saved.is_none() {
                 disk.sync_directory(store).or_fail("cannot sync", store)?;

@@ -22,8 +22,8 @@ pub(crate) const SECOND_MARKER: i32 = 1;
 pub(crate) const CLOCK_NOTE: &str = "clock";
 /// The same in a record with unique keys whose log files are deleted.
 pub(crate) const KEYS_NOTE: &str = "keys";
-/// The same in a record that withdraws a job, or all jobs of a topic.
-pub(crate) const WITHDRAWAL_NOTE: &str = "withdrawal";
+/// The same in a record that revokes a job, or all jobs of a topic.
+pub(crate) const REVOCATION_NOTE: &str = "withdrawal";
 /// The same in a record about the rows of an outbox.
 pub(crate) const OUTBOX_NOTE: &str = "outbox";
 /// The same in a record that only makes a rebuild read its log file.

@@ -79,7 +79,8 @@ impl JobsParts {
         let mut start = self.window_start().min(self.dispatched.get()).min(end);
         // If retention has deleted a record of the timer, its delivery can be in any file.
         let has_lost_records = self.timer_queue().is_some_and(|queue| queue.range().start > 0);
-        if self.tracks_retries && delivered.is_none() && (has_lost_records || self.keeps_jobs) {
+        if self.rebuilds_retry_links && delivered.is_none() && (has_lost_records || self.keeps_jobs)
+        {
             start = start.min(self.log.min_offset());
         }
         // The queues whose records make rows, each with the queue offset of the first one.
@@ -97,7 +98,7 @@ impl JobsParts {
         }
         if let Some(offsets) = offsets {
             // A broker's deliveries do not name their jobs, so they lead from no id.
-            let tracks_ids = self.tracks_retries && offsets.log_end().is_some();
+            let tracks_ids = self.rebuilds_retry_links && offsets.log_end().is_some();
             for queue in self.levels.used() {
                 let first = Levels::first_to_apply(&queue, offsets, &self.log)?;
                 start = start.min(match (tracks_ids, queue.range().start) {
@@ -117,7 +118,7 @@ impl JobsParts {
     /// Tracks the retries and dead letters before a physical offset, from which the table then
     /// reads the log. Leaves out the records of `with_rows`.
     fn track_retries(&self, table: &mut Table, end: u64, with_rows: &[QueueFrom]) -> Result<()> {
-        if !self.tracks_retries {
+        if !self.rebuilds_retry_links {
             return Ok(());
         }
         let failed =
@@ -162,7 +163,7 @@ impl JobsParts {
     /// A physical offset before which no unique key counts any more.
     pub(super) fn window_start(&self) -> u64 {
         let Some(window_ms) = self.window_ms else { return u64::MAX };
-        self.file_start(|offset, stored_ms| self.jumps.age_ms(offset, stored_ms) > window_ms)
+        self.file_start(|offset, stored_ms| self.clock_steps.age_ms(offset, stored_ms) > window_ms)
     }
 
     /// The beginning of the newest log file whose first record is old, by its physical offset and

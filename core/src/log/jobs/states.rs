@@ -86,8 +86,8 @@ impl Jobs {
         check_id(id)?;
         let Some(id) = table.find_id(id)? else { return Ok(None) };
         let mut found = self.states(table, id, &[Some(group.to_owned())])?;
-        let place = |state| found.iter().rposition(|one| one.state == state);
-        let open = UNFINISHED.into_iter().chain([JobState::Dead]).find_map(place);
+        let index_of = |state| found.iter().rposition(|one| one.state == state);
+        let open = UNFINISHED.into_iter().chain([JobState::Dead]).find_map(index_of);
         found.truncate(open.map_or(usize::MAX, |at| at + 1));
         Ok(found.pop().filter(|one| one.state != JobState::Unknown))
     }
@@ -203,7 +203,7 @@ impl Jobs {
                     (_, None) => self.unless_gone(JobState::Ready, &record),
                 };
                 let name = group.as_deref().unwrap_or_default();
-                let state = match (state, table.withdrawal_of(&record, &identity)?) {
+                let state = match (state, table.revocation_of(&record, &identity)?) {
                     (JobState::Ready | JobState::Running, None) if identity.is_dead_letter => {
                         JobState::Dead
                     }
@@ -228,13 +228,13 @@ impl Table {
         if self.at(offset)?.is_some() {
             return Ok(JobState::Scheduled);
         }
-        // A withdrawal that names a retry ends only this record.
-        if !self.live_entries(kind::WITHDRAWN, &[offset])?.is_empty() {
+        // A revocation that names a retry ends only this record.
+        if !self.live_entries(kind::REVOKED, &[offset])?.is_empty() {
             return Ok(JobState::Cancelled);
         }
         let properties = JobProperties::of(record);
         if record.topic() == SCHEDULE_TOPIC && properties.rule != Some(Rule::Debounce) {
-            // It has no markers. A withdrawal cancels it.
+            // It has no markers. A revocation cancels it.
             return Ok(JobState::Unknown);
         }
         let hash =

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use super::JobsParts;
 use super::level_queues::Levels;
 use super::record::{JobProperties, Rule};
-use crate::files::clock::Jump;
+use crate::files::clock::ClockStep;
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::sorted_set::{Entry, Snapshot, SortedSet};
@@ -55,12 +55,12 @@ pub(super) mod kind {
     /// of this job.
     pub(in super::super) const HOLDER: u8 = 11;
     /// Id of a cancelled job, its note, and that note or a later record of the job.
-    pub(in super::super) const WITHDRAWN: u8 = 12;
+    pub(in super::super) const REVOKED: u8 = 12;
     /// Hash of a purged topic, the first id that stays, and the note or a later record of a purged
     /// job.
     pub(in super::super) const PURGED: u8 = 13;
     /// Hash of topic and queue id, queue offset of a cancelled job, its note.
-    pub(in super::super) const WITHDRAWN_UNIT: u8 = 14;
+    pub(in super::super) const REVOKED_UNIT: u8 = 14;
     /// The same hash, the first queue offset that a purge has left, its note.
     pub(in super::super) const PURGED_UNITS: u8 = 15;
     /// For the row of a delay level: queue id, queue offset and physical offset of its record.
@@ -207,8 +207,8 @@ pub(crate) struct Summary {
     pub(crate) level_change: u64,
     /// Whether [`Table::limit_waits`] has made a row due before the time in its record.
     pub(super) has_limited_waits: bool,
-    /// The newest record that withdraws jobs, or that belongs to a withdrawn job. 0 for none.
-    pub(crate) last_withdrawal: u64,
+    /// The newest record that revokes jobs, or that belongs to a revoked job. 0 for none.
+    pub(crate) last_revocation: u64,
     /// The table has the changes of the clock that were noticed until the log ended here.
     pub(super) clock_end: u64,
     /// The newest record in the queue of the timer.
@@ -291,7 +291,7 @@ pub(crate) struct Table {
     /// Whether reading the log has failed, so that the table lacks records.
     pub(super) is_incomplete: bool,
     /// The changes of the clock with which [`Table::limit_waits`] last ran.
-    pub(super) limited_with: Option<Vec<Jump>>,
+    pub(super) limited_with: Option<Vec<ClockStep>>,
     /// After a failed flush: how full the memtable must be for the next attempt.
     flush_above: usize,
     /// Rows that are being delivered, by physical offset. Their deliveries look them up next.
@@ -346,9 +346,9 @@ impl Table {
     }
 
     /// The first rows that are due, for their delivery.
-    pub(crate) fn take_turn(&mut self, now_ms: i64, most: usize) -> Result<Vec<Job>> {
+    pub(crate) fn take_turn(&mut self, now_ms: i64, max: usize) -> Result<Vec<Job>> {
         let due = self.by_due().take_while(|job| !job.as_ref().is_ok_and(|it| it.due_ms > now_ms));
-        let jobs: Vec<Job> = due.take(most).collect::<Result<_>>()?;
+        let jobs: Vec<Job> = due.take(max).collect::<Result<_>>()?;
         self.delivering = jobs.iter().map(|job| (job.offset, *job)).collect();
         Ok(jobs)
     }

@@ -30,7 +30,7 @@ fn is_job(record: &RecordView<'_>) -> bool {
 
 impl Table {
     /// Adds the entries that lead to a record. `first` is the id of its job, if its row has told
-    /// that. Returns whether the job is withdrawn.
+    /// that. Returns whether the job is revoked.
     pub(super) fn track(
         &mut self,
         record: &RecordView<'_>,
@@ -61,7 +61,7 @@ impl Table {
                 self.set.insert(Entry(kind::HOLDER, [hash, identity.id, offset]));
             }
         }
-        self.extend_withdrawal(record, &identity)
+        self.extend_revocation(record, &identity)
     }
 
     /// The record that waited for a delay level, if this one is its delivery or its copy. These do

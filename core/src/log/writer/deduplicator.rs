@@ -38,8 +38,8 @@ impl Deduplicator {
         }
         let Some(index) = &self.index else { return Ok(None) };
         let mut found = Vec::new();
-        for place in [topic, TIMER_TOPIC, SCHEDULE_TOPIC] {
-            let query = KeyQuery { topic: place, key, begin_ms, end_ms: now_ms, now_ms };
+        for searched_topic in [topic, TIMER_TOPIC, SCHEDULE_TOPIC] {
+            let query = KeyQuery { topic: searched_topic, key, begin_ms, end_ms: now_ms, now_ms };
             index.query(&query, |offset| {
                 let message = find_at(log, offset).filter(|it| it.store_timestamp_ms() >= begin_ms);
                 let message = message.filter(|it| has_foreign_key(&it.record(), topic, key));
@@ -62,7 +62,9 @@ pub(crate) fn repeated(record: &RecordView<'_>) -> AppendResult {
 /// Whether a record is a message for this topic, with this key, of which the table knows nothing.
 fn has_foreign_key(record: &RecordView<'_>, topic: &str, key: &str) -> bool {
     let properties = JobProperties::of(record);
-    let is_waiting = [SCHEDULE_TOPIC, TIMER_TOPIC].iter().any(|place| record.topic() == *place);
+    let is_waiting = [SCHEDULE_TOPIC, TIMER_TOPIC]
+        .iter()
+        .any(|searched_topic| record.topic() == *searched_topic);
     let goes_to = if is_waiting { properties.topic() } else { record.topic() };
     goes_to == topic
         && properties.broker_key == Some(key.as_bytes())

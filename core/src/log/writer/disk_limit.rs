@@ -15,9 +15,9 @@ use crate::types::status::Status;
 pub(crate) struct DiskLimit {
     pub(crate) store_path: PathBuf,
     /// Above this, appends are refused.
-    pub(crate) most_per_cent: u32,
+    pub(crate) max_percent: u32,
     /// How full the file system is while appends are refused for it, in per cent. Otherwise 0.
-    pub(crate) refusing_per_cent: AtomicU32,
+    pub(crate) refusing_percent: AtomicU32,
     /// The physical offset up to which appends may finish jobs. Retention needs the rest.
     pub(crate) finishing_end: AtomicU64,
 }
@@ -27,21 +27,21 @@ impl Writer {
     /// program. Costs one relaxed load.
     #[inline(always)]
     pub(super) fn check_disk(&self, message: &Message<'_>) -> Result<()> {
-        match self.disk_limit.refusing_per_cent.load(Ordering::Relaxed) {
+        match self.disk_limit.refusing_percent.load(Ordering::Relaxed) {
             0 => Ok(()),
-            per_cent => self.check_full_disk(message, per_cent),
+            percent => self.check_full_disk(message, percent),
         }
     }
 
     #[cold]
-    fn check_full_disk(&self, message: &Message<'_>, per_cent: u32) -> Result<()> {
+    fn check_full_disk(&self, message: &Message<'_>, percent: u32) -> Result<()> {
         if message.properties.iter().any(|(name, _)| *name == PROPERTY_FINISHES) {
             return self.check_reserve(0);
         }
-        let DiskLimit { store_path, most_per_cent, .. } = &self.disk_limit;
+        let DiskLimit { store_path, max_percent, .. } = &self.disk_limit;
         Err(Error::new(Status::DiskUsageHigh, "the file system is too full for appends")
             .at_path(store_path)
-            .expected(format!("at most {most_per_cent} per cent in use"), per_cent))
+            .expected(format!("at most {max_percent} per cent in use"), percent))
     }
 
     /// Fails with [`Status::DiskFull`] if so many more bytes would take the room of retention.

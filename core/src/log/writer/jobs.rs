@@ -10,8 +10,8 @@ use crate::files::codec::properties::{
 use crate::indexes::consume_queue::without_queues;
 use crate::log::commit_log::find_at;
 use crate::log::jobs::{
-    CLOCK_NOTE, FILE_NOTE, Job, JobProperties, Jobs, OUTBOX_NOTE, OutboxNote, SECOND_MARKER, Table,
-    WITHDRAWAL_NOTE, Withdrawal,
+    CLOCK_NOTE, FILE_NOTE, Job, JobProperties, Jobs, OUTBOX_NOTE, OutboxNote, REVOCATION_NOTE,
+    Revocation, SECOND_MARKER, Table,
 };
 use crate::options::delay_levels::timer_interval;
 use crate::runtime::error::Result;
@@ -33,10 +33,10 @@ impl Writer {
     ) -> Result<T> {
         let jobs = self.jobs()?;
         jobs.with(|table| {
-            let clock = self.jumps.hold();
-            if table.lacks(clock.jumps()) && !self.log.is_copy() {
+            let clock = self.clock_steps.hold();
+            if table.lacks(clock.clock_steps()) && !self.log.is_copy() {
                 jobs.read_new_records(table)?;
-                if let Some(note) = table.missing_jumps(clock.jumps())? {
+                if let Some(note) = table.missing_steps(clock.clock_steps())? {
                     self.write_note(CLOCK_NOTE, &note, clock.now_ms)?;
                     jobs.read_new_records(table)?;
                 }
@@ -115,19 +115,19 @@ impl Writer {
         note.encode().iter().try_for_each(|body| self.write_note(OUTBOX_NOTE, body, now_ms))
     }
 
-    /// Writes the note of a withdrawal, with the mark of `sender`.
-    pub(crate) fn write_withdrawal(
+    /// Writes the note of a revocation, with the mark of `sender`.
+    pub(crate) fn write_revocation(
         &self,
         sender: Option<&str>,
-        withdrawal: &Withdrawal,
+        revocation: &Revocation,
         now_ms: i64,
     ) -> Result<()> {
-        let body = withdrawal.encode(self.log.queue().file_size_bytes());
-        self.write_note_for(sender, WITHDRAWAL_NOTE, &body, now_ms)
+        let body = revocation.encode(self.log.queue().file_size_bytes());
+        self.write_note_for(sender, REVOCATION_NOTE, &body, now_ms)
     }
 
     /// Cancels a job that waits. In the timer it gets two markers, because brokers 5.3 and 5.4 look
-    /// for different ones. Brokers have none for a delay level, so such a job is withdrawn. The
+    /// for different ones. Brokers have none for a delay level, so such a job is revoked. The
     /// records get the mark of `sender`.
     pub(crate) fn write_cancellation(
         &self,
@@ -139,12 +139,12 @@ impl Writer {
         let record = message.record();
         let waiting = JobProperties::of(&record);
         if job.is_level {
-            let mut withdrawal = Withdrawal::new(&waiting.topic());
-            withdrawal.ids = vec![table.first_offset(&job)?, job.offset];
-            withdrawal.ids.dedup();
+            let mut revocation = Revocation::new(&waiting.topic());
+            revocation.ids = vec![table.first_offset(&job)?, job.offset];
+            revocation.ids.dedup();
             let key = waiting.unique_key().filter(|_| waiting.rule.is_none());
-            withdrawal.key = key.map(|key| String::from_utf8_lossy(key).into_owned());
-            return self.write_withdrawal(sender, &withdrawal, self.clock.wall_ms());
+            revocation.key = key.map(|key| String::from_utf8_lossy(key).into_owned());
+            return self.write_revocation(sender, &revocation, self.clock.wall_ms());
         }
         let (topic, id) = (waiting.topic(), table.id_of(job, &record, &waiting)?);
         let key = waiting.broker_key.map_or_else(|| id.as_str().into(), String::from_utf8_lossy);

@@ -74,7 +74,7 @@ pub(crate) struct Writer {
     pub(crate) fence: Arc<Fence>,
     pub(crate) disk_limit: DiskLimit,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) jumps: Arc<ClockSteps>,
+    pub(crate) clock_steps: Arc<ClockSteps>,
     pub(crate) log: CommitLog,
     pub(crate) builder: RecordBuilder,
     pub(crate) topics: Arc<TopicTable>,
@@ -230,7 +230,7 @@ impl Writer {
     fn may_refuse(&self) -> bool {
         self.fork.is_child()
             || self.is_closed()
-            || self.disk_limit.refusing_per_cent.load(Ordering::Relaxed) != 0
+            || self.disk_limit.refusing_percent.load(Ordering::Relaxed) != 0
             || self.acknowledged.copies.are_needed()
     }
 
@@ -320,7 +320,13 @@ impl Writer {
         if level == SPECIAL {
             return self.write_special(builder, message, topic, real_queue_id);
         }
-        self.write_level(builder, message, (topic, real_queue_id), level, self.jumps.hold().now_ms)
+        self.write_level(
+            builder,
+            message,
+            (topic, real_queue_id),
+            level,
+            self.clock_steps.hold().now_ms,
+        )
     }
 
     /// Writes a message with a delay level. The caller holds the clock, which shows `now_ms`.

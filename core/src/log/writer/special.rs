@@ -73,14 +73,19 @@ impl Writer {
                     self.write_now(builder, &message, topic, queue_id)
                 }),
                 level => {
-                    let clock = self.jumps.hold();
+                    let clock = self.clock_steps.hold();
                     self.write_level(builder, &message, (topic, queue_id), level, clock.now_ms)
                 }
             };
         }
         let message = self.checked_special(builder, &message)?;
         let Some(key) = message.unique_key else {
-            return self.write_at(builder, &message, self.jumps.hold().now_ms, Extras::default());
+            return self.write_at(
+                builder,
+                &message,
+                self.clock_steps.hold().now_ms,
+                Extras::default(),
+            );
         };
         self.with_jobs(|table, now_ms| match Rule::of_key(&message) {
             Some(Rule::Debounce) => self.debounce(table, &message, key, now_ms),

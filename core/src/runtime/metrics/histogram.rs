@@ -62,8 +62,8 @@ impl Histogram {
     #[must_use]
     pub fn sum(&self) -> u64 {
         let used = self.buckets_with_least().filter(|(_, _, count)| *count > 0);
-        let middle = |least: u64, most: u64| least + most.min(self.max).saturating_sub(least) / 2;
-        used.map(|(least, most, count)| count.saturating_mul(middle(least, most)))
+        let middle = |least: u64, max: u64| least + max.min(self.max).saturating_sub(least) / 2;
+        used.map(|(least, max, count)| count.saturating_mul(middle(least, max)))
             .fold(0, u64::saturating_add)
     }
 
@@ -79,10 +79,10 @@ impl Histogram {
     pub fn quantile(&self, share: f64) -> u64 {
         let wanted = (self.count() as f64 * share.clamp(0.0, 1.0)).ceil().max(1.0) as u64;
         let mut counted = 0;
-        for (most, count) in self.buckets() {
+        for (max, count) in self.buckets() {
             counted += count;
             if counted >= wanted {
-                return most.min(self.max);
+                return max.min(self.max);
             }
         }
         0
@@ -90,14 +90,14 @@ impl Histogram {
 
     /// The highest possible value of each bucket, and how many values are in it.
     pub fn buckets(&self) -> impl Iterator<Item = (u64, u64)> {
-        self.buckets_with_least().map(|(_, most, count)| (most, count))
+        self.buckets_with_least().map(|(_, max, count)| (max, count))
     }
 
     fn buckets_with_least(&self) -> impl Iterator<Item = (u64, u64, u64)> {
         self.counts.iter().enumerate().map(|(bucket, count)| {
             let last = bucket == BUCKETS - 1;
-            let most = if last { u64::MAX } else { least_of(bucket + 1) - 1 };
-            (least_of(bucket), most, *count)
+            let max = if last { u64::MAX } else { least_of(bucket + 1) - 1 };
+            (least_of(bucket), max, *count)
         })
     }
 
@@ -110,7 +110,7 @@ impl Histogram {
             *count = count.saturating_sub(*before);
         }
         let highest = later.buckets().filter(|(_, count)| *count > 0).last();
-        later.max = highest.map_or(0, |(most, _)| most.min(self.max));
+        later.max = highest.map_or(0, |(max, _)| max.min(self.max));
         later
     }
 }

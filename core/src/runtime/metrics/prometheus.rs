@@ -136,7 +136,7 @@ impl Text {
     ) {
         let bucket = format!("{name}_bucket");
         for (limit, label) in limits {
-            let below = histogram.buckets().take_while(|(most, _)| *most < limit);
+            let below = histogram.buckets().take_while(|(max, _)| *max < limit);
             let count: u64 = below.map(|(_, count)| count).sum();
             self.value(&bucket, &format!(",le=\"{label}\""), count);
         }

@@ -21,7 +21,7 @@ use parking_lot::{Mutex, RecursiveRwLock};
 
 use super::client::attachment::Attachment;
 use super::client::checker::ClientChecker;
-use super::client::consumer::Surroundings;
+use super::client::consumer::ConsumerContext;
 use super::client::consumers::ClientConsumers;
 use super::client::keepalive::Keepalive;
 use super::client::log_view::LogView;
@@ -150,9 +150,9 @@ impl Shared {
         let mark = Some(mark_sharing(&path()?)?);
         election.own.begin(&path()?)?;
         while !attachment.attach(election, limit)? {
-            let patience = election.session.patience(limit);
+            let leader_wait = election.session.leader_wait(limit);
             while attachment.link().is_some_and(|link| !link.has_ended_after(CHECK_EVERY)) {
-                patience.check()?;
+                leader_wait.check()?;
             }
             attachment.end();
             election.session.forget_leader();
@@ -170,7 +170,7 @@ impl Shared {
         let reader = &view.reader;
         let report = report
             .unwrap_or_else(|| RecoveryReport::of_open(reader.min_offset(), reader.max_offset()));
-        let consumers = Arc::new(ClientConsumers::new(Surroundings::new(&view, attachment)));
+        let consumers = Arc::new(ClientConsumers::new(ConsumerContext::new(&view, attachment)));
         let keepalive = Keepalive {
             view: Arc::clone(&view),
             attachment: Arc::clone(attachment),

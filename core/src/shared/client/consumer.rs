@@ -14,8 +14,8 @@ use super::held::{Held, MessageKey, Messages, key_of};
 use super::log_view::LogView;
 use super::prefetch::Prefetch;
 use crate::delivery::group::{
-    Backoff, ConsumeMode, ConsumeOrder, ConsumerOptions, ConsumerWait, Delivery, Failure,
-    Interrupts, Leaseholder, Member, Polled, Receipt, Receiver, StartFrom, is_made_of,
+    Backoff, ConsumeMode, ConsumeOrder, ConsumerOptions, ConsumerWait, Delivery, DeliveryOwner,
+    Failure, Interrupts, Member, Polled, Receipt, Receiver, StartFrom, is_made_of,
 };
 use crate::delivery::read::{LeaderLog, WaitFuture};
 use crate::files::lock::{CONSUMERS, mark_consumer};
@@ -40,7 +40,7 @@ const ASK_AGAIN: Duration = Duration::from_millis(500);
 
 /// What all consumers of a process share.
 #[derive(Debug)]
-pub(crate) struct Surroundings {
+pub(crate) struct ConsumerContext {
     view: Arc<LogView>,
     attachment: Arc<Attachment>,
     /// Whether consumers get no more messages, because the store is being closed.
@@ -52,7 +52,7 @@ pub(crate) struct Surroundings {
     pub(super) heirs: Mutex<Vec<Arc<ClientConsumer>>>,
 }
 
-impl Surroundings {
+impl ConsumerContext {
     pub(crate) fn new(view: &Arc<LogView>, attachment: &Arc<Attachment>) -> Self {
         let (view, attachment) = (Arc::clone(view), Arc::clone(attachment));
         let (is_ending, released, heirs) = Default::default();
@@ -68,7 +68,7 @@ fn next_move(counter: &Arc<Watermark>) -> WaitFuture {
 /// A consumer in the groups of a shared store.
 #[derive(Debug)]
 pub(crate) struct ClientConsumer {
-    around: Arc<Surroundings>,
+    around: Arc<ConsumerContext>,
     id: u64,
     receiver: Arc<Receiver>,
     options: ConsumerOptions,
@@ -94,7 +94,7 @@ pub(crate) struct ClientConsumer {
 
 impl ClientConsumer {
     pub(super) fn new(
-        around: &Arc<Surroundings>,
+        around: &Arc<ConsumerContext>,
         group: &str,
         options: ConsumerOptions,
         is_listener: bool,
@@ -142,11 +142,11 @@ impl ClientConsumer {
         self.election().session.check_open()?;
         try_for(Duration::ZERO).map_or_else(
             || {
-                let patience = self.election().session.patience(limit);
+                let leader_wait = self.election().session.leader_wait(limit);
                 loop {
                     match try_for(CHECK_EVERY) {
                         Some(guard) => return Ok(guard),
-                        None => patience.check()?,
+                        None => leader_wait.check()?,
                     }
                 }
             },
@@ -170,7 +170,7 @@ impl ClientConsumer {
         limit: Limit,
         mut call: impl FnMut(Asking<'_>, MemberEpoch) -> Result<Option<T>>,
     ) -> Result<T> {
-        let mut patience = None;
+        let mut leader_wait = None;
         loop {
             let epoch = match self.try_call(limit, &mut call)? {
                 Ok(answer) => return Ok(answer),
@@ -179,10 +179,10 @@ impl ClientConsumer {
             };
             let attached = self.around.attachment.count();
             if !self.join_after(epoch, limit)? {
-                let patience =
-                    patience.get_or_insert_with(|| self.election().session.patience(limit));
+                let leader_wait =
+                    leader_wait.get_or_insert_with(|| self.election().session.leader_wait(limit));
                 self.around.attachment.wait_for_next(attached);
-                patience.check()?;
+                leader_wait.check()?;
             }
         }
     }
@@ -396,7 +396,7 @@ impl ClientConsumer {
             messages.done.remove(&key);
             messages.received += 1;
             let number = messages.received;
-            delivery.set_lease(number);
+            delivery.set_delivery_id(number);
             let (until, is_started, is_in_doubt) = (None, true, false);
             let held = Held {
                 receipt,
@@ -499,13 +499,13 @@ impl ClientConsumer {
                     was_held |= self.find_retries(since, &all)?;
                 }
                 let with_error = |(key, one): &(MessageKey, &Delivery)| {
-                    Some((self.receipt(key, one.lease())?, self.reason_for_leader(one)))
+                    Some((self.receipt(key, one.delivery_id())?, self.reason_for_leader(one)))
                 };
                 let failed: Vec<_> = all.iter().filter_map(with_error).collect();
                 if failed.is_empty() {
                     return Ok(self.confirm(ask, member)?.map(|()| was_held));
                 }
-                was_held |= all.iter().any(|(key, one)| self.is_in_time(key, one.lease()));
+                was_held |= all.iter().any(|(key, one)| self.is_in_time(key, one.delivery_id()));
                 let since = view.end_before(Limit::NONE)?;
                 match ask.retry(member, failed, failure)? {
                     Outcome::Answered(answer) => {
@@ -525,7 +525,7 @@ impl ClientConsumer {
             let mut messages = self.messages.lock();
             for (key, one) in &all {
                 one.forget_error();
-                messages.forget(key, one.lease());
+                messages.forget(key, one.delivery_id());
             }
         }
         self.note_finished();
@@ -543,7 +543,7 @@ impl ClientConsumer {
             return None;
         }
         failed.iter().find_map(|(key, one)| {
-            self.receipt(key, one.lease())?;
+            self.receipt(key, one.delivery_id())?;
             let pause = Backoff::least_pause(&self.options, failure, one.reconsume_times())?;
             Some((key, self.election().now() + pause))
         })
@@ -561,7 +561,7 @@ impl ClientConsumer {
         let (mut messages, has_any) = (self.messages.lock(), counts.iter().any(|it| *it > 0));
         for ((key, one), count) in failed.iter().zip(counts) {
             if count >= one.message().record().message_count_in(&key.0)
-                && let Some(held) = messages.forget(key, one.lease())
+                && let Some(held) = messages.forget(key, one.delivery_id())
             {
                 messages.done.insert(key.clone(), held.receipt);
             }
@@ -607,7 +607,7 @@ impl ClientConsumer {
     }
 }
 
-impl Leaseholder for ClientConsumer {
+impl DeliveryOwner for ClientConsumer {
     fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
         self.check_store()?;
         self.retry(std::slice::from_ref(delivery), Some(failure))
@@ -692,13 +692,13 @@ impl Member for ClientConsumer {
         if !self.is_usable() {
             return false;
         }
-        if self.acknowledge_early(&key, delivery.lease()) {
+        if self.acknowledge_early(&key, delivery.delivery_id()) {
             self.note_finished();
             return true;
         }
         // If the next leader does not grant the claim, the last one has stored the acknowledgement.
         self.finish(
-            (&key, delivery.lease()),
+            (&key, delivery.delivery_id()),
             |ask, member, receipts| ask.acknowledge(member, receipts),
             true,
         )
@@ -717,7 +717,7 @@ impl Member for ClientConsumer {
         let key = delivery.queue_and_offset();
         self.doubt_later(&key);
         let was_held = self.finish(
-            (&key, delivery.lease()),
+            (&key, delivery.delivery_id()),
             |ask, member, all| ask.release(member, all),
             false,
         );

@@ -6,22 +6,22 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::consumer::{ClientConsumer, Surroundings};
+use super::consumer::{ClientConsumer, ConsumerContext};
 use crate::delivery::group::ConsumerOptions;
 use crate::runtime::error::Result;
 use crate::shared::transport::Limit;
 
 #[derive(Debug)]
 pub(crate) struct ClientConsumers {
-    surroundings: Arc<Surroundings>,
+    context: Arc<ConsumerContext>,
     all: Mutex<Vec<Weak<ClientConsumer>>>,
     has_had_any: AtomicBool,
 }
 
 impl ClientConsumers {
-    pub(crate) fn new(surroundings: Surroundings) -> Self {
+    pub(crate) fn new(context: ConsumerContext) -> Self {
         let (all, has_had_any) = Default::default();
-        Self { surroundings: Arc::new(surroundings), all, has_had_any }
+        Self { context: Arc::new(context), all, has_had_any }
     }
 
     /// Adds a consumer to a group.
@@ -31,7 +31,7 @@ impl ClientConsumers {
         options: ConsumerOptions,
         is_listener: bool,
     ) -> Result<Arc<ClientConsumer>> {
-        let consumer = ClientConsumer::new(&self.surroundings, group, options, is_listener);
+        let consumer = ClientConsumer::new(&self.context, group, options, is_listener);
         let mut all = self.all.lock();
         all.retain(|known| known.strong_count() > 0);
         all.push(Arc::downgrade(&consumer));
@@ -53,13 +53,13 @@ impl ClientConsumers {
     pub(super) fn join_again(&self) -> Result<bool> {
         let joined: Vec<_> =
             self.all().iter().map(|consumer| consumer.try_to_join_again()).collect();
-        let heirs = self.surroundings.settle_heirs();
+        let heirs = self.context.settle_heirs();
         joined.into_iter().chain([heirs]).try_fold(true, |all, one| Ok(all & one?))
     }
 
     /// Whether consumers have left before a leader knew their acknowledgements.
     pub(super) fn has_heirs(&self) -> bool {
-        !self.surroundings.heirs.lock().is_empty()
+        !self.context.heirs.lock().is_empty()
     }
 
     /// Returns when the leader knows all acknowledgements of this process.
@@ -69,7 +69,7 @@ impl ClientConsumers {
 
     /// Ends all polls, and waits until listeners are done, at most for `grace`.
     pub(crate) fn finish(&self, grace: Duration) {
-        let Surroundings { is_ending, released, .. } = &*self.surroundings;
+        let ConsumerContext { is_ending, released, .. } = &*self.context;
         let consumers = self.all();
         if !is_ending.swap(true, Ordering::SeqCst) {
             consumers.iter().for_each(|consumer| consumer.stop_leader_polls());
@@ -86,8 +86,8 @@ impl ClientConsumers {
 
     /// Lets all consumers leave their groups.
     pub(crate) fn close(&self) {
-        self.surroundings.is_ending.store(true, Ordering::SeqCst);
-        let heirs = std::mem::take(&mut *self.surroundings.heirs.lock());
+        self.context.is_ending.store(true, Ordering::SeqCst);
+        let heirs = std::mem::take(&mut *self.context.heirs.lock());
         self.all().iter().chain(&heirs).for_each(|consumer| consumer.leave());
     }
 }

@@ -20,7 +20,7 @@ pub(super) fn key_of(receipt: &Receipt) -> MessageKey {
 pub(super) struct Held {
     /// Of the present leader.
     pub(super) receipt: Receipt,
-    /// Tells this delivery from a redelivery of the same message. It is the lease of its
+    /// Tells this delivery from a redelivery of the same message. It is the id of its
     /// [`Delivery`](crate::Delivery).
     pub(super) number: u64,
     /// The thread that has it.

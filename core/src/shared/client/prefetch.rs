@@ -50,11 +50,11 @@ impl Prefetch {
         self.word().is_some_and(|word| word.acknowledge(ticket))
     }
 
-    /// How many messages to ask for, at most `most`. `None` if another thread asks. Otherwise
+    /// How many messages to ask for, at most `max`. `None` if another thread asks. Otherwise
     /// [`Prefetch::end_asking`] must follow.
-    pub(super) fn begin_asking(&mut self, most: usize) -> Option<usize> {
+    pub(super) fn begin_asking(&mut self, max: usize) -> Option<usize> {
         let is_useful = self.score >= LEAST_SCORE && !matches!(self.word, Some(None));
-        let count = if is_useful { most.min(self.score / 2) } else { 0 };
+        let count = if is_useful { max.min(self.score / 2) } else { 0 };
         (!std::mem::replace(&mut self.is_asking, true)).then_some(count)
     }
 

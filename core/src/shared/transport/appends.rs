@@ -34,22 +34,43 @@ pub(crate) fn put_appends(frame: &mut Frame, appends: Appends<'_>) {
 }
 
 fn put_message(frame: &mut Frame, message: &Message<'_>) {
-    frame.put(&(message.topic, message.queue_id));
-    frame.put(&message.body);
+    // The pattern names every field, so that the compiler rejects a new one that is not sent.
+    let Message {
+        topic,
+        queue_id,
+        body,
+        tag,
+        keys,
+        properties,
+        flag,
+        sys_flag,
+        born_timestamp_ms,
+        born_host,
+        reconsume_times,
+        prepared_transaction_offset,
+        delay_level,
+        due,
+        expires,
+        priority,
+        unique_key,
+        wait_store_ok,
+    } = *message;
+    frame.put(&(topic, queue_id));
+    frame.put(&body);
     let has_more = has_more(message);
     frame.put(&has_more);
     if !has_more {
         return;
     }
-    frame.put(&message.tag);
-    frame.list(message.keys);
-    frame.list(message.properties);
-    frame.put(&(message.flag, message.sys_flag));
-    frame.put(&(message.born_timestamp_ms, message.born_host));
-    frame.put(&(message.reconsume_times, message.prepared_transaction_offset));
-    frame.put(&(message.delay_level, message.wait_store_ok));
-    frame.put(&(message.due, message.unique_key));
-    frame.put(&(message.expires.map(milliseconds), message.priority));
+    frame.put(&tag);
+    frame.list(keys);
+    frame.list(properties);
+    frame.put(&(flag, sys_flag));
+    frame.put(&(born_timestamp_ms, born_host));
+    frame.put(&(reconsume_times, prepared_transaction_offset));
+    frame.put(&(delay_level, wait_store_ok));
+    frame.put(&(due, unique_key));
+    frame.put(&(expires.map(milliseconds), priority));
 }
 
 /// Whether a message has more than a topic, a queue and a body.
@@ -108,7 +129,12 @@ fn take_message<'a>(fields: &mut Fields<'a>, lists: &mut Lists<'a>) -> Result<Me
     let (expires, priority): (Option<i64>, u32) = fields.take()?;
     let expires = expires.map(|ms| Duration::from_millis(ms.unsigned_abs()));
     Ok(Message {
+        topic,
+        queue_id,
+        body: message.body,
         tag,
+        keys: &[],
+        properties: &[],
         flag,
         sys_flag,
         born_timestamp_ms,
@@ -121,7 +147,6 @@ fn take_message<'a>(fields: &mut Fields<'a>, lists: &mut Lists<'a>) -> Result<Me
         priority,
         unique_key,
         wait_store_ok,
-        ..message
     })
 }
 
@@ -250,10 +275,10 @@ impl Sender {
     fn values(self, count: usize) -> String {
         let session = format!("{:x}.", self.session);
         let mut text = String::with_capacity(24 * count);
-        for number in (0..count as u64).map(|place| self.number.wrapping_add(place)) {
+        for number in (0..count as u64).map(|index| self.number.wrapping_add(index)) {
             text.push_str(&session);
-            for place in (0..=number.checked_ilog2().unwrap_or(0) / 4).rev() {
-                text.push(b"0123456789abcdef"[(number >> (4 * place)) as usize % 16].into());
+            for index in (0..=number.checked_ilog2().unwrap_or(0) / 4).rev() {
+                text.push(b"0123456789abcdef"[(number >> (4 * index)) as usize % 16].into());
             }
             text.push(' ');
         }

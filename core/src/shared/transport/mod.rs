@@ -9,18 +9,18 @@
 //!    On Linux, these appends go through [shared memory](ring), and so do the frames of any
 //!    [busy connection](mailbox).
 //! 4. If the connection ends, the leader has gone. If the leader is stalled, a call can give up;
-//!    see [patience].
+//!    see [leader_wait].
 
 mod appends;
 mod connection;
 mod errors;
 mod gather;
 mod greeting;
+mod leader_wait;
 mod link;
 #[cfg(test)]
 pub(super) mod losses;
 mod mailbox;
-mod patience;
 mod ring;
 mod server;
 mod session;
@@ -33,8 +33,8 @@ pub(super) use appends::{AnswerWhen, Appended, MessageBytes, Sender, put_appends
 pub(super) use connection::Line;
 pub(super) use gather::{Gather, GathererWaker};
 pub(super) use greeting::{WITH_TEMPORARY_SETTINGS, WITH_TRACEBACKS};
+pub(super) use leader_wait::{Limit, milliseconds};
 pub(super) use link::{CHECK_EVERY, Link};
-pub(super) use patience::{Limit, milliseconds};
 pub(super) use server::{Reply, Serve, Server};
 pub(super) use session::{NoAnswer, Session, new_id};
 pub(super) use wire::{Fields, Frame, Wire, malformed, structs};

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use super::appends::Sender;
 use super::connection::{Connection, Line};
 use super::greeting::{Greeting, protocol_of};
+use super::leader_wait::{LeaderWait, Limit, Stalls};
 use super::link::Link;
-use super::patience::{Limit, Patience, Stalls};
 use super::wire::{Frame, Wire};
 use crate::files::lock::LockWait;
 use crate::log::flush::store_closed;
@@ -73,8 +73,8 @@ impl Session {
     }
 
     /// Begins a wait for the leader.
-    pub(crate) fn patience(&self, limit: Limit) -> Patience<'_> {
-        Patience::new(&self.stalls, limit)
+    pub(crate) fn leader_wait(&self, limit: Limit) -> LeaderWait<'_> {
+        LeaderWait::new(&self.stalls, limit)
     }
 
     /// Ends the session. Requests that were sent still get their answers.
@@ -117,13 +117,13 @@ impl Session {
         };
         let link = directory.path().and_then(|path| Link::to_leader(&path));
         let mut connection = Connection::new(link.map_err(unreachable)?);
-        let (own, patience) =
-            (Greeting::own(), self.patience(limit.asking_to_wait(Default::default())));
-        let answer = match self.exchange(&mut connection, &mut own.request(), &patience) {
+        let (own, leader_wait) =
+            (Greeting::own(), self.leader_wait(limit.asking_to_wait(Default::default())));
+        let answer = match self.exchange(&mut connection, &mut own.request(), &leader_wait) {
             Err(NoAnswer::Lost) => Err(unreachable(std::io::ErrorKind::ConnectionReset.into())),
             answer => answer,
         };
-        let agreed = own.check(answer?, || patience.leader());
+        let agreed = own.check(answer?, || leader_wait.leader());
         connection.protocol =
             agreed.map_err(|error| NoAnswer::Refused(error.at_path(directory.name())))?;
         Ok(connection)
@@ -144,11 +144,11 @@ impl Session {
             return Ok(idle.swap_remove(at));
         }
         drop(idle);
-        let (mut connection, patience) = (self.greet(limit)?, self.patience(limit));
+        let (mut connection, leader_wait) = (self.greet(limit)?, self.leader_wait(limit));
         if line == Line::Appends {
-            patience.wait_for(connection.link.process());
-            let gathered = connection.turn_to_appends(|| patience.goes_on());
-            gathered.map_err(|_| self.no_answer(&patience))?;
+            leader_wait.wait_for(connection.link.process());
+            let gathered = connection.turn_to_appends(|| leader_wait.goes_on());
+            gathered.map_err(|_| self.no_answer(&leader_wait))?;
         }
         Ok(connection)
     }
@@ -168,11 +168,11 @@ impl Session {
                 "the leader of the store has an earlier version of cairnlog, without this call";
             return Ok(Err(Error::new(Status::Unsupported, what).advise("upgrade all processes")));
         }
-        let answer = self.exchange(&mut connection, request, &self.patience(limit))?;
+        let answer = self.exchange(&mut connection, request, &self.leader_wait(limit))?;
         self.keep(connection);
         #[cfg(test)]
         if super::losses::loses_answer(request.fields()) {
-            return Err(self.no_answer(&self.patience(limit)));
+            return Err(self.no_answer(&self.leader_wait(limit)));
         }
         Ok(answer)
     }
@@ -180,9 +180,9 @@ impl Session {
     /// Sends a request for shared memory. `None` if the leader gives none.
     pub(crate) fn ask_for_memory(&self, request: &mut Frame) -> Option<SharedMemory> {
         let (limit, line) = (Limit::now(), Line::Calls);
-        let (mut connection, patience) = (self.take(line, limit).ok()?, self.patience(limit));
-        patience.wait_for(connection.link.process());
-        let (_, mut files) = connection.ask_for_memory(request, || patience.goes_on()).ok()?;
+        let (mut connection, leader_wait) = (self.take(line, limit).ok()?, self.leader_wait(limit));
+        leader_wait.wait_for(connection.link.process());
+        let (_, mut files) = connection.ask_for_memory(request, || leader_wait.goes_on()).ok()?;
         self.keep(connection);
         files.pop()
     }
@@ -196,7 +196,7 @@ impl Session {
     ) -> Asked<Result<(T, Link)>> {
         let mut connection = self.greet(limit)?;
         let mut request = request(connection.protocol);
-        let answer = self.exchange(&mut connection, &mut request, &self.patience(limit))?;
+        let answer = self.exchange(&mut connection, &mut request, &self.leader_wait(limit))?;
         Ok(answer.map(|answer| (answer, connection.link)))
     }
 
@@ -204,15 +204,15 @@ impl Session {
         &self,
         connection: &mut Connection,
         request: &mut Frame,
-        patience: &Patience<'_>,
+        leader_wait: &LeaderWait<'_>,
     ) -> Asked<Result<T>> {
-        patience.wait_for(connection.link.process());
-        let answer = connection.exchange(request, &|| patience.goes_on());
-        answer.inspect(|_| self.stalls.end()).map_err(|_| self.no_answer(patience))
+        leader_wait.wait_for(connection.link.process());
+        let answer = connection.exchange(request, &|| leader_wait.goes_on());
+        answer.inspect(|_| self.stalls.end()).map_err(|_| self.no_answer(leader_wait))
     }
 
-    fn no_answer(&self, patience: &Patience<'_>) -> NoAnswer {
-        patience.error().map(NoAnswer::GivenUp).unwrap_or_else(|| {
+    fn no_answer(&self, leader_wait: &LeaderWait<'_>) -> NoAnswer {
+        leader_wait.error().map(NoAnswer::GivenUp).unwrap_or_else(|| {
             self.forget_leader();
             NoAnswer::Lost
         })

@@ -13,7 +13,7 @@ const SAVED: Duration = Duration::from_micros(10);
 /// A longer wait is lost as a whole. A shorter one may be the turn of other connections.
 const LATE: Duration = Duration::from_micros(500);
 /// The highest balance. It outlasts the time slices of a few background threads.
-const MOST_CREDIT: Duration = Duration::from_millis(10);
+const MAX_CREDIT: Duration = Duration::from_millis(10);
 /// The first and the longest backoff. It doubles until the balance has been at its highest.
 const BACKOFFS: [Duration; 2] = [Duration::from_millis(4), Duration::from_secs(1)];
 
@@ -41,8 +41,8 @@ impl Spinner {
 
     fn account(&mut self, waited: Duration, has_arrived: bool, now: Instant) {
         if has_arrived && waited <= LONGEST_SPIN {
-            self.credit = MOST_CREDIT.min(self.credit + SAVED);
-            if self.credit == MOST_CREDIT {
+            self.credit = MAX_CREDIT.min(self.credit + SAVED);
+            if self.credit == MAX_CREDIT {
                 self.backoff = Duration::ZERO;
             }
             return;

@@ -27,11 +27,14 @@ structs! {
     GroupBacklog { group, topic, counts }
     GroupProgress { topic, queue_id, committed, min_offset, max_offset }
     JobError { attempt, time_ms, text, traceback }
-    Located { offset, id, topic, state, due_ms, is_withdrawn, tries, errors, crashes, running }
+    Located {
+        offset, id, topic, state, due_ms, is_revoked, failed_attempts, errors, crashes, running
+    }
     LocatedPage { jobs, cursor }
     Positions { end, durable, dispatched }
     Receipt {
-        topic, queue_id, offset, queue_index, epoch, tries, was_delivered, physical_offset, job,
+        topic, queue_id, offset, queue_index, epoch, failed_attempts, was_delivered,
+        physical_offset, job,
     }
     Relayed { done, refused, count, mark, failure }
     RemovedFiles { files, bytes }

@@ -172,8 +172,8 @@ pub(crate) fn give_owner_of(file: &std::fs::Metadata, path: &Path) {
 }
 
 /// Gives a file the owner and group of another one, as far as this process may do that, and its
-/// permissions, but no more than `most`.
-fn share(file: &File, found: &Stat, as_of: &Stat, most: Mode) -> io::Result<()> {
+/// permissions, but no more than `max`.
+fn share(file: &File, found: &Stat, as_of: &Stat, max: Mode) -> io::Result<()> {
     let mut same_group = found.st_gid == as_of.st_gid;
     if found.st_uid != as_of.st_uid || !same_group {
         let (owner, group) = (Uid::from_raw(as_of.st_uid), Gid::from_raw(as_of.st_gid));
@@ -183,7 +183,7 @@ fn share(file: &File, found: &Stat, as_of: &Stat, most: Mode) -> io::Result<()> 
             fchown(file, Some(owner), Some(group)).or_else(|_| fchown(file, None, Some(group)));
         same_group |= given.is_ok();
     }
-    let mut mode = Mode::from_raw_mode(as_of.st_mode) & most;
+    let mut mode = Mode::from_raw_mode(as_of.st_mode) & max;
     if !same_group {
         // The file has a different group, which must not get the permissions of the original one.
         mode -= Mode::RWXG;

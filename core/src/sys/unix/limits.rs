@@ -9,14 +9,14 @@ use super::{Kernel, Os};
 /// How many file descriptors the process may have.
 pub(crate) fn descriptor_limit() -> usize {
     let limit = getrlimit(Resource::Nofile).current;
-    limit.and_then(|most| usize::try_from(most).ok()).unwrap_or(usize::MAX)
+    limit.and_then(|max| usize::try_from(max).ok()).unwrap_or(usize::MAX)
 }
 
 /// The stack that the main thread of a program has, and with glibc each thread: `ulimit -s`. At
 /// least that of a thread of Rust.
 pub(crate) fn ordinary_stack_bytes() -> usize {
     let of_rust = std::env::var("RUST_MIN_STACK").ok().and_then(|text| text.parse().ok());
-    let limit = getrlimit(Resource::Stack).current.and_then(|most| usize::try_from(most).ok());
+    let limit = getrlimit(Resource::Stack).current.and_then(|max| usize::try_from(max).ok());
     limit.unwrap_or(8 << 20).min(1 << 30).max(of_rust.unwrap_or(2 << 20))
 }
 
@@ -29,7 +29,7 @@ pub(crate) fn reached_mapping_limit() -> Option<usize> {
 /// only refuse the write, but also send SIGXFSZ, which ends a process that does not expect it.
 pub(crate) fn check_file_limit(end: u64) -> io::Result<()> {
     match getrlimit(Resource::Fsize).current {
-        Some(most) if end > most => Err(rustix::io::Errno::FBIG.into()),
+        Some(max) if end > max => Err(rustix::io::Errno::FBIG.into()),
         _ => Ok(()),
     }
 }

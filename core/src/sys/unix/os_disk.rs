@@ -56,13 +56,13 @@ impl Held {
 pub(crate) struct HeldDisk(OnceLock<Weak<Held>>);
 
 /// A path, and the open directory from which to follow it.
-struct Place<'a> {
+struct PathAt<'a> {
     /// What the store keeps open, and the index of the directory to use.
     held: Option<(Arc<Held>, usize)>,
     path: &'a Path,
 }
 
-impl Place<'_> {
+impl PathAt<'_> {
     fn at(&self) -> io::Result<At<'_>> {
         let held = self.held.as_ref().map(|(held, index)| held.directory(*index));
         Ok(At { directory: held.unwrap_or(Ok(CWD))?, path: self.path })
@@ -76,8 +76,8 @@ impl Place<'_> {
 }
 
 trait Locate: std::fmt::Debug + Send + Sync {
-    fn place<'a>(&self, path: &'a Path) -> Place<'a> {
-        Place { held: None, path }
+    fn path_at<'a>(&self, path: &'a Path) -> PathAt<'a> {
+        PathAt { held: None, path }
     }
 
     fn keep(&self, _held: &Arc<Held>) {}
@@ -86,8 +86,8 @@ trait Locate: std::fmt::Debug + Send + Sync {
 impl Locate for OsDisk {}
 
 impl Locate for HeldDisk {
-    fn place<'a>(&self, path: &'a Path) -> Place<'a> {
-        let unheld = Place { held: None, path };
+    fn path_at<'a>(&self, path: &'a Path) -> PathAt<'a> {
+        let unheld = PathAt { held: None, path };
         let Some(held) = self.0.get().and_then(Weak::upgrade) else { return unheld };
         // Without a lock, nothing is written. Such a reader continues with path names if it must.
         if held.locked.is_empty() && !held.directories.iter().all(|(_, one)| one.is_own()) {
@@ -100,7 +100,7 @@ impl Locate for HeldDisk {
         // The log's directory is kept open as well, and may be inside the store's. Uses the
         // innermost one.
         match below.min_by_key(|(path, _)| path.as_os_str().len()) {
-            Some((path, index)) => Place { held: Some((held, index)), path },
+            Some((path, index)) => PathAt { held: Some((held, index)), path },
             None => unheld,
         }
     }
@@ -122,7 +122,7 @@ impl<T: Locate> Disk for T {
     }
 
     fn list(&self, directory: &Path) -> io::Result<Vec<Entry>> {
-        let opened = self.place(directory).at()?.open(OFlags::RDONLY | OFlags::DIRECTORY)?;
+        let opened = self.path_at(directory).at()?.open(OFlags::RDONLY | OFlags::DIRECTORY)?;
         let mut listed = Dir::new(opened)?;
         let mut entries = Vec::new();
         while let Some(entry) = listed.read() {
@@ -144,7 +144,7 @@ impl<T: Locate> Disk for T {
     }
 
     fn names(&self, directory: &Path) -> io::Result<Vec<OsString>> {
-        let opened = self.place(directory).at()?.open(OFlags::RDONLY | OFlags::DIRECTORY)?;
+        let opened = self.path_at(directory).at()?.open(OFlags::RDONLY | OFlags::DIRECTORY)?;
         let name = |entry: DirEntry| OsStr::from_bytes(entry.file_name().to_bytes()).to_owned();
         let names = Dir::new(opened)?.map(|entry| Ok(name(entry?)));
         names
@@ -153,13 +153,13 @@ impl<T: Locate> Disk for T {
     }
 
     fn find(&self, path: &Path) -> io::Result<Option<Entry>> {
-        let found = self.place(path).at()?.look().if_exists()?;
+        let found = self.path_at(path).at()?.look().if_exists()?;
         Ok(found.map(|found| entry_of(path.file_name().unwrap_or_default(), &found)))
     }
 
     fn create_directory(&self, directory: &Path) -> io::Result<()> {
-        let place = self.place(directory);
-        let at = place.at()?;
+        let path_at = self.path_at(directory);
+        let at = path_at.at()?;
         match at.make_directory() {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let parent = directory.parent().filter(|parent| !parent.as_os_str().is_empty());
@@ -182,35 +182,35 @@ impl<T: Locate> Disk for T {
 
     fn create_inside(&self, directory: &Path) -> io::Result<()> {
         self.create_directory(directory)?;
-        let place = self.place(directory);
-        let at = place.at()?;
+        let path_at = self.path_at(directory);
+        let at = path_at.at()?;
         at.share_as_directory(&at.open(OFlags::RDONLY | OFlags::DIRECTORY)?)
     }
 
     fn open(&self, path: &Path, access: Access) -> io::Result<Box<dyn DiskFile>> {
-        let place = self.place(path);
-        let at = place.at()?;
+        let path_at = self.path_at(path);
+        let at = path_at.at()?;
         let flags = if access == Access::Read { OFlags::RDONLY } else { OFlags::RDWR };
         let file = at.open_file(flags)?;
         if access == Access::Write && fstat(&file)?.st_nlink > 1 {
-            return place.file(at.unshare(&file)?);
+            return path_at.file(at.unshare(&file)?);
         }
-        place.file(file)
+        path_at.file(file)
     }
 
     fn create(&self, path: &Path, size_bytes: u64) -> io::Result<Box<dyn DiskFile>> {
         super::limits::check_file_limit(size_bytes)?;
-        let place = self.place(path);
-        place.file(place.at()?.create(|file| file.set_len(size_bytes))?)
+        let path_at = self.path_at(path);
+        path_at.file(path_at.at()?.create(|file| file.set_len(size_bytes))?)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.place(path).at()?.remove()
+        self.path_at(path).at()?.remove()
     }
 
     fn unshare(&self, path: &Path) -> io::Result<bool> {
-        let place = self.place(path);
-        let at = place.at()?;
+        let path_at = self.path_at(path);
+        let at = path_at.at()?;
         let file = at.open_file(OFlags::RDWR)?;
         let is_shared = fstat(&file)?.st_nlink > 1;
         if is_shared {
@@ -220,7 +220,7 @@ impl<T: Locate> Disk for T {
     }
 
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let (from, to) = (self.place(from), self.place(to));
+        let (from, to) = (self.path_at(from), self.path_at(to));
         let (from, to) = (from.at()?, to.at()?);
         match linkat(from.directory, from.path, to.directory, to.path, AtFlags::empty()) {
             Err(Errno::EXIST) => Ok(()),
@@ -229,34 +229,34 @@ impl<T: Locate> Disk for T {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.place(to).at()?.replace_by(self.place(from).at()?)
+        self.path_at(to).at()?.replace_by(self.path_at(from).at()?)
     }
 
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
-        sync_directory(self.place(directory).at()?, Os::sync)
+        sync_directory(self.path_at(directory).at()?, Os::sync)
     }
 
     fn sync_directory_to_device(&self, directory: &Path) -> io::Result<()> {
-        sync_directory(self.place(directory).at()?, Os::sync_to_device)
+        sync_directory(self.path_at(directory).at()?, Os::sync_to_device)
     }
 
     fn can_sync_file_system(&self, directory: &Path) -> bool {
         // Linux reports the failures since a descriptor was opened. So this needs one that the
         // store has held from the beginning, in the same file system.
-        let place = self.place(directory);
-        let Ok(at) = place.at() else { return false };
-        let held = place.held.is_some().then(|| fstat(at.directory).ok()).flatten();
+        let path_at = self.path_at(directory);
+        let Ok(at) = path_at.at() else { return false };
+        let held = path_at.held.is_some().then(|| fstat(at.directory).ok()).flatten();
         let own = at.look().ok();
         held.zip(own).is_some_and(|(held, own)| held.st_dev == own.st_dev)
             && Os::can_sync_file_system()
     }
 
     fn sync_file_system(&self, directory: &Path) -> io::Result<()> {
-        Os::sync_file_system(self.place(directory).at()?.directory)
+        Os::sync_file_system(self.path_at(directory).at()?.directory)
     }
 
     fn usage(&self, path: &Path) -> io::Result<DiskUsage> {
-        let opened = self.place(path).at()?.open(OFlags::RDONLY | OFlags::NONBLOCK)?;
+        let opened = self.path_at(path).at()?.open(OFlags::RDONLY | OFlags::NONBLOCK)?;
         let found = fstatvfs(&opened)?;
         let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
         Ok(DiskUsage {
@@ -267,8 +267,8 @@ impl<T: Locate> Disk for T {
     }
 
     fn identity(&self, path: &Path) -> Option<(u64, u64)> {
-        let place = self.place(path);
-        let opened = place.at().ok()?.open(OFlags::RDONLY | OFlags::NONBLOCK).ok()?;
+        let path_at = self.path_at(path);
+        let opened = path_at.at().ok()?.open(OFlags::RDONLY | OFlags::NONBLOCK).ok()?;
         let found = opened.metadata().ok()?;
         let born = found.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         let born = born.and_then(|born| u64::try_from(born.as_nanos()).ok());
@@ -276,8 +276,8 @@ impl<T: Locate> Disk for T {
     }
 
     fn device(&self, directory: &Path) -> Option<u64> {
-        let place = self.place(directory);
-        let at = place.at().ok()?;
+        let path_at = self.path_at(directory);
+        let at = path_at.at().ok()?;
         let found = statat(at.directory, at.path, AtFlags::empty()).ok()?;
         Some(number(found.st_dev))
     }
@@ -293,14 +293,14 @@ impl<T: Locate> Disk for T {
             return false;
         }
         let other = path.with_file_name(OsStr::from_bytes(&other));
-        let look = |path: &Path| self.place(path).at().ok()?.look().ok();
+        let look = |path: &Path| self.path_at(path).at().ok()?.look().ok();
         look(&other)
             .zip(look(path))
             .is_some_and(|(other, own)| (other.st_dev, other.st_ino) == (own.st_dev, own.st_ino))
     }
 
     fn modified(&self, path: &Path) -> io::Result<SystemTime> {
-        let found = self.place(path).at()?.look()?;
+        let found = self.path_at(path).at()?.look()?;
         let seconds = Duration::from_secs(u64::try_from(found.st_mtime).unwrap_or(0));
         Ok(UNIX_EPOCH + seconds)
     }

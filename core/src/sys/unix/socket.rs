@@ -106,8 +106,8 @@ fn share_as_directory(socket: &Path, directory: &fs::Metadata) -> io::Result<()>
     let given =
         lchown(socket, Some(directory.uid()), group).or_else(|_| lchown(socket, None, group));
     // Another group must not get the permissions of that of the directory.
-    let most = if given.is_ok() { 0o666 } else { 0o606 };
-    fs::set_permissions(socket, Permissions::from_mode(directory.mode() & most))
+    let max = if given.is_ok() { 0o666 } else { 0o606 };
+    fs::set_permissions(socket, Permissions::from_mode(directory.mode() & max))
 }
 
 /// Removes the name of the socket in a directory. The process must have the lock of the store.

@@ -466,8 +466,8 @@ impl Run {
         self.check_delayed();
         let store = self.store.as_ref().unwrap();
         if let Ok(Some(range)) = store.queue_range("t", 0) {
-            let most = (range.end.get() - range.start.get()) as usize;
-            let request = ReadRequest::new("t", 0, range.start.to_i64()).max_messages(most.max(1));
+            let max = (range.end.get() - range.start.get()) as usize;
+            let request = ReadRequest::new("t", 0, range.start.to_i64()).max_messages(max.max(1));
             for message in store.read(&request).unwrap().messages() {
                 let body = message.body().to_vec();
                 assert!(!self.rolled_back.contains(&body), "a rolled back message is visible");

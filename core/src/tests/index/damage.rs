@@ -1,6 +1,6 @@
 //! Index files with any content.
 
-use super::{Place, Random, candidates, put, random_rows};
+use super::{Random, TestDirectory, candidates, put, random_rows};
 use crate::indexes::index::LastStop;
 
 /// Whatever a file contains, no call panics, hangs, or writes beyond the end of the file.
@@ -9,10 +9,10 @@ fn random_damage_ends_every_call() {
     let mut random = Random::seeded();
     for _ in 0..100 {
         let rows = random_rows(&mut random, 60, 0, 1_700_000_000_000);
-        let place = Place::new(7, 60);
-        put(&place.open(), &rows[..50]).unwrap();
-        let length = place.bytes()[0].len();
-        for path in place.files() {
+        let test_dir = TestDirectory::new(7, 60);
+        put(&test_dir.open(), &rows[..50]).unwrap();
+        let length = test_dir.bytes()[0].len();
+        for path in test_dir.files() {
             let mut bytes = std::fs::read(&path).unwrap();
             let (start, end) = match random.below(4) {
                 0 => (0, 40),
@@ -26,7 +26,7 @@ fn random_damage_ends_every_call() {
             }
             std::fs::write(path, bytes).unwrap();
         }
-        let index = place.open();
+        let index = test_dir.open();
         let look = || {
             for key in 0..40 {
                 candidates(&index, "t1", &format!("k{key}"), 0, i64::MAX);
@@ -44,7 +44,7 @@ fn random_damage_ends_every_call() {
         put(&index, &rows).unwrap();
         look();
         assert!(index.end_offset() <= Some(rows[59].offset));
-        assert!(place.bytes().iter().all(|bytes| bytes.len() == length));
+        assert!(test_dir.bytes().iter().all(|bytes| bytes.len() == length));
     }
 }
 
@@ -52,9 +52,9 @@ fn random_damage_ends_every_call() {
 #[test]
 fn circles_are_left() {
     let rows = random_rows(&mut Random(8), 10, 0, 1_700_000_000_000);
-    let place = Place::new(1, 100);
-    put(&place.open(), &rows).unwrap();
-    let bytes = place.bytes().remove(0);
+    let test_dir = TestDirectory::new(1, 100);
+    put(&test_dir.open(), &rows).unwrap();
+    let bytes = test_dir.bytes().remove(0);
     let count = i32::from_be_bytes(bytes[36..40].try_into().unwrap());
     for target in 1..count {
         let mut bytes = bytes.clone();
@@ -62,8 +62,8 @@ fn circles_are_left() {
             let at = 40 + 4 + 20 * number + 16;
             bytes[at..at + 4].copy_from_slice(&target.to_be_bytes());
         }
-        std::fs::write(&place.files()[0], bytes).unwrap();
-        let index = place.open();
+        std::fs::write(&test_dir.files()[0], bytes).unwrap();
+        let index = test_dir.open();
         for key in 0..40 {
             candidates(&index, "t0", &format!("k{key}"), 0, i64::MAX);
         }
@@ -74,9 +74,9 @@ fn circles_are_left() {
 #[test]
 fn an_implausible_header_is_made_again() {
     let rows = random_rows(&mut Random(4), 80, 0, 1_700_000_000_000);
-    let place = Place::new(7, 30);
-    put(&place.open(), &rows).unwrap();
-    let whole = place.bytes();
+    let test_dir = TestDirectory::new(7, 30);
+    put(&test_dir.open(), &rows).unwrap();
+    let whole = test_dir.bytes();
     assert!(whole.len() > 3);
     let field = |at: usize, value: &[u8]| {
         let mut bytes = whole[1].clone();
@@ -93,12 +93,12 @@ fn an_implausible_header_is_made_again() {
         field(24, &i64::MAX.to_be_bytes()),
         field(32, &(-1i32).to_be_bytes()),
     ] {
-        let place = place.copy();
-        std::fs::write(&place.files()[1], damaged).unwrap();
-        let index = place.open();
+        let test_dir = test_dir.copy();
+        std::fs::write(&test_dir.files()[1], damaged).unwrap();
+        let index = test_dir.open();
         let from = index.recover(rows[79].offset + 1, LastStop::Clean).unwrap();
-        assert!(place.bytes() == whole[..1]);
+        assert!(test_dir.bytes() == whole[..1]);
         put(&index, &rows[rows.partition_point(|row| row.offset < from)..]).unwrap();
-        assert!(place.bytes() == whole);
+        assert!(test_dir.bytes() == whole);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{ALWAYS, Place, Row, assert_all_found, expected, find, put};
+use super::{ALWAYS, Row, TestDirectory, assert_all_found, expected, find, put};
 use crate::PROPERTY_KEYS;
 use crate::files::codec::RecordView;
 use crate::files::codec::record::{CrcCheck, Parsed, parse};
@@ -54,8 +54,8 @@ fn rows(fixture: &Path) -> Vec<Row> {
     rows
 }
 
-fn stock(fixture: &Path) -> Place {
-    Place::new(SLOTS, ENTRIES).copy_of(&fixture.join("store/index"))
+fn stock(fixture: &Path) -> TestDirectory {
+    TestDirectory::new(SLOTS, ENTRIES).copy_of(&fixture.join("store/index"))
 }
 
 #[test]
@@ -64,12 +64,12 @@ fn the_same_records_make_the_same_bytes_as_rocketmq_s() {
     for fixture in fixtures() {
         let (stock, rows) = (stock(&fixture).bytes(), rows(&fixture));
         for batch in [rows.len(), 7, 1] {
-            let place = Place::new(SLOTS, ENTRIES);
-            let index = place.open();
+            let test_dir = TestDirectory::new(SLOTS, ENTRIES);
+            let index = test_dir.open();
             for rows in rows.chunks(batch) {
                 put(&index, rows).unwrap();
             }
-            assert!(place.bytes() == stock, "{} in batches of {batch}", fixture.display());
+            assert!(test_dir.bytes() == stock, "{} in batches of {batch}", fixture.display());
         }
         files += stock.len();
     }
@@ -79,8 +79,8 @@ fn the_same_records_make_the_same_bytes_as_rocketmq_s() {
 #[test]
 fn every_key_of_rocketmq_s_files_is_found() {
     for fixture in fixtures() {
-        let (place, rows) = (stock(&fixture), rows(&fixture));
-        let index = place.open();
+        let (test_dir, rows) = (stock(&fixture), rows(&fixture));
+        let index = test_dir.open();
         assert_all_found(&index, &rows);
         assert_eq!(find(&index, &rows, "no such topic", "k", ALWAYS), [0; 0]);
         for row in &rows {
@@ -101,18 +101,18 @@ fn every_key_of_rocketmq_s_files_is_found() {
 #[test]
 fn records_put_again_change_nothing_and_complete_what_is_there() {
     for fixture in fixtures() {
-        let (place, rows) = (stock(&fixture), rows(&fixture));
-        let whole = place.bytes();
-        put(&place.open(), &rows).unwrap();
-        assert!(place.bytes() == whole, "{}", fixture.display());
+        let (test_dir, rows) = (stock(&fixture), rows(&fixture));
+        let whole = test_dir.bytes();
+        put(&test_dir.open(), &rows).unwrap();
+        assert!(test_dir.bytes() == whole, "{}", fixture.display());
 
         let last = rows.iter().rfind(|row| !row.all_keys().is_empty()).unwrap().offset;
-        let index = place.open();
+        let index = test_dir.open();
         let from = index.recover(last, LastStop::Clean).unwrap();
-        assert_eq!(place.bytes(), whole[..whole.len() - 1]);
+        assert_eq!(test_dir.bytes(), whole[..whole.len() - 1]);
         let again: Vec<_> = rows.iter().filter(|row| row.offset >= from).cloned().collect();
         put(&index, &again).unwrap();
-        assert!(place.bytes() == whole, "{} from {from}", fixture.display());
+        assert!(test_dir.bytes() == whole, "{} from {from}", fixture.display());
         assert_all_found(&index, &rows);
     }
 }
@@ -121,8 +121,8 @@ fn records_put_again_change_nothing_and_complete_what_is_there() {
 /// file. Readers add it to the begin of the new file, so the record seems to be later than it is.
 #[test]
 fn the_first_entry_of_a_file_has_the_time_of_the_file() {
-    let place = Place::new(10, 3);
-    let index = place.open();
+    let test_dir = TestDirectory::new(10, 3);
+    let index = test_dir.open();
     let row = |number: u64, time_ms: i64| Row {
         topic: "t".into(),
         unique_key: None,
@@ -136,15 +136,15 @@ fn the_first_entry_of_a_file_has_the_time_of_the_file() {
         let at = 40 + 4 * 10 + 20 * number + 12;
         i32::from_be_bytes(bytes[at..at + 4].try_into().unwrap())
     };
-    let mut bytes = place.bytes();
+    let mut bytes = test_dir.bytes();
     assert_eq!(bytes.len(), 2);
     assert_eq!([seconds(&bytes[0], 1), seconds(&bytes[0], 2)], [0, 4]);
     assert_eq!([seconds(&bytes[1], 1), seconds(&bytes[1], 2)], [0, 2]);
     // The first record is found at its own time even in a file that RocketMQ wrote.
     let at = 40 + 4 * 10 + 20 + 12;
     bytes[1][at..at + 4].copy_from_slice(&995i32.to_be_bytes());
-    std::fs::write(&place.files()[1], &bytes[1]).unwrap();
-    let index = place.open();
+    std::fs::write(&test_dir.files()[1], &bytes[1]).unwrap();
+    let index = test_dir.open();
     for row in &rows {
         let times = (row.time_ms, row.time_ms);
         let found = find(&index, &rows, "t", &row.keys, times);
@@ -156,8 +156,8 @@ fn the_first_entry_of_a_file_has_the_time_of_the_file() {
 #[test]
 fn files_of_other_settings_are_read_as_they_are() {
     for fixture in fixtures() {
-        let (mut place, rows) = (stock(&fixture), rows(&fixture));
-        let whole = place.bytes();
+        let (mut test_dir, rows) = (stock(&fixture), rows(&fixture));
+        let whole = test_dir.bytes();
         for (slots, entries) in [
             (SLOTS, 1000),
             (101, 400),
@@ -168,34 +168,34 @@ fn files_of_other_settings_are_read_as_they_are() {
             (1, 2),
             (5_000_000, 20_000_000),
         ] {
-            place.settings.slots = slots;
-            place.settings.entries = entries;
-            let index = place.open();
+            test_dir.settings.slots = slots;
+            test_dir.settings.entries = entries;
+            let index = test_dir.open();
             assert_all_found(&index, &rows);
             index.recover(u64::MAX, LastStop::PowerLost { index_timestamp_ms: i64::MAX }).unwrap();
             put(&index, &rows).unwrap();
             assert_all_found(&index, &rows);
-            assert!(place.bytes() == whole, "{} {slots} {entries}", fixture.display());
+            assert!(test_dir.bytes() == whole, "{} {slots} {entries}", fixture.display());
         }
     }
 }
 
 #[test]
 fn what_is_no_index_file_is_passed_over() {
-    let place = Place::new(SLOTS, ENTRIES);
-    let index = place.open();
+    let test_dir = TestDirectory::new(SLOTS, ENTRIES);
+    let index = test_dir.open();
     assert_eq!(index.end_offset(), None);
     assert_eq!(index.recover(1000, LastStop::Killed).unwrap(), 0);
     assert_eq!(index.force().unwrap(), None);
-    assert!(place.files().is_empty());
-    let directory = place.directory.path().join("index");
+    assert!(test_dir.files().is_empty());
+    let directory = test_dir.directory.path().join("index");
     std::fs::create_dir_all(directory.join("20991231000000000")).unwrap();
     std::fs::write(directory.join("notes.txt"), "x").unwrap();
     std::fs::write(directory.join("20991231000000001"), "").unwrap();
-    let index = place.open();
-    assert_eq!(place.files().len(), 3);
+    let index = test_dir.open();
+    assert_eq!(test_dir.files().len(), 3);
     index.recover(1000, LastStop::Clean).unwrap();
-    assert_eq!(place.files().len(), 2);
+    assert_eq!(test_dir.files().len(), 2);
     let row = Row {
         topic: "t".into(),
         unique_key: Some("u".into()),
@@ -204,6 +204,6 @@ fn what_is_no_index_file_is_passed_over() {
         time_ms: 5000,
     };
     put(&index, std::slice::from_ref(&row)).unwrap();
-    assert_all_found(&place.open(), &[row]);
-    assert!(place.files()[1].ends_with("20991231000000002"));
+    assert_all_found(&test_dir.open(), &[row]);
+    assert!(test_dir.files()[1].ends_with("20991231000000002"));
 }

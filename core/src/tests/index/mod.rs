@@ -55,13 +55,13 @@ fn put(index: &Index, rows: &[Row]) -> Result<()> {
 }
 
 /// A directory with an index on a disk that can fail.
-struct Place {
+struct TestDirectory {
     directory: tempfile::TempDir,
     disk: FaultDisk,
     settings: IndexSettings,
 }
 
-impl Place {
+impl TestDirectory {
     fn new(slots: u32, entries: u32) -> Self {
         Self {
             directory: tempfile::tempdir().unwrap(),

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::{ALWAYS, Place, Random, Row, expected, find, put, random_rows};
+use super::{ALWAYS, Random, Row, TestDirectory, expected, find, put, random_rows};
 use crate::indexes::index::{Index, LastStop};
 
 /// Compares searches with the list, for records from `least` on. Retention may have removed earlier
@@ -30,14 +30,15 @@ fn compare(index: &Index, random: &mut Random, rows: &[Row], least: u64) {
 fn random_use_is_as_a_list_has_it() {
     let mut random = Random::seeded();
     for _ in 0..15 {
-        let place = Place::new(1 + random.below(50) as u32, 2 + random.below(100) as u32);
-        let mut index = place.open();
+        let test_dir =
+            TestDirectory::new(1 + random.below(50) as u32, 2 + random.below(100) as u32);
+        let mut index = test_dir.open();
         let (mut rows, mut least): (Vec<Row>, u64) = (Vec::new(), 0);
         for _ in 0..60 {
             match random.below(12) {
                 0 => {
                     drop(index);
-                    index = place.open();
+                    index = test_dir.open();
                 }
                 1 => {
                     // The log is cut, and new records get the same positions.
@@ -80,18 +81,18 @@ fn random_use_is_as_a_list_has_it() {
 #[test]
 fn files_below_the_log_go_but_never_the_newest() {
     let rows = random_rows(&mut Random(17), 100, 0, 1_700_000_000_000);
-    let place = Place::new(7, 30);
-    let index = place.open();
+    let test_dir = TestDirectory::new(7, 30);
+    let index = test_dir.open();
     put(&index, &rows).unwrap();
-    let files = place.files();
+    let files = test_dir.files();
     assert_eq!(index.remove_before(0).unwrap(), 0);
     let least = rows[50].offset;
     let removed = index.remove_before(least).unwrap() as usize;
     assert!(removed > 1);
-    assert_eq!(place.files(), files[removed..]);
+    assert_eq!(test_dir.files(), files[removed..]);
     compare(&index, &mut Random(1), &rows, least);
     assert_eq!(index.remove_before(u64::MAX).unwrap() as usize, files.len() - removed - 1);
-    assert_eq!(place.files(), files[files.len() - 1..]);
+    assert_eq!(test_dir.files(), files[files.len() - 1..]);
     assert_eq!(index.remove_before(u64::MAX).unwrap(), 0);
 }
 
@@ -100,8 +101,8 @@ fn files_below_the_log_go_but_never_the_newest() {
 #[test]
 fn readers_see_whole_puts_beside_the_writer() {
     let rows = random_rows(&mut Random(29), 6000, 0, 1_700_000_000_000);
-    let place = Place::new(11, 800);
-    let index = place.open();
+    let test_dir = TestDirectory::new(11, 800);
+    let index = test_dir.open();
     let done = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         scope.spawn(|| {

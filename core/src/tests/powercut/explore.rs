@@ -65,10 +65,10 @@ impl Explorer {
         Self { seed, stride, counts, failures, seen }
     }
 
-    /// Tries cuts in the scripts, up to `most` states. Round 0 tries each of the extremes and one
+    /// Tries cuts in the scripts, up to `max` states. Round 0 tries each of the extremes and one
     /// random survival after each operation. Later rounds try another random one. Returns whether
-    /// there were fewer than `most` states.
-    pub(super) fn explore(&self, scripts: &[Recorded], round: u64, most: u64) -> bool {
+    /// there were fewer than `max` states.
+    pub(super) fn explore(&self, scripts: &[Recorded], round: u64, max: u64) -> bool {
         let parts = |script| (0..THREADS).map(move |part| (script, part));
         let jobs: VecDeque<_> = (0..scripts.len()).flat_map(parts).collect();
         let jobs = Mutex::new(jobs);
@@ -80,12 +80,12 @@ impl Explorer {
                         let Some((script, part)) = jobs.lock().pop_front() else {
                             return;
                         };
-                        self.walk(&scripts[script], part, round, most, root.path());
+                        self.walk(&scripts[script], part, round, max, root.path());
                     }
                 });
             }
         });
-        self.states() < most
+        self.states() < max
     }
 
     pub(super) fn states(&self) -> u64 {
@@ -98,7 +98,7 @@ impl Explorer {
     }
 
     /// Tries cuts after the operations of a script that belong to this part.
-    fn walk(&self, script: &Recorded, part: usize, round: u64, most: u64, root: &std::path::Path) {
+    fn walk(&self, script: &Recorded, part: usize, round: u64, max: u64, root: &std::path::Path) {
         let mut pending = Pending::new(&script.journal, script.owed.clone());
         for (number, step) in script.journal.steps.iter().enumerate() {
             pending.step(&step.changes, &step.promises);
@@ -114,7 +114,7 @@ impl Explorer {
             }
             let seed = mix(self.seed, &script.name, number, round);
             self.cut(script, &pending, number, Survival::Random(seed), root);
-            let enough = round > 0 && self.states() >= most;
+            let enough = round > 0 && self.states() >= max;
             if enough || self.failures.lock().contains_key(&script.name) {
                 return;
             }

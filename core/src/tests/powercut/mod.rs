@@ -98,22 +98,22 @@ fn what_was_acknowledged_survives_every_power_cut() {
     }
     let begin = Instant::now();
     let seed = super::scene::seed();
-    let most = number_of("CAIRNLOG_POWERCUT_STATES");
-    let explorer = Explorer::new(seed, if most.is_some() { 1 } else { STRIDE });
-    let most = most.unwrap_or(0);
+    let max = number_of("CAIRNLOG_POWERCUT_STATES");
+    let explorer = Explorer::new(seed, if max.is_some() { 1 } else { STRIDE });
+    let max = max.unwrap_or(0);
     let first = scripts();
-    let mut go_on = explorer.explore(&first, 0, most);
+    let mut go_on = explorer.explore(&first, 0, max);
     let mut again = Vec::new();
     if go_on {
         // The power is also cut while a store recovers from a cut, and from a cut during that.
         again = record_all_again(&first, seed, AGAIN);
         again.extend(record_all_again(&again, seed, 1));
-        go_on = explorer.explore(&again, 0, most);
+        go_on = explorer.explore(&again, 0, max);
     }
     let mut round = 1;
     while go_on {
         let before = explorer.states();
-        go_on = explorer.explore(&again, round, most) && explorer.explore(&first, round, most);
+        go_on = explorer.explore(&again, round, max) && explorer.explore(&first, round, max);
         go_on &= explorer.states() > before;
         round += 1;
     }

@@ -20,7 +20,7 @@ impl Setup {
             (Some(first), 0) => first,
             (Some(_), _) => LATER_BACKOFF,
         };
-        let jitter_ms = (delay.ms() * self.jitter_per_cent as i64 + 99) / 100;
+        let jitter_ms = (delay.ms() * self.jitter_percent as i64 + 99) / 100;
         let has_level = self.backoff.is_none() && jitter_ms == 0;
         (if has_level { Wait::Level(delay) } else { Wait::Delay(delay) }, jitter_ms)
     }
@@ -96,7 +96,7 @@ impl Run {
     pub(super) fn kill_in_reply(&mut self, nth: usize, answer: Answer, readings: u32) -> Checked {
         let has_job = |held: &&Held| {
             let attempt = &self.model.attempts[held.attempt];
-            let is_open = !attempt.is_withdrawn && !attempt.is_overdue(self.model.time.elapsed_ms);
+            let is_open = !attempt.is_revoked && !attempt.is_overdue(self.model.time.elapsed_ms);
             attempt.is_running() && is_open && !held.is_late
         };
         let held: Vec<_> = self.held.iter().filter(has_job).collect();
@@ -110,10 +110,10 @@ impl Run {
         if is_orderly {
             // The answer can have released this job and those after it.
             let running = self.model.attempts.iter_mut().filter(|it| it.is_running());
-            running.filter(|it| !it.is_withdrawn).for_each(|attempt| attempt.crash(false));
+            running.filter(|it| !it.is_revoked).for_each(|attempt| attempt.crash(false));
         }
         if stays {
-            self.model.attempts[index].tries.add(false);
+            self.model.attempts[index].failed_attempts.add(false);
         } else if self.store().recovery_report().end_offset.get() >= end {
             self.fail(index, if is_orderly { Answer::GiveUp } else { answer });
             self.observe()?;
@@ -143,7 +143,7 @@ impl Run {
     pub(super) fn fail(&mut self, index: usize, answer: Answer) {
         let (attempt, retries) = (&mut self.model.attempts[index], self.setup.retries);
         let failures = attempt.failures;
-        if attempt.is_withdrawn {
+        if attempt.is_revoked {
             attempt.release();
         } else if answer == Answer::GiveUp || failures >= retries {
             self.model.dead_letter(index);

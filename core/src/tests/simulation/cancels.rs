@@ -10,12 +10,12 @@ use crate::DelayQuery;
 
 impl Attempt {
     /// Cancels the attempt. One that runs may finish.
-    pub(super) fn withdraw(&mut self) {
+    pub(super) fn revoke(&mut self) {
         if (self.source, self.alerted) == (Source::DeadLetters, Done::No) {
             self.alerted = Done::Maybe;
         }
         if self.unsaved.take().is_some() || self.is_running() {
-            self.is_withdrawn = true;
+            self.is_revoked = true;
         } else if self.may_be_expired {
             self.state = State::Gone;
         } else if self.is_live() {
@@ -28,7 +28,7 @@ impl Model {
     /// Cancels a job that waits for its first time.
     pub(super) fn cancel(&mut self, job: usize) {
         self.free_key(job, true);
-        self.attempts.iter_mut().filter(|it| it.job == job).for_each(Attempt::withdraw);
+        self.attempts.iter_mut().filter(|it| it.job == job).for_each(Attempt::revoke);
     }
 
     /// Frees the unique key of a job if this `is_sure`, and otherwise allows the store to do so.
@@ -86,10 +86,10 @@ impl Run {
     fn cancel(&mut self, by: &str, topic: usize, name: &str, jobs: &[usize]) -> Checked {
         let count = self.caller().cancel(TOPICS[topic], name)?;
         // A run whose successor waits already can count together with it.
-        let least = jobs.iter().filter(|job| !self.model.has_successor(**job)).count() as u64;
+        let min = jobs.iter().filter(|job| !self.model.has_successor(**job)).count() as u64;
         let first = jobs.first().map(|job| self.model.describe(*job)).unwrap_or_default();
         let details = || format!("{count} for {} jobs, the first: {first}", jobs.len());
-        ensure!(count >= least, format!("cancel by {by} misses jobs"), "{}", details());
+        ensure!(count >= min, format!("cancel by {by} misses jobs"), "{}", details());
         let is_too_many = count > jobs.len() as u64;
         ensure!(!is_too_many, format!("cancel by {by} counts other jobs"), "{}", details());
         for job in jobs {
@@ -141,8 +141,8 @@ impl Run {
                 && left.clone().any(|it| !it.may_be_expired)
                 && !model.has_successor(job);
             if topic.is_none() && left.clone().next().is_some() {
-                let is_sure = left.clone().any(|it| !it.may_be_expired && !it.is_withdrawn);
-                expected = Between { least: expected.least.max(is_sure.into()), most: 1 };
+                let is_sure = left.clone().any(|it| !it.may_be_expired && !it.is_revoked);
+                expected = Between { min: expected.min.max(is_sure.into()), max: 1 };
             } else if left.clone().any(waits) {
                 expected.add(is_sure);
             }
@@ -154,8 +154,8 @@ impl Run {
                 for attempt in own.filter(|it| it.state != State::Dead) {
                     // The groups can have finished it by skipping it.
                     match attempt.may_be_expired {
-                        true => attempt.is_withdrawn = true,
-                        false => attempt.withdraw(),
+                        true => attempt.is_revoked = true,
+                        false => attempt.revoke(),
                     }
                 }
             }
@@ -175,15 +175,15 @@ impl Run {
 
     pub(super) fn purge(&mut self, topic: usize) -> Checked {
         self.caller().purge_topic(TOPICS[topic])?;
-        self.withdraw_topic(topic);
+        self.revoke_topic(topic);
         Ok(())
     }
 
-    fn withdraw_topic(&mut self, topic: usize) {
+    fn revoke_topic(&mut self, topic: usize) {
         for index in self.model.select(|_, job| job.topic == topic) {
             let attempt = &self.model.attempts[index];
             self.model.free_key(attempt.job, attempt.is_unfinished() && !attempt.may_be_expired);
-            self.model.attempts[index].withdraw();
+            self.model.attempts[index].revoke();
         }
     }
 
@@ -194,7 +194,7 @@ impl Run {
             .select(|it, job| job.topic == topic && it.state == State::Ready && !it.may_be_expired);
         let was_there = self.caller().delete_topic(name)?;
         ensure!(was_there || jobs.is_empty(), "delete_topic does not find a topic", "{name}");
-        self.withdraw_topic(topic);
+        self.revoke_topic(topic);
         self.paused.retain(|(_, paused)| *paused != Some(topic));
         self.has_priority_topic &= name != PRIORITY_TOPIC;
         let topics = self.store().topics()?;

@@ -35,9 +35,8 @@ impl Run {
     fn check_found(&self, index: usize, id: &str, look_ups: &mut LookUps) -> Checked {
         let (model, store) = (&self.model, self.store());
         let (job, text) = (&model.jobs[index], || model.describe(index));
-        let is_kept = |it: &Attempt| {
-            it.is_live() && !it.is_withdrawn && !it.may_be_expired && model.counts(it)
-        };
+        let is_kept =
+            |it: &Attempt| it.is_live() && !it.is_revoked && !it.may_be_expired && model.counts(it);
         let is_dropped =
             |it: &Attempt| it.source == Source::Topic && it.is_before(self.dropped_before);
         if !model.attempts_of(index).any(is_kept) || model.attempts_of(index).any(is_dropped) {
@@ -149,7 +148,7 @@ impl Run {
                 |it: &Attempt| it.state != State::Finished || self.model.has_ttl_passed(it);
             if attempts
                 .into_iter()
-                .any(|it| it.state == State::Gone || it.is_withdrawn && is_open(it))
+                .any(|it| it.state == State::Gone || it.is_revoked && is_open(it))
             {
                 allowed.extend([JobState::Finished, JobState::Cancelled]);
             }

@@ -23,7 +23,7 @@ impl Attempt {
     pub(super) fn needs_alert(&self) -> bool {
         (self.source, self.alerted) == (Source::DeadLetters, Done::No)
             && matches!(self.state, State::Dead | State::Finished)
-            && !self.is_withdrawn
+            && !self.is_revoked
     }
 }
 
@@ -36,7 +36,8 @@ impl Run {
         while let Some(delivery) = consumer.poll(1, Duration::ZERO)?.pop() {
             ensure!(consumer.acknowledge(&delivery), "an acknowledgement fails", "of an alert");
             let offset = delivery.message().physical_offset().get();
-            let is_it = |it: &&mut Attempt| it.place.is_some_and(|place| place.offset == offset);
+            let is_it =
+                |it: &&mut Attempt| it.position.is_some_and(|position| position.offset == offset);
             let Some(letter) = self.model.attempts.iter_mut().find(is_it) else {
                 // The group gets a dead letter again when it has moved.
                 ensure!(self.setup.keeps_jobs(), "a group gets an unknown dead letter", "{offset}");

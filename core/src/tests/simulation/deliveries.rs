@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::attempts::ERROR;
 use super::failure::{Checked, Failure, ensure};
 use super::found::{Found, source_of};
-use super::model::{Attempt, Place, Source, State, Wait};
+use super::model::{Attempt, Position, Source, State, Wait};
 use super::plan::TOPICS;
 use super::run::Run;
 use super::time::Keeps;
@@ -106,11 +106,11 @@ impl Run {
         let is_due = model.time.may_have_come(attempt.due);
         ensure!(is_due, format!("{} comes early or twice", attempt.kind()), "{}", text());
         let (offset, end) = (message.physical_offset().get(), message.end_offset().get());
-        let (place, mut expiry) = (Place { offset, end, queue: message.queue_id() }, None);
+        let (position, mut expiry) = (Position { offset, end, queue: message.queue_id() }, None);
         let mut indexes = vec![index];
         if source == Source::Topic {
             let is_right = TOPICS[job.topic] == message.topic()
-                && job.queue.is_none_or(|it| it == place.queue);
+                && job.queue.is_none_or(|it| it == position.queue);
             ensure!(is_right, "a job is in another queue", "{}", text());
             let end = job.expires.map(|span| model.time.window(attempt.due).plus(span.ms()));
             expiry = end.map(|end| model.time.deadline(end, Keeps::Either));
@@ -119,7 +119,7 @@ impl Run {
         }
         for index in indexes {
             let attempt = &mut self.model.attempts[index];
-            (attempt.state, attempt.place, attempt.expiry) = (state, Some(place), expiry);
+            (attempt.state, attempt.position, attempt.expiry) = (state, Some(position), expiry);
             attempt.since_ms = self.model.time.age_ms;
         }
         Ok(())
@@ -156,7 +156,7 @@ impl Run {
             let attempt = attempt.after_timeout(model.time.elapsed_ms);
             (attempt.group, attempt.state) == (letter.group, State::Ready)
                 && job.is(&letter.label, &letter.id)
-                && self.setup.is_killer(attempt.crashes.most)
+                && self.setup.is_killer(attempt.crashes.max)
         });
         ensure!(!killers.is_empty(), "a job is a dead letter without a cause", "{}", text());
         ensure!(error.is_some(), "a dead letter has no reason", "{}", text());

@@ -10,7 +10,7 @@ use super::found::Found;
 use super::model::State;
 use super::plan::FILLER_TOPIC;
 use super::plan::GROUPS;
-use super::retention::most_bytes;
+use super::retention::max_bytes;
 use super::run::Run;
 use crate::tests::scene::SEGMENT;
 use crate::{Message, PROPERTY_FINISHES, Status};
@@ -68,8 +68,8 @@ impl Run {
         }
         let waits = |state| matches!(state, State::Scheduled | State::Dead);
         let kept = copy.max_offset().get() - copy.min_offset().get();
-        let most = most_bytes(&self.model, |attempt| waits(attempt.state));
-        ensure!(kept <= most, "a full disk stays full", "{kept} bytes, and not {most}");
+        let max = max_bytes(&self.model, |attempt| waits(attempt.state));
+        ensure!(kept <= max, "a full disk stays full", "{kept} bytes, and not {max}");
         drop((workers, readers));
         copy.close()?;
 

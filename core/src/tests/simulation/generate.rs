@@ -143,7 +143,7 @@ const THEMES: &[&[Make]] = &[
         |_| Op::Retain(Rule::Expired),
         any,
     ],
-    // Withdrawals in files that are deleted.
+    // Revocations in files that are deleted.
     &[
         |it| Op::Append(it.job()),
         |it| Op::Append(it.job()),

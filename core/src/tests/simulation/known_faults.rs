@@ -37,10 +37,10 @@ impl Run {
     }
 
     /// A suspect that was cancelled while it ran lets less urgent jobs overtake once.
-    pub(super) fn has_withdrawn_suspect(&self, group: usize) -> bool {
-        let all = self.model.attempts.iter().filter(|it| it.group == group && it.is_withdrawn);
+    pub(super) fn has_revoked_suspect(&self, group: usize) -> bool {
+        let all = self.model.attempts.iter().filter(|it| it.group == group && it.is_revoked);
         all.map(|it| it.after_timeout(self.model.time.elapsed_ms))
-            .any(|it| self.setup.is_suspect(it.crashes.most))
+            .any(|it| self.setup.is_suspect(it.crashes.max))
     }
 
     /// If the queues and the job table of a plain log are both rebuilt, and the log has no record

@@ -108,7 +108,7 @@ pub(super) enum Source {
 
 /// The record that has put an attempt into its queue. Retention can have copied it since.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct Position {
     pub(super) offset: u64,
     pub(super) end: u64,
     pub(super) queue: i32,
@@ -162,19 +162,19 @@ pub(super) enum State {
 /// A number that is known to be within these limits, both included.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Between {
-    pub(super) least: usize,
-    pub(super) most: usize,
+    pub(super) min: usize,
+    pub(super) max: usize,
 }
 
 impl Between {
     /// Adds one if it `is_sure`, and otherwise one or nothing.
     pub(super) fn add(&mut self, is_sure: bool) {
-        self.least += usize::from(is_sure);
-        self.most += 1;
+        self.min += usize::from(is_sure);
+        self.max += 1;
     }
 
     pub(super) fn contains(self, count: u64) -> bool {
-        (self.least as u64..=self.most as u64).contains(&count)
+        (self.min as u64..=self.max as u64).contains(&count)
     }
 }
 
@@ -187,13 +187,13 @@ pub(super) struct Attempt {
     /// `reconsume_times`. 0 for a dead letter.
     pub(super) failures: i32,
     /// How often it has failed in an orderly queue, which appends no retries.
-    pub(super) tries: Between,
+    pub(super) failed_attempts: Between,
     pub(super) source: Source,
     pub(super) state: State,
     pub(super) wait: Wait,
     pub(super) due: Deadline,
     /// `None` until it is in its queue.
-    pub(super) place: Option<Place>,
+    pub(super) position: Option<Position>,
     /// The end of its TTL.
     pub(super) expiry: Option<Deadline>,
     /// Whether a worker has got it. Then it does not expire.
@@ -209,7 +209,7 @@ pub(super) struct Attempt {
     /// Whether its group has not begun, and would get it from the retry topic of the other.
     pub(super) is_adoptable: bool,
     /// Whether the job was cancelled or purged while this attempt ran, or before its end was saved.
-    pub(super) is_withdrawn: bool,
+    pub(super) is_revoked: bool,
     /// The state to which a power failure can set it back, because its end is not durable.
     pub(super) unsaved: Option<State>,
     /// The [`Time::age_ms`] at which it became ready or dead.
@@ -231,7 +231,7 @@ impl Attempt {
 
     /// Whether its record is before a physical offset.
     pub(super) fn is_before(&self, offset: u64) -> bool {
-        self.place.is_some_and(|place| place.offset < offset)
+        self.position.is_some_and(|position| position.offset < offset)
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -253,7 +253,7 @@ impl Attempt {
 
     /// Takes the job from its worker.
     pub(super) fn release(&mut self) {
-        self.state = if self.is_withdrawn { State::Cancelled } else { State::Ready };
+        self.state = if self.is_revoked { State::Cancelled } else { State::Ready };
     }
 
     /// Takes the job from its worker, which has died or let it time out if this `is_sure`.
@@ -266,7 +266,7 @@ impl Attempt {
 
     pub(super) fn finish(&mut self) {
         let before = if self.state == State::Dead { State::Dead } else { State::Ready };
-        (self.state, self.unsaved) = (State::Finished, (!self.is_withdrawn).then_some(before));
+        (self.state, self.unsaved) = (State::Finished, (!self.is_revoked).then_some(before));
     }
 
     /// The attempt as the next poll finds it.
@@ -327,12 +327,12 @@ impl Model {
             job,
             group,
             failures: 0,
-            tries: Between::default(),
+            failed_attempts: Between::default(),
             source: Source::Topic,
             state: State::Scheduled,
             wait,
             due: self.time.deadline(due, wait.keeps()),
-            place: None,
+            position: None,
             expiry: None,
             taken: Done::No,
             may_be_expired: false,
@@ -341,7 +341,7 @@ impl Model {
             crashes: Between::default(),
             is_started: true,
             is_adoptable: false,
-            is_withdrawn: false,
+            is_revoked: false,
             unsaved: None,
             since_ms: self.time.age_ms,
         }
@@ -353,7 +353,7 @@ impl Model {
         let Attempt { job, group, crashes, .. } = self.attempts[index];
         let mut next = self.new_attempt(job, group, wait, due);
         (next.source, next.failures) = (Source::Retries, failures);
-        (next.deliveries.most, next.crashes.most) = (1, crashes.most);
+        (next.deliveries.max, next.crashes.max) = (1, crashes.max);
         self.attempts.push(next);
     }
 
@@ -482,13 +482,13 @@ impl Model {
     }
 
     /// Whether a job holds its unique key, or the next run of its series back. `None` if the store
-    /// may choose: it was finished before, or its last attempts are withdrawn or may be expired.
+    /// may choose: it was finished before, or its last attempts are revoked or may be expired.
     pub(super) fn is_unfinished(&self, job: usize) -> Option<bool> {
         let mut left = self.attempts_of(job).filter(|it| it.is_unfinished() && self.counts(it));
         if left.clone().next().is_none() {
             return Some(false);
         }
-        (!self.jobs[job].was_finished && left.any(|it| !it.is_withdrawn && !it.may_be_expired))
+        (!self.jobs[job].was_finished && left.any(|it| !it.is_revoked && !it.may_be_expired))
             .then_some(true)
     }
 

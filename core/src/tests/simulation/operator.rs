@@ -38,7 +38,7 @@ impl Run {
         let skipped = model.select(|it, job| {
             (it.group, job.topic, it.source, it.state)
                 == (group, topic, Source::Topic, State::Ready)
-                && it.place.is_some_and(|place| place.queue == queue)
+                && it.position.is_some_and(|position| position.queue == queue)
         });
         skipped.iter().for_each(|index| model.attempts[*index].finish());
         // Moved jobs count as the beginning of the queue.

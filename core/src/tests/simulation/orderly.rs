@@ -18,7 +18,7 @@ pub(super) struct Pause {
     queue: Queue,
     worker: usize,
     least_until_ms: i64,
-    most_until_ms: i64,
+    max_until_ms: i64,
 }
 
 impl Setup {
@@ -30,13 +30,13 @@ impl Setup {
 impl Model {
     fn queue_of(&self, attempt: &Attempt) -> Queue {
         let topic = (attempt.source == Source::Topic).then(|| self.jobs[attempt.job].topic);
-        (topic, attempt.place.map(|place| place.queue))
+        (topic, attempt.position.map(|position| position.queue))
     }
 
     /// Whether the first attempt comes before the second in one queue of one group.
     fn is_ahead(&self, one: &Attempt, other: &Attempt) -> bool {
         (one.group, self.queue_of(one)) == (other.group, self.queue_of(other))
-            && other.place.is_some_and(|place| one.is_before(place.offset))
+            && other.position.is_some_and(|position| one.is_before(position.offset))
     }
 }
 
@@ -45,12 +45,12 @@ impl Run {
     /// count that the store may have forgotten.
     pub(super) fn is_held_up(&self, attempt: &Attempt, sure: bool) -> bool {
         let (model, queue) = (&self.model, self.model.queue_of(attempt));
-        let until_ms = |it: &Pause| if sure { it.least_until_ms } else { it.most_until_ms };
+        let until_ms = |it: &Pause| if sure { it.least_until_ms } else { it.max_until_ms };
         let pauses = |it: &Pause| it.queue == queue && model.time.elapsed_ms < until_ms(it);
         // A pause ends with the job that has caused it.
-        let waits = |it: &Attempt| it.is_unfinished() && !it.is_withdrawn && !it.may_be_expired;
+        let waits = |it: &Attempt| it.is_unfinished() && !it.is_revoked && !it.may_be_expired;
         let has_failed =
-            |it: Attempt| model.queue_of(&it) == queue && it.tries.least > 0 && waits(&it);
+            |it: Attempt| model.queue_of(&it) == queue && it.failed_attempts.min > 0 && waits(&it);
         let has_cause = || !sure || self.polled(attempt.group).any(|(_, it)| has_failed(it));
         let runs = |it: Attempt| it.is_running() && model.queue_of(&it) == queue;
         self.is_paused(attempt.group, model.jobs[attempt.job].topic)
@@ -67,11 +67,11 @@ impl Run {
         is_first: bool,
     ) -> Checked {
         let text = || self.model.describe(attempt.job);
-        let tries = (delivery.reconsume_times() - attempt.failures).cast_unsigned();
+        let failed_attempts = (delivery.reconsume_times() - attempt.failures).cast_unsigned();
         ensure!(
-            attempt.tries.contains(tries.into()),
+            attempt.failed_attempts.contains(failed_attempts.into()),
             "a job has wrong tries",
-            "{tries} {}",
+            "{failed_attempts} {}",
             text()
         );
         if self.setup.is_orderly(attempt.group) {
@@ -114,9 +114,9 @@ impl Run {
     pub(super) fn fail_in_order(&mut self, held: &Held, answer: Answer) {
         let (delay, jitter) = match (answer, self.setup.backoff, held.delivery.reconsume_times()) {
             (Answer::RetryAfter(delay), ..) => (delay, 0),
-            (_, None, _) => (SUSPEND, self.setup.jitter_per_cent),
-            (_, Some(first), 0) => (first, self.setup.jitter_per_cent),
-            _ => (LATER_BACKOFF, self.setup.jitter_per_cent),
+            (_, None, _) => (SUSPEND, self.setup.jitter_percent),
+            (_, Some(first), 0) => (first, self.setup.jitter_percent),
+            _ => (LATER_BACKOFF, self.setup.jitter_percent),
         };
         self.release_later(held);
         let least_until_ms = self.model.time.elapsed_ms + delay.ms();
@@ -124,10 +124,10 @@ impl Run {
             queue: self.model.queue_of(&self.model.attempts[held.attempt]),
             worker: held.worker,
             least_until_ms,
-            most_until_ms: least_until_ms + (delay.ms() * jitter as i64 + 99) / 100,
+            max_until_ms: least_until_ms + (delay.ms() * jitter as i64 + 99) / 100,
         });
         let attempt = &mut self.model.attempts[held.attempt];
-        attempt.tries.add(true);
+        attempt.failed_attempts.add(true);
         attempt.release();
     }
 

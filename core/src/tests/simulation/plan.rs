@@ -127,7 +127,7 @@ with_defaults! {
         retries: i32 = 2,
         /// The first of two `retry_delays`. Without one, retries wait in delay levels.
         backoff: Option<Span> = Some(Span::Secs(15)),
-        jitter_per_cent: usize = 0,
+        jitter_percent: usize = 0,
         /// `group_rate`.
         rate: Option<(usize, Span)> = None,
         /// `group_max_in_flight` of the first, second and third worker of each group.
@@ -422,8 +422,8 @@ impl Op {
             Self::Every(series) => series.simpler().into_iter().map(Self::Every).collect(),
             Self::CancelId(_) => vec![Self::CancelId(0)],
             Self::Begin(topic, _) => vec![Self::Begin(topic, 0)],
-            Self::Poll(worker, most) => {
-                vec![Self::Poll(group_of(worker), most), Self::Poll(worker, 1)]
+            Self::Poll(worker, max) => {
+                vec![Self::Poll(group_of(worker), max), Self::Poll(worker, 1)]
             }
             Self::Reply(nth, answer) => {
                 vec![Self::Reply(0, answer), Self::Reply(nth, Answer::Acknowledge)]

@@ -36,7 +36,7 @@ impl Setup {
             .flat_map(|first| [*first, LATER_BACKOFF])
             .map(Span::duration)
             .collect();
-        options.retry_jitter_per_cent = self.jitter_per_cent;
+        options.retry_jitter_per_cent = self.jitter_percent;
         if self.is_orderly(group_of(worker)) {
             options.order = ConsumeOrder::Orderly;
         }
@@ -146,17 +146,17 @@ impl Run {
     }
 
     /// Returns how many jobs the worker has got.
-    pub(super) fn poll(&mut self, worker: usize, most: usize) -> Checked<usize> {
+    pub(super) fn poll(&mut self, worker: usize, max: usize) -> Checked<usize> {
         self.join(worker)?;
         self.store().dispatch_all()?;
         if self.may_wait_for_suspect() {
             self.drains_until_ms = self.model.time.elapsed_ms + DRAIN.ms();
         }
         let consumer = self.workers[worker].as_ref().expect("it has joined");
-        let deliveries = consumer.poll(most, Duration::ZERO)?;
+        let deliveries = consumer.poll(max, Duration::ZERO)?;
         self.observe()?;
         let (count, limit) = (deliveries.len(), self.setup.max_per_poll);
-        let is_within = count <= most && (limit == 0 || count <= limit);
+        let is_within = count <= max && (limit == 0 || count <= limit);
         ensure!(is_within, "a poll returns too many jobs", "{count}");
         if count == 0 {
             self.check_idle(worker)?;
@@ -182,7 +182,7 @@ impl Run {
     fn is_at_limit(&self, group: usize, sure: bool) -> bool {
         let limits = self.members(group).map(|worker| self.setup.in_flight[worker / 2]);
         let running = self.polled(group).filter(|(_, it)| it.is_running()).count();
-        let is_full = limits.filter(|most| *most > 0).any(|most| running >= most);
+        let is_full = limits.filter(|max| *max > 0).any(|max| running >= max);
         is_full
             || self.setup.rate.is_some_and(|(count, period)| {
                 let from_ms = self.model.time.elapsed_ms - period.ms();
@@ -199,8 +199,8 @@ impl Run {
     fn may_wait_for_suspect(&self) -> bool {
         let all = || (0..GROUPS.len()).flat_map(|group| self.polled(group));
         let may_come =
-            |it: &Attempt| it.is_unfinished() || it.is_withdrawn || it.state == State::Gone;
-        all().any(|(_, it)| may_come(&it) && self.setup.is_suspect(it.crashes.most))
+            |it: &Attempt| it.is_unfinished() || it.is_revoked || it.state == State::Gone;
+        all().any(|(_, it)| may_come(&it) && self.setup.is_suspect(it.crashes.max))
             // The poll can meet the suspect before it notices the timeout of another job.
             && self.model.attempts.iter().any(Attempt::is_running)
     }
@@ -236,7 +236,7 @@ impl Run {
             return Ok(());
         };
         let job = self.model.describe(ready.job);
-        Err(match self.setup.is_killer(ready.crashes.least) {
+        Err(match self.setup.is_killer(ready.crashes.min) {
             true => Failure::new("a job that kills its workers is no dead letter", job),
             false => Failure::new("a worker idles while a job is ready", job),
         })
@@ -251,9 +251,9 @@ impl Run {
             .filter(|(index, it)| it.state == State::Ready && found.is(model, *index));
         // After a power failure, a job can be ready beside its dead letter that was retried.
         let offset = delivery.message().physical_offset().get();
-        let is_other = |it: &Attempt| it.place.is_none_or(|place| place.offset != offset);
+        let is_other = |it: &Attempt| it.position.is_none_or(|position| position.offset != offset);
         let (index, mut attempt) = meant
-            .min_by_key(|(_, it)| (is_other(it), it.may_be_expired, it.crashes.least))
+            .min_by_key(|(_, it)| (is_other(it), it.may_be_expired, it.crashes.min))
             .ok_or_else(|| found.unexpected(model, "a poll"))?;
         self.check_delivery(worker, &attempt, &delivery)?;
         self.check_order(worker, (&attempt, &delivery), is_first)?;
@@ -261,13 +261,13 @@ impl Run {
         let until_ms = self.setup.deadline_ms(worker, elapsed_ms, self.setup.timeout);
         (attempt.state, attempt.is_started) = (State::Running { worker, until_ms }, true);
         attempt.deliveries.add(true);
-        // If it was skipped when it was cancelled, it has not been withdrawn.
-        attempt.is_withdrawn &= !std::mem::take(&mut attempt.may_be_expired);
+        // If it was skipped when it was cancelled, it has not been revoked.
+        attempt.is_revoked &= !std::mem::take(&mut attempt.may_be_expired);
         if attempt.taken != Done::Yes {
             attempt.taken = Done::Unsaved;
         }
         let queue =
-            (attempt.source, model.jobs[attempt.job].topic, attempt.place.map(|it| it.queue));
+            (attempt.source, model.jobs[attempt.job].topic, attempt.position.map(|it| it.queue));
         self.transcript.note(Seen::Delivery(index, queue));
         self.keep_properties(&delivery);
         self.model.attempts[index] = attempt;
@@ -293,23 +293,23 @@ impl Run {
         ensure!(setup.wants(worker, job), "a worker gets a job of another filter", "{}", text());
         if delivery.is_redelivery() {
             // A group saves how far it has delivered, and not which jobs a filter has passed.
-            let may_be = attempt.deliveries.most > 0 || setup.filters();
+            let may_be = attempt.deliveries.max > 0 || setup.filters();
             ensure!(may_be, "a first delivery is a redelivery", "{}", text());
         } else {
-            ensure!(attempt.deliveries.least == 0, "a redelivery is not marked", "{}", text());
+            ensure!(attempt.deliveries.min == 0, "a redelivery is not marked", "{}", text());
         }
         ensure!(!self.is_at_limit(group, true), "a group exceeds its limits", "{}", text());
-        let is_killer = setup.is_killer(attempt.crashes.least);
+        let is_killer = setup.is_killer(attempt.crashes.min);
         ensure!(!is_killer, "a job that kills its workers comes again", "{}", text());
         for (_, other) in self.polled(group) {
             let both = || format!("{}\n{}", text(), model.describe(other.job));
-            let has_suspect = setup.is_suspect(attempt.crashes.least.max(other.crashes.least));
+            let has_suspect = setup.is_suspect(attempt.crashes.min.max(other.crashes.min));
             ensure!(!(other.is_running() && has_suspect), "a suspect is not alone", "{}", both());
             let overtakes = self.is_for(worker, &other)
                 && model.jobs[other.job].priority > job.priority
-                && !setup.is_suspect(other.crashes.most.max(attempt.crashes.most))
+                && !setup.is_suspect(other.crashes.max.max(attempt.crashes.max))
                 && !self.is_held_up(&other, false)
-                && !self.has_withdrawn_suspect(group);
+                && !self.has_revoked_suspect(group);
             ensure!(!overtakes, "a job overtakes a more urgent one", "{}", both());
         }
         Ok(())

@@ -19,22 +19,26 @@ impl Run {
     pub(super) fn check_released(
         &self,
         rule: Rule,
-        (least, mut most): (u64, u64),
+        (min, mut max): (u64, u64),
         end: u64,
         deleted: u64,
     ) -> Checked {
         if matches!(rule, Rule::Expired | Rule::Round) {
             // Copies make the log larger, which can release more files.
-            most = most.max(self.released_by_size());
+            max = max.max(self.released_by_size());
         }
         let kind = match rule {
             Rule::Consumed => "remove_consumed deletes an unread message",
             _ => "retention deletes a file too early",
         };
-        let min = self.start();
-        ensure!(min <= most.max(min - deleted), kind, "up to {min}, but only {most} is released");
+        let start = self.start();
+        ensure!(
+            start <= max.max(start - deleted),
+            kind,
+            "up to {start}, but only {max} is released"
+        );
         self.check_copies(end, deleted)?;
-        self.check_dense(least.min(end.saturating_sub(1)) / SEGMENT * SEGMENT)
+        self.check_dense(min.min(end.saturating_sub(1)) / SEGMENT * SEGMENT)
     }
 
     /// The physical offsets up to which a rule surely releases the log, and up to which it may.
@@ -47,8 +51,8 @@ impl Run {
                 self.fill(0)?;
                 let first = |stays: fn(&Self, &Attempt) -> bool| {
                     let kept = self.model.attempts.iter().filter(|it| !it.is_before(start));
-                    let places = kept.filter(|it| stays(self, it)).filter_map(|it| it.place);
-                    places.map(|place| place.offset).min().unwrap_or(end)
+                    let positions = kept.filter(|it| stays(self, it)).filter_map(|it| it.position);
+                    positions.map(|position| position.offset).min().unwrap_or(end)
                 };
                 (first(Self::may_be_unread), first(Self::is_unread))
             }
@@ -85,7 +89,7 @@ impl Run {
 
     /// Whether the group of an attempt has a position in the queue of its record.
     fn has_position(&self, attempt: &Attempt) -> bool {
-        let (model, queue) = (&self.model, attempt.place.map(|place| place.queue));
+        let (model, queue) = (&self.model, attempt.position.map(|position| position.queue));
         let own = (attempt.group, model.jobs[attempt.job].topic);
         let mut committed = model.committed.iter().filter(|it| (it.0, it.1) == own).peekable();
         model.begun.contains(&own)
@@ -94,7 +98,7 @@ impl Run {
 
     fn is_unread(&self, attempt: &Attempt) -> bool {
         let model = &self.model;
-        let waits = |it: &Attempt| it.is_live() && !it.is_withdrawn && !it.may_be_expired;
+        let waits = |it: &Attempt| it.is_live() && !it.is_revoked && !it.may_be_expired;
         let mut first = model.attempts_of(attempt.job).filter(|it| it.source == Source::Topic);
         match attempt.source {
             Source::Topic => waits(attempt) && (self.has_position(attempt) || first.all(waits)),

@@ -108,8 +108,9 @@ impl Run {
             let doubt = |done| if done == Done::Unsaved { Done::Maybe } else { done };
             (attempt.taken, attempt.alerted) = (doubt(last.taken), doubt(last.alerted));
             attempt.deliveries = last.deliveries;
-            (attempt.tries.least, attempt.tries.most) = (0, last.tries.most);
-            if attempt.place.take_if(|place| place.end > end).is_some() {
+            (attempt.failed_attempts.min, attempt.failed_attempts.max) =
+                (0, last.failed_attempts.max);
+            if attempt.position.take_if(|position| position.end > end).is_some() {
                 (attempt.expiry, attempt.alerted) = (None, Done::No);
                 attempt.taken = if attempt.taken == Done::No { Done::No } else { Done::Maybe };
             }
@@ -130,7 +131,7 @@ impl Run {
     fn recover_states(&mut self, before: &Model, after: &Model, end: u64) -> Checked {
         let allows = |index: usize, state: State| {
             let attempt = &after.attempts[index];
-            let is_in_queue = attempt.place.is_some_and(|place| place.end <= end);
+            let is_in_queue = attempt.position.is_some_and(|position| position.end <= end);
             let both = before.attempts.get(index).into_iter().chain([attempt]);
             let had = both.flat_map(|it| [it.audited(), it.unsaved]).any(|it| it == Some(state));
             match state {
@@ -166,9 +167,9 @@ impl Run {
                 && attempt.taken != Done::Yes
                 && self.model.has_ttl_passed(attempt);
             let attempt = &mut self.model.attempts[index];
-            if may_be_expired && (!attempt.is_withdrawn || attempt.may_be_expired) {
+            if may_be_expired && (!attempt.is_revoked || attempt.may_be_expired) {
                 attempt.state = State::Ready;
-            } else if attempt.is_withdrawn || attempt.is_live() || index >= before.attempts.len() {
+            } else if attempt.is_revoked || attempt.is_live() || index >= before.attempts.len() {
                 attempt.state = State::Gone;
             }
         }
@@ -180,7 +181,7 @@ impl Run {
     fn check_kept(&self, before: &Model, after: &Model, in_retention: bool) -> Checked {
         let is_owed = |it: &&Attempt| {
             let may_go = it.is_before(self.dropped_before) || in_retention && self.may_delete(it);
-            let may_be_cancelled = it.is_withdrawn && it.may_be_expired;
+            let may_be_cancelled = it.is_revoked && it.may_be_expired;
             it.audited().is_some() && !it.is_adoptable && !may_go && !may_be_cancelled
         };
         for attempt @ Attempt { job, group, .. } in before.attempts.iter().filter(is_owed) {
@@ -231,8 +232,8 @@ impl Run {
         for attempt in &mut model.attempts {
             attempt.deliveries.add(false);
             attempt.crashes.add(false);
-            attempt.crashes.least = 0;
-            attempt.is_withdrawn &= !attempt.is_live() || attempt.may_be_expired;
+            attempt.crashes.min = 0;
+            attempt.is_revoked &= !attempt.is_live() || attempt.may_be_expired;
         }
         model.transactions.iter_mut().for_each(|open| open.may_be_delivered = true);
         model.save();

@@ -36,7 +36,7 @@ pub(super) fn remove(store: &Store, rule: Rule) -> crate::Result<RemovedFiles> {
 }
 
 /// The log has at most twice the size of these attempts, keys and transactions, plus two files.
-pub(super) fn most_bytes(model: &Model, is_kept: impl Fn(&Attempt) -> bool) -> u64 {
+pub(super) fn max_bytes(model: &Model, is_kept: impl Fn(&Attempt) -> bool) -> u64 {
     let kept = model.attempts.iter().filter(|attempt| is_kept(attempt));
     let jobs = kept.map(|it| model.jobs[it.job].size_bytes + RECORD_BYTES).sum::<u64>();
     let others = (model.claims().count() + model.transactions.len()) as u64 * RECORD_BYTES;
@@ -46,7 +46,7 @@ pub(super) fn most_bytes(model: &Model, is_kept: impl Fn(&Attempt) -> bool) -> u
 impl Model {
     /// After a running job has moved, the ready ones that moved before it can be redeliveries.
     pub(super) fn doubt_first_deliveries(&mut self) {
-        let was_delivered = |it: &&Attempt| it.is_unfinished() && it.deliveries.most > 0;
+        let was_delivered = |it: &&Attempt| it.is_unfinished() && it.deliveries.max > 0;
         let groups: Vec<_> =
             self.attempts.iter().filter(was_delivered).map(|it| it.group).collect();
         let own = self.attempts.iter_mut().filter(|it| groups.contains(&it.group));
@@ -142,16 +142,15 @@ impl Run {
         self.end_step();
         self.retain(Rule::Round)?;
         let model = &self.model;
-        let is_orderly = |it: &Attempt| self.setup.is_orderly(it.group) && it.place.is_some();
-        let cannot_move = |it: &Attempt| {
-            it.is_running() && it.is_withdrawn || it.is_unfinished() && is_orderly(it)
-        };
+        let is_orderly = |it: &Attempt| self.setup.is_orderly(it.group) && it.position.is_some();
+        let cannot_move =
+            |it: &Attempt| it.is_running() && it.is_revoked || it.is_unfinished() && is_orderly(it);
         if !self.setup.keeps_jobs() || !self.frees_files || model.attempts.iter().any(cannot_move) {
             return Ok(());
         }
-        let most = most_bytes(model, |it| it.is_live() && model.counts(it));
+        let max = max_bytes(model, |it| it.is_live() && model.counts(it));
         let kept = self.end() - self.start();
-        ensure!(kept <= most, "the log does not shrink", "{kept} bytes, and not {most}");
+        ensure!(kept <= max, "the log does not shrink", "{kept} bytes, and not {max}");
         Ok(())
     }
 }

@@ -95,7 +95,7 @@ impl Run {
         let mut run = Self::new(setup, ops, frees_files)?;
         // Jitter is random.
         run.transcript.is_open =
-            setup.runs_twice && setup.keeps_jobs() && setup.jitter_per_cent == 0;
+            setup.runs_twice && setup.keeps_jobs() && setup.jitter_percent == 0;
         for (index, op) in ops.iter().enumerate() {
             (*step, run.transcript.step) = (index, index);
             let loses_answer = index > 0 && ops[index - 1] == Op::LoseAnswer;
@@ -159,7 +159,7 @@ impl Run {
             Op::Begin(topic, level) => self.begin(topic, level)?,
             Op::Commit(nth) => self.end_transaction(nth, true)?,
             Op::Rollback(nth) => self.end_transaction(nth, false)?,
-            Op::Poll(worker, most) => drop(self.poll(worker, most)?),
+            Op::Poll(worker, max) => drop(self.poll(worker, max)?),
             Op::Reply(nth, answer) => self.reply(nth, answer)?,
             Op::KillInReply(nth, answer, readings) => self.kill_in_reply(nth, answer, readings)?,
             Op::Work(worker, answer) => self.work(worker, answer)?,

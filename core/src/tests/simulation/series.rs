@@ -65,12 +65,12 @@ impl Run {
         }
         // One call may be slow, for example the first after the clock was set.
         let jobs = self.model.waiting().map(|it| &self.model.jobs[it.job]);
-        let most = MAX_READS + 4 * jobs.filter(|job| job.has_key(series.key)).count() as u64;
-        if reads > most {
+        let max = MAX_READS + 4 * jobs.filter(|job| job.has_key(series.key)).count() as u64;
+        if reads > max {
             let before = RECORDS_READ.get();
             every(self)?;
             let reads = RECORDS_READ.get() - before;
-            ensure!(reads <= most, "every reads the jobs of other keys", "{reads} records");
+            ensure!(reads <= max, "every reads the jobs of other keys", "{reads} records");
         }
         Ok(())
     }

@@ -154,7 +154,9 @@ impl Run {
 
     pub(super) fn delete_jobs(&mut self, group: usize, nth: usize, set: Set) -> Checked {
         let (topic, elapsed_ms) = (SUBSCRIPTIONS[group][nth], self.model.time.elapsed_ms);
-        let is_open = |it: &Attempt| it.is_overdue(elapsed_ms) || it.tries.least < it.tries.most;
+        let is_open = |it: &Attempt| {
+            it.is_overdue(elapsed_ms) || it.failed_attempts.min < it.failed_attempts.max
+        };
         if !self.model.select(|it, _| it.group == group && is_open(it)).is_empty() {
             // The model does not know which jobs are ready, or have failed.
             return Ok(());
@@ -173,7 +175,7 @@ impl Run {
             return Ok(());
         }
         let queued = self.model.select(|it, job| {
-            let has_failed = it.failures > 0 || it.tries.least > 0;
+            let has_failed = it.failures > 0 || it.failed_attempts.min > 0;
             (it.group, job.topic) == (group, topic)
                 && match it.state {
                     State::Ready => set == Set::Ready || set == Set::Retrying && has_failed,
@@ -187,7 +189,7 @@ impl Run {
             self.promised = self.end();
             match self.model.attempts[index] {
                 Attempt { source: Source::Topic, job, .. } => self.model.cancel(job),
-                _ => self.model.attempts[index].withdraw(),
+                _ => self.model.attempts[index].revoke(),
             }
         }
         for index in queued {

@@ -182,7 +182,7 @@ impl Generator {
             timeout: if self.percent(50) { self.span() } else { self.pick(&[Secs(0), Secs(900)]) },
             retries: self.pick(&[0, 1, 2, 3]),
             backoff: self.percent(60).then(|| self.span()),
-            jitter_per_cent: self.pick(&[0, 0, 20, 100]),
+            jitter_percent: self.pick(&[0, 0, 20, 100]),
             rate: self
                 .percent(20)
                 .then(|| (self.pick(&[1, 2, 5]), self.pick(&[Secs(1), Secs(60), Hours(1)]))),

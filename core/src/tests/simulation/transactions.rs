@@ -50,7 +50,7 @@ impl Run {
         };
         let job = self.model.add_job(job, wait, self.model.due_after(wait));
         for attempt in self.model.attempts.iter_mut().filter(|it| it.job == job) {
-            attempt.deliveries.most = usize::from(may_be_delivered);
+            attempt.deliveries.max = usize::from(may_be_delivered);
         }
         Ok(())
     }

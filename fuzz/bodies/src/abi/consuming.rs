@@ -76,8 +76,8 @@ pub(super) fn open(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn poll(world: &mut World, input: &mut Input<'_>) {
     let consumer = world.consumers.pick(input);
-    let (most, wait) = (input.number() as usize, wait_ms(input));
-    keep(world, input, |out, error| call!(cairn_consumer_poll, consumer, most, wait, out, error));
+    let (max, wait) = (input.number() as usize, wait_ms(input));
+    keep(world, input, |out, error| call!(cairn_consumer_poll, consumer, max, wait, out, error));
 }
 
 /// Acknowledges or retries a delivery. It may be any message of any batch.
@@ -153,7 +153,7 @@ pub(super) fn push(world: &mut World, input: &mut Input<'_>) {
     let options = world.consumer_options.pick(input);
     let callback = (input.u8() < 240).then_some(consume as _);
     let threads = input.pick(&[0, 1, 2, 1025, usize::MAX]);
-    let most = input.number() as usize;
+    let max = input.number() as usize;
     let mut made = Made::new(input);
     let error = world.out_error(input);
     let out = made.out();
@@ -165,7 +165,7 @@ pub(super) fn push(world: &mut World, input: &mut Input<'_>) {
         callback,
         null_mut(),
         threads,
-        most,
+        max,
         out,
         error,
     );

@@ -73,9 +73,9 @@ pub(super) fn query_key(world: &mut World, input: &mut Input<'_>) {
     let store = world.stores.pick(input);
     let (topic, key) = (world.arena.name(input), world.arena.text(input));
     let (begin, end) = (input.i64(), input.i64());
-    let most = input.number() as usize;
+    let max = input.number() as usize;
     keep(world, input, |out, error| {
-        call!(cairn_store_query_key, store, topic, key, begin, end, most, out, error)
+        call!(cairn_store_query_key, store, topic, key, begin, end, max, out, error)
     });
 }
 
@@ -165,8 +165,8 @@ pub(super) fn tail_open(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn tail_next(world: &mut World, input: &mut Input<'_>) {
     let tail = world.tails.pick(input);
-    let (most, wait) = (input.number() as usize, wait_ms(input));
-    keep(world, input, |out, error| call!(cairn_tail_next, tail, most, wait, out, error));
+    let (max, wait) = (input.number() as usize, wait_ms(input));
+    keep(world, input, |out, error| call!(cairn_tail_next, tail, max, wait, out, error));
     let _ = call!(cairn_tail_offset, tail);
 }
 

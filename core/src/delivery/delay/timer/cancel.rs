@@ -26,7 +26,7 @@ pub(crate) fn cancel(
 ) -> Result<u64> {
     let mut found = table.with_key(Some(topic), key)?;
     found.extend(with_id(writer, table, (topic, key), series_by)?);
-    // To withdraw a retry would cancel its job in the other groups, too.
+    // To revoke a retry would cancel its job in the other groups, too.
     found.retain(|job| !job.is_level || !is_retry_topic(topic));
     found.sort_unstable_by_key(|job| job.offset);
     found.dedup();

@@ -87,6 +87,6 @@ impl Format {
     }
 }
 
-pub(super) fn place(writer: &Writer) -> (&dyn Disk, &Path) {
+pub(super) fn disk_and_path(writer: &Writer) -> (&dyn Disk, &Path) {
     (writer.log.queue().disk(), &writer.disk_limit.store_path)
 }

@@ -20,7 +20,7 @@ fn stage(writer: &Writer, table: &mut Table, _now_ms: i64) -> Result<Option<Stag
     if table.summary.level_change == 0 {
         return Ok(None);
     }
-    let (disk, store) = table.levels.queues.place();
+    let (disk, store) = table.levels.queues.disk_and_path();
     let offsets = DelayOffsets::load(Arc::clone(disk), store)?;
     // Each message before these ends is in the table afterwards, and none can end meanwhile.
     let ends = writer.topics.next_offsets(SCHEDULE_TOPIC);

@@ -137,7 +137,7 @@ pub(super) fn close(writer: &Writer) -> Result<()> {
         if writer.log.is_copy() {
             return Ok(());
         }
-        let clock = writer.jumps.hold();
+        let clock = writer.clock_steps.hold();
         table.follow_clock_in_memory(&clock)?;
         FORMATS
             .map(|format| format.write_if_stale(writer, table, clock.now_ms))

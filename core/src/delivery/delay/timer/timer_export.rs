@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use super::export::{Format, Staged, place};
+use super::export::{Format, Staged, disk_and_path};
 use super::timer_log::{self, DEFAULT_FILE_BYTES, TimerLog, TimerUnit};
 use crate::files::codec::java_hash;
 use crate::files::state::{TimerCheck, TimerExport};
@@ -33,7 +33,7 @@ pub(super) const FORMAT: Format = Format { interval_ms: |_| LEAST_INTERVAL_MS, s
 
 /// The next export. `None` if the last one is exact, or if the timer has never had a record.
 fn stage(writer: &Writer, table: &mut Table, now_ms: i64) -> Result<Option<Staged>> {
-    let ((disk, store), first_ms) = (place(writer), table.first_due_ms()?);
+    let ((disk, store), first_ms) = (disk_and_path(writer), table.first_due_ms()?);
     let now_ms = timer_interval(now_ms);
     let first_slot_ms = first_ms.map_or(now_ms, |due_ms| timer_interval(due_ms.saturating_sub(1)));
     let read_ms = first_slot_ms.clamp(now_ms - OWN_SLOT_MS, now_ms);
@@ -56,7 +56,7 @@ fn stage(writer: &Writer, table: &mut Table, now_ms: i64) -> Result<Option<Stage
 }
 
 fn write(writer: &Writer, snapshot: &TableSnapshot, read_ms: i64, now_ms: i64) -> Result<()> {
-    let ((disk, store), summary) = (place(writer), &snapshot.summary);
+    let ((disk, store), summary) = (disk_and_path(writer), &snapshot.summary);
     let (mut check, path) = (TimerCheck::read(disk, store)?, store.join(TIMER_LOG_DIRECTORY));
     // A broker starts only with files of the size that its settings name.
     let file_bytes = match check.export().map(|last| last.file_bytes).filter(|bytes| *bytes > 0) {

@@ -109,7 +109,7 @@ impl JobSource<'_> {
     fn with_table<T>(&self, mut work: impl FnMut(&mut Table) -> Result<T>) -> Result<T> {
         self.jobs.with(|table| {
             if self.jobs.parts.access == Access::Read {
-                table.follow_clock_in_memory(&self.jobs.parts.jumps.hold())?;
+                table.follow_clock_in_memory(&self.jobs.parts.clock_steps.hold())?;
             }
             work(table)
         })
@@ -190,12 +190,11 @@ impl JobSource<'_> {
                 .message_at(offset)?
                 .filter(|it| part.is_none_or(|part| selection.has(part, it)));
             let locate = |message: MessageView| -> Result<_> {
-                let is_withdrawn = self.jobs.is_withdrawn(&message.record())?;
-                let job = self.locate(positions, selection.group, &message, (state, is_withdrawn));
+                let is_revoked = self.jobs.is_revoked(&message.record())?;
+                let job = self.locate(positions, selection.group, &message, (state, is_revoked));
                 let job = Located { topic: selection.topic.to_owned(), ..job };
-                // A job that is withdrawn while it runs still finishes.
-                Ok((!is_withdrawn || state == JobState::Running)
-                    .then(|| (job, message.size_bytes())))
+                // A job that is revoked while it runs still finishes.
+                Ok((!is_revoked || state == JobState::Running).then(|| (job, message.size_bytes())))
             };
             page.take(message.map(locate).transpose()?.flatten());
         }
@@ -242,19 +241,19 @@ impl JobSource<'_> {
         positions: &impl Positions,
         group: &str,
         message: &MessageView,
-        (state, is_withdrawn): (JobState, bool),
+        (state, is_revoked): (JobState, bool),
     ) -> Located {
         let (topic, offset) = (message.topic(), message.queue_offset().get());
-        let Attempts { tries, errors, crashes, running } =
+        let Attempts { failed_attempts, errors, crashes, running } =
             positions.attempts(group, &topic, message.queue_id(), offset);
         let running = running.filter(|_| state == JobState::Running);
-        let jumps = &self.jobs.parts.jumps;
+        let clock_steps = &self.jobs.parts.clock_steps;
         Located {
-            is_withdrawn,
-            tries,
+            is_revoked,
+            failed_attempts,
             errors,
             crashes: crashes.into(),
-            running: running.map(|(process, since)| (process, jumps.wall_ms_at(since))),
+            running: running.map(|(process, since)| (process, clock_steps.wall_ms_at(since))),
             ..plain((group, &topic), message, state)
         }
     }
@@ -279,8 +278,8 @@ impl JobSource<'_> {
                     plain((group, &goes_to), &message, state)
                 }
                 _ => {
-                    let is_withdrawn = table.is_withdrawn(&message.record())?;
-                    self.locate(positions, group, &message, (state, is_withdrawn))
+                    let is_revoked = table.is_revoked(&message.record())?;
+                    self.locate(positions, group, &message, (state, is_revoked))
                 }
             }))
         })
@@ -314,8 +313,8 @@ fn plain((group, topic): (&str, &str), message: &MessageView, state: JobState) -
         topic: first_topic(group, topic, message),
         state,
         due_ms: queued_ms(message),
-        is_withdrawn: false,
-        tries: 0,
+        is_revoked: false,
+        failed_attempts: 0,
         errors: Vec::new(),
         crashes: 0,
         running: None,

@@ -61,9 +61,9 @@ pub(crate) struct Located {
     pub(crate) topic: String,
     pub(crate) state: JobState,
     pub(crate) due_ms: i64,
-    pub(crate) is_withdrawn: bool,
+    pub(crate) is_revoked: bool,
     /// The failed attempts in an orderly queue, and their errors.
-    pub(crate) tries: i32,
+    pub(crate) failed_attempts: i32,
     pub(crate) errors: Vec<JobError>,
     pub(crate) crashes: u32,
     /// The process that runs it, and since when.
@@ -92,7 +92,8 @@ impl Located {
         self.errors.into_iter().for_each(|error| errors::add(&mut errors, error));
         let last = errors.last().filter(|_| has_error);
         // The dead letter of an orderly queue has the number of attempts only in its error.
-        let attempts = u32::try_from(message.reconsume_times().saturating_add(self.tries));
+        let attempts =
+            u32::try_from(message.reconsume_times().saturating_add(self.failed_attempts));
         let attempts = attempts.unwrap_or(0).max(last.map_or(0, |last| last.attempt));
         let schedule =
             message.property(PROPERTY_EVERY).filter(|_| self.state == JobState::Scheduled);
@@ -108,7 +109,7 @@ impl Located {
             errors,
             process: self.running.map(|(process, _)| process),
             running_since_ms: self.running.map(|(_, since_ms)| since_ms),
-            cancelled: self.is_withdrawn || self.state == JobState::Cancelled,
+            cancelled: self.is_revoked || self.state == JobState::Cancelled,
             message,
         }))
     }

@@ -37,8 +37,8 @@ impl JobSource<'_> {
         for (queue_id, range) in contents.ranges(&retry_topic) {
             let done = positions.consumed(group, &retry_topic, queue_id).done;
             let copies = contents.messages(&retry_topic, queue_id, without([range], &done));
-            self.for_each(copies, |copy, is_withdrawn| {
-                if !is_withdrawn
+            self.for_each(copies, |copy, is_revoked| {
+                if !is_revoked
                     && is_moved_unfailed(copy)
                     && first_topic(group, &retry_topic, copy) == topic
                     && !self.has_original(topic, copy)

@@ -82,15 +82,19 @@ impl Positions for SavedPositions {
         let is_consumed =
             self.is_open && !self.offsets.processes(group, topic, queue_id).is_empty();
         let running = without(is_consumed.then_some(0..ahead.delivered), &done);
-        let failed = ahead.attempts.iter().filter(|(_, tries)| *tries > 0).map(|(at, _)| *at);
+        let failed = ahead
+            .attempts
+            .iter()
+            .filter(|(_, failed_attempts)| *failed_attempts > 0)
+            .map(|(at, _)| *at);
         Consumed { running, done, failed: failed.collect() }
     }
 
     fn attempts(&self, group: &str, topic: &str, queue_id: i32, offset: u64) -> Attempts {
         let ahead = self.offsets.ahead(group, topic, queue_id);
         let of = |list: &[(u64, i32)]| list.iter().find(|it| it.0 == offset).map_or(0, |it| it.1);
-        let (tries, crashes) = (of(&ahead.attempts), saved_count(of(&ahead.crashes)));
-        Attempts { tries, crashes, ..Attempts::default() }
+        let (failed_attempts, crashes) = (of(&ahead.attempts), saved_count(of(&ahead.crashes)));
+        Attempts { failed_attempts, crashes, ..Attempts::default() }
     }
 }
 

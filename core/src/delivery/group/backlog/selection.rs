@@ -94,8 +94,8 @@ impl<'a> Selection<'a> {
                     (JobSet::Retrying, false) if source.jobs.parts.access == Access::Read => {}
                     (_, true) => ranges = without(ranges, &running),
                     (_, false) => {
-                        let withdrawn = source.jobs.withdrawn_in(&topic, queue_id)?;
-                        ranges = without(without(ranges, &running), &withdrawn);
+                        let revoked = source.jobs.revoked_in(&topic, queue_id)?;
+                        ranges = without(without(ranges, &running), &revoked);
                     }
                 }
                 parts.push(Part { topic: topic.clone(), queue_id, ranges, is_mixed, failed });
@@ -104,7 +104,7 @@ impl<'a> Selection<'a> {
         Ok((contents, parts))
     }
 
-    /// Whether a message of a part is selected, unless it is withdrawn.
+    /// Whether a message of a part is selected, unless it is revoked.
     pub(super) fn has(&self, part: &Part, message: &MessageView) -> bool {
         let has_failed =
             || message.reconsume_times() > 0 || part.failed.contains(&message.queue_offset().get());
@@ -134,7 +134,7 @@ impl<'a> Selection<'a> {
         let found = self.can_wait_for(goes_to).then(|| find_at(source.log, row.offset)).flatten();
         let is_of_topic = |it: &MessageView| first_topic(self.group, goes_to, it) == self.topic;
         match found.filter(|it| goes_to == self.topic || is_of_topic(it)) {
-            Some(message) if !table.is_withdrawn(&message.record())? => Ok(Some(message)),
+            Some(message) if !table.is_revoked(&message.record())? => Ok(Some(message)),
             _ => Ok(None),
         }
     }
@@ -157,9 +157,9 @@ impl<'a> Selection<'a> {
             };
             if part.is_mixed {
                 let messages = contents.messages(topic, queue_id, part.ranges.clone());
-                source.for_each(messages, |message, is_withdrawn| {
+                source.for_each(messages, |message, is_revoked| {
                     let offset = message.queue_offset().get();
-                    if !is_withdrawn && self.has(part, message) {
+                    if !is_revoked && self.has(part, message) {
                         count += skip(offset..offset + 1);
                     }
                     Ok(())
@@ -168,7 +168,7 @@ impl<'a> Selection<'a> {
             }
             count += part.ranges.iter().cloned().map(skip).sum::<u64>();
             if let Some(last) = part.ranges.last().filter(|_| self.set == JobSet::Ready) {
-                // The offset of the group must also pass what is deleted or withdrawn.
+                // The offset of the group must also pass what is deleted or revoked.
                 skip(0..last.end);
             }
         }

@@ -11,7 +11,7 @@ fn holder() -> Holder {
         due: None,
         is_listener: false,
         in_flight: None,
-        lease: None,
+        admission: None,
         is_prefetched: false,
         is_started: true,
     }
@@ -24,7 +24,7 @@ fn each_member_takes_the_highest_priority_first() {
     world.queues = vec![vec![Message::default(); 4], vec![Message::default(); 2]];
     let take = |world: &mut World, id| {
         while world.begin_read(id) && world.end_read(id, 1) != Some(1) {}
-        world.members[&id].in_hand.last().unwrap().queue
+        world.members[&id].unacknowledged.last().unwrap().queue
     };
     let [one, other] = members;
     assert_eq!([one, other, other, one].map(|id| take(&mut world, id)), [1, 1, 0, 0]);
@@ -39,12 +39,12 @@ fn each_thread_looks_at_all_queues() {
     let id = world.join(2, ConsumeOrder::Concurrent, false);
     let mut seen = [Vec::new(), Vec::new()];
     for number in world.group.round(id, world.now) {
-        for places in &mut seen {
+        for queue_indexes in &mut seen {
             let Next::Turn(turn) = world.group.next_turn(id, number, Purpose::Poll, world.now)
             else {
                 panic!()
             };
-            places.push(turn.place);
+            queue_indexes.push(turn.queue_index);
             let read = Read { epoch: turn.epoch, range: 0..0, found: Vec::new() };
             world.group.end_turn(id, &turn, &read, world.now);
         }
@@ -113,12 +113,12 @@ fn a_full_member_goes_on_when_a_message_of_any_queue_is_overdue() {
     world.poll(other);
     world.queues[0] = vec![Message::default()];
     world.wait(full);
-    assert_eq!(world.members[&full].in_hand.len(), MAX_IN_FLIGHT);
+    assert_eq!(world.members[&full].unacknowledged.len(), MAX_IN_FLIGHT);
     let later = world.now + TIMEOUT * 2 / 3;
     assert_eq!(world.group.next_change(full, later), Some(world.now + TIMEOUT));
     world.now += TIMEOUT;
     world.wait(full);
-    assert_eq!(world.members[&full].in_hand.len(), MAX_IN_FLIGHT + 1);
+    assert_eq!(world.members[&full].unacknowledged.len(), MAX_IN_FLIGHT + 1);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::types::jobs::JobError;
 #[derive(Debug, Default)]
 pub(crate) struct Attempts {
     /// How often it has failed in an orderly queue, and why.
-    pub(crate) tries: i32,
+    pub(crate) failed_attempts: i32,
     pub(crate) errors: Vec<JobError>,
     pub(crate) crashes: u16,
     /// The process that runs it, and since when.
@@ -23,9 +23,9 @@ impl Position {
         offset: u64,
         process_of: impl Fn(MemberId) -> Option<u32>,
     ) -> Attempts {
-        let holder = self.in_hand.get(offset).map(|message| &message.holder);
+        let holder = self.unacknowledged.get(offset).map(|message| &message.holder);
         Attempts {
-            tries: self.attempts_of(&(offset..offset + 1)),
+            failed_attempts: self.attempts_of(&(offset..offset + 1)),
             errors: self.errors_of(offset).to_vec(),
             crashes: self.history.crashes_of(offset).map_or(0, |crashes| crashes.count),
             running: holder.and_then(|holder| Some((process_of(holder.member)?, holder.since))),
@@ -42,7 +42,10 @@ impl Position {
         &self,
         member: MemberId,
     ) -> impl Iterator<Item = u64> {
-        self.in_hand.iter().filter(move |(_, it)| it.holder.member == member).map(|(at, _)| at)
+        self.unacknowledged
+            .iter()
+            .filter(move |(_, it)| it.holder.member == member)
+            .map(|(at, _)| at)
     }
 
     pub(in crate::delivery::group) fn errors_of(&self, offset: u64) -> &[JobError] {

@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use super::{InterestId, Position, Waiting};
+use super::{InterestId, Position, ReadyRange};
 
 impl Position {
     /// Lets messages wait for another member, in one range with those before them if possible.
-    pub(super) fn keep(&mut self, start: u64, kept: Waiting) {
+    pub(super) fn keep(&mut self, start: u64, kept: ReadyRange) {
         let before = self.waiting.range_mut(..start).next_back().map(|(_, range)| range);
         match before.filter(|it| it.end == start && it.is_kept && it.passed_by == kept.passed_by) {
             Some(before) => before.end = kept.end,

@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
-use super::{InHand, MemberId, Position, Waiting};
+use super::{MemberId, Position, ReadyRange, Unacknowledged};
 
-impl InHand {
+impl Unacknowledged {
     fn is_prefetched_by(&self, member: MemberId, epoch: u32) -> bool {
         self.holder.is_prefetched && self.is_of(member, epoch)
     }
@@ -18,12 +18,13 @@ impl Position {
         (offset, epoch): (u64, u32),
         (now, due): (Instant, Option<Instant>),
     ) {
-        let message = self.in_hand.get_mut(offset).filter(|it| it.is_prefetched_by(member, epoch));
-        let Some(InHand { holder, .. }) = message else {
+        let message =
+            self.unacknowledged.get_mut(offset).filter(|it| it.is_prefetched_by(member, epoch));
+        let Some(Unacknowledged { holder, .. }) = message else {
             return;
         };
         (holder.is_prefetched, holder.since, holder.due) = (false, now, due);
-        holder.lease.iter().for_each(|lease| lease.extend(due));
+        holder.admission.iter().for_each(|admission| admission.extend(due));
         self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
         if holder.counts_crashes() {
             self.save_crashes();
@@ -37,10 +38,10 @@ impl Position {
         (offset, epoch): (u64, u32),
         is_started: bool,
     ) -> bool {
-        let message = self.in_hand.get_mut(offset).filter(|it| it.is_of(member, epoch));
-        let Some(InHand { holder, .. }) = message else { return false };
+        let message = self.unacknowledged.get_mut(offset).filter(|it| it.is_of(member, epoch));
+        let Some(Unacknowledged { holder, .. }) = message else { return false };
         holder.is_started = is_started;
-        if holder.lease.is_some() {
+        if holder.admission.is_some() {
             self.save_crashes();
         }
         true
@@ -56,9 +57,9 @@ impl Position {
         // The queue offset of the last one that was revoked.
         let mut later = None;
         for offset in offsets.rev() {
-            let is_held = |it: &InHand| it.is_prefetched_by(member, epoch);
-            let message = self.in_hand.remove_if(offset, is_held);
-            let Some(InHand { end, .. }) = message.filter(|it| it.end > self.stored) else {
+            let is_held = |it: &Unacknowledged| it.is_prefetched_by(member, epoch);
+            let message = self.unacknowledged.remove_if(offset, is_held);
+            let Some(Unacknowledged { end, .. }) = message.filter(|it| it.end > self.stored) else {
                 continue;
             };
             if self.history.delivered == end {
@@ -66,7 +67,8 @@ impl Position {
             }
             // Neighbours form one range, because a read ends with its range.
             let joined = later.filter(|it| *it == end).and_then(|it| self.waiting.remove(&it));
-            self.waiting.insert(offset, joined.unwrap_or(Waiting { end, ..Waiting::default() }));
+            self.waiting
+                .insert(offset, joined.unwrap_or(ReadyRange { end, ..ReadyRange::default() }));
             self.looked.values_mut().for_each(|looked| *looked = (*looked).min(offset));
             later = Some(offset);
         }

@@ -17,7 +17,7 @@ impl Position {
         offset: u64,
         epoch: u32,
     ) -> bool {
-        let message = self.in_hand.get_mut(offset).filter(|it| it.is_of(member, epoch));
+        let message = self.unacknowledged.get_mut(offset).filter(|it| it.is_of(member, epoch));
         message.map(|message| message.goes_back = true).is_some()
     }
 
@@ -25,7 +25,7 @@ impl Position {
     /// Returns their queue offsets and epochs.
     pub(in crate::delivery::group) fn begin_returns(&mut self, now: Instant) -> Vec<(u64, u32)> {
         let mut overdue = Vec::new();
-        for (offset, message) in self.in_hand.iter_mut() {
+        for (offset, message) in self.unacknowledged.iter_mut() {
             if message.holder.is_listener && message.is_due(now) {
                 message.goes_back = true;
                 overdue.push((offset, message.epoch));
@@ -54,12 +54,14 @@ impl Position {
     ) {
         if self.is_after_seek(epoch) && arrived {
             // The member may have left meanwhile. Then the message waits for another one.
-            let in_hand = self.in_hand.remove(offset).map(|message| message.end);
-            let end = in_hand.or_else(|| Some(self.waiting.remove(&offset)?.end));
+            let unacknowledged = self.unacknowledged.remove(offset).map(|message| message.end);
+            let end = unacknowledged.or_else(|| Some(self.waiting.remove(&offset)?.end));
             if let Some(end) = end {
                 self.save_done(offset..end);
             }
-        } else if let Some(message) = self.in_hand.get_mut(offset).filter(|it| it.epoch == epoch) {
+        } else if let Some(message) =
+            self.unacknowledged.get_mut(offset).filter(|it| it.epoch == epoch)
+        {
             message.goes_back = false;
             self.overdue_from = [self.overdue_from, message.holder.due].into_iter().flatten().min();
         }

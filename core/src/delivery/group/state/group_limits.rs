@@ -36,7 +36,7 @@ impl GroupState {
     pub(super) fn choose_limits(&mut self) {
         let wants = self.members.values().map(|member| &member.wants);
         let limits = wants.clone().map(|wants| wants.group_max_in_flight);
-        self.limits.max_in_flight = limits.filter(|most| *most > 0).min();
+        self.limits.max_in_flight = limits.filter(|max| *max > 0).min();
         let rates = wants.filter_map(|wants| wants.group_rate);
         self.limits.rate =
             rates.min_by(|one, other| one.per_second().total_cmp(&other.per_second()));
@@ -45,7 +45,7 @@ impl GroupState {
     /// How many more unacknowledged messages the group can have.
     pub(super) fn room(&self) -> usize {
         let in_flight = || self.queues.iter().map(|queue| queue.position.in_flight()).sum();
-        self.limits.max_in_flight.map_or(usize::MAX, |most| most.saturating_sub(in_flight()))
+        self.limits.max_in_flight.map_or(usize::MAX, |max| max.saturating_sub(in_flight()))
     }
 
     /// How many messages the group may deliver now. `None` while a thread reads a queue, because it
@@ -66,13 +66,13 @@ impl GroupState {
     /// Saves the window after a read of a queue. Skipped messages do not count towards the rate.
     pub(in crate::delivery::group) fn save_window(
         &mut self,
-        place: usize,
+        queue_index: usize,
         skipped: usize,
         (now, wall_ms): (Instant, u64),
     ) {
         self.limits.window.remove(skipped);
         self.generation += u64::from(skipped > 0);
-        if let Some(queue) = self.queues.get_mut(place) {
+        if let Some(queue) = self.queues.get_mut(queue_index) {
             queue.position.save_recent(self.limits.window.to_save(now, wall_ms));
         }
     }

@@ -21,7 +21,7 @@ impl GroupState {
     pub(super) fn link_moved(&mut self) -> BTreeSet<usize> {
         let links = self.queues.iter().enumerate().filter_map(|(moved, queue)| {
             let (topic, queue_id) = queue.source()?;
-            Some((self.place(&(topic.to_owned(), queue_id))?, moved))
+            Some((self.queue_index(&(topic.to_owned(), queue_id))?, moved))
         });
         let links: Vec<_> = links.collect();
         for (source, moved) in &links {
@@ -55,25 +55,26 @@ impl GroupState {
         // A message can move again and again.
         self.forwards.values_mut().filter(|(at, _)| *at == from).for_each(|to| *to = copy);
         self.forwards.insert(from, copy);
-        let positions = |place: usize| self.queues.get(place).map(|queue| &queue.position);
-        self.forwards.retain(|_, ((place, offset, _), _)| {
-            positions(*place).is_some_and(|at| at.state(*offset) == MessageState::Running)
+        let positions =
+            |queue_index: usize| self.queues.get(queue_index).map(|queue| &queue.position);
+        self.forwards.retain(|_, ((queue_index, offset, _), _)| {
+            positions(*queue_index).is_some_and(|at| at.state(*offset) == MessageState::Running)
         });
     }
 
     /// Gives the holder of a running message its copy in a queue that the group knows.
     pub(in crate::delivery::group) fn move_running(
         &mut self,
-        (place, offset): (usize, u64),
+        (queue_index, offset): (usize, u64),
         (queue, copy): (&QueueKey, &AppendResult),
     ) {
-        let Some(to) = self.place(queue) else { return };
-        let taken = self.change(place, |from| from.hand_over(offset));
+        let Some(to) = self.queue_index(queue) else { return };
+        let taken = self.change(queue_index, |from| from.hand_over(offset));
         let Some((epoch, held)) = taken.flatten() else { return };
         let copy_offset = copy.queue_offset.get();
         if let Some(copy_epoch) = self.change(to, |to| to.take_over(copy_offset, held)) {
             let copy = ((to, copy_offset, copy_epoch), copy.physical_offset);
-            self.forward((place, offset, epoch), copy);
+            self.forward((queue_index, offset, epoch), copy);
         }
     }
 }

@@ -37,8 +37,8 @@ impl GroupState {
         })
     }
 
-    pub(in crate::delivery::group) fn is_held_up(&self, place: usize) -> bool {
-        self.queues.get(place).is_some_and(|queue| queue.paused_until.is_some())
+    pub(in crate::delivery::group) fn is_held_up(&self, queue_index: usize) -> bool {
+        self.queues.get(queue_index).is_some_and(|queue| queue.paused_until.is_some())
     }
 
     /// The indexes of the orderly queues that wait for the next attempt of a message.
@@ -63,7 +63,7 @@ impl GroupState {
         for queue in self.queues.iter_mut().filter(|queue| queue.key.0 == topic) {
             (queue.position, queue.is_removed) = (Position::default(), true);
         }
-        self.places.retain(|(known, _), _| known != topic);
+        self.queue_indexes.retain(|(known, _), _| known != topic);
         for former in &mut self.former {
             former.interests.remove(topic);
             former.topics.remove(topic);

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use super::{GroupState, Level, Member, QueueKey, Step};
 use crate::delivery::filter::Filter;
-use crate::delivery::group::isolation::{Lease, Refusal};
+use crate::delivery::group::isolation::{Admission, Refusal};
 use crate::delivery::group::options::ConsumeOrder;
 use crate::delivery::group::position::{InterestId, MemberId, Position, Read, Taken};
 use crate::runtime::error::Error;
@@ -24,7 +24,7 @@ pub(in crate::delivery::group) enum Purpose {
 #[derive(Debug)]
 pub(in crate::delivery::group) struct Turn {
     /// The index of the queue in [`GroupState::queues`].
-    pub(in crate::delivery::group) place: usize,
+    pub(in crate::delivery::group) queue_index: usize,
     pub(in crate::delivery::group) key: Arc<QueueKey>,
     pub(in crate::delivery::group) filter: Filter,
     /// The filters of [`GroupState::keep_for`], unless `filter` wants all. It is one of them.
@@ -37,8 +37,8 @@ pub(in crate::delivery::group) struct Turn {
     pub(in crate::delivery::group) free: Range<u64>,
     /// How many messages the member may take.
     pub(in crate::delivery::group) room: usize,
-    /// With a lease, the member must take no message after `free`, because it can be a suspect.
-    pub(in crate::delivery::group) lease: Option<Arc<Lease>>,
+    /// If admitted, the member must take no message after `free`, because it can be a suspect.
+    pub(in crate::delivery::group) admission: Option<Arc<Admission>>,
 }
 
 /// The result of [`GroupState::next_turn`].
@@ -63,10 +63,10 @@ impl Member {
             Some(later) => turn.free.end = later,
             None => {}
         }
-        turn.lease = limit.process.admit(is_suspect, self.due(now), now);
+        turn.admission = limit.process.admit(is_suspect, self.due(now), now);
         let earlier = self.refusal.take();
-        self.refusal = turn.lease.is_none().then(|| Refusal::after(earlier, now));
-        turn.lease.is_some()
+        self.refusal = turn.admission.is_none().then(|| Refusal::after(earlier, now));
+        turn.admission.is_some()
     }
 }
 
@@ -88,7 +88,7 @@ impl GroupState {
         let levels = self.members.get(&member).into_iter().flat_map(|member| &member.levels);
         let steps = |(priority, level): (&Reverse<i32>, &Level)| {
             let (priority, turn) = (*priority, level.turn);
-            (turn..turn + level.places.len()).map(move |number| (priority, number))
+            (turn..turn + level.queue_indexes.len()).map(move |number| (priority, number))
         };
         levels.flat_map(steps).collect()
     }
@@ -107,15 +107,17 @@ impl GroupState {
         }
         let Some(state) = self.members.get_mut(&member) else { return Next::Nothing };
         let Some(level) = state.levels.get_mut(&step.0) else { return Next::Nothing };
-        let number = step.1 % level.places.len().max(1);
-        let Some(place) = level.places.get(number).copied() else { return Next::Nothing };
+        let number = step.1 % level.queue_indexes.len().max(1);
+        let Some(queue_index) = level.queue_indexes.get(number).copied() else {
+            return Next::Nothing;
+        };
         level.turn = number + 1;
-        let Some(moved) = self.queues.get(place).and_then(|queue| queue.moved) else {
-            return self.turn_at(member, place, purpose, now);
+        let Some(moved) = self.queues.get(queue_index).and_then(|queue| queue.moved) else {
+            return self.turn_at(member, queue_index, purpose, now);
         };
         match self.turn_at(member, moved, purpose, now) {
-            Next::Turn(turn) => Next::Turn(Turn { source: Some(place), ..turn }),
-            Next::Nothing if self.is_full(moved) => self.turn_at(member, place, purpose, now),
+            Next::Turn(turn) => Next::Turn(Turn { source: Some(queue_index), ..turn }),
+            Next::Nothing if self.is_full(moved) => self.turn_at(member, queue_index, purpose, now),
             waits => waits,
         }
     }
@@ -132,7 +134,7 @@ impl GroupState {
     pub(in crate::delivery::group) fn turn_at(
         &mut self,
         member: MemberId,
-        place: usize,
+        queue_index: usize,
         purpose: Purpose,
         now: Instant,
     ) -> Next {
@@ -141,7 +143,7 @@ impl GroupState {
         }
         let Some(allowed) = self.allowed(now) else { return Next::Busy };
         let (Some(state), Some(queue)) =
-            (self.members.get_mut(&member), self.queues.get_mut(place))
+            (self.members.get_mut(&member), self.queues.get_mut(queue_index))
         else {
             return Next::Nothing;
         };
@@ -168,7 +170,8 @@ impl GroupState {
             room = room.min(limits.room()).min(limits.allowed(now));
         }
         room = room.min(allowed);
-        let waits = state.wants.order == ConsumeOrder::Orderly && queue.position.is_in_hand();
+        let waits =
+            state.wants.order == ConsumeOrder::Orderly && queue.position.has_unacknowledged();
         if room == 0 || waits || queue.paused_until.is_some_and(|until| until > now) {
             return Next::Nothing;
         }
@@ -185,7 +188,7 @@ impl GroupState {
         }
         let kept_for = self.filters.get(&queue.key.0).filter(|_| !filter.is_all());
         let mut turn = Turn {
-            place,
+            queue_index,
             key: Arc::clone(&queue.key),
             filter: filter.clone(),
             kept_for: kept_for.cloned().unwrap_or_default(),
@@ -195,7 +198,7 @@ impl GroupState {
             epoch: queue.position.epoch(),
             free,
             room,
-            lease: None,
+            admission: None,
         };
         if !state.isolate(&mut turn, &queue.position, now) {
             return Next::Nothing;
@@ -216,13 +219,13 @@ impl GroupState {
         read: &Read,
         now: Instant,
     ) -> Vec<Option<Taken>> {
-        let Some(queue) = self.queues.get_mut(turn.place) else { return Vec::new() };
+        let Some(queue) = self.queues.get_mut(turn.queue_index) else { return Vec::new() };
         queue.is_being_read = false;
         queue.error = None;
         let Some(state) = self.members.get_mut(&member) else {
             return vec![None; read.found.len()];
         };
-        let mut holder = state.holder(member, turn.lease.clone(), now);
+        let mut holder = state.holder(member, turn.admission.clone(), now);
         if turn.purpose == Purpose::Prefetch {
             (holder.is_prefetched, holder.due) = (true, None);
         }
@@ -253,7 +256,7 @@ impl GroupState {
         if let Some(limits) = member.and_then(|member| member.limits.as_mut()) {
             limits.is_reading = false;
         }
-        if let Some(queue) = self.queues.get_mut(turn.place) {
+        if let Some(queue) = self.queues.get_mut(turn.queue_index) {
             queue.is_being_read = false;
             queue.error = Some(error);
             queue.paused_until = Some(until);

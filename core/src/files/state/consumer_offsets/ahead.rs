@@ -110,8 +110,8 @@ impl AheadTable {
 
     pub(super) fn encode(&self, notes: &mut Map<String, Value>) {
         let runs = [(DONE, &self.done, MAX_SAVED_RUNS), (DELIVERED, &self.delivered, usize::MAX)];
-        for (name, lists, most) in runs.into_iter().filter(|(_, lists, _)| !lists.is_empty()) {
-            notes.insert(name.to_owned(), first_of_each(lists, most));
+        for (name, lists, max) in runs.into_iter().filter(|(_, lists, _)| !lists.is_empty()) {
+            notes.insert(name.to_owned(), first_of_each(lists, max));
         }
         for (name, lists) in COUNTS.iter().zip(&self.counts).filter(|(_, it)| !it.is_empty()) {
             notes.insert((*name).to_owned(), first_of_each(lists, MAX_SAVED_COUNTS));
@@ -154,12 +154,12 @@ fn joined(mut runs: Vec<(u64, u64)>, within: Range<u64>) -> Vec<(u64, u64)> {
     joined
 }
 
-/// The lists of all queues as JSON, with at most `most` items together. Only the longest lists lose
+/// The lists of all queues as JSON, with at most `max` items together. Only the longest lists lose
 /// items, at their ends.
-fn first_of_each<T: Copy + Into<Value>>(lists: &ByQueue<(u64, T)>, most: usize) -> Value {
+fn first_of_each<T: Copy + Into<Value>>(lists: &ByQueue<(u64, T)>, max: usize) -> Value {
     let mut lengths: Vec<_> = lists.values().flat_map(BTreeMap::values).map(Vec::len).collect();
     lengths.sort_unstable();
-    let (mut room, mut longest) = (most, 0);
+    let (mut room, mut longest) = (max, 0);
     for (index, length) in lengths.iter().enumerate() {
         let kept = (*length).min(room / (lengths.len() - index));
         (room, longest) = (room - kept, kept);
@@ -186,10 +186,10 @@ mod tests {
         let queues =
             BTreeMap::from([9, 1, 6].map(|length| (length, vec![(1, 2); length as usize])));
         let lists: ByQueue<(u64, u64)> = BTreeMap::from([("t@g".to_owned(), queues)]);
-        for (most, expected) in [(16, [1, 6, 9]), (15, [1, 6, 8]), (8, [1, 3, 3])] {
+        for (max, expected) in [(16, [1, 6, 9]), (15, [1, 6, 8]), (8, [1, 3, 3])] {
             let saved: ByQueue<(u64, u64)> =
-                serde_json::from_value(first_of_each(&lists, most)).unwrap();
-            assert!(saved["t@g"].values().map(Vec::len).eq(expected), "{most}: {saved:?}");
+                serde_json::from_value(first_of_each(&lists, max)).unwrap();
+            assert!(saved["t@g"].values().map(Vec::len).eq(expected), "{max}: {saved:?}");
         }
     }
 }

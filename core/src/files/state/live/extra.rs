@@ -1,4 +1,4 @@
-//! The blocks that only some positions need. Each has its kind and the place of its position.
+//! The blocks that only some positions need. Each has its kind and the index of its position.
 //!
 //! Older versions skip these blocks by their length, and then redeliver more messages. No extra
 //! block has the length of a done block, which has no word for a kind.
@@ -157,10 +157,10 @@ impl LivePosition {
         }
         let block = table.reserve(length)?;
         block.set(KIND_AT, kind);
-        block.set(OWNER_AT, self.position.place as u64);
+        block.set(OWNER_AT, self.position.block_index as u64);
         fill(&block);
         block.set(0, length as u64);
-        table.extras.entry(self.position.place).or_default().push(block.place);
+        table.extras.entry(self.position.block_index).or_default().push(block.block_index);
         Some(block)
     }
 }
@@ -184,26 +184,26 @@ fn switch_to(block: &Block, pairs: usize, counts: &[(u64, i32)]) {
 /// The counts in an extra block. `None` for other kinds.
 pub(super) fn counts_at(
     word: impl Fn(usize) -> u64,
-    place: usize,
+    block_index: usize,
     kind: Counts,
 ) -> Option<Vec<(u64, i32)>> {
-    let (pairs, in_use) = (pairs_in(word(place)), word(place + IN_USE_AT));
-    let start = place + LISTS_AT + (in_use & 1) as usize * 2 * pairs;
-    let places = (start..).step_by(2).take((in_use / 2).min(pairs as u64) as usize);
+    let (pairs, in_use) = (pairs_in(word(block_index)), word(block_index + IN_USE_AT));
+    let start = block_index + LISTS_AT + (in_use & 1) as usize * 2 * pairs;
+    let block_indexes = (start..).step_by(2).take((in_use / 2).min(pairs as u64) as usize);
     let pair = |at| Some((word(at), i32::try_from(word(at + 1)).ok().filter(|count| *count > 0)?));
-    (word(place + KIND_AT) == kind as u64).then(|| places.filter_map(pair).collect())
+    (word(block_index + KIND_AT) == kind as u64).then(|| block_indexes.filter_map(pair).collect())
 }
 
 /// The queue offset after the last delivered message. `None` for other kinds of extra blocks.
-pub(super) fn delivered_at(word: impl Fn(usize) -> u64, place: usize) -> Option<u64> {
-    (word(place + KIND_AT) == DELIVERED).then(|| word(place + CONTENT_AT))
+pub(super) fn delivered_at(word: impl Fn(usize) -> u64, block_index: usize) -> Option<u64> {
+    (word(block_index + KIND_AT) == DELIVERED).then(|| word(block_index + CONTENT_AT))
 }
 
 /// Where the ring of an extra block begins, and its number of words. `None` for other kinds.
-pub(super) fn ring_at(word: impl Fn(usize) -> u64, place: usize) -> Option<(usize, u64)> {
-    let words = word(place).checked_sub(CONTENT_AT as u64)?;
-    let is_ring = word(place + KIND_AT) == LARGE_RING && LARGE_RING_WORDS.contains(&words);
-    is_ring.then_some((place + CONTENT_AT, words))
+pub(super) fn ring_at(word: impl Fn(usize) -> u64, block_index: usize) -> Option<(usize, u64)> {
+    let words = word(block_index).checked_sub(CONTENT_AT as u64)?;
+    let is_ring = word(block_index + KIND_AT) == LARGE_RING && LARGE_RING_WORDS.contains(&words);
+    is_ring.then_some((block_index + CONTENT_AT, words))
 }
 
 /// Sorts runs of messages, and joins those that touch.
@@ -296,13 +296,13 @@ mod tests {
         }
         assert!(left(&path).iter().map(done).eq([[5, 20_000, 200_000]; 2]));
         let words = live.table.lock().words.clone().unwrap();
-        let mut place = HEAD_WORDS;
-        while words.load(place) != 0 {
-            let first = words.load(place);
+        let mut block_index = HEAD_WORDS;
+        while words.load(block_index) != 0 {
+            let first = words.load(block_index);
             if first & IS_POSITION == 0 && first != DONE_WORDS as u64 {
-                words.store(place + KIND_AT, 99);
+                words.store(block_index + KIND_AT, 99);
             }
-            place += (first & !IS_POSITION) as usize;
+            block_index += (first & !IS_POSITION) as usize;
         }
         assert!(left(&path).iter().map(done).eq([[5]; 2]));
         // A file that was cut short loses only what is missing.

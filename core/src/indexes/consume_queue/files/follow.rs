@@ -5,17 +5,13 @@ use crate::runtime::error::{OrFail, Result};
 use crate::sys::disk::{Access, IfExists};
 
 impl QueueFiles {
-    /// Reads at most `most` units of one file, starting at number `from`. Opens the file by its
+    /// Reads at most `max` units of one file, starting at number `from`. Opens the file by its
     /// name, because a file that is already open may have been removed.
-    pub(in crate::indexes::consume_queue) fn read_now(
-        &self,
-        from: u64,
-        most: u64,
-    ) -> Result<Units> {
+    pub(in crate::indexes::consume_queue) fn read_now(&self, from: u64, max: u64) -> Result<Units> {
         let path = self.path(self.start_of(from));
         let file = self.shared.disk.open(&path, Access::Read).if_exists();
         match file.or_fail("cannot open", &path)? {
-            Some(file) => self.read_open(&*file, from, from.saturating_add(most)),
+            Some(file) => self.read_open(&*file, from, from.saturating_add(max)),
             None => Ok(Units { kind: self.kind(), first: from, bytes: Vec::new() }),
         }
     }

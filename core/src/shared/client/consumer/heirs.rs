@@ -3,7 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{ClientConsumer, Surroundings};
+use super::{ClientConsumer, ConsumerContext};
 use crate::delivery::group::{ConsumeMode, Member};
 use crate::runtime::error::Result;
 use crate::shared::transport::Limit;
@@ -29,7 +29,7 @@ impl ClientConsumer {
     }
 }
 
-impl Surroundings {
+impl ConsumerContext {
     /// Lets the heirs join the present leader, and leave again. Returns false if that must be
     /// retried.
     pub(in crate::shared::client) fn settle_heirs(&self) -> Result<bool> {

@@ -180,15 +180,15 @@ impl Kernel for Linux {
     fn reached_mapping_limit() -> Option<usize> {
         /// An allocation or a new thread may need several mappings at once.
         const SPARE: usize = 16;
-        let most = fs::read_to_string("/proc/sys/vm/max_map_count").ok()?;
-        let most: usize = most.trim().parse().ok()?;
+        let max = fs::read_to_string("/proc/sys/vm/max_map_count").ok()?;
+        let max: usize = max.trim().parse().ok()?;
         let mut maps = File::open("/proc/self/maps").ok()?;
         // A small buffer, because there may be no memory for a large one.
         let mut buffer = [0; 4096];
         let mut used = 0;
         loop {
             match maps.read(&mut buffer).ok()? {
-                0 => return (used + SPARE >= most).then_some(most),
+                0 => return (used + SPARE >= max).then_some(max),
                 count => {
                     let lines = buffer.iter().take(count).filter(|byte| **byte == b'\n');
                     used += lines.count();

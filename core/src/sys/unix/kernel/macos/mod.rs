@@ -96,11 +96,12 @@ impl Kernel for MacOs {
         let is_short = |path: &PathBuf| {
             path.as_os_str().len() + LINK_AND_NAME_BYTES <= Self::MAX_ADDRESS_BYTES && path.is_dir()
         };
-        let place = Some(std::env::temp_dir()).filter(is_short).unwrap_or_else(|| "/tmp".into());
+        let link_directory =
+            Some(std::env::temp_dir()).filter(is_short).unwrap_or_else(|| "/tmp".into());
         let target = std::path::absolute(directory)?;
         let link = loop {
             let number = LINKS.fetch_add(1, Ordering::Relaxed);
-            let link = place.join(format!(".cairnlog-{}-{number}", std::process::id()));
+            let link = link_directory.join(format!(".cairnlog-{}-{number}", std::process::id()));
             match symlink(&target, &link) {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
                 made => break made.map(|()| link)?,

@@ -98,7 +98,7 @@ const BINARY_HEADER: u8 = 1;
 /// The code of an answer to a request that the other side does not know.
 const NOT_SUPPORTED: i64 = 3;
 /// The codes of answers to a request that has succeeded, and to one that has failed.
-pub(super) const SUCCESS: i64 = 0;
+pub(crate) const SUCCESS: i64 = 0;
 const FAILED: i64 = 1;
 /// The version 5.3.3 as RocketMQ counts it. A name server reads the registration of a much older
 /// broker in another way.
@@ -113,7 +113,7 @@ pub(crate) struct Command {
 }
 
 impl Command {
-    pub(super) fn success(body: Vec<u8>) -> Self {
+    pub(crate) fn success(body: Vec<u8>) -> Self {
         Self { header: json!({ "code": SUCCESS }), body }
     }
 
@@ -130,7 +130,7 @@ impl Command {
     }
 
     /// The body of the answer to a request. Fails if the request was refused.
-    pub(super) fn into_body(self, request: Request) -> Result<Vec<u8>> {
+    pub(crate) fn into_body(self, request: Request) -> Result<Vec<u8>> {
         if self.code() == Some(SUCCESS) {
             return Ok(self.body);
         }
@@ -202,22 +202,22 @@ pub(crate) fn host_and_port(address: &str) -> Result<(&str, u16)> {
 }
 
 /// A connection to a broker or a name server, for one request after the other.
-pub(super) struct Peer(Socket);
+pub(crate) struct Peer(Socket);
 
 impl Peer {
-    pub(super) fn connect(address: &str) -> Result<Self> {
+    pub(crate) fn connect(address: &str) -> Result<Self> {
         let failed = |source| Error::io(format!("cannot connect to {address}"), source);
         connect(address).map(Self).map_err(failed)
     }
 
     /// The address of this machine on this connection.
-    pub(super) fn own_ip(&self) -> Result<IpAddr> {
+    pub(crate) fn own_ip(&self) -> Result<IpAddr> {
         let address = self.0.get().and_then(TcpStream::local_addr);
         address.map(|own| own.ip()).map_err(|source| Error::io("the connection broke", source))
     }
 
     /// Sends a request, and returns the answer, also if it is a refusal.
-    pub(super) fn exchange(
+    pub(crate) fn exchange(
         &self,
         request: Request,
         fields: &Value,
@@ -233,12 +233,12 @@ impl Peer {
     }
 
     /// Sends a request, and returns the body of the answer.
-    pub(super) fn ask(&self, request: Request, fields: &Value, body: Vec<u8>) -> Result<Vec<u8>> {
+    pub(crate) fn ask(&self, request: Request, fields: &Value, body: Vec<u8>) -> Result<Vec<u8>> {
         self.exchange(request, fields, body)?.into_body(request)
     }
 
     /// Tells this slave from which master it copies. `master` is where that sends its log.
-    pub(super) fn attach(&self, master: &str) -> Result<()> {
+    pub(crate) fn attach(&self, master: &str) -> Result<()> {
         let (host, port) = host_and_port(master)?;
         let fields = json!({
             "masterHaAddress": master, "masterAddress": format!("{host}:{}", port - 1),
@@ -281,7 +281,7 @@ pub(crate) struct Answering(Listener);
 impl Answering {
     /// Listens on an address for slaves with one of these addresses. `answer` returns `None` for a
     /// request that it does not know.
-    pub(super) fn start(
+    pub(crate) fn start(
         answer: impl Fn(Request, &Command) -> Result<Option<Command>> + Send + Sync + 'static,
         address: SocketAddr,
         allowed: Vec<IpAddr>,

@@ -15,7 +15,7 @@ use crate::types::status::Status;
 
 /// The most bytes of the log that a master may send in a frame. The buffer of a RocketMQ slave has
 /// 4 MiB.
-pub(super) const MAX_FRAME_BYTES: usize = (4 << 20) - HEAD_BYTES;
+pub(crate) const MAX_FRAME_BYTES: usize = (4 << 20) - HEAD_BYTES;
 const HEAD_BYTES: usize = 12;
 const REPORT_BYTES: usize = 8;
 /// A head and a body that are shorter than this go to the system in one call.
@@ -78,7 +78,7 @@ impl<S: Link + Socket> Link for Own<S> {
 link!(crate::sys::Connection);
 
 /// Fills a buffer. False if the other side has closed the connection before the first byte.
-pub(super) fn receive_all(link: &dyn Link, bytes: &mut [u8]) -> io::Result<bool> {
+pub(crate) fn receive_all(link: &dyn Link, bytes: &mut [u8]) -> io::Result<bool> {
     let mut filled = 0;
     while let Some(rest) = bytes.get_mut(filled..).filter(|rest| !rest.is_empty()) {
         match link.receive(rest) {
@@ -92,12 +92,12 @@ pub(super) fn receive_all(link: &dyn Link, bytes: &mut [u8]) -> io::Result<bool>
     Ok(true)
 }
 
-pub(super) fn send_report(link: &dyn Link, end: u64) -> io::Result<()> {
+pub(crate) fn send_report(link: &dyn Link, end: u64) -> io::Result<()> {
     link.send(&end.to_be_bytes(), &[])
 }
 
 /// Receives the next report. `None` at the end of the connection.
-pub(super) fn receive_report(link: &dyn Link) -> Result<Option<u64>> {
+pub(crate) fn receive_report(link: &dyn Link) -> Result<Option<u64>> {
     let mut bytes = [0; REPORT_BYTES];
     if !receive_all(link, &mut bytes).map_err(broken)? {
         return Ok(None);
@@ -106,7 +106,7 @@ pub(super) fn receive_report(link: &dyn Link) -> Result<Option<u64>> {
     u64::try_from(end).map(Some).map_err(|_| nonsense("the end of a log", end))
 }
 
-pub(super) fn send_frame(link: &dyn Link, offset: u64, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn send_frame(link: &dyn Link, offset: u64, bytes: &[u8]) -> io::Result<()> {
     let mut head = [0; HEAD_BYTES];
     head[..8].copy_from_slice(&offset.to_be_bytes());
     // A frame has at most `MAX_FRAME_BYTES`.
@@ -116,7 +116,7 @@ pub(super) fn send_frame(link: &dyn Link, offset: u64, bytes: &[u8]) -> io::Resu
 
 /// Receives the next frame, and adds its bytes to `into`. Returns their physical offset, or `None`
 /// at the end of the connection.
-pub(super) fn receive_frame(link: &dyn Link, into: &mut Vec<u8>) -> Result<Option<u64>> {
+pub(crate) fn receive_frame(link: &dyn Link, into: &mut Vec<u8>) -> Result<Option<u64>> {
     let mut head = [0; HEAD_BYTES];
     if !receive_all(link, &mut head).map_err(broken)? {
         return Ok(None);

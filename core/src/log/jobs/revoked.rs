@@ -1,10 +1,10 @@
 //! The jobs that were cancelled or purged, and that are still in a queue.
 //!
-//! A note withdraws a job by its id, or all jobs of a topic whose ids are before a physical offset.
+//! A note revokes a job by its id, or all jobs of a topic whose ids are before a physical offset.
 //! It is newer than their records, so it outlasts them. If a consumer appends a retry at the same
-//! moment, that record is newer. The withdrawal then lasts as long as this record.
+//! moment, that record is newer. The revocation then lasts as long as this record.
 //!
-//! The purge of a retry topic withdraws records, not jobs. A later group with the same name can get
+//! The purge of a retry topic revokes records, not jobs. A later group with the same name can get
 //! these jobs from their topic, and retry them.
 
 use std::ops::Range;
@@ -22,21 +22,21 @@ use crate::log::commit_log::find_at;
 use crate::runtime::error::Result;
 use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_retries, is_retry_topic};
 
-/// What one item of [`Withdrawal::spared`] takes in a note, at most.
+/// What one item of [`Revocation::spared`] takes in a note, at most.
 const SPARED_BYTES: u64 = 64;
 
-/// The content of a note that withdraws jobs.
+/// The content of a note that revokes jobs.
 #[derive(Debug, Default)]
-pub(crate) struct Withdrawal {
+pub(crate) struct Revocation {
     pub(crate) topic: String,
-    /// For a purge, the physical offset before which all jobs are withdrawn. Otherwise 0.
+    /// For a purge, the physical offset before which all jobs are revoked. Otherwise 0.
     pub(crate) before: u64,
     /// The ids that the records of a cancelled job have, or the physical offsets of waiting
     /// retries, whose jobs continue in other groups.
     pub(crate) ids: Vec<u64>,
     /// The unique key that this job frees.
     pub(crate) key: Option<String>,
-    /// The withdrawn messages in the queues of the topic: queue id, first queue offset and end.
+    /// The revoked messages in the queues of the topic: queue id, first queue offset and end.
     pub(crate) queued: Vec<(i32, u64, u64)>,
     /// The messages that a group had finished or was running: hash of group, topic and queue id,
     /// first queue offset and end. They only tell a finished job from a cancelled one.
@@ -51,7 +51,7 @@ fn group_queue_hash(group: &str, topic: &str, queue_id: i32) -> u64 {
     fnv_1a(&[group.as_bytes(), b"+", topic.as_bytes(), b"+", &queue_id.to_be_bytes()])
 }
 
-impl Withdrawal {
+impl Revocation {
     pub(crate) fn new(topic: &str) -> Self {
         Self { topic: topic.to_owned(), ..Self::default() }
     }
@@ -78,36 +78,36 @@ impl Withdrawal {
 }
 
 impl Jobs {
-    /// Removes the items whose records are withdrawn, and returns them. This is quick in a store
+    /// Removes the items whose records are revoked, and returns them. This is quick in a store
     /// without any. The caller has no lock of a group.
-    pub(crate) fn take_withdrawn<T>(
+    pub(crate) fn take_revoked<T>(
         &self,
         items: &mut Vec<T>,
         record: impl Fn(&T) -> RecordView<'_>,
     ) -> Result<Vec<T>> {
-        let before = self.withdrawn_before.load(Ordering::SeqCst);
+        let before = self.revoked_before.load(Ordering::SeqCst);
         if before == 0 || items.iter().all(|item| Identity::of(&record(item)).id >= before) {
             return Ok(Vec::new());
         }
-        let are_withdrawn: Vec<bool> = self.with_withdrawals(|table| {
-            items.iter().map(|item| table.is_withdrawn(&record(item))).collect()
+        let are_revoked: Vec<bool> = self.with_revocations(|table| {
+            items.iter().map(|item| table.is_revoked(&record(item))).collect()
         })?;
-        let mut are_withdrawn = are_withdrawn.into_iter();
-        Ok(items.extract_if(.., |_| are_withdrawn.next() == Some(true)).collect())
+        let mut are_revoked = are_revoked.into_iter();
+        Ok(items.extract_if(.., |_| are_revoked.next() == Some(true)).collect())
     }
 
-    /// Like [`Self::take_withdrawn`], for one record.
-    pub(crate) fn is_withdrawn(&self, record: &RecordView<'_>) -> Result<bool> {
-        let before = self.withdrawn_before.load(Ordering::SeqCst);
+    /// Like [`Self::take_revoked`], for one record.
+    pub(crate) fn is_revoked(&self, record: &RecordView<'_>) -> Result<bool> {
+        let before = self.revoked_before.load(Ordering::SeqCst);
         Ok(before > 0
             && Identity::of(record).id < before
-            && self.with_withdrawals(|table| table.is_withdrawn(record))?)
+            && self.with_revocations(|table| table.is_revoked(record))?)
     }
 
-    /// The queue offsets of the withdrawn jobs in a queue of a program's topic, sorted.
-    pub(crate) fn withdrawn_in(&self, topic: &str, queue_id: i32) -> Result<Vec<Range<u64>>> {
+    /// The queue offsets of the revoked jobs in a queue of a program's topic, sorted.
+    pub(crate) fn revoked_in(&self, topic: &str, queue_id: i32) -> Result<Vec<Range<u64>>> {
         let hash = queue_hash(topic, queue_id);
-        self.with_withdrawals(|table| {
+        self.with_revocations(|table| {
             // A queue that is rebuilt without any record begins at 0 again. So a note counts only
             // if the queue has an older message.
             let undispatched = self.parts.dispatched.get();
@@ -119,7 +119,7 @@ impl Jobs {
             };
             let purged = entries(kind::PURGED_UNITS)?.pop();
             let mut ranges: Vec<_> = purged.map(|entry| 0..entry.1[1]).into_iter().collect();
-            for Entry(_, [_, offset, _]) in entries(kind::WITHDRAWN_UNIT)? {
+            for Entry(_, [_, offset, _]) in entries(kind::REVOKED_UNIT)? {
                 match ranges.last_mut() {
                     Some(last) if offset <= last.end => last.end = last.end.max(offset + 1),
                     _ => ranges.push(offset..offset + 1),
@@ -131,21 +131,21 @@ impl Jobs {
 
     /// Makes consumers wait for the lock of the table, so that they see the notes which the caller
     /// is about to write. The caller has this lock.
-    pub(crate) fn begin_withdrawal(&self) {
-        self.withdrawn_before.store(u64::MAX, Ordering::SeqCst);
+    pub(crate) fn begin_revocation(&self) {
+        self.revoked_before.store(u64::MAX, Ordering::SeqCst);
     }
 
-    /// Calls `look` with the table, unless the store cannot have withdrawn jobs.
-    fn with_withdrawals<T: Default>(&self, look: impl Fn(&Table) -> Result<T>) -> Result<T> {
-        if self.withdrawn_before.load(Ordering::SeqCst) == 0 || !self.may_have_jobs() {
+    /// Calls `look` with the table, unless the store cannot have revoked jobs.
+    fn with_revocations<T: Default>(&self, look: impl Fn(&Table) -> Result<T>) -> Result<T> {
+        if self.revoked_before.load(Ordering::SeqCst) == 0 || !self.may_have_jobs() {
             return Ok(T::default());
         }
         self.with(|table| {
             // The log of a slave or a reader can get a note at any time.
             if self.unread.lock().all_before != u64::MAX {
-                let last = table.summary.last_withdrawal;
+                let last = table.summary.last_revocation;
                 let before = if last < table.log.min_offset() { 0 } else { last };
-                self.withdrawn_before.store(before, Ordering::SeqCst);
+                self.revoked_before.store(before, Ordering::SeqCst);
             }
             look(table)
         })
@@ -153,21 +153,21 @@ impl Jobs {
 }
 
 impl Table {
-    pub(crate) fn is_withdrawn(&self, record: &RecordView<'_>) -> Result<bool> {
-        Ok(self.withdrawal_of(record, &Identity::of(record))?.is_some())
+    pub(crate) fn is_revoked(&self, record: &RecordView<'_>) -> Result<bool> {
+        Ok(self.revocation_of(record, &Identity::of(record))?.is_some())
     }
 
-    /// The entry of the first note that withdraws a record.
-    pub(super) fn withdrawal_of(
+    /// The entry of the first note that revokes a record.
+    pub(super) fn revocation_of(
         &self,
         record: &RecordView<'_>,
         identity: &Identity<'_>,
     ) -> Result<Option<Entry>> {
-        if identity.id >= self.summary.last_withdrawal {
+        if identity.id >= self.summary.last_revocation {
             return Ok(None);
         }
         if !identity.is_dead_letter {
-            for entry in self.live_entries(kind::WITHDRAWN, &[identity.id])? {
+            for entry in self.live_entries(kind::REVOKED, &[identity.id])? {
                 if !self.is_revived(identity, entry.1[1]..record.end_offset().get())? {
                     return Ok(Some(entry));
                 }
@@ -205,7 +205,7 @@ impl Table {
         }))
     }
 
-    /// Whether a group had finished a record, or was running it, when it was withdrawn. There is a
+    /// Whether a group had finished a record, or was running it, when it was revoked. There is a
     /// second note if a consumer took the record while the first was written.
     pub(super) fn spares(
         &self,
@@ -214,47 +214,47 @@ impl Table {
         record: &RecordView<'_>,
     ) -> Result<bool> {
         let notes = match kind {
-            kind::WITHDRAWN => self.entries(kind, &[first])?.iter().map(|it| it.1[1]).collect(),
+            kind::REVOKED => self.entries(kind, &[first])?.iter().map(|it| it.1[1]).collect(),
             _ => vec![at],
         };
         let notes = notes.into_iter().filter_map(|at| find_at(&self.log, at));
-        let notes = notes.filter_map(|note| Withdrawal::decode(&note.record()));
+        let notes = notes.filter_map(|note| Revocation::decode(&note.record()));
         let wanted = group_queue_hash(group, &record.topic(), record.queue_id());
         let offset = record.queue_offset().get();
         let mut spared = notes.flat_map(|note| note.spared);
         Ok(spared.any(|(hash, start, end)| hash == wanted && (start..end).contains(&offset)))
     }
 
-    /// Lets the withdrawal of a job last as long as a new record of it. Returns whether there is
+    /// Lets the revocation of a job last as long as a new record of it. Returns whether there is
     /// one.
-    pub(super) fn extend_withdrawal(
+    pub(super) fn extend_revocation(
         &mut self,
         record: &RecordView<'_>,
         identity: &Identity<'_>,
     ) -> Result<bool> {
-        let Some(Entry(kind, [first, second, _])) = self.withdrawal_of(record, identity)? else {
+        let Some(Entry(kind, [first, second, _])) = self.revocation_of(record, identity)? else {
             return Ok(false);
         };
-        self.summary.last_withdrawal = record.physical_offset().get();
-        self.set.insert(Entry(kind, [first, second, self.summary.last_withdrawal]));
+        self.summary.last_revocation = record.physical_offset().get();
+        self.set.insert(Entry(kind, [first, second, self.summary.last_revocation]));
         Ok(true)
     }
 
-    pub(super) fn apply_withdrawal(&mut self, note: &RecordView<'_>) -> Result<()> {
-        let Some(withdrawal) = Withdrawal::decode(note) else { return Ok(()) };
-        self.summary.last_withdrawal = note.physical_offset().get();
-        match withdrawal.before {
-            0 => self.apply_cancellation(note, withdrawal),
-            _ => self.apply_purge(note, withdrawal),
+    pub(super) fn apply_revocation(&mut self, note: &RecordView<'_>) -> Result<()> {
+        let Some(revocation) = Revocation::decode(note) else { return Ok(()) };
+        self.summary.last_revocation = note.physical_offset().get();
+        match revocation.before {
+            0 => self.apply_cancellation(note, revocation),
+            _ => self.apply_purge(note, revocation),
         }
     }
 
-    fn apply_cancellation(&mut self, note: &RecordView<'_>, withdrawal: Withdrawal) -> Result<()> {
-        let (Withdrawal { topic, ids, key, queued, .. }, at) =
-            (withdrawal, note.physical_offset().get());
+    fn apply_cancellation(&mut self, note: &RecordView<'_>, revocation: Revocation) -> Result<()> {
+        let (Revocation { topic, ids, key, queued, .. }, at) =
+            (revocation, note.physical_offset().get());
         let key_hash = key.map(|key| hash_in(topic.as_bytes(), key.as_bytes()));
         for id in ids {
-            self.set.insert(Entry(kind::WITHDRAWN, [id, at, at]));
+            self.set.insert(Entry(kind::REVOKED, [id, at, at]));
             self.with_id(id)?.into_iter().try_for_each(|job| self.end(job, note).map(drop))?;
             key_hash.map_or(Ok(()), |hash| self.free_key(hash, id))?;
         }
@@ -265,15 +265,15 @@ impl Table {
             let hash = queue_hash(&topic, queue_id);
             // An inner batch has at most this many messages.
             for offset in (start..end).take(MAX_BATCH_MESSAGES as usize) {
-                self.set.insert(Entry(kind::WITHDRAWN_UNIT, [hash, offset, at]));
+                self.set.insert(Entry(kind::REVOKED_UNIT, [hash, offset, at]));
             }
         }
         Ok(())
     }
 
-    fn apply_purge(&mut self, note: &RecordView<'_>, withdrawal: Withdrawal) -> Result<()> {
-        let (Withdrawal { topic, before, queued, .. }, at) =
-            (withdrawal, note.physical_offset().get());
+    fn apply_purge(&mut self, note: &RecordView<'_>, revocation: Revocation) -> Result<()> {
+        let (Revocation { topic, before, queued, .. }, at) =
+            (revocation, note.physical_offset().get());
         self.set.insert(Entry(kind::PURGED, [fnv_1a(&[topic.as_bytes()]), before, at]));
         for (queue_id, _, end) in queued {
             self.set.insert(Entry(kind::PURGED_UNITS, [queue_hash(&topic, queue_id), end, at]));
@@ -282,7 +282,7 @@ impl Table {
             let goes_to = table.summary.topics.name(job.topic);
             if (goes_to == topic || is_retry_topic(goes_to))
                 && let Some(waiting) = find_at(&table.log, job.offset)
-                && table.is_withdrawn(&waiting.record())?
+                && table.is_revoked(&waiting.record())?
             {
                 table.end(job, note)?;
             }

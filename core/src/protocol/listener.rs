@@ -26,15 +26,15 @@ type Connections = Mutex<Vec<(Arc<Socket>, ServiceThread)>>;
 
 /// A listening socket and its connections.
 #[derive(Debug)]
-pub(super) struct Listener {
-    pub(super) address: SocketAddr,
+pub(crate) struct Listener {
+    pub(crate) address: SocketAddr,
     accepting: ServiceThread,
     connections: Arc<Connections>,
 }
 
 impl Listener {
     /// Calls `serve` with each connection that comes from one of the allowed addresses.
-    pub(super) fn start(
+    pub(crate) fn start(
         address: SocketAddr,
         allowed: Vec<IpAddr>,
         serve: impl Fn(Arc<Socket>, SocketAddr) + Send + Sync + 'static,
@@ -71,12 +71,12 @@ impl Listener {
     }
 
     /// Takes no more connections.
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.accepting.stop_and_join();
     }
 
     /// Closes the socket and all connections, and waits for their threads.
-    pub(super) fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.close();
         for (link, thread) in self.connections.lock().drain(..) {
             link.close();

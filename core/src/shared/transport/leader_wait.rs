@@ -85,7 +85,7 @@ impl Stalls {
 }
 
 /// The wait of one call.
-pub(crate) struct Patience<'a> {
+pub(crate) struct LeaderWait<'a> {
     stalls: &'a Stalls,
     limit: Limit,
     since: Instant,
@@ -95,7 +95,7 @@ pub(crate) struct Patience<'a> {
     error: OnceCell<Error>,
 }
 
-impl<'a> Patience<'a> {
+impl<'a> LeaderWait<'a> {
     pub(crate) fn new(stalls: &'a Stalls, limit: Limit) -> Self {
         let (process, error) = Default::default();
         Self { stalls, limit, since: Instant::now(), process, error }
