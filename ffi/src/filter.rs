@@ -25,6 +25,8 @@ impl cairn_filter {
 /// empty text is a filter for all messages. An expression that compares something, for example
 /// `weight > 5`, is a condition as for `cairn_filter_from_sql`.
 ///
+/// Such a condition also selects the messages that have its whole text as their tag.
+///
 /// Gives `CAIRN_STATUS_FILTER_ILLEGAL` if the expression names no tag, compares something but is no
 /// correct condition, is longer than 64 KiB, or is not UTF-8.
 #[unsafe(no_mangle)]
@@ -52,6 +54,10 @@ pub unsafe extern "C" fn cairn_filter_from_tags(
 ///
 /// Gives `CAIRN_STATUS_FILTER_ILLEGAL` if the condition is wrong, longer than 64 KiB, or not UTF-8.
 /// `cairn_error_offset` then gives the position of the fault, in bytes.
+///
+/// No comparison is true for a missing property, not even `price <> 5`. `price > 4` finds only
+/// whole numbers, and `price > 4.0` also finds `5.0`. Write parentheses after `NOT`, because `NOT
+/// price = 5` means `(NOT price) = 5`.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_filter_from_sql(

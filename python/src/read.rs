@@ -44,6 +44,8 @@ impl Filter {
     /// "" select every message. An expression that compares something, such as "weight > 5", is a
     /// condition as for `sql`.
     ///
+    /// Such a condition also selects the messages that have its whole text as their tag.
+    ///
     /// Raises FilterError if the expression has no tag, if it compares something but is no correct
     /// condition, or if it is longer than 64 KiB.
     #[staticmethod]
@@ -59,6 +61,9 @@ impl Filter {
     ///
     /// TAGS and KEYS are properties, too. A comparison is not true if the property is missing, or
     /// if it is text where a number is needed.
+    ///
+    /// `price > 4` finds only whole numbers, not "5.0", and `price > 4.0` finds both. Write
+    /// parentheses after NOT, because `NOT price = 5` means `(NOT price) = 5`.
     ///
     /// Raises FilterError if the expression is malformed or longer than 64 KiB. The `offset` of the
     /// error is the position of the fault in the expression.
@@ -124,9 +129,9 @@ pub(crate) fn filter(
 
 /// Checks a queue offset. The largest one is 2^63 - 1.
 pub(crate) fn queue_offset(py: Python<'_>, offset: u64) -> PyResult<QueueOffset> {
-    let most = i64::MAX;
+    let max = i64::MAX;
     i64::try_from(offset).ok().and_then(QueueOffset::from_i64).ok_or_else(|| {
-        invalid_argument(py, format!("a queue offset must be at most {most}: found {offset}"))
+        invalid_argument(py, format!("a queue offset must be at most {max}: found {offset}"))
     })
 }
 

@@ -17,7 +17,8 @@ impl StoreReader {
     /// [`Store::backlog`](crate::Store::backlog). Each call opens the files of the store anew.
     ///
     /// The files do not tell that a delivered job is ready again, because it was given back or the
-    /// group's offset was set back. So it counts as running while the group has consumers.
+    /// group's offset was set back. So it counts as running while the group has consumers, and so
+    /// does a prefetched job. A job that retention moves during the call can count twice.
     ///
     /// # Errors
     ///
@@ -100,7 +101,7 @@ impl StoreReader {
             // Read this before the queues. They then have all messages up to this offset.
             let dispatched = reader.dispatched_offset()?.get();
             let jobs = &mut schedule_of(&reader, dispatched, |_| true)?.jobs;
-            jobs.parts.tracks_retries = follows_ids;
+            jobs.parts.rebuilds_retry_links = follows_ids;
             jobs.parts.keeps_jobs = self.options.retention_rule == RetentionRule::Jobs;
             let (log, queues) = (&*jobs.parts.log, &*jobs.parts.queues);
             found = work(JobSource { log, queues, jobs, dispatched })?;

@@ -18,6 +18,11 @@ impl Store {
     /// With [`RetentionRule::Jobs`](crate::RetentionRule::Jobs), age and size do not count. The
     /// call then removes the files whose jobs are finished, and moves single unfinished ones.
     ///
+    /// The documentation of the option `retention_rule` says how messages move. With that rule, a
+    /// log that is larger than `max_total_bytes` only causes a warning. A master keeps the files
+    /// that a slave has not copied, for up to an hour after the slave has disconnected. A slave
+    /// deletes a file after its master has.
+    ///
     /// First syncs the log, because only durable files can be removed. Only whole files are
     /// removed, the oldest first. These files stay, and so do all after them: the newest file, and
     /// files that are not dispatched or in a read-only directory. A

@@ -57,6 +57,11 @@ impl ReadableStore {
     ///   filter: a Filter, or text with tags, such as "new || urgent"; default None: all messages
     ///
     /// If the log has grown since, you can continue the iterator.
+    ///
+    /// A scan of all topics shows more than consumers see. It has a delayed message when you append
+    /// it, and again when it is due. It has the message of a transaction at its beginning, at each
+    /// question to the checker, and at its commit. It also has the records that the store writes
+    /// for itself.
     #[pyo3(signature = (from_offset=None, *, topic=None, filter=None))]
     fn scan(
         slf: &Bound<'_, Self>,
@@ -130,6 +135,10 @@ impl ReadableStore {
     /// New messages of several queues can come in another order than that of the log, which
     /// `tail_log` keeps.
     ///
+    /// If retention has deleted the next messages, the iterator continues with the first one that
+    /// is there. If the queue ends before `offset`, as after a power failure or in a restored
+    /// backup, it begins at the end, and the store logs a warning.
+    ///
     ///   queue_id: the queue, which need not exist yet; default None: all queues of the topic, also
     ///       those that it gets later
     ///   offset: queue offset of the first message; 0 or more; default 0. If the topic has several
@@ -172,6 +181,11 @@ impl ReadableStore {
     ///       "upper": the last message stored then or earlier, or the first one; default "lower"
     ///
     /// Returns None if the queue never had a message.
+    ///
+    /// After the clock was set back, new messages get the store time of the newest message, until
+    /// the clock has reached it. A search finds such a message for each time since its born time. A
+    /// message that was stored while the clock was behind is found by the time that the clock
+    /// showed.
     #[pyo3(signature = (topic, queue_id, timestamp_ms, *, boundary="lower"))]
     fn offset_at_time(
         &self,

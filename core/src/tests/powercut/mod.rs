@@ -10,9 +10,9 @@
 //!   bytes. Lengths may survive without bytes, and bytes without lengths. Creations, removals and
 //!   renames may survive in part or in another order.
 //!
-//! The model assumes the same of the machine as `docs/design.md`. Data is durable when its sync has
-//! returned. A sector is never torn. A rename that was not synced leaves the old name, the new name
-//! or both.
+//! The model assumes the same of the machine as `docs/internals/design.md`. Data is durable when
+//! its sync has returned. A sector is never torn. A rename that was not synced leaves the old name,
+//! the new name or both.
 //!
 //! After each cut, the test checks the following:
 //!
@@ -98,22 +98,22 @@ fn what_was_acknowledged_survives_every_power_cut() {
     }
     let begin = Instant::now();
     let seed = super::scene::seed();
-    let most = number_of("CAIRNLOG_POWERCUT_STATES");
-    let explorer = Explorer::new(seed, if most.is_some() { 1 } else { STRIDE });
-    let most = most.unwrap_or(0);
+    let max = number_of("CAIRNLOG_POWERCUT_STATES");
+    let explorer = Explorer::new(seed, if max.is_some() { 1 } else { STRIDE });
+    let max = max.unwrap_or(0);
     let first = scripts();
-    let mut go_on = explorer.explore(&first, 0, most);
+    let mut go_on = explorer.explore(&first, 0, max);
     let mut again = Vec::new();
     if go_on {
         // The power is also cut while a store recovers from a cut, and from a cut during that.
         again = record_all_again(&first, seed, AGAIN);
         again.extend(record_all_again(&again, seed, 1));
-        go_on = explorer.explore(&again, 0, most);
+        go_on = explorer.explore(&again, 0, max);
     }
     let mut round = 1;
     while go_on {
         let before = explorer.states();
-        go_on = explorer.explore(&again, round, most) && explorer.explore(&first, round, most);
+        go_on = explorer.explore(&again, round, max) && explorer.explore(&first, round, max);
         go_on &= explorer.states() > before;
         round += 1;
     }

@@ -29,6 +29,9 @@ public final class Filter {
    * <p>An expression that compares something, such as {@code weight > 5}, is a condition as for
    * {@link #sql}.
    *
+   * <p>A condition in place of tags also selects the messages that have its whole text as their
+   * tag.
+   *
    * @param expression the tags, for example {@code "new || paid"}; {@code *} or an empty text for
    *     all messages. At most 64 KiB
    * @throws CairnException {@link Status#FILTER_ILLEGAL} if the expression names no tag, is too
@@ -45,6 +48,10 @@ public final class Filter {
    * <=}, {@code BETWEEN}, {@code IN}, {@code CONTAINS}, {@code STARTSWITH}, {@code ENDSWITH} and
    * {@code IS NULL}. {@code TAGS} and {@code KEYS} are the tag and the keys. A message does not
    * match if it lacks a property that the condition needs.
+   *
+   * <p>No comparison is true for a missing property, not even {@code price <> 5}. {@code price > 4}
+   * finds only whole numbers, and {@code price > 4.0} also finds {@code 5.0}. Write parentheses
+   * after {@code NOT}, because {@code NOT price = 5} means {@code (NOT price) = 5}.
    *
    * @param expression the condition, for example {@code "price > 10 AND region IN ('north',
    *     'west')"}; at most 64 KiB

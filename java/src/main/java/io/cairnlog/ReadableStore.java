@@ -158,6 +158,9 @@ public abstract class ReadableStore extends NativeHandle {
   /**
    * Returns an iterator over the messages of a queue, from a queue offset on.
    *
+   * <p>If the queue ends before this offset, as after a power failure or in a restored backup, the
+   * tail begins at the end, and the store logs a warning.
+   *
    * @param queueId the queue of the topic, which need not exist yet
    * @param offset the queue offset of the first message, at least 0
    * @return the iterator, for one thread, which must close it
@@ -292,6 +295,9 @@ public abstract class ReadableStore extends NativeHandle {
 
   /**
    * Finds the message of a queue that was stored around a time.
+   *
+   * <p>After the clock was set back, new messages get the store time of the newest message, until
+   * the clock has reached it. A search finds such a message for each time since its born time.
    *
    * @param time the time; the store's times have milliseconds
    * @param boundary whether to find the first message from this time on, or the last one up to it
