@@ -187,13 +187,24 @@ impl Run {
         }
     }
 
+    fn has_ready_jobs(&self, topic: usize) -> bool {
+        let model = &self.model;
+        let ready = model.attempts.iter().filter(|it| it.state == State::Ready);
+        ready.filter(|it| !it.may_be_expired).any(|it| model.jobs[it.job].topic == topic)
+    }
+
+    /// The store knows each topic that has a ready job.
+    pub(super) fn check_topics(&self) -> Checked {
+        for (_, name) in TOPICS.iter().enumerate().filter(|it| self.has_ready_jobs(it.0)) {
+            ensure!(self.store().engine().has_topic(name)?, "a topic is unknown", "{name}");
+        }
+        Ok(())
+    }
+
     pub(super) fn delete_topic(&mut self, topic: usize) -> Checked {
-        let name = TOPICS[topic];
-        let jobs = self
-            .model
-            .select(|it, job| job.topic == topic && it.state == State::Ready && !it.may_be_expired);
+        let (name, has_jobs) = (TOPICS[topic], self.has_ready_jobs(topic));
         let was_there = self.caller().delete_topic(name)?;
-        ensure!(was_there || jobs.is_empty(), "delete_topic does not find a topic", "{name}");
+        ensure!(was_there || !has_jobs, "delete_topic does not find a topic", "{name}");
         self.revoke_topic(topic);
         self.paused.retain(|(_, paused)| *paused != Some(topic));
         self.has_priority_topic &= name != PRIORITY_TOPIC;

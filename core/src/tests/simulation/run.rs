@@ -235,6 +235,7 @@ impl Run {
         }
         self.observe()?;
         self.end_step();
+        self.check_topics()?;
         if self.setup.always_compares { self.compare() } else { Ok(()) }
     }
 
