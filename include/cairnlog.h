@@ -14,7 +14,7 @@
 //     cairn_store_close            makes everything durable, and closes the store
 //
 // These rules hold for all functions. The comment of a function adds only what is special.
-// docs/reference/c.md has tables and examples.
+// docs/c.md has the common tasks, and docs/reference/c.md tells how to build a program.
 //
 // Errors
 //
@@ -27,6 +27,9 @@
 // * After cairn_store_close, functions that append, read or wait give CAIRN_STATUS_STORE_CLOSED.
 // * A function that returns a value cannot fail. For a NULL object it returns 0, false, NULL or an
 //   empty text, unless its comment says otherwise.
+// * After CAIRN_STATUS_INTERNAL, a bug of cairnlog, your process lives, but the store refuses
+//   writes until you open it again.
+// * The library never prints. To get its log, call cairn_set_log_callback.
 //
 // Ownership
 //
@@ -883,10 +886,13 @@ typedef struct cairn_message {
     // Set by `CAIRN_MESSAGE_INIT`.
     uint32_t struct_size;
     // The queue of the topic, from 0, or `CAIRN_ANY_QUEUE`.
+    //
+    // The default is queue 0. With `CAIRN_ANY_QUEUE`, in a topic with several queues, messages
+    // with the same first key go to the same queue, and all others to the queues in turn.
     int32_t queue_id;
     // The topic: 1 to 255 ASCII letters, digits, `%`, `-`, `_` and `|`.
     struct cairn_str topic;
-    // The body, at least 1 byte.
+    // The body: 1 byte to 4 MiB, unless you raise the option `max_message_size_bytes`.
     struct cairn_bytes body;
     // The tag, by which consumers can filter (property `TAGS`). Empty for none.
     struct cairn_str tag;
@@ -895,7 +901,7 @@ typedef struct cairn_message {
     const struct cairn_str *keys;
     // The number of keys.
     size_t key_count;
-    // More properties.
+    // More properties. With the tag and the keys, they have at most 32767 bytes.
     const struct cairn_property *properties;
     // The number of these properties.
     size_t property_count;
@@ -928,30 +934,49 @@ typedef struct cairn_message {
     // Set only one of `delay_level`, `delay_ms` and `deliver_at_ms`, and none of them for a batch
     // or a transaction. The result of the append has the position in the topic
     // `rmq_sys_wheel_timer`, where the message waits.
+    //
+    // A delay keeps its length if the clock is set, unless this happens while the machine is off
+    // or a RocketMQ broker has the store.
     uint64_t delay_ms;
     // The time at which consumers get the message, in milliseconds since the Unix epoch. 0 for no
     // such time. A time in the past means at once.
+    //
+    // The time follows the machine's clock, also if the clock is set.
     int64_t deliver_at_ms;
     // A key against duplicates (property `UNIQ_KEY`). Empty for none.
     //
     // If the topic got a message with this key within the option `dedup_window_ms`, nothing is
     // appended. The result then has the position of that message, and its `repeated` is 1.
     // Messages of a batch or a transaction cannot have such a key.
+    //
+    // By default the key counts for one hour, also after the job is finished and deleted.
+    // Cancelling the job frees the key.
     struct cairn_str unique_key;
     // The TTL: how long consumers can get the message, in milliseconds from the time at which it
     // is due. After that they skip it. 0 for no limit. Messages of a batch or a transaction
     // cannot have one.
+    //
+    // A job that a consumer has taken in time never expires, unless a power failure makes the
+    // group forget that.
     uint64_t expires_ms;
     // How urgent the message is, in a topic of `cairn_store_create_priority_topic`. Consumers get
     // messages with a higher number first. If it is not 0, it takes the place of `queue_id`.
     // Messages of a batch or a transaction must have 0.
+    //
+    // A retry or a delayed job keeps its priority. Jobs of other topics count as priority 0.
     uint64_t priority;
     // A key with which this message replaces the scheduled job of the topic that was appended with
     // the same `debounce_key`. A job that is ready stays. Empty for none. It needs an empty
     // `unique_key`.
+    //
+    // While new jobs arrive faster than their delay, none of them runs.
     struct cairn_str debounce_key;
     // 1 if `unique_key` counts until the job is finished, dead or cancelled, and not for
     // `dedup_window_ms`. Otherwise 0.
+    //
+    // If you repeat an append whose answer was lost, and its job is finished by then, the job runs
+    // twice. A group that has stopped for good holds the keys of its unfinished jobs until you
+    // delete it.
     uint32_t unique_until_finished;
     // For `cairn_store_every`: 1 to skip a run while the last one is unfinished. Otherwise 0.
     uint32_t no_overlap;
@@ -1453,6 +1478,9 @@ cairn_status cairn_store_open(struct cairn_str path,
 //
 // `out_result` can be NULL. After a failure the message is not in the log, unless
 // `cairn_error_appended` gives its position, as after `CAIRN_STATUS_FLUSH_TIMEOUT`.
+//
+// After `CAIRN_STATUS_FLUSH_TIMEOUT` or `CAIRN_STATUS_REPLICA_TIMEOUT`, do not append the message
+// again. Pass the `end_offset` of that position to `cairn_store_wait_durable`.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_append(struct cairn_store *store,
                                 const struct cairn_message *message,
@@ -1496,6 +1524,10 @@ cairn_status cairn_store_append_async(struct cairn_store *store,
 // If retention has removed the message there, gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`. If the
 // store is closed during the wait, gives `CAIRN_STATUS_STORE_CLOSED`. The callback must not free
 // the store.
+//
+// The whole log has more than consumers see. A delayed message appears when it is appended, and
+// again when it is due. The message of a transaction appears at its beginning, at each question to
+// the checker, and at its commit. The store's own messages appear, too.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_scan(const struct cairn_store *store,
                               struct cairn_str topic,
@@ -1527,6 +1559,9 @@ cairn_status cairn_store_read(const struct cairn_store *store,
 // for all messages.
 //
 // The tail skips messages that retention has deleted.
+//
+// If the queue ends before `from_offset`, as after a power failure or in a restored backup, the
+// tail begins at the end, and the store logs a warning.
 CAIRN_MUST_CHECK
 cairn_status cairn_tail_open(const struct cairn_store *store,
                              struct cairn_str topic,
@@ -1542,6 +1577,13 @@ cairn_status cairn_tail_open(const struct cairn_store *store,
 // In a shared store, a group can have members in several processes. Gives
 // `CAIRN_STATUS_GROUP_ILLEGAL` or `CAIRN_STATUS_TOPIC_ILLEGAL` for a wrong name, and
 // `CAIRN_STATUS_INVALID_ARGUMENT` if the options have no topic or the store has no queues.
+//
+// A consumer is stalled if it has done nothing for its visibility timeout, and all its
+// unacknowledged messages have timed out. It then loses its queues to the other consumers with the
+// same filter, until its next poll or seek.
+//
+// Close or free the consumer, or close its store, before your program ends. Otherwise its
+// unacknowledged messages count a crash (`max_crashes`).
 CAIRN_MUST_CHECK
 cairn_status cairn_consumer_open(const struct cairn_store *store,
                                  struct cairn_str group,
@@ -1557,6 +1599,9 @@ cairn_status cairn_consumer_open(const struct cairn_store *store,
 //
 // It fails like `cairn_consumer_open`, or with `CAIRN_STATUS_OUT_OF_MEMORY` if a thread cannot be
 // started.
+//
+// A call that outlasts its visibility timeout is a failed attempt, and a warning names its job.
+// The next attempt of this job waits for the first call, and can time out, too.
 CAIRN_MUST_CHECK
 cairn_status cairn_push_consumer_start(const struct cairn_store *store,
                                        struct cairn_str group,
@@ -1574,6 +1619,9 @@ cairn_status cairn_push_consumer_start(const struct cairn_store *store,
 // If it fails, the store is closed, but the last messages may not be durable. A second call
 // returns the same status. Do not call it from a callback: it would wait for itself. The callback
 // of `cairn_store_set_transaction_checker` gets `CAIRN_STATUS_INVALID_ARGUMENT`.
+//
+// It first waits for running callbacks of push consumers, for at most 10 seconds. The jobs of
+// longer calls are redelivered.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_close(struct cairn_store *store,
                                struct cairn_error **out_error);
@@ -1581,7 +1629,8 @@ cairn_status cairn_store_close(struct cairn_store *store,
 // ---- Opening and closing ----
 
 // Opens a store like `cairn_store_open`, with its options in a text, such as `"flush_mode=sync"`.
-// Each line of the text has one option: its name in docs/reference/options.md, `=`, and the value.
+// Each line of the text has one option: its name in docs/reference/options.md, `=`, and the
+// value.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an unknown name or an impossible value.
 CAIRN_MUST_CHECK
@@ -1677,8 +1726,8 @@ size_t cairn_options_unknown_count(const struct cairn_options *options);
 // `index` counts from 0. After the last name the result is empty.
 struct cairn_str cairn_options_unknown_name(const struct cairn_options *options, size_t index);
 
-// Sets any option by its name, with a value as text. docs/reference/options.md lists them. RocketMQ's names
-// work, too: `flush_mode` is also `flushDiskType`.
+// Sets any option by its name, with a value as text. docs/reference/options.md lists them.
+// RocketMQ's names work, too: `flush_mode` is also `flushDiskType`.
 //
 // Sizes and counts are decimal and can end in `K`, `M`, `G` or `T` (powers of 1024). Times can end
 // in `ms`, `s`, `min`, `h` or `d`. Booleans are `true` and `false`. Several paths are separated by
@@ -1816,6 +1865,16 @@ void cairn_options_free(struct cairn_options *options);
 // these times, it delivers one message for all of them after the next opening.
 // `cairn_store_cancel` with the key ends the series. `out_result` is the position of the scheduled
 // message. It can be NULL.
+//
+// With five fields, a day must match either day field, or both if one of them begins with `*`. A
+// cron expression can also have six fields, with the second first, as in Spring and Quartz. One
+// day field must then be `*` or `?`, and days of the week need their names. `@hourly`, `@daily`,
+// `@weekly`, `@monthly` and `@yearly` mean the beginning of each.
+//
+// A time that daylight saving skips is due right after the gap, and a time that exists twice is
+// due the first time. If the second, minute or hour begins with `*`, the job follows the real time
+// instead. The call fails if the machine does not know the time zone, which needs the system's
+// package `tzdata`.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_every(struct cairn_store *store,
                                struct cairn_str schedule,
@@ -2018,6 +2077,8 @@ void cairn_batch_free(struct cairn_batch *batch);
 // empty text is a filter for all messages. An expression that compares something, for example
 // `weight > 5`, is a condition as for `cairn_filter_from_sql`.
 //
+// Such a condition also selects the messages that have its whole text as their tag.
+//
 // Gives `CAIRN_STATUS_FILTER_ILLEGAL` if the expression names no tag, compares something but is no
 // correct condition, is longer than 64 KiB, or is not UTF-8.
 CAIRN_MUST_CHECK
@@ -2035,6 +2096,10 @@ cairn_status cairn_filter_from_tags(struct cairn_str expression,
 //
 // Gives `CAIRN_STATUS_FILTER_ILLEGAL` if the condition is wrong, longer than 64 KiB, or not UTF-8.
 // `cairn_error_offset` then gives the position of the fault, in bytes.
+//
+// No comparison is true for a missing property, not even `price <> 5`. `price > 4` finds only
+// whole numbers, and `price > 4.0` also finds `5.0`. Write parentheses after `NOT`, because `NOT
+// price = 5` means `(NOT price) = 5`.
 CAIRN_MUST_CHECK
 cairn_status cairn_filter_from_sql(struct cairn_str expression,
                                    struct cairn_filter **out_filter,
@@ -2115,6 +2180,9 @@ cairn_status cairn_store_queue_range(const struct cairn_store *store,
 // Gives the queue offset of the message that was stored around a time, in milliseconds since the
 // Unix epoch. `boundary` is a `cairn_time_boundary`. The result is -1 if the queue has never had a
 // message.
+//
+// After the clock was set back, new messages get the store time of the newest message, until the
+// clock has reached it. A search finds such a message for each time since its born time.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_offset_at_time(const struct cairn_store *store,
                                         struct cairn_str topic,
@@ -2334,6 +2402,9 @@ cairn_status cairn_consumer_poll(const struct cairn_consumer *consumer,
 // Ends the calls of `cairn_consumer_poll` that wait, with `CAIRN_STATUS_INTERRUPTED`. If none
 // waits, the next call gives this status. The consumer stays usable, and keeps its unacknowledged
 // messages.
+//
+// If several threads share the consumer, one that is busy with a job can miss the interrupt. Let
+// them check a flag of your own, too. A signal handler must not call this function.
 CAIRN_MUST_CHECK
 cairn_status cairn_consumer_interrupt(const struct cairn_consumer *consumer,
                                       struct cairn_error **out_error);
@@ -2360,6 +2431,9 @@ struct cairn_str cairn_delivery_id(const struct cairn_batch *batch, size_t index
 
 // Returns whether the group may have delivered a message before, for example to a worker that then
 // died. False means that it surely has not.
+//
+// Retries and messages that were given back count, too. After a power failure, so does each
+// message that was in the store.
 bool cairn_delivery_is_redelivery(const struct cairn_batch *batch, size_t index);
 
 // Tells the group that a message is done. `index` is its index in the batch, which must come from
@@ -2434,6 +2508,9 @@ cairn_status cairn_delivery_note_error(const struct cairn_batch *batch,
 // Tells the group that a message failed, and that its retry is due in `delay_ms` milliseconds.
 // Otherwise like `cairn_delivery_retry_later`. The other arguments are those of
 // `cairn_delivery_extend`.
+//
+// The delay is at most 100 years, and gets no jitter. The retry counts towards
+// `max_reconsume_times`.
 CAIRN_MUST_CHECK
 cairn_status cairn_delivery_retry_after(const struct cairn_batch *batch,
                                         size_t index,
@@ -2453,6 +2530,8 @@ cairn_status cairn_delivery_give_up(const struct cairn_batch *batch,
 // Lets the group redeliver a message at once, for example because your program stops before the
 // work is done. This does not count as a failed attempt. The arguments are those of
 // `cairn_delivery_acknowledge`. In a `cairn_consume_callback`, pass NULL as `consumer`.
+//
+// If all consumers give the message back, it is redelivered again and again without a pause.
 CAIRN_MUST_CHECK
 cairn_status cairn_delivery_give_back(const struct cairn_consumer *consumer,
                                       const struct cairn_batch *batch,
@@ -2606,6 +2685,8 @@ cairn_status cairn_store_create_topic(struct cairn_store *store,
 //
 // The priorities stay when the store is opened again, and a second call can change their number.
 //
+// For a message of a batch or a transaction, name the queue instead of the priority.
+//
 // `priorities` is how many priorities messages can have, from 1 to 1024. Gives
 // `CAIRN_STATUS_INVALID_ARGUMENT` if the number is outside its limits.
 CAIRN_MUST_CHECK
@@ -2627,13 +2708,15 @@ cairn_status cairn_store_next_queue_offset(const struct cairn_store *store,
 
 // Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries and
 // dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
+//
+// Reads that belong to no group return the messages until retention deletes them.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_purge_topic(struct cairn_store *store,
                                      struct cairn_str topic,
                                      struct cairn_error **out_error);
 
-// Purges a topic, and forgets it with its settings and the progress of its groups. A later append
-// creates it again.
+// Purges a topic, and forgets it with its number of queues, its priorities, its pauses and the
+// progress of its groups. A later append creates it again.
 //
 // `*out_found` says whether there was such a topic. The pointer can be NULL.
 CAIRN_MUST_CHECK
@@ -2646,6 +2729,14 @@ cairn_status cairn_store_delete_topic(struct cairn_store *store,
 // the job was first appended. A group that has had no consumer yet counts from the first message,
 // and this call does not create it.
 //
+// A job that changes its state during the call can count twice, but it is never missed. The call
+// reads the group's retries and dead letters, and for a new group the retries of the others. Its
+// time does not depend on the number of ready jobs.
+//
+// Readers, the tool and the web page have only the files. While a group has consumers, they count
+// a job as running that waits for its redelivery, or that a worker has prefetched. They can count
+// a job twice that retention moves at that moment.
+//
 // The store can be open for reading only.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_backlog(const struct cairn_store *store,
@@ -2655,6 +2746,9 @@ cairn_status cairn_store_backlog(const struct cairn_store *store,
                                  struct cairn_error **out_error);
 
 // Looks up the state of a job in a group.
+//
+// Any id of the job works: that of its append or of a delivery, and the message id of a retry or a
+// dead letter. The state is unknown once retention has deleted the job.
 //
 // `id` is the id of the job, from the result of its append or from a delivery. `*out_state` is a
 // `cairn_job_state`. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the id is malformed.
@@ -2666,8 +2760,9 @@ cairn_status cairn_store_job_state(const struct cairn_store *store,
                                    struct cairn_error **out_error);
 
 // Lists jobs that a group has in a topic. Scheduled jobs are in the order of their times, and
-// others in the order of the log. Retrying ones have failed, and are scheduled or ready. A job
-// that changes meanwhile can be in two pages.
+// include the next run of each series. Retrying ones have failed, and the ready ones of them come
+// before the scheduled ones. Others are in the order of the log. A job that changes meanwhile can
+// be in two pages.
 //
 // The time of the call does not depend on the number of jobs. So a page ends early, and can be
 // empty, when it has passed 10,000 jobs of other topics. It also ends after 8 MiB.
@@ -2688,6 +2783,9 @@ cairn_status cairn_store_job_page(const struct cairn_store *store,
                                   struct cairn_error **out_error);
 
 // Looks up a job in a group, with its errors, and with the process that runs it.
+//
+// An orderly job has no retry that could store its errors. So until it is dead, only the process
+// that writes the store has them.
 //
 // `id` is the id of the job, from the result of its append or from a delivery. `*out_list` is the
 // job, or an empty list if its state is unknown. Free the list with `cairn_job_list_free`. The
@@ -2712,6 +2810,8 @@ cairn_status cairn_store_series(const struct cairn_store *store,
 
 // Lists the present consumers and listeners of a group in all processes, sorted by process.
 //
+// Readers and the web page have only the files, which do not tell which process runs which job.
+//
 // Free the list with `cairn_worker_list_free`. The store can be open for reading only.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_workers(const struct cairn_store *store,
@@ -2723,6 +2823,9 @@ cairn_status cairn_store_workers(const struct cairn_store *store,
 // jobs finish. The pause holds in all processes, and is durable when this returns.
 //
 // Scheduled jobs, retries and the runs of series still become ready, and TTLs still pass.
+//
+// Jobs that a worker has prefetched still run, and appends continue. Deleting the group ends the
+// pause.
 //
 // `topic` is one topic, or empty for all.
 CAIRN_MUST_CHECK
@@ -2803,6 +2906,8 @@ cairn_status cairn_store_delete_jobs(struct cairn_store *store,
 // Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which can ask
 // its delivery whether it is cancelled. The job is neither retried nor redelivered.
 //
+// If the job is the next run of a series, the series ends.
+//
 // `id` is the id of the job, from the result of its append or from a delivery. `*out_found` says
 // whether the job was unfinished. The pointer can be NULL. Gives `CAIRN_STATUS_INVALID_ARGUMENT`
 // if the id is malformed.
@@ -2813,6 +2918,9 @@ cairn_status cairn_store_cancel_job(struct cairn_store *store,
                                     struct cairn_error **out_error);
 
 // Cancels the scheduled jobs of a topic that have a key. Consumers never get them.
+//
+// A debounce key works, too. The key of a series ends it. So does the id of any of its runs, until
+// retention deletes that run.
 //
 // `key` is one of the job's keys, its unique key, or its id. `*out_count` is how many there were.
 // The pointer can be NULL.
@@ -2827,6 +2935,10 @@ cairn_status cairn_store_cancel(struct cairn_store *store,
 //
 // A running job is not counted. It finishes, but is not retried. Dead letters stay.
 //
+// A group that begins later does not get the jobs either, but reads that belong to no group return
+// them. The id of a run that is no longer scheduled cancels only this run, and its series
+// continues. To find jobs by key, the call needs `message_index_enable`. An id always works.
+//
 // `key` is one of the job's keys, its unique key, or its id. `*out_count` is how many there were.
 // The pointer can be NULL.
 CAIRN_MUST_CHECK
@@ -2838,6 +2950,9 @@ cairn_status cairn_store_cancel_ready(struct cairn_store *store,
 
 // Retries the dead letters of a group, each with its full number of retries. Other groups do not
 // get them.
+//
+// A dead letter stays while an unfinished job has its unique key. So does the run of a series
+// without overlap, while another run is unfinished. The store then logs a warning.
 //
 // `*out_count` is how many there were since the last call. The pointer can be NULL.
 CAIRN_MUST_CHECK
@@ -2887,6 +3002,11 @@ cairn_status cairn_store_consumer_offset(const struct cairn_store *store,
 // The offset is durable within `flush_consumer_offset_interval_ms`, or after
 // `cairn_store_persist_offsets`.
 //
+// Jobs that retention has moved count as the beginning of their queue. A group that begins there
+// or goes back there gets those that another group has not finished, and a later offset skips
+// them. If the queue is empty, 0 is its beginning, and `cairnlog groups --reset-to last` skips
+// them.
+//
 // `offset` is the queue offset, at least 0. Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if the offset
 // is after the end of the queue.
 CAIRN_MUST_CHECK
@@ -2904,6 +3024,9 @@ cairn_status cairn_store_persist_offsets(struct cairn_store *store,
 
 // Forgets a group with its positions, retries and moved jobs. If a group with this name joins
 // later, it is new. An unknown group is no error.
+//
+// Its dead letters stay. If it was the last group of a topic, its ready jobs wait for the next
+// one. Those that retention had moved are appended to the topic again.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the group has consumers.
 CAIRN_MUST_CHECK
@@ -2941,6 +3064,15 @@ cairn_status cairn_store_rollback_transaction(struct cairn_store *store,
 // so do files with messages that are not yet dispatched. Messages that you have read stay valid.
 // If a file cannot be deleted, the call fails, and this file and all after it stay.
 //
+// With the `retention_rule` `jobs`, which the preset `jobs` chooses, age and size do not count.
+// The call then deletes the files whose jobs are finished, and moves the messages that are still
+// needed.
+//
+// The documentation of the option `retention_rule` says how messages move. With that rule, a log
+// that is larger than `max_total_bytes` only causes a warning. A master keeps the files that a
+// slave has not copied, for up to an hour after the slave has disconnected. A slave deletes a file
+// after its master has.
+//
 // `*out_files` is the number of deleted log files. `*out_bytes` is the size of the deleted log
 // files, in bytes. The pointers can be NULL.
 CAIRN_MUST_CHECK
@@ -2962,6 +3094,8 @@ cairn_status cairn_store_remove_consumed(struct cairn_store *store,
 
 // Deletes the log files that end at or before a physical offset. Otherwise like
 // `cairn_store_remove_expired`.
+//
+// This call also deletes unfinished jobs, whatever the retention rule is.
 //
 // `offset` is a physical offset. `*out_files` is the number of deleted log files. `*out_bytes` is
 // the size of the deleted log files, in bytes. The pointers can be NULL. Gives
@@ -3003,9 +3137,9 @@ cairn_status cairn_job_list_get(const struct cairn_job_list *list,
                                 size_t index,
                                 struct cairn_job *out_value);
 
-// Gives this part of the element at `index`: the last five errors, the oldest first. All but the
-// newest have at most 256 bytes. `part` says which one, from 0. Gives
-// `CAIRN_STATUS_INVALID_ARGUMENT` if there is none.
+// Gives this part of the element at `index`: the last five errors, the oldest first. The newest
+// has at most 1024 bytes, and 2 KiB of its traceback. The others have at most 256 bytes. `part`
+// says which one, from 0. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if there is none.
 CAIRN_MUST_CHECK
 cairn_status cairn_job_list_errors(const struct cairn_job_list *list,
                                    size_t index,
@@ -3126,6 +3260,10 @@ void cairn_open_transactions_free(struct cairn_open_transactions *transactions);
 // set or the store was closed. It is not called if this function fails.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` in a store without queues.
+//
+// By default, the store asks after 6 seconds, then every 30 seconds, and 15 times in all. So raise
+// `transaction_check_max` if your work can take more than 7 minutes. A shared store asks in any
+// process that has a checker.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_set_transaction_checker(struct cairn_store *store,
                                                  cairn_transaction_callback callback,

@@ -575,7 +575,8 @@ struct JobInfo {
     Time due;
     // The error of the last attempt, or nothing.
     std::optional<std::string> error;
-    // The last five errors, the oldest first. All but the newest have at most 256 bytes.
+    // The last five errors, the oldest first. The newest has at most 1024 bytes, and 2 KiB of its
+    // traceback. The others have at most 256 bytes.
     std::vector<JobError> errors;
     // The schedule for the next run of a series, or nothing.
     std::optional<std::string> schedule;
@@ -892,6 +893,8 @@ public:
     // The priorities stay when the store is opened again, and a second call can change their
     // number.
     //
+    // For a message of a batch or a transaction, name the queue instead of the priority.
+    //
     // priorities is how many priorities messages can have, from 1 to 1024. Fails with
     // CAIRN_STATUS_INVALID_ARGUMENT if the number is outside its limits.
     void create_priority_topic(std::string_view topic, std::uint32_t priorities) {
@@ -908,12 +911,14 @@ public:
 
     // Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries and
     // dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
+    //
+    // Reads that belong to no group return the messages until retention deletes them.
     void purge_topic(std::string_view topic) {
         detail::run(cairn_store_purge_topic, get(), detail::text(topic));
     }
 
-    // Purges a topic, and forgets it with its settings and the progress of its groups. A later
-    // append creates it again.
+    // Purges a topic, and forgets it with its number of queues, its priorities, its pauses and the
+    // progress of its groups. A later append creates it again.
     //
     // Returns whether there was such a topic.
     bool delete_topic(std::string_view topic) {
@@ -923,6 +928,14 @@ public:
     // Counts the jobs of a topic that a group has in each state. A retry counts for the topic to
     // which the job was first appended. A group that has had no consumer yet counts from the first
     // message, and this call does not create it.
+    //
+    // A job that changes its state during the call can count twice, but it is never missed. The
+    // call reads the group's retries and dead letters, and for a new group the retries of the
+    // others. Its time does not depend on the number of ready jobs.
+    //
+    // Readers, the tool and the web page have only the files. While a group has consumers, they
+    // count a job as running that waits for its redelivery, or that a worker has prefetched. They
+    // can count a job twice that retention moves at that moment.
     cairn_backlog backlog(std::string_view group, std::string_view topic) const {
         cairn_backlog result = CAIRN_BACKLOG_INIT;
         detail::run(cairn_store_backlog, get(), detail::text(group), detail::text(topic), &result);
@@ -930,6 +943,9 @@ public:
     }
 
     // Looks up the state of a job in a group.
+    //
+    // Any id of the job works: that of its append or of a delivery, and the message id of a retry
+    // or a dead letter. The state is unknown once retention has deleted the job.
     //
     // id is the id of the job, from the result of its append or from a delivery. Fails with
     // CAIRN_STATUS_INVALID_ARGUMENT if the id is malformed.
@@ -940,8 +956,9 @@ public:
     }
 
     // Lists jobs that a group has in a topic. Scheduled jobs are in the order of their times, and
-    // others in the order of the log. Retrying ones have failed, and are scheduled or ready. A job
-    // that changes meanwhile can be in two pages.
+    // include the next run of each series. Retrying ones have failed, and the ready ones of them
+    // come before the scheduled ones. Others are in the order of the log. A job that changes
+    // meanwhile can be in two pages.
     //
     // The time of the call does not depend on the number of jobs. So a page ends early, and can be
     // empty, when it has passed 10,000 jobs of other topics. It also ends after 8 MiB.
@@ -959,6 +976,9 @@ public:
     }
 
     // Looks up a job in a group, with its errors, and with the process that runs it.
+    //
+    // An orderly job has no retry that could store its errors. So until it is dead, only the
+    // process that writes the store has them.
     //
     // id is the id of the job, from the result of its append or from a delivery. Returns the job,
     // or nothing if its state is unknown. Fails with CAIRN_STATUS_INVALID_ARGUMENT if the id is
@@ -982,6 +1002,8 @@ public:
     }
 
     // Lists the present consumers and listeners of a group in all processes, sorted by process.
+    //
+    // Readers and the web page have only the files, which do not tell which process runs which job.
     std::vector<WorkerInfo> workers(std::string_view group) const {
         const std::shared_ptr<cairn_worker_list> list(
             detail::ask<cairn_worker_list *>(cairn_store_workers, get(), detail::text(group)),
@@ -993,6 +1015,9 @@ public:
     // finish. The pause holds in all processes, and is durable when this returns.
     //
     // Scheduled jobs, retries and the runs of series still become ready, and TTLs still pass.
+    //
+    // Jobs that a worker has prefetched still run, and appends continue. Deleting the group ends
+    // the pause.
     //
     // topic is one topic, or empty for all.
     void pause(std::string_view group, std::string_view topic = {}) {
@@ -1055,6 +1080,8 @@ public:
     // Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which can
     // ask its delivery whether it is cancelled. The job is neither retried nor redelivered.
     //
+    // If the job is the next run of a series, the series ends.
+    //
     // id is the id of the job, from the result of its append or from a delivery. Returns whether
     // the job was unfinished. Fails with CAIRN_STATUS_INVALID_ARGUMENT if the id is malformed.
     bool cancel_job(std::string_view id) {
@@ -1062,6 +1089,9 @@ public:
     }
 
     // Cancels the scheduled jobs of a topic that have a key. Consumers never get them.
+    //
+    // A debounce key works, too. The key of a series ends it. So does the id of any of its runs,
+    // until retention deletes that run.
     //
     // key is one of the job's keys, its unique key, or its id. Returns how many there were.
     std::uint64_t cancel(std::string_view topic, std::string_view key) {
@@ -1073,6 +1103,11 @@ public:
     //
     // A running job is not counted. It finishes, but is not retried. Dead letters stay.
     //
+    // A group that begins later does not get the jobs either, but reads that belong to no group
+    // return them. The id of a run that is no longer scheduled cancels only this run, and its
+    // series continues. To find jobs by key, the call needs message_index_enable. An id always
+    // works.
+    //
     // key is one of the job's keys, its unique key, or its id. Returns how many there were.
     std::uint64_t cancel_ready(std::string_view topic, std::string_view key) {
         return detail::ask<std::uint64_t>(cairn_store_cancel_ready, get(), detail::text(topic),
@@ -1081,6 +1116,9 @@ public:
 
     // Retries the dead letters of a group, each with its full number of retries. Other groups do
     // not get them.
+    //
+    // A dead letter stays while an unfinished job has its unique key. So does the run of a series
+    // without overlap, while another run is unfinished. The store then logs a warning.
     //
     // Returns how many there were since the last call.
     std::uint64_t retry_dead_letters(std::string_view group) {
@@ -1122,6 +1160,11 @@ public:
     //
     // The offset is durable within flush_consumer_offset_interval_ms, or after persist_offsets.
     //
+    // Jobs that retention has moved count as the beginning of their queue. A group that begins
+    // there or goes back there gets those that another group has not finished, and a later offset
+    // skips them. If the queue is empty, 0 is its beginning, and cairnlog groups --reset-to last
+    // skips them.
+    //
     // offset is the queue offset, at least 0. Fails with CAIRN_STATUS_OFFSET_OUT_OF_RANGE if the
     // offset is after the end of the queue.
     void commit_offset(std::string_view group, std::string_view topic, std::int32_t queue_id,
@@ -1137,6 +1180,9 @@ public:
 
     // Forgets a group with its positions, retries and moved jobs. If a group with this name joins
     // later, it is new. An unknown group is no error.
+    //
+    // Its dead letters stay. If it was the last group of a topic, its ready jobs wait for the next
+    // one. Those that retention had moved are appended to the topic again.
     //
     // Fails with CAIRN_STATUS_INVALID_ARGUMENT if the group has consumers.
     void delete_group(std::string_view group) {
@@ -1161,6 +1207,15 @@ public:
     // First syncs the log. Only whole files are deleted, the oldest first. The newest file stays,
     // and so do files with messages that are not yet dispatched. Messages that you have read stay
     // valid. If a file cannot be deleted, the call fails, and this file and all after it stay.
+    //
+    // With the retention_rule jobs, which the preset jobs chooses, age and size do not count. The
+    // call then deletes the files whose jobs are finished, and moves the messages that are still
+    // needed.
+    //
+    // The documentation of the option retention_rule says how messages move. With that rule, a log
+    // that is larger than max_total_bytes only causes a warning. A master keeps the files that a
+    // slave has not copied, for up to an hour after the slave has disconnected. A slave deletes a
+    // file after its master has.
     RemovedFiles remove_expired() {
         RemovedFiles result = {};
         detail::run(cairn_store_remove_expired, get(), &result.files, &result.bytes);
@@ -1176,6 +1231,8 @@ public:
     }
 
     // Deletes the log files that end at or before a physical offset. Otherwise like remove_expired.
+    //
+    // This call also deletes unfinished jobs, whatever the retention rule is.
     //
     // offset is a physical offset. Fails with CAIRN_STATUS_OFFSET_OUT_OF_RANGE if the offset is
     // after the end of the log.

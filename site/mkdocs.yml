@@ -65,6 +65,7 @@ nav:
           - internals/architecture.md
           - internals/design.md
           - internals/formats.md
+          - internals/compatibility.md
           - Tests: internals/tests.md
           - Benchmarks: internals/benchmarks.md
 

@@ -40,6 +40,8 @@ pub unsafe extern "C" fn cairn_store_create_topic(
 ///
 /// The priorities stay when the store is opened again, and a second call can change their number.
 ///
+/// For a message of a batch or a transaction, name the queue instead of the priority.
+///
 /// `priorities` is how many priorities messages can have, from 1 to 1024. Gives
 /// `CAIRN_STATUS_INVALID_ARGUMENT` if the number is outside its limits.
 #[unsafe(no_mangle)]
@@ -84,6 +86,8 @@ pub unsafe extern "C" fn cairn_store_next_queue_offset(
 
 /// Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries and
 /// dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
+///
+/// Reads that belong to no group return the messages until retention deletes them.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_purge_topic(
@@ -99,8 +103,8 @@ pub unsafe extern "C" fn cairn_store_purge_topic(
     })
 }
 
-/// Purges a topic, and forgets it with its settings and the progress of its groups. A later append
-/// creates it again.
+/// Purges a topic, and forgets it with its number of queues, its priorities, its pauses and the
+/// progress of its groups. A later append creates it again.
 ///
 /// `*out_found` says whether there was such a topic. The pointer can be NULL.
 #[unsafe(no_mangle)]
@@ -126,6 +130,14 @@ pub unsafe extern "C" fn cairn_store_delete_topic(
 /// the job was first appended. A group that has had no consumer yet counts from the first message,
 /// and this call does not create it.
 ///
+/// A job that changes its state during the call can count twice, but it is never missed. The call
+/// reads the group's retries and dead letters, and for a new group the retries of the others. Its
+/// time does not depend on the number of ready jobs.
+///
+/// Readers, the tool and the web page have only the files. While a group has consumers, they count
+/// a job as running that waits for its redelivery, or that a worker has prefetched. They can count
+/// a job twice that retention moves at that moment.
+///
 /// The store can be open for reading only.
 #[unsafe(no_mangle)]
 #[must_use]
@@ -149,6 +161,9 @@ pub unsafe extern "C" fn cairn_store_backlog(
 }
 
 /// Looks up the state of a job in a group.
+///
+/// Any id of the job works: that of its append or of a delivery, and the message id of a retry or a
+/// dead letter. The state is unknown once retention has deleted the job.
 ///
 /// `id` is the id of the job, from the result of its append or from a delivery. `*out_state` is a
 /// `cairn_job_state`. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the id is malformed.
@@ -174,8 +189,9 @@ pub unsafe extern "C" fn cairn_store_job_state(
 }
 
 /// Lists jobs that a group has in a topic. Scheduled jobs are in the order of their times, and
-/// others in the order of the log. Retrying ones have failed, and are scheduled or ready. A job
-/// that changes meanwhile can be in two pages.
+/// include the next run of each series. Retrying ones have failed, and the ready ones of them come
+/// before the scheduled ones. Others are in the order of the log. A job that changes meanwhile can
+/// be in two pages.
 ///
 /// The time of the call does not depend on the number of jobs. So a page ends early, and can be
 /// empty, when it has passed 10,000 jobs of other topics. It also ends after 8 MiB.
@@ -212,6 +228,9 @@ pub unsafe extern "C" fn cairn_store_job_page(
 }
 
 /// Looks up a job in a group, with its errors, and with the process that runs it.
+///
+/// An orderly job has no retry that could store its errors. So until it is dead, only the process
+/// that writes the store has them.
 ///
 /// `id` is the id of the job, from the result of its append or from a delivery. `*out_list` is the
 /// job, or an empty list if its state is unknown. Free the list with `cairn_job_list_free`. The
@@ -263,6 +282,8 @@ pub unsafe extern "C" fn cairn_store_series(
 
 /// Lists the present consumers and listeners of a group in all processes, sorted by process.
 ///
+/// Readers and the web page have only the files, which do not tell which process runs which job.
+///
 /// Free the list with `cairn_worker_list_free`. The store can be open for reading only.
 #[unsafe(no_mangle)]
 #[must_use]
@@ -287,6 +308,9 @@ pub unsafe extern "C" fn cairn_store_workers(
 /// jobs finish. The pause holds in all processes, and is durable when this returns.
 ///
 /// Scheduled jobs, retries and the runs of series still become ready, and TTLs still pass.
+///
+/// Jobs that a worker has prefetched still run, and appends continue. Deleting the group ends the
+/// pause.
 ///
 /// `topic` is one topic, or empty for all.
 #[unsafe(no_mangle)]
@@ -447,6 +471,8 @@ pub unsafe extern "C" fn cairn_store_delete_jobs(
 /// Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which can ask
 /// its delivery whether it is cancelled. The job is neither retried nor redelivered.
 ///
+/// If the job is the next run of a series, the series ends.
+///
 /// `id` is the id of the job, from the result of its append or from a delivery. `*out_found` says
 /// whether the job was unfinished. The pointer can be NULL. Gives `CAIRN_STATUS_INVALID_ARGUMENT`
 /// if the id is malformed.
@@ -470,6 +496,9 @@ pub unsafe extern "C" fn cairn_store_cancel_job(
 }
 
 /// Cancels the scheduled jobs of a topic that have a key. Consumers never get them.
+///
+/// A debounce key works, too. The key of a series ends it. So does the id of any of its runs, until
+/// retention deletes that run.
 ///
 /// `key` is one of the job's keys, its unique key, or its id. `*out_count` is how many there were.
 /// The pointer can be NULL.
@@ -498,6 +527,10 @@ pub unsafe extern "C" fn cairn_store_cancel(
 ///
 /// A running job is not counted. It finishes, but is not retried. Dead letters stay.
 ///
+/// A group that begins later does not get the jobs either, but reads that belong to no group return
+/// them. The id of a run that is no longer scheduled cancels only this run, and its series
+/// continues. To find jobs by key, the call needs `message_index_enable`. An id always works.
+///
 /// `key` is one of the job's keys, its unique key, or its id. `*out_count` is how many there were.
 /// The pointer can be NULL.
 #[unsafe(no_mangle)]
@@ -523,6 +556,9 @@ pub unsafe extern "C" fn cairn_store_cancel_ready(
 
 /// Retries the dead letters of a group, each with its full number of retries. Other groups do not
 /// get them.
+///
+/// A dead letter stays while an unfinished job has its unique key. So does the run of a series
+/// without overlap, while another run is unfinished. The store then logs a warning.
 ///
 /// `*out_count` is how many there were since the last call. The pointer can be NULL.
 #[unsafe(no_mangle)]
@@ -627,6 +663,11 @@ pub unsafe extern "C" fn cairn_store_consumer_offset(
 /// The offset is durable within `flush_consumer_offset_interval_ms`, or after
 /// `cairn_store_persist_offsets`.
 ///
+/// Jobs that retention has moved count as the beginning of their queue. A group that begins there
+/// or goes back there gets those that another group has not finished, and a later offset skips
+/// them. If the queue is empty, 0 is its beginning, and `cairnlog groups --reset-to last` skips
+/// them.
+///
 /// `offset` is the queue offset, at least 0. Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if the offset
 /// is after the end of the queue.
 #[unsafe(no_mangle)]
@@ -665,6 +706,9 @@ pub unsafe extern "C" fn cairn_store_persist_offsets(
 
 /// Forgets a group with its positions, retries and moved jobs. If a group with this name joins
 /// later, it is new. An unknown group is no error.
+///
+/// Its dead letters stay. If it was the last group of a topic, its ready jobs wait for the next
+/// one. Those that retention had moved are appended to the topic again.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the group has consumers.
 #[unsafe(no_mangle)]
@@ -736,6 +780,15 @@ pub unsafe extern "C" fn cairn_store_rollback_transaction(
 /// so do files with messages that are not yet dispatched. Messages that you have read stay valid.
 /// If a file cannot be deleted, the call fails, and this file and all after it stay.
 ///
+/// With the `retention_rule` `jobs`, which the preset `jobs` chooses, age and size do not count.
+/// The call then deletes the files whose jobs are finished, and moves the messages that are still
+/// needed.
+///
+/// The documentation of the option `retention_rule` says how messages move. With that rule, a log
+/// that is larger than `max_total_bytes` only causes a warning. A master keeps the files that a
+/// slave has not copied, for up to an hour after the slave has disconnected. A slave deletes a file
+/// after its master has.
+///
 /// `*out_files` is the number of deleted log files. `*out_bytes` is the size of the deleted log
 /// files, in bytes. The pointers can be NULL.
 #[unsafe(no_mangle)]
@@ -785,6 +838,8 @@ pub unsafe extern "C" fn cairn_store_remove_consumed(
 
 /// Deletes the log files that end at or before a physical offset. Otherwise like
 /// `cairn_store_remove_expired`.
+///
+/// This call also deletes unfinished jobs, whatever the retention rule is.
 ///
 /// `offset` is a physical offset. `*out_files` is the number of deleted log files. `*out_bytes` is
 /// the size of the deleted log files, in bytes. The pointers can be NULL. Gives

@@ -39,9 +39,9 @@ pub unsafe extern "C" fn cairn_job_list_get(
     })
 }
 
-/// Gives this part of the element at `index`: the last five errors, the oldest first. All but the
-/// newest have at most 256 bytes. `part` says which one, from 0. Gives
-/// `CAIRN_STATUS_INVALID_ARGUMENT` if there is none.
+/// Gives this part of the element at `index`: the last five errors, the oldest first. The newest
+/// has at most 1024 bytes, and 2 KiB of its traceback. The others have at most 256 bytes. `part`
+/// says which one, from 0. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if there is none.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_job_list_errors(

@@ -180,6 +180,10 @@ class MessageView:
     """A message that was read from the log. It copies nothing and keeps its log file mapped, so
     that it stays valid after the store is closed.
 
+    While the message or its `body` exists, the whole log file keeps its address space, and
+    its disk space after a deletion. So keep `bytes(message.body)` or a copy of the message
+    instead.
+
     `copy.copy` makes a copy in memory, which keeps no log file. `pickle` does so in another
     process.
     """
@@ -365,6 +369,8 @@ class Filter:
         "*" and "" select every message. An expression that compares something, such as
         "weight > 5", is a condition as for `sql`.
 
+        Such a condition also selects the messages that have its whole text as their tag.
+
         Raises FilterError if the expression has no tag, if it compares something but is no
         correct condition, or if it is longer than 64 KiB.
         """
@@ -378,6 +384,9 @@ class Filter:
 
         TAGS and KEYS are properties, too. A comparison is not true if the property is
         missing, or if it is text where a number is needed.
+
+        `price > 4` finds only whole numbers, not "5.0", and `price > 4.0` finds both. Write
+        parentheses after NOT, because `NOT price = 5` means `(NOT price) = 5`.
 
         Raises FilterError if the expression is malformed or longer than 64 KiB. The `offset`
         of the error is the position of the fault in the expression.
@@ -444,6 +453,11 @@ class Delivery:
 
     If the block or a listener has called `acknowledge`, `retry_later`, `give_up` or
     `give_back`, that call decides.
+
+    The block records the type and the text of its exception, with those of the causes. The
+    retry or the dead letter has them in the property `CAIRN_ERROR`.
+
+    You cannot pickle a delivery, because only its own consumer can acknowledge it.
     """
     @property
     def message(self) -> MessageView:
@@ -507,7 +521,11 @@ class Delivery:
     def retry_later(self, *, delay: _Seconds | None = None) -> bool:
         """Calls `Consumer.retry_later` with this delivery.
 
-        delay: the delay of this retry, in seconds, or a timedelta; default None: the backoff
+          delay: the delay of this retry, in seconds, or a timedelta; default None: the
+              backoff
+
+        A delay of your own is at most 100 years, gets no jitter, and counts for
+        `max_reconsume_times`.
         """
     def give_up(self, reason: str | BaseException | None = None) -> bool:
         """Makes the message a dead letter at once, without further attempts.
@@ -520,6 +538,8 @@ class Delivery:
     def give_back(self) -> bool:
         """Gives the message back, so that it is redelivered at once. This does not count as a
         failed attempt.
+
+        If all workers give a message back, it is redelivered without a pause, for ever.
 
         Returns False if the attempt has already ended.
         """
@@ -538,6 +558,10 @@ class Consumer:
 
     Iterating yields one message at a time and waits for the next one. It stops if no message
     arrives within the `timeout` of `Store.consumer`, or after `interrupt`.
+
+    For `max_crashes`, it counts as a crash of the unacknowledged messages if an error ends
+    the `with` block of the consumer or its store, or the program. So does SIGTERM without a
+    handler. Ctrl-C, `sys.exit`, `close` and the last line of the program do not count.
 
     >>> with cairnlog.Store.open(directory) as store:
     ...     placed = store.append("orders", b"20 pears")
@@ -562,6 +586,9 @@ class Consumer:
         messages.
 
         You can call this in a signal handler.
+
+        If several threads share the consumer, one that is busy with a message can miss the
+        interrupt. Let them check a flag of your own, too.
         """
     def fileno(self) -> int:
         """A file descriptor for `select`, `selectors` or gevent. It is readable when a poll may
@@ -587,6 +614,9 @@ class Consumer:
         message is dropped.
 
           delay: the delay of this retry, in seconds, or a timedelta; default None: as above
+
+        A delay of your own is at most 100 years, gets no jitter, and counts for
+        `max_reconsume_times`.
 
         Returns False if the attempt has already ended.
         """
@@ -889,7 +919,9 @@ class JobInfo:
         """The error of the last attempt, or None."""
     @property
     def errors(self) -> list[JobError]:
-        """The last five errors, the oldest first. All but the newest have at most 256 bytes."""
+        """The last five errors, the oldest first. The newest has at most 1024 bytes, and 2 KiB
+        of its traceback. The others have at most 256 bytes.
+        """
     @property
     def schedule(self) -> str | None:
         """The schedule for the next run of a series, or None."""
@@ -1446,6 +1478,11 @@ class ReadableStore:
               messages
 
         If the log has grown since, you can continue the iterator.
+
+        A scan of all topics shows more than consumers see. It has a delayed message when you
+        append it, and again when it is due. It has the message of a transaction at its
+        beginning, at each question to the checker, and at its commit. It also has the records
+        that the store writes for itself.
         """
     def tail_log(
         self,
@@ -1507,6 +1544,10 @@ class ReadableStore:
         messages. New messages of several queues can come in another order than that of the
         log, which `tail_log` keeps.
 
+        If retention has deleted the next messages, the iterator continues with the first one
+        that is there. If the queue ends before `offset`, as after a power failure or in a
+        restored backup, it begins at the end, and the store logs a warning.
+
           queue_id: the queue, which need not exist yet; default None: all queues of the
               topic, also those that it gets later
           offset: queue offset of the first message; 0 or more; default 0. If the topic has
@@ -1536,6 +1577,11 @@ class ReadableStore:
               "lower"
 
         Returns None if the queue never had a message.
+
+        After the clock was set back, new messages get the store time of the newest message,
+        until the clock has reached it. A search finds such a message for each time since its
+        born time. A message that was stored while the clock was behind is found by the time
+        that the clock showed.
         """
     def query_key(
         self,
@@ -1587,13 +1633,22 @@ class ReadableStore:
         """Counts the jobs of a topic that a group has in each state. A retry counts for the
         topic to which the job was first appended. A group that has had no consumer yet counts
         from the first message, and this call does not create it.
+
+        A job that changes its state during the call can count twice, but it is never missed.
+        The call reads the group's retries and dead letters, and for a new group the retries
+        of the others. Its time does not depend on the number of ready jobs.
+
+        Readers, the tool and the web page have only the files. While a group has consumers,
+        they count a job as running that waits for its redelivery, or that a worker has
+        prefetched. They can count a job twice that retention moves at that moment.
         """
     def job_page(
         self, group: str, topic: str, state: str, cursor: str | None = None, limit: int = 100
     ) -> JobPage:
         """Lists jobs that a group has in a topic. Scheduled jobs are in the order of their
-        times, and others in the order of the log. Retrying ones have failed, and are
-        scheduled or ready. A job that changes meanwhile can be in two pages.
+        times, and include the next run of each series. Retrying ones have failed, and the
+        ready ones of them come before the scheduled ones. Others are in the order of the log.
+        A job that changes meanwhile can be in two pages.
 
         The time of the call does not depend on the number of jobs. So a page ends early, and
         can be empty, when it has passed 10,000 jobs of other topics. It also ends after 8
@@ -1608,6 +1663,9 @@ class ReadableStore:
     def job(self, group: str, id: str) -> JobInfo | None:
         """Looks up a job in a group, with its errors, and with the process that runs it.
 
+        An orderly job has no retry that could store its errors. So until it is dead, only the
+        process that writes the store has them.
+
           id: the id of the job, from the result of its append or from a delivery
 
         Returns the job, or None if its state is unknown. Raises InvalidArgumentError if the
@@ -1621,6 +1679,9 @@ class ReadableStore:
     def workers(self, group: str) -> list[WorkerInfo]:
         """Lists the present consumers and listeners of a group in all processes, sorted by
         process.
+
+        Readers and the web page have only the files, which do not tell which process runs
+        which job.
         """
     # `make generated` writes up to here.
     def _backlogs_to_prometheus(self, store: str) -> str:
@@ -1824,8 +1885,8 @@ class Store(ReadableStore):
 
           flush_mode: When an append returns: with `async`, when the message is in the page
               cache; with `sync`, when it is durable; async or sync; default async
-          sync_flush_timeout_ms: How long an append to a sync store waits; at least 1 ms;
-              default 5000 ms
+          sync_flush_timeout_ms: How long an append waits for its sync; at least 1 ms; default
+              5000 ms
           max_message_size_bytes: The size of the largest body; at least 1 B; default 4 MiB
           append_lock: How threads wait for each other: busy (`spin`), asleep (`mutex`), or
               first busy and then asleep (`adaptive`); spin, mutex or adaptive; default mutex
@@ -1834,21 +1895,20 @@ class Store(ReadableStore):
 
         Flushing of an async store:
 
-          flush_interval_ms: How often an async store checks if there is enough to sync; at
-              least 1 ms; default 500 ms
-          flush_least_pages: How many new pages of 4096 bytes are enough for a sync of an
-              async store; default 4
-          flush_thorough_interval_ms: After this time an async store syncs even a single
-              message; default 10000 ms
+          flush_interval_ms: With async flush: how often the store checks if there is enough
+              to sync; at least 1 ms; default 500 ms
+          flush_least_pages: With async flush: how many new pages of 4096 bytes are enough for
+              a sync; default 4
+          flush_thorough_interval_ms: With async flush: after this time the store syncs even a
+              single message; default 10000 ms
           flush_timed: Keeps `flush_interval_ms` even if appends ask for a sync; default True
           wake_flush_when_append: Without `flush_timed`, each append asks for a sync; default
               False
 
         Private buffers before the page cache:
 
-          transient_store_pool_enable: Appends first go to locked private buffers, so a crash
-              of the process can lose messages of an async store: those that are not yet
-              copied to the page cache; default False
+          transient_store_pool_enable: Appends first go to locked private buffers; default
+              False
           transient_store_pool_size: The number of these buffers, with
               `fast_fail_if_no_buffer` at least 2; 1 to 64; default 5
           fast_fail_if_no_buffer: If no buffer is free, an append fails with `POOL_EXHAUSTED`;
@@ -1896,7 +1956,7 @@ class Store(ReadableStore):
           max_index_num: Entries of a new index file, from 2 to 2147483647; default 20000000
           flush_consumer_offset_interval_ms: How soon the store writes the positions of
               groups, and new topics, to their files; at least 1 ms; default 5000 ms
-          read_uncommitted: Lets consumers of a sync store see messages before they are
+          read_uncommitted: With sync flush: lets consumers see messages before they are
               durable; default False
 
         Delayed messages and transactions:
@@ -2065,6 +2125,32 @@ class Store(ReadableStore):
           priority: number of a priority of the topic, which takes the place of queue_id:
               consumers get messages with a higher one first; default 0; see `create_topic`
 
+        A message can have only one of `delay`, `deliver_at` and `delay_level`. A delay keeps
+        its length if the clock is set, unless this happens while the machine is off or a
+        RocketMQ broker has the store. A time follows the clock, and one in the past means at
+        once. A job that is due while the store is closed is delivered after the next opening.
+        A level above the last one means the last one.
+
+        The result of a duplicate is `repeated`. With "window", a unique key also counts after
+        its job is finished and deleted, but not after `cancel`. With "until_finished", a job
+        runs twice if you repeat an append whose answer was lost, and the job is finished by
+        then. A group that has stopped for good holds such keys until you delete it. The two
+        kinds of keys do not affect each other.
+
+        A debounced job has its own id and its own time, so none runs while new ones arrive
+        faster than the delay. A job that is ready or running, or waits for a retry, is not
+        replaced.
+
+        A job that a consumer took in time never expires, unless a power failure makes the
+        group forget that. Reads that belong to no group still return expired messages.
+
+        A retry or a delayed job keeps its priority. Jobs of other topics count as priority 0,
+        and wait while more urgent ones are ready.
+
+        A job that gets the properties of another one inherits neither its id, nor its unique
+        key, nor its TTL. Without the preset `jobs`, a message with a delay level is delivered
+        with a second id. Calls take both.
+
         Most programs do not need these fields of RocketMQ's record:
 
           flag: a number of your own; default 0
@@ -2077,7 +2163,8 @@ class Store(ReadableStore):
 
         Raises FlushTimeoutError if the sync takes longer than `sync_flush_timeout_ms`. The
         message is then in the log, at the error's `appended`, but it may not survive a power
-        failure. It is in the log, too, if Ctrl-C ends the wait.
+        failure. It is in the log, too, if Ctrl-C ends the wait. Do not append it again: pass
+        the `end_offset` of `appended` to `wait_durable`.
         """
     def append_async(
         self,
@@ -2110,6 +2197,10 @@ class Store(ReadableStore):
         The message is in the log when this returns, so the future cannot be cancelled. It is
         done when `append` would return. Its callbacks run on a thread of the store. They may
         append, but must not close the store.
+
+        The futures work with `concurrent.futures`, such as `as_completed`. Callbacks must be
+        short. Under gevent, give `result` a timeout. Otherwise gevent raises LoopExit if no
+        other greenlet has work.
         """
     def append_batch(
         self,
@@ -2129,7 +2220,8 @@ class Store(ReadableStore):
           items: the result of `encode_batch`, or a batch that a RocketMQ client encoded
 
         The other arguments are those of `Store.append` and apply to every message. A batch
-        cannot be delayed.
+        can have no delay, no time, no unique key and no TTL. In place of a priority, name its
+        queue.
         """
     def append_inner_batch(
         self,
@@ -2147,6 +2239,8 @@ class Store(ReadableStore):
         message, whose body is `items`.
 
         A topic takes either inner batches or other messages. The first append decides.
+
+        A consumer group retries the messages of an inner batch one by one.
         """
     def every(
         self,
@@ -2180,7 +2274,27 @@ class Store(ReadableStore):
         of the program. With another schedule or message, it replaces the recurring job.
         `cancel(topic, key)` ends it.
 
-        Runs that are missed while the store is closed become one run after the next opening.
+        The fields of a cron expression are minute, hour, day of the month, month and day of
+        the week. A day must match either day field, or both if one of them begins with `*`.
+        Six fields begin with the second, as in Spring and Quartz: one day field must then be
+        `*` or `?`, and days of the week need their names. `@hourly`, `@daily`, `@weekly`,
+        `@monthly`, `@yearly`, `@every 36h` and a leading `CRON_TZ=Europe/Berlin` work, too.
+
+        With daylight saving time, a run at a time that does not exist is due right after the
+        gap. One at a time that exists twice is due the first time. If the second, minute or
+        hour begins with `*`, the job follows the real time instead. An interval keeps its
+        length if the clock is set.
+
+        Time zones need the system's package `tzdata`. The call fails if the machine does not
+        know the zone, also that of `TZ`. If it does not know the zone of a stored schedule,
+        the job follows UTC, and the store logs an error at each run.
+
+        The next run is scheduled before the current one is delivered, so the duration of the
+        work does not move it. Runs that are missed while the store is closed become one run
+        after the next opening, also if you then change the series.
+
+        For `overlap`, a run is unfinished while it is scheduled, ready or running. In a topic
+        without a group it is ready. A dead letter counts as finished.
         """
     def cancel(self, topic: str, key: str, *, ready: bool = False) -> int:
         """Cancels the delayed messages of a topic that have this key and are not delivered yet.
@@ -2189,6 +2303,14 @@ class Store(ReadableStore):
           key: one of the message's `keys`, or the `offset_message_id` of the append's result
           ready: also cancel jobs that are ready or wait for a retry, in all groups. A running
               job is not counted: it continues, but gets no retry; default False
+
+        A debounce key works, too. The key of a recurring job ends the series. So does the id
+        of one of its runs, until retention deletes that run. With `ready`, the id of a run
+        that is no longer scheduled cancels only this run.
+
+        With `ready`, groups that begin later do not get the job either. Dead letters stay,
+        and reads that belong to no group still return the message. To find ready jobs by key,
+        the call needs `message_index_enable`. An id always works.
         """
     @overload
     def create_topic(self, topic: str, queues: int, *, priorities: None = None) -> None:
@@ -2216,7 +2338,11 @@ class Store(ReadableStore):
     def _append_to_group(self, group: CompletionGroup, token: int, message: Message) -> None:
         """Appends a message. The store passes the result to `group`, with `token`."""
     def queue(self, topic: str, queue_id: int) -> QueueAppender:
-        """Returns a QueueAppender, which is faster for many appends to one queue."""
+        """Returns a QueueAppender, which is faster for many appends to one queue.
+
+        It looks up the topic only once. That helps with very many small messages that you
+        append one by one, without waiting for the disk.
+        """
     def flush(self) -> None:
         """Makes everything durable that was appended before this call."""
     def wait_durable(self, offset: int, timeout: _Seconds | None = None) -> None:
@@ -2250,15 +2376,20 @@ class Store(ReadableStore):
         """Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones,
         retries and dead letters. Their unique keys are free again. Running jobs finish, but
         are not retried.
+
+        Reads that belong to no group return the messages until retention deletes them.
         """
     def delete_topic(self, topic: str) -> bool:
-        """Purges a topic, and forgets it with its settings and the progress of its groups. A
-        later append creates it again.
+        """Purges a topic, and forgets it with its number of queues, its priorities, its pauses
+        and the progress of its groups. A later append creates it again.
 
         Returns whether there was such a topic.
         """
     def job_state(self, group: str, id: str) -> JobState:
         """Looks up the state of a job in a group.
+
+        Any id of the job works: that of its append or of a delivery, and the message id of a
+        retry or a dead letter. The state is unknown once retention has deleted the job.
 
           id: the id of the job, from the result of its append or from a delivery
 
@@ -2270,6 +2401,9 @@ class Store(ReadableStore):
 
         Scheduled jobs, retries and the runs of series still become ready, and TTLs still
         pass.
+
+        Jobs that a worker has prefetched still run, and appends continue. Deleting the group
+        ends the pause.
 
           topic: one topic, or None for all; default None
         """
@@ -2327,6 +2461,8 @@ class Store(ReadableStore):
         which can ask its delivery whether it is cancelled. The job is neither retried nor
         redelivered.
 
+        If the job is the next run of a series, the series ends.
+
           id: the id of the job, from the result of its append or from a delivery
 
         Returns whether the job was unfinished. Raises InvalidArgumentError if the id is
@@ -2335,6 +2471,10 @@ class Store(ReadableStore):
     def retry_dead_letters(self, group: str) -> int:
         """Retries the dead letters of a group, each with its full number of retries. Other
         groups do not get them.
+
+        A dead letter stays while an unfinished job has its unique key. So does the run of a
+        series without overlap, while another run is unfinished. The store then logs a
+        warning.
 
         Returns how many there were since the last call.
         """
@@ -2361,6 +2501,10 @@ class Store(ReadableStore):
     def group_progress(self, group: str) -> list[GroupProgress]:
         """Lists the progress of a group in each queue for which it has an offset. An unknown
         group has none.
+
+        The lag counts the messages from the oldest unacknowledged one on, also if some of
+        them are finished. The group's retry topic has a lag, too, which includes the
+        scheduled retries.
         """
     def consumer_offset(self, group: str, topic: str, queue_id: int) -> int | None:
         """Looks up where a group resumes in a queue.
@@ -2375,6 +2519,11 @@ class Store(ReadableStore):
         The offset is durable within `flush_consumer_offset_interval_ms`, or after
         `persist_offsets`.
 
+        Jobs that retention has moved count as the beginning of their queue. A group that
+        begins there or goes back there gets those that another group has not finished, and a
+        later offset skips them. If the queue is empty, 0 is its beginning, and `cairnlog
+        groups --reset-to last` skips them.
+
           offset: the queue offset, at least 0
 
         Raises OffsetError if the offset is after the end of the queue.
@@ -2384,6 +2533,9 @@ class Store(ReadableStore):
     def delete_group(self, group: str) -> bool:
         """Forgets a group with its positions, retries and moved jobs. If a group with this name
         joins later, it is new. An unknown group is no error.
+
+        Its dead letters stay. If it was the last group of a topic, its ready jobs wait for
+        the next one. Those that retention had moved are appended to the topic again.
 
         Returns whether there was such a group. Raises InvalidArgumentError if the group has
         consumers.
@@ -2416,6 +2568,15 @@ class Store(ReadableStore):
         stays, and so do files with messages that are not yet dispatched. Messages that you
         have read stay valid. If a file cannot be deleted, the call fails, and this file and
         all after it stay.
+
+        With the `retention_rule` `jobs`, which the preset `jobs` chooses, age and size do not
+        count. The call then deletes the files whose jobs are finished, and moves the messages
+        that are still needed.
+
+        The documentation of the option `retention_rule` says how messages move. With that
+        rule, a log that is larger than `max_total_bytes` only causes a warning. A master
+        keeps the files that a slave has not copied, for up to an hour after the slave has
+        disconnected. A slave deletes a file after its master has.
         """
     def remove_consumed(self) -> RemovedFiles:
         """Deletes the log files whose messages all groups have consumed. A file stays if it has
@@ -2424,6 +2585,8 @@ class Store(ReadableStore):
     def remove_before(self, offset: int) -> RemovedFiles:
         """Deletes the log files that end at or before a physical offset. Otherwise like
         `remove_expired`.
+
+        This call also deletes unfinished jobs, whatever the retention rule is.
 
           offset: a physical offset
 
@@ -2499,9 +2662,6 @@ class Store(ReadableStore):
           forget_filter: In a job queue, jobs wait for each filter that their group has had.
               The group forgets the one with this text, as the log names it, for the
               consumer's topics; default none
-          replace_filters: In a job queue, jobs wait for each filter that their group has had.
-              With this, the group forgets its earlier filters for the consumer's topics, and
-              skips what no consumer wants; default False
           max_per_poll: How many messages one poll returns at most, whatever the program asks
               for. 0 means no limit. The preset `jobs` chooses 1, except for listeners;
               default 0
@@ -2527,9 +2687,10 @@ class Store(ReadableStore):
               ms
           auto_extend: Extends the visibility timeout of the consumer's messages for as long
               as its process runs; default False
-          max_crashes: After how many crashes a message becomes a dead letter. A crash is the
-              death of the process that has it, or the end of its visibility timeout. 0 means
-              no limit. The preset `jobs` chooses 5; 0, or 2 to 10000; default 0
+          max_crashes: After how many crashes or timeouts a message becomes a dead letter.
+              Both the death of the process that has it and the end of its visibility timeout
+              count. 0 means no limit. The preset `jobs` chooses 5; 0, or 2 to 10000; default
+              0
           max_reconsume_times: How many retries a message gets before it goes to the
               dead-letter topic, `%DLQ%` followed by the group's name. -1 means 16, and with
               `orderly` no limit; -1 or more; default 16
@@ -2538,12 +2699,17 @@ class Store(ReadableStore):
               any, RocketMQ's delays apply (10 seconds to 2 hours), or `suspend_queue_ms`;
               default none
           retry_jitter_per_cent: Jitter: lengthens each backoff delay by a random amount, at
-              most this many per cent; at most 100; default 0
+              most by this percentage; at most 100; default 0
           suspend_queue_ms: The backoff of an `orderly` queue before a retry, if there are no
               `retry_delays`; at most 100 years; default 1000 ms
 
+        The first consumer of a topic decides where its group begins. Without the preset, pass
+        `start_from="first"`. Otherwise a new group skips the messages that are already there.
+
         If the consumers of a group have different topics and filters, each gets messages that
-        it wants. A message that none of them wants counts as done for the group.
+        it wants. A message that none of them wants counts as done for the group. Messages
+        that only a closed consumer wanted wait a minute for its successor, and with the
+        preset until there is one.
 
         With "broadcasting", each member begins at `start_from`.
 
@@ -2574,9 +2740,17 @@ class Store(ReadableStore):
         visibility timeout (`consume_timeout_ms`), its messages count as failed. With
         `order="orderly"` it can take as long as it needs.
 
+        Such a late call keeps its thread, unless `interrupt_on_timeout` ends it, and a
+        warning names its job. The job never gets a second thread of this listener: its next
+        attempt waits for the first call, and can time out, too.
+
         If the function returns, its messages are acknowledged. If it raises an exception or
         returns False, the group retries them later. Exceptions go to the logger "cairnlog".
         The function can be an `async def` function, or return a future: its result counts.
+
+        A cancellation, KeyboardInterrupt, SystemExit and other exceptions that are no
+        `Exception` give the messages back if the listener, its store or the program is
+        stopping. At other times they are failed attempts, too.
 
         Keep the returned object. The subscription ends when you close or drop it.
         """
@@ -2596,6 +2770,10 @@ class Store(ReadableStore):
     def begin_transaction(self, message: Message) -> Transaction:
         """Stores a message that consumers see only after you commit the transaction. If the
         message has a `delay_level`, its delay begins with the commit.
+
+        The message can have no `delay`, no `deliver_at`, no unique key and no TTL. In place
+        of a priority, name its queue. Set the property `UNIQ_KEY`, so that a transaction
+        checker can recognize it.
         """
     def commit_transaction(self, half_offset: int) -> AppendResult:
         """Commits the open transaction whose half message is at this physical offset. Returns
@@ -2621,6 +2799,8 @@ class Store(ReadableStore):
         it. `close` waits for it. An `async def` function runs there, too, in an event loop of
         its own. If the function refers to the store, the store closes only by `close` or at
         exit.
+
+        A shared store asks in any process that has a checker.
         """
     def positions(self) -> Positions:
         """The physical offsets of the log at this moment: its beginning, its end, and what

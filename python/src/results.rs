@@ -157,7 +157,8 @@ pub(crate) struct JobInfo {
     due: Moment,
     /// The error of the last attempt, or None.
     error: Option<String>,
-    /// The last five errors, the oldest first. All but the newest have at most 256 bytes.
+    /// The last five errors, the oldest first. The newest has at most 1024 bytes, and 2 KiB of its
+    /// traceback. The others have at most 256 bytes.
     errors: Vec<JobError>,
     /// The schedule for the next run of a series, or None.
     schedule: Option<String>,

@@ -20,7 +20,7 @@ const STOP_WORDS = new Set(
 // Words that users type, and the words of the manual for them.
 /** @type {Map<string, string>} */
 const SYNONYMS = new Map(
-  Object.entries({ cpp: "c", golang: "go", cli: "shell", fsync: "sync", dlq: "dead" }),
+  Object.entries({ cpp: "c", golang: "go", cli: "shell", fsync: "durable", dlq: "dead" }),
 );
 const MAX_RESULTS = 60;
 

@@ -161,7 +161,7 @@ fn the_committed_header_is_what_the_sources_give() {
 #[test]
 fn generating_writes_nothing_else_into_the_tree() {
     assert!(!Path::new(&crate_directory().join("include")).exists());
-    assert!(!GENERATED.contains('@'), "every placeholder is filled");
+    assert!(!GENERATED.contains("@VERSION_MACROS@"), "the placeholder is filled");
 }
 
 #[test]

@@ -34,14 +34,23 @@ impl ReadableStore {
     /// Counts the jobs of a topic that a group has in each state. A retry counts for the topic to
     /// which the job was first appended. A group that has had no consumer yet counts from the first
     /// message, and this call does not create it.
+    ///
+    /// A job that changes its state during the call can count twice, but it is never missed. The
+    /// call reads the group's retries and dead letters, and for a new group the retries of the
+    /// others. Its time does not depend on the number of ready jobs.
+    ///
+    /// Readers, the tool and the web page have only the files. While a group has consumers, they
+    /// count a job as running that waits for its redelivery, or that a worker has prefetched. They
+    /// can count a job twice that retention moves at that moment.
     fn backlog(&self, py: Python<'_>, group: &str, topic: &str) -> PyResult<Backlog> {
         let result = blocking::run(py, || self.opened.backlog(group, topic)).or_raise(py)?;
         Ok(Backlog::from(&result))
     }
 
     /// Lists jobs that a group has in a topic. Scheduled jobs are in the order of their times, and
-    /// others in the order of the log. Retrying ones have failed, and are scheduled or ready. A job
-    /// that changes meanwhile can be in two pages.
+    /// include the next run of each series. Retrying ones have failed, and the ready ones of them
+    /// come before the scheduled ones. Others are in the order of the log. A job that changes
+    /// meanwhile can be in two pages.
     ///
     /// The time of the call does not depend on the number of jobs. So a page ends early, and can be
     /// empty, when it has passed 10,000 jobs of other topics. It also ends after 8 MiB.
@@ -69,6 +78,9 @@ impl ReadableStore {
 
     /// Looks up a job in a group, with its errors, and with the process that runs it.
     ///
+    /// An orderly job has no retry that could store its errors. So until it is dead, only the
+    /// process that writes the store has them.
+    ///
     ///   id: the id of the job, from the result of its append or from a delivery
     ///
     /// Returns the job, or None if its state is unknown. Raises InvalidArgumentError if the id is
@@ -88,6 +100,9 @@ impl ReadableStore {
     }
 
     /// Lists the present consumers and listeners of a group in all processes, sorted by process.
+    ///
+    /// Readers and the web page have only the files, which do not tell which process runs which
+    /// job.
     fn workers(&self, py: Python<'_>, group: &str) -> PyResult<Vec<WorkerInfo>> {
         let result = blocking::run(py, || self.opened.workers(group)).or_raise(py)?;
         Ok(result.iter().map(WorkerInfo::from).collect())
@@ -108,12 +123,14 @@ impl Store {
     /// Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries
     /// and dead letters. Their unique keys are free again. Running jobs finish, but are not
     /// retried.
+    ///
+    /// Reads that belong to no group return the messages until retention deletes them.
     fn purge_topic(&self, py: Python<'_>, topic: &str) -> PyResult<()> {
         blocking::run(py, || self.engine.purge_topic(topic)).or_raise(py)
     }
 
-    /// Purges a topic, and forgets it with its settings and the progress of its groups. A later
-    /// append creates it again.
+    /// Purges a topic, and forgets it with its number of queues, its priorities, its pauses and the
+    /// progress of its groups. A later append creates it again.
     ///
     /// Returns whether there was such a topic.
     fn delete_topic(&self, py: Python<'_>, topic: &str) -> PyResult<bool> {
@@ -121,6 +138,9 @@ impl Store {
     }
 
     /// Looks up the state of a job in a group.
+    ///
+    /// Any id of the job works: that of its append or of a delivery, and the message id of a retry
+    /// or a dead letter. The state is unknown once retention has deleted the job.
     ///
     ///   id: the id of the job, from the result of its append or from a delivery
     ///
@@ -134,6 +154,9 @@ impl Store {
     /// finish. The pause holds in all processes, and is durable when this returns.
     ///
     /// Scheduled jobs, retries and the runs of series still become ready, and TTLs still pass.
+    ///
+    /// Jobs that a worker has prefetched still run, and appends continue. Deleting the group ends
+    /// the pause.
     ///
     ///   topic: one topic, or None for all; default None
     #[pyo3(signature = (group, topic=None))]
@@ -210,6 +233,8 @@ impl Store {
     /// Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which can
     /// ask its delivery whether it is cancelled. The job is neither retried nor redelivered.
     ///
+    /// If the job is the next run of a series, the series ends.
+    ///
     ///   id: the id of the job, from the result of its append or from a delivery
     ///
     /// Returns whether the job was unfinished. Raises InvalidArgumentError if the id is malformed.
@@ -219,6 +244,9 @@ impl Store {
 
     /// Retries the dead letters of a group, each with its full number of retries. Other groups do
     /// not get them.
+    ///
+    /// A dead letter stays while an unfinished job has its unique key. So does the run of a series
+    /// without overlap, while another run is unfinished. The store then logs a warning.
     ///
     /// Returns how many there were since the last call.
     fn retry_dead_letters(&self, py: Python<'_>, group: &str) -> PyResult<u64> {
@@ -253,6 +281,9 @@ impl Store {
 
     /// Lists the progress of a group in each queue for which it has an offset. An unknown group has
     /// none.
+    ///
+    /// The lag counts the messages from the oldest unacknowledged one on, also if some of them are
+    /// finished. The group's retry topic has a lag, too, which includes the scheduled retries.
     fn group_progress(&self, py: Python<'_>, group: &str) -> PyResult<Vec<GroupProgress>> {
         let result = blocking::run(py, || self.engine.group_progress(group)).or_raise(py)?;
         Ok(result.iter().map(GroupProgress::from).collect())
@@ -280,6 +311,11 @@ impl Store {
     /// The offset is durable within `flush_consumer_offset_interval_ms`, or after
     /// `persist_offsets`.
     ///
+    /// Jobs that retention has moved count as the beginning of their queue. A group that begins
+    /// there or goes back there gets those that another group has not finished, and a later offset
+    /// skips them. If the queue is empty, 0 is its beginning, and `cairnlog groups --reset-to last`
+    /// skips them.
+    ///
     ///   offset: the queue offset, at least 0
     ///
     /// Raises OffsetError if the offset is after the end of the queue.
@@ -302,6 +338,9 @@ impl Store {
 
     /// Forgets a group with its positions, retries and moved jobs. If a group with this name joins
     /// later, it is new. An unknown group is no error.
+    ///
+    /// Its dead letters stay. If it was the last group of a topic, its ready jobs wait for the next
+    /// one. Those that retention had moved are appended to the topic again.
     ///
     /// Returns whether there was such a group. Raises InvalidArgumentError if the group has
     /// consumers.
@@ -345,6 +384,15 @@ impl Store {
     /// First syncs the log. Only whole files are deleted, the oldest first. The newest file stays,
     /// and so do files with messages that are not yet dispatched. Messages that you have read stay
     /// valid. If a file cannot be deleted, the call fails, and this file and all after it stay.
+    ///
+    /// With the `retention_rule` `jobs`, which the preset `jobs` chooses, age and size do not
+    /// count. The call then deletes the files whose jobs are finished, and moves the messages that
+    /// are still needed.
+    ///
+    /// The documentation of the option `retention_rule` says how messages move. With that rule, a
+    /// log that is larger than `max_total_bytes` only causes a warning. A master keeps the files
+    /// that a slave has not copied, for up to an hour after the slave has disconnected. A slave
+    /// deletes a file after its master has.
     fn remove_expired(&self, py: Python<'_>) -> PyResult<RemovedFiles> {
         let engine = Arc::clone(&self.engine);
         let result = blocking::run_apart(py, move || engine.remove_expired())?.or_raise(py)?;
@@ -361,6 +409,8 @@ impl Store {
 
     /// Deletes the log files that end at or before a physical offset. Otherwise like
     /// `remove_expired`.
+    ///
+    /// This call also deletes unfinished jobs, whatever the retention rule is.
     ///
     ///   offset: a physical offset
     ///

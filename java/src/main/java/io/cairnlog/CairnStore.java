@@ -501,6 +501,8 @@ public final class CairnStore extends ReadableStore {
    * <p>The priorities stay when the store is opened again, and a second call can change their
    * number.
    *
+   * <p>For a message of a batch or a transaction, name the queue instead of the priority.
+   *
    * @param priorities how many priorities messages can have, from 1 to 1024
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if the number is outside its limits
    */
@@ -523,6 +525,8 @@ public final class CairnStore extends ReadableStore {
   /**
    * Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries and
    * dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
+   *
+   * <p>Reads that belong to no group return the messages until retention deletes them.
    */
   public void purgeTopic(String topic) {
     byte[] topicBytes = Wire.utf8(topic);
@@ -530,8 +534,8 @@ public final class CairnStore extends ReadableStore {
   }
 
   /**
-   * Purges a topic, and forgets it with its settings and the progress of its groups. A later append
-   * creates it again.
+   * Purges a topic, and forgets it with its number of queues, its priorities, its pauses and the
+   * progress of its groups. A later append creates it again.
    *
    * @return whether there was such a topic
    */
@@ -546,6 +550,9 @@ public final class CairnStore extends ReadableStore {
    * running jobs finish. The pause holds in all processes, and is durable when this returns.
    *
    * <p>Scheduled jobs, retries and the runs of series still become ready, and TTLs still pass.
+   *
+   * <p>Jobs that a worker has prefetched still run, and appends continue. Deleting the group ends
+   * the pause.
    *
    * @param topic one topic, or null for all
    */
@@ -652,6 +659,8 @@ public final class CairnStore extends ReadableStore {
    * Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which can
    * ask its delivery whether it is cancelled. The job is neither retried nor redelivered.
    *
+   * <p>If the job is the next run of a series, the series ends.
+   *
    * @param id the id of the job, from the result of its append or from a delivery
    * @return whether the job was unfinished
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if the id is malformed
@@ -664,6 +673,9 @@ public final class CairnStore extends ReadableStore {
 
   /**
    * Cancels the scheduled jobs of a topic that have a key. Consumers never get them.
+   *
+   * <p>A debounce key works, too. The key of a series ends it. So does the id of any of its runs,
+   * until retention deletes that run.
    *
    * @param key one of the job's keys, its unique key, or its id
    * @return how many there were
@@ -680,6 +692,11 @@ public final class CairnStore extends ReadableStore {
    * groups.
    *
    * <p>A running job is not counted. It finishes, but is not retried. Dead letters stay.
+   *
+   * <p>A group that begins later does not get the jobs either, but reads that belong to no group
+   * return them. The id of a run that is no longer scheduled cancels only this run, and its series
+   * continues. To find jobs by key, the call needs {@code message_index_enable}. An id always
+   * works.
    *
    * @param key one of the job's keys, its unique key, or its id
    * @return how many there were
@@ -699,6 +716,15 @@ public final class CairnStore extends ReadableStore {
    * <p>First syncs the log. Only whole files are deleted, the oldest first. The newest file stays,
    * and so do files with messages that are not yet dispatched. Messages that you have read stay
    * valid. If a file cannot be deleted, the call fails, and this file and all after it stay.
+   *
+   * <p>With the {@code retention_rule} {@code jobs}, which the preset {@code jobs} chooses, age and
+   * size do not count. The call then deletes the files whose jobs are finished, and moves the
+   * messages that are still needed.
+   *
+   * <p>The documentation of the option {@code retention_rule} says how messages move. With that
+   * rule, a log that is larger than {@code max_total_bytes} only causes a warning. A master keeps
+   * the files that a slave has not copied, for up to an hour after the slave has disconnected. A
+   * slave deletes a file after its master has.
    */
   public RemovedFiles removeExpired() {
     byte[] result = call(Native::storeRemoveExpired);
@@ -717,6 +743,8 @@ public final class CairnStore extends ReadableStore {
   /**
    * Deletes the log files that end at or before a physical offset. Otherwise like {@link
    * CairnStore#removeExpired}.
+   *
+   * <p>This call also deletes unfinished jobs, whatever the retention rule is.
    *
    * @param offset a physical offset
    * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the offset is after the end of the

@@ -58,6 +58,14 @@ public final class ConsumerGroups {
    * Counts the jobs of a topic that a group has in each state. A retry counts for the topic to
    * which the job was first appended. A group that has had no consumer yet counts from the first
    * message, and this call does not create it.
+   *
+   * <p>A job that changes its state during the call can count twice, but it is never missed. The
+   * call reads the group's retries and dead letters, and for a new group the retries of the others.
+   * Its time does not depend on the number of ready jobs.
+   *
+   * <p>Readers, the tool and the web page have only the files. While a group has consumers, they
+   * count a job as running that waits for its redelivery, or that a worker has prefetched. They can
+   * count a job twice that retention moves at that moment.
    */
   public Backlog backlog(String group, String topic) {
     byte[] groupBytes = Wire.utf8(group);
@@ -68,6 +76,9 @@ public final class ConsumerGroups {
 
   /**
    * Looks up the state of a job in a group.
+   *
+   * <p>Any id of the job works: that of its append or of a delivery, and the message id of a retry
+   * or a dead letter. The state is unknown once retention has deleted the job.
    *
    * @param id the id of the job, from the result of its append or from a delivery
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if the id is malformed
@@ -82,6 +93,9 @@ public final class ConsumerGroups {
   /**
    * Retries the dead letters of a group, each with its full number of retries. Other groups do not
    * get them.
+   *
+   * <p>A dead letter stays while an unfinished job has its unique key. So does the run of a series
+   * without overlap, while another run is unfinished. The store then logs a warning.
    *
    * @return how many there were since the last call
    */
@@ -131,6 +145,9 @@ public final class ConsumerGroups {
   /**
    * Lists the progress of a group in each queue for which it has an offset. An unknown group has
    * none.
+   *
+   * <p>The lag counts the messages from the oldest unacknowledged one on, also if some of them are
+   * finished. The group's retry topic has a lag, too, which includes the scheduled retries.
    */
   public List<GroupProgress> progress(String group) {
     byte[] groupBytes = Wire.utf8(group);
@@ -159,6 +176,11 @@ public final class ConsumerGroups {
    * <p>The offset is durable within {@code flush_consumer_offset_interval_ms}, or after {@link
    * ConsumerGroups#persistOffsets}.
    *
+   * <p>Jobs that retention has moved count as the beginning of their queue. A group that begins
+   * there or goes back there gets those that another group has not finished, and a later offset
+   * skips them. If the queue is empty, 0 is its beginning, and {@code cairnlog groups --reset-to
+   * last} skips them.
+   *
    * @param offset the queue offset, at least 0
    * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the offset is after the end of the
    *     queue
@@ -177,6 +199,9 @@ public final class ConsumerGroups {
   /**
    * Forgets a group with its positions, retries and moved jobs. If a group with this name joins
    * later, it is new. An unknown group is no error.
+   *
+   * <p>Its dead letters stay. If it was the last group of a topic, its ready jobs wait for the next
+   * one. Those that retention had moved are appended to the topic again.
    *
    * @return whether there was such a group
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if the group has consumers

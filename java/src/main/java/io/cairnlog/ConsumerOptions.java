@@ -332,9 +332,9 @@ public final class ConsumerOptions {
     }
 
     /**
-     * After how many crashes a message becomes a dead letter. A crash is the death of the process
-     * that has it, or the end of its visibility timeout. 0 means no limit. The preset {@code jobs}
-     * chooses 5. 0, or 2 to 10000; default 0.
+     * After how many crashes or timeouts a message becomes a dead letter. Both the death of the
+     * process that has it and the end of its visibility timeout count. 0 means no limit. The preset
+     * {@code jobs} chooses 5. 0, or 2 to 10000; default 0.
      */
     public Builder maxCrashes(int value) {
       return set("max_crashes", value);
@@ -350,7 +350,7 @@ public final class ConsumerOptions {
     }
 
     /**
-     * Jitter: lengthens each backoff delay by a random amount, at most this many per cent. At most
+     * Jitter: lengthens each backoff delay by a random amount, at most by this percentage. At most
      * 100; default 0.
      */
     public Builder retryJitterPerCent(int value) {

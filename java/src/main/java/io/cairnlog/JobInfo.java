@@ -80,7 +80,10 @@ public final class JobInfo {
     return error;
   }
 
-  /** Returns the last five errors, the oldest first. All but the newest have at most 256 bytes. */
+  /**
+   * Returns the last five errors, the oldest first. The newest has at most 1024 bytes, and 2 KiB of
+   * its traceback. The others have at most 256 bytes.
+   */
   public List<JobError> errors() {
     return errors;
   }

@@ -464,8 +464,9 @@ public abstract class ReadableStore extends NativeHandle {
 
   /**
    * Lists jobs that a group has in a topic. Scheduled jobs are in the order of their times, and
-   * others in the order of the log. Retrying ones have failed, and are scheduled or ready. A job
-   * that changes meanwhile can be in two pages.
+   * include the next run of each series. Retrying ones have failed, and the ready ones of them come
+   * before the scheduled ones. Others are in the order of the log. A job that changes meanwhile can
+   * be in two pages.
    *
    * <p>The time of the call does not depend on the number of jobs. So a page ends early, and can be
    * empty, when it has passed 10,000 jobs of other topics. It also ends after 8 MiB.
@@ -505,6 +506,9 @@ public abstract class ReadableStore extends NativeHandle {
   /**
    * Looks up a job in a group, with its errors, and with the process that runs it.
    *
+   * <p>An orderly job has no retry that could store its errors. So until it is dead, only the
+   * process that writes the store has them.
+   *
    * @param id the id of the job, from the result of its append or from a delivery
    * @return the job, or empty if its state is unknown
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if the id is malformed
@@ -532,7 +536,12 @@ public abstract class ReadableStore extends NativeHandle {
     return series(null);
   }
 
-  /** Lists the present consumers and listeners of a group in all processes, sorted by process. */
+  /**
+   * Lists the present consumers and listeners of a group in all processes, sorted by process.
+   *
+   * <p>Readers and the web page have only the files, which do not tell which process runs which
+   * job.
+   */
   public final List<WorkerInfo> workers(String group) {
     byte[] groupBytes = Wire.utf8(group);
     byte[] result = call(handle -> Native.storeWorkers(handle, groupBytes));

@@ -235,29 +235,30 @@ public final class StoreOptions {
     }
 
     /**
-     * How long an append to a sync store waits. Then it fails with {@code FLUSH_TIMEOUT}, although
-     * the message is in the log and can still become durable. At least 1 ms; default 5000 ms.
+     * How long an append waits for its sync. Then it fails with {@code FLUSH_TIMEOUT}, although the
+     * message is in the log and can still become durable. At least 1 ms; default 5000 ms.
      */
     public Builder syncFlushTimeoutMs(long value) {
       return set("sync_flush_timeout_ms", value);
     }
 
     /**
-     * How often an async store checks if there is enough to sync. At least 1 ms; default 500 ms.
+     * With async flush: how often the store checks if there is enough to sync. At least 1 ms;
+     * default 500 ms.
      */
     public Builder flushIntervalMs(long value) {
       return set("flush_interval_ms", value);
     }
 
     /**
-     * How many new pages of 4096 bytes are enough for a sync of an async store. Default 4.
+     * With async flush: how many new pages of 4096 bytes are enough for a sync. Default 4.
      */
     public Builder flushLeastPages(int value) {
       return set("flush_least_pages", value);
     }
 
     /**
-     * After this time an async store syncs even a single message. Default 10000 ms.
+     * With async flush: after this time the store syncs even a single message. Default 10000 ms.
      */
     public Builder flushThoroughIntervalMs(long value) {
       return set("flush_thorough_interval_ms", value);
@@ -280,8 +281,8 @@ public final class StoreOptions {
     }
 
     /**
-     * Appends first go to locked private buffers, so a crash of the process can lose messages of an
-     * async store: those that are not yet copied to the page cache. Default false.
+     * Appends first go to locked private buffers. With async flush, a crash of the process then
+     * loses the messages that are not yet copied to the page cache. Default false.
      */
     public Builder transientStorePoolEnable(boolean value) {
       return set("transient_store_pool_enable", value);
@@ -499,7 +500,7 @@ public final class StoreOptions {
     }
 
     /**
-     * Lets consumers of a sync store see messages before they are durable. In this name,
+     * With sync flush: lets consumers see messages before they are durable. In this name,
      * "uncommitted" means "not yet durable". Default false.
      */
     public Builder readUncommitted(boolean value) {
