@@ -63,7 +63,7 @@ _TESTS_BY_FEATURE = {
     "O_TMPFILE": _in("sys::disk::tests", "a_file_is_never_seen_shorter_than_it_was_made"),
     "SEEK_DATA": (
         *_in("tests::index::geometry", "a_search_ends_where_it_has_read_enough"),
-        "cli/tool/missing_parts::an_index_file_that_was_cut_short_is_noticed_soon",
+        "cli/tool/missing_parts::an_index_file_that_was_cut_short_is_noticed",
     ),
     "fallocate": _in(
         "tests::disk_full", "a_file_that_is_used_to_an_eighth_is_reserved_to_its_half"

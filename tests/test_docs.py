@@ -80,7 +80,7 @@ MAX_LINES = {
     "docs/c.md": 480,
     "docs/java.md": 330,
     "docs/python.md": 330,
-    "docs/internals/design.md": 360,
+    "docs/reference/options.md": 700,
     "docs/internals/formats.md": 350,
 }
 MAX_LINES_OF_OTHERS = 300

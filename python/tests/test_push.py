@@ -33,7 +33,8 @@ def consume_threads() -> list[threading.Thread]:
 @pytest.fixture(autouse=True)
 def no_thread_is_left() -> Any:
     yield
-    assert consume_threads() == []
+    # No call waits for the threads of a listener that has stopped by itself.
+    wait_until(lambda: consume_threads() == [])
 
 
 def test_a_listener_gets_every_message_and_its_failures_come_again(

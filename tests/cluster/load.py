@@ -12,6 +12,7 @@ import os
 import sys
 import time
 from concurrent.futures import Future
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -37,7 +38,11 @@ def report(job: str, future: Future[cairnlog.AppendResult]) -> None:
 
 def produce(store: cairnlog.Store, name: str) -> None:
     """The name of a job is KIND/PRODUCER/KEY/NUMBER."""
-    store.create_topic("jobs", 2)
+    # A broker that is slow to answer must not end the program.
+    while True:
+        with suppress(cairnlog.BusyError):
+            store.create_topic("jobs", 2)
+            break
     for turn in itertools.count():
         key = f"k{turn % KEYS}"
         kinds: dict[str, tuple[str, dict[str, Any]]] = {
