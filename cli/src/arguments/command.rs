@@ -330,9 +330,9 @@ pub(crate) enum Command {
     /// copy has its log in commitlog/. It opens like a closed store, also in RocketMQ. It lacks
     /// lost+found/, and RocketMQ's compacted topics and RocksDB files.
     ///
-    /// If the store is in use, the positions in the copy can be 5 seconds old. After a restore,
-    /// jobs that ended in this time run again, and one that had just become a dead letter can
-    /// become one twice.
+    /// If the store is in use, the copy has the positions of groups from when the command began.
+    /// After a restore, an attempt that ended during the backup runs again, beside its retry or
+    /// dead letter if it has one.
     ///
     /// A copy needs as much space as the store. On btrfs and XFS, full log files on the same disk
     /// take no space of their own. On macOS they do.

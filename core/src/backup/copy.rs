@@ -11,7 +11,7 @@ use std::time::SystemTime;
 
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::{FoundFile, MappedFileQueue};
-use crate::files::state::{CONFIG_DIRECTORY, MAX_STATE_FILE_BYTES};
+use crate::files::state::{CONFIG_DIRECTORY, ConsumerOffsets, MAX_STATE_FILE_BYTES};
 use crate::indexes::consume_queue::MAX_SYNCED_ALONE;
 use crate::log::commit_log::{LogItem, Walk, open_listed, paths_of};
 use crate::options::StoreOptions;
@@ -244,16 +244,29 @@ impl Copier<'_> {
 /// copied, too, because a store uses the newer one of two files with group offsets.
 pub(super) type StateFiles = BTreeMap<OsString, (Vec<u8>, SystemTime)>;
 
-pub(super) fn read_state(store: &Path) -> Result<StateFiles> {
-    let directory = store.join(CONFIG_DIRECTORY);
+/// Reads the state files, with the present positions of groups. With older ones, the copy would
+/// have a job that has just failed both as ready and as a retry.
+pub(super) fn read_state(store: &Path, boot_id: Option<u64>) -> Result<StateFiles> {
+    let mut files = read_settled(&store.join(CONFIG_DIRECTORY))?;
+    // A damaged file is copied as it is.
+    let live = ConsumerOffsets::with_live_positions(Arc::new(OsDisk), store, boot_id);
+    if let Ok(Some((name, content))) = live
+        && let Some((bytes, _)) = files.get_mut(OsStr::new(name))
+    {
+        *bytes = content;
+    }
+    Ok(files)
+}
+
+fn read_settled(directory: &Path) -> Result<StateFiles> {
     let mut readings = 0;
     loop {
         readings += 1;
-        match read_files(&directory) {
+        match read_files(directory) {
             // The writer renames the old file before the new one gets its name. In between, the
             // file is missing.
             Err(error) if error.kind() == io::ErrorKind::NotFound && readings < MAX_READINGS => {}
-            other => return other.or_fail("cannot read", &directory),
+            other => return other.or_fail("cannot read", directory),
         }
     }
 }

@@ -137,7 +137,7 @@ pub(crate) fn copy_store(
     let mut target = destination.target(&open_listed(&paths)?.1)?;
 
     let known = checkpoint::read(&OsDisk, store)?.unwrap_or_default();
-    let state = copy::read_state(store)?;
+    let state = copy::read_state(store, environment.boot_id)?;
     let mut bytes_copied = 0;
     if !target.is_older_copy && known.notes.is_some() {
         bytes_copied += copy::directories(store, &target.directory, &DERIVED)?;

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairnlog::{
-    BackupReport, ConsumerOffsets, DelayQuery, Message, PhysicalOffset, QueueOffset, ReadRequest,
-    Status, Store, StoreOptions, backup,
+    BackupReport, ConsumerOffsets, ConsumerOptions, DelayQuery, Filter, Message, PhysicalOffset,
+    QueueOffset, ReadRequest, Status, Store, StoreOptions, backup,
 };
 
 use crate::common::{LONG, files, patient_options};
@@ -22,6 +22,7 @@ in_each_role!(
     a_copy_in_use_is_refused,
     backups_under_load_open_with_everything,
     a_copy_delivers_delayed_messages_once,
+    a_copy_has_the_attempts_that_have_just_ended,
     a_damaged_record_is_copied_as_it_is,
     a_store_without_queues_is_copied_without,
     a_copy_is_as_open_to_others_as_its_store,
@@ -325,6 +326,25 @@ fn a_copy_is_as_open_to_others_as_its_store() {
         let found = fs::metadata(scene.path(name)).unwrap().permissions().mode();
         assert_eq!(found & 0o777, mode, "{name}: {found:o}");
     }
+}
+
+fn a_copy_has_the_attempts_that_have_just_ended() {
+    let mut scene = Scene::new();
+    scene.options.flush_consumer_offset_interval_ms = 3_600_000;
+    let store = scene.open("store");
+    let options = ConsumerOptions::default().subscribe("jobs", Filter::all());
+    let consumer = store.consumer("g", options).unwrap();
+    for _ in 0..4 {
+        store.append(&Message::new("jobs", b"job")).unwrap();
+    }
+    let [_running, finished, failed, dead] =
+        [(); 4].map(|()| consumer.poll(1, LONG).unwrap().remove(0));
+    assert!(consumer.acknowledge(&finished));
+    assert!(failed.retry_after(Duration::from_secs(3600)).unwrap());
+    assert!(dead.give_up().unwrap());
+    scene.back_up();
+    let backlog = scene.open("copy").backlog("g", "jobs").unwrap();
+    assert_eq!([backlog.ready, backlog.running, backlog.scheduled, backlog.dead], [1, 0, 1, 1]);
 }
 
 /// A broker with `enableLmq` writes its own file of group offsets. A broker without it leaves that

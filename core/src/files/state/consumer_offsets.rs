@@ -259,6 +259,19 @@ impl ConsumerOffsets {
         OffsetTable::file(disk, &store.join(super::CONFIG_DIRECTORY)) == LIGHT_FILE
     }
 
+    /// The name of a store's file, and its content with what groups have done since the last write.
+    /// `None` if they have done nothing.
+    pub(crate) fn with_live_positions(
+        disk: Arc<dyn Disk>,
+        store: &Path,
+        boot_id: Option<u64>,
+    ) -> Result<Option<(&'static str, Vec<u8>)>> {
+        let name = OffsetTable::file(&*disk, &store.join(super::CONFIG_DIRECTORY));
+        let offsets = Self::load(disk, store)?;
+        offsets.take_left(boot_id)?;
+        offsets.0.is_dirty().then(|| Ok((name, offsets.to_json()?))).transpose()
+    }
+
     /// Takes over the content that another store has.
     pub(crate) fn replace(&self, text: &[u8]) -> Result<()> {
         self.0.replace(text)
