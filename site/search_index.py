@@ -18,7 +18,7 @@ Entry = dict[str, str]
 # The first pattern that matches a location gives its kind. Those without a kind are not searched.
 KINDS = {
     r"files/|changelog": "",
-    r"internals/": "internal",
+    r"internals/|security": "internal",
     r"reference/\w+/": "call",
     r"reference/": "reference",
     r"": "guide",

@@ -138,10 +138,10 @@ def project(name: str) -> Path:
 
 
 def python_program() -> str:
-    """Returns the program in the README."""
+    """Returns the program in the README, with the message of the other programs."""
     program = re.search(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
     assert program
-    return program[1]
+    return program[1].replace("ada@example.com", STORED)
 
 
 def python(row: str = "Python") -> str:

@@ -77,8 +77,9 @@ TERMS = {
 # A page that is longer should be shortened or divided.
 MAX_LINES = {
     "README.md": 150,
-    "docs/c.md": 480,
+    "docs/c.md": 380,
     "docs/java.md": 330,
+    "docs/operations.md": 330,
     "docs/python.md": 330,
     "docs/reference/options.md": 700,
     "docs/internals/formats.md": 350,

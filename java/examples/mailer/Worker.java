@@ -7,7 +7,6 @@ public class Worker {
   public static void main(String[] arguments) {
     StoreOptions options = StoreOptions.builder().preset(Preset.JOBS).build();
     CairnStore store = CairnStore.open(Path.of("data"), options);
-    Runtime.getRuntime().addShutdownHook(new Thread(store::close)); // gives running jobs 10 s
 
     ConsumerOptions senders =
         ConsumerOptions.builder("senders")
@@ -20,7 +19,14 @@ public class Worker {
           send(jobs.get(0).message().text()); // an exception schedules a retry
           return ConsumeStatus.SUCCESS; // acknowledges the job
         };
-    store.groups().pushConsumer(senders, PushOptions.defaults().keepAlive(true), listener);
+    PushConsumer worker =
+        store.groups().pushConsumer(senders, PushOptions.defaults().keepAlive(true), listener);
+    Runnable stop =
+        () -> {
+          worker.close(); // waits for the running jobs
+          store.close();
+        };
+    Runtime.getRuntime().addShutdownHook(new Thread(stop));
   }
 
   static void send(String address) {
