@@ -158,7 +158,10 @@ browser: python-package
 	$(in_browser) -m pytest -q -s --confcutdir tests/web $(wildcard tests/web/test_*.py)
 
 # Builds the site, which fails for a broken link. Tries its search and a phone's width in Chromium.
-site: doc
+build_site = supply/venv.sh site-venv requirements-site.txt && \
+	target/site-venv/bin/python site/build.py $(debug)/cairnlog $(if $(REUSE),--reuse)
+site: programs
+	$(build_site)
 	target/site-venv/bin/python -m mypy --strict --cache-dir target/site-mypy site/*.py
 	PYTHONPATH=site:tests target/site-venv/bin/python -m pytest -q --confcutdir tests/site tests/site
 
@@ -527,8 +530,7 @@ bench-quick: bench-build
 # Doxygen. REUSE=1 keeps the tool's help and the references of Java, C and Rust from the last run.
 doc:
 	$(if $(REUSE),,$(CARGO) build-tested --bin cairnlog)
-	supply/venv.sh site-venv requirements-site.txt
-	target/site-venv/bin/python site/build.py $(debug)/cairnlog $(if $(REUSE),--reuse)
+	$(build_site)
 
 clean:
 	$(CARGO) clean

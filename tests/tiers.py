@@ -52,7 +52,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("rust-slow", _PROGRAMS),
         Part("released", _PACKAGE),
         Part("browser", _PACKAGE),
-        Part("site", needs="java"),
+        Part("site", _PROGRAMS, needs="java"),
         Part("cross"),
         Part("counts"),
         Part("frameworks", _PACKAGE),
