@@ -276,6 +276,16 @@ def test_parts_that_return_at_once_and_twice_send_one_body(app):
     assert returns(30) == 1
 
 
+def test_an_added_part_follows_the_one_that_has_added_it(app):
+    returns = begin_chord(app, "group", 2)
+    app.backend.add_to_chord("group", app.AsyncResult("added"))
+    request = SimpleNamespace(id="added", group="group", group_index=0, chord=None)
+    app.backend.on_chord_part_return(request, "SUCCESS", "added")
+    assert (returns(1), returns(0)) == (0, 1)
+    with app.connection_for_read() as connection:
+        assert connection.default_channel.basic_get("celery").payload[0] == [[0, "added", 1]]
+
+
 def test_the_last_part_sends_the_body_after_a_crash(app, monkeypatch):
     returns = begin_chord(app, "group", 2)
     returns(0)

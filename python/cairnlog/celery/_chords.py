@@ -38,7 +38,7 @@ class Chord:
         return None if size is None else int(size)
 
     def extend(self, task_id: str) -> None:
-        self._put(f"added.{task_id}", "-", "added")
+        self._put(f"added.{task_id}", task_id, "added")
 
     def extensions(self) -> int:
         return len(self._records(self._key("added")))
@@ -59,10 +59,14 @@ class Chord:
         return int(known.property(_NUMBER) or 0)
 
     def outcomes(self) -> list[bytes]:
-        """The outcomes of the parts, in the order of the header."""
+        """The outcomes of the parts, in the order of the header. An added part follows the one
+        that has added it, whose index it has."""
+        ids = (it.message.content().decode() for it in self._records(self._key("added")))
+        added = {self._key(f"part.{task_id}") for task_id in ids}
 
-        def place(part: MessageView) -> tuple[float, float]:
-            return float(part.property(_INDEX) or "inf"), float(part.property(_NUMBER) or 0)
+        def place(part: MessageView) -> tuple[float, bool, int]:
+            index, number = part.property(_INDEX) or "inf", part.property(_NUMBER) or 0
+            return float(index), not added.isdisjoint(part.keys), int(number)
 
         messages = (record.message for record in self._records(escape(self._name)))
         parts = [message for message in messages if message.property(_NUMBER)]
