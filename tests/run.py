@@ -3,7 +3,7 @@
     python3 tests/run.py [--new-seed] test|check|test-long [PART...]
 
 tests/tiers.py lists the parts. The output of a part is in target/TIER/PART.log. If it fails, the
-end of the output is also shown.
+end of the output is also shown, and the summary names the tests that have failed.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -33,6 +33,9 @@ ROOT = Path(__file__).resolve().parents[1]
 # to pass.
 LANES = max(3, (os.cpu_count() or 2) // 2)
 SHOWN_LINES = 60
+# How the test programs report a failure, and how many such lines the summary has for a part.
+FAILURE = re.compile(r"^(?:FAILED|\[?ERROR|error)\b.{0,250}", re.MULTILINE)
+SUMMARY_LINES = 6
 LEFT_OUT = re.compile(r"LEFT OUT: (.*?)(?: \*\*\*)?$", re.MULTILINE)
 # For the parts with special tools: a command that fails without them, and their names.
 TOOLS = {
@@ -86,7 +89,8 @@ class Run:
         self.waiting = parts
         self.running: list[Part] = []
         self.passed: list[str] = []
-        self.failed: list[str] = []
+        self.failed: dict[str, list[str]] = {}
+        """For each part, the lines of its output that name a failure."""
         self.left_out: list[str] = []
         self.is_stopped = False
         self._changed = threading.Condition()
@@ -129,13 +133,13 @@ class Run:
                 self.passed.append(part.name)
                 self.progress.say(f"{part.name} passed in {took}")
             elif not self.is_stopped:
-                self.failed.append(part.name)
+                self.failed[part.name] = FAILURE.findall(result.output)[:SUMMARY_LINES]
                 end = "\n".join(result.output.splitlines()[-SHOWN_LINES:])
                 self.progress.say(f"{part.name} FAILED after {took}:\n{end}\n")
                 hindered = [other for other in self.waiting if part.name in other.after]
                 for other in hindered:
                     self.waiting.remove(other)
-                    self.failed.append(other.name)
+                    self.failed[other.name] = []
                     self.progress.say(f"{other.name} cannot run without {part.name}")
             self._show()
             self._changed.notify_all()
@@ -203,8 +207,9 @@ def main() -> int:
             return 128 + signal.SIGINT
         for why in dict.fromkeys(run.left_out):
             progress.say(f"left out: {why}")
-        for name in run.failed:
-            progress.say(f"failed: {' '.join(['make', name, *variables])}")
+        for name, lines in run.failed.items():
+            command = " ".join(["make", name, *variables])
+            progress.say("\n    ".join([f"failed: {command}", *lines]))
         if given.tier == "test":
             progress.say("a change must also pass `make check`; `make test-long` runs the rest")
     print(f"{len(run.passed)} passed, {len(run.failed)} failed")

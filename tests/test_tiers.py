@@ -95,3 +95,12 @@ def test_a_part_that_needs_the_machine_runs_alone(monkeypatch, tmp_path):
             lane.join()
     assert sorted(tier.passed) == sorted("AbcDe")
     assert [names for names in together if names & {"A", "D"}] == [{"A"}, {"D"}]
+
+
+def test_the_summary_names_the_tests_that_have_failed(monkeypatch, tmp_path):
+    output = "ok one\nFAILED two: too late\n" + "ok\n" * 100 + "[ERROR] three\nerrors: 0\n"
+    monkeypatch.setattr(run, "make", lambda *_: run.Result(1, output, 0, 0))
+    with Progress() as progress:
+        tier = run.Run([Part("a"), Part("b", ("a",))], tmp_path, [], progress)
+        tier.work()
+    assert tier.failed == {"a": ["FAILED two: too late", "[ERROR] three"], "b": []}

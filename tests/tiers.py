@@ -50,7 +50,6 @@ TIERS: dict[str, tuple[Part, ...]] = {
     "check": (
         Part("installed"),
         Part("rust-slow", _PROGRAMS),
-        Part("released", _PACKAGE),
         Part("browser", _PACKAGE),
         Part("site", _PROGRAMS, needs="java"),
         Part("cross"),
@@ -63,6 +62,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("crash-short", _PACKAGE),
         Part("c-variants", _PROGRAMS),
         Part("go-and-node", _PROGRAMS),
+        Part("released", _PACKAGE, is_alone=True),
     ),
     "test-long": (
         Part("sanitize", needs="sanitize", on_disk=True),

@@ -85,7 +85,8 @@ def check(parts: Sequence[str], is_full: bool, is_verbose: bool) -> int:
                 tried[f"{release.name}, {part}"] += 1
                 if ended.why:
                     failed[f"{release.name}, {part}"] += 1
-                    print(f"FAILED {release.name} {ended.name}\n{ended.why[-3000:]}\n", flush=True)
+                    title = f"FAILED {release.name} {ended.name}: {ended.why.splitlines()[0]}"
+                    print(f"{title}\n{ended.why[-3000:]}\n", flush=True)
                 elif is_verbose:
                     print(f"{time.monotonic() - started:4.0f} s {release.name} {ended.name}")
     for name in sorted(tried):
