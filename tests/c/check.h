@@ -85,6 +85,14 @@ static inline void sleep_ms(long ms) {
         } \
     } while (0)
 
+// Whether a child of a process with several threads may allocate. The AddressSanitizer of GCC 14
+// and older does not lock its allocator for fork(), so the child can wait for ever for a lock.
+#if defined(__SANITIZE_ADDRESS__) && !defined(__clang__) && __GNUC__ < 15
+#define CAN_FORK_BESIDE_THREADS false
+#else
+#define CAN_FORK_BESIDE_THREADS true
+#endif
+
 // Waits for a child process, which must end with success.
 static inline void check_child(pid_t child) {
     int ended = -1;

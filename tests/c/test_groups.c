@@ -511,6 +511,8 @@ int main(int argc, char **argv) {
     closing_ends_a_poll(directory, false);
     closing_ends_a_poll(directory, true);
     closing_ends_a_wait_for_dispatch(directory);
-    a_forked_child_has_no_consumer(directory);
+    if (CAN_FORK_BESIDE_THREADS) {
+        a_forked_child_has_no_consumer(directory);
+    }
     return 0;
 }

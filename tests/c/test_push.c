@@ -88,16 +88,18 @@ static void the_store_may_end_first(const char *directory) {
     CHECK(own != NULL);
     own->store = open_quick(directory, "ended");
     start_push(own, 3);
-    pid_t child = fork();
-    CHECK(child >= 0);
-    if (child == 0) {
-        CHECK_FAILS(CAIRN_STATUS_FORKED,
-                    cairn_push_consumer_close(atomic_load(&own->push), &error));
-        cairn_push_consumer_free(atomic_load(&own->push));
-        cairn_store_free(own->store);
-        _exit(0);
+    if (CAN_FORK_BESIDE_THREADS) {
+        pid_t child = fork();
+        CHECK(child >= 0);
+        if (child == 0) {
+            CHECK_FAILS(CAIRN_STATUS_FORKED,
+                        cairn_push_consumer_close(atomic_load(&own->push), &error));
+            cairn_push_consumer_free(atomic_load(&own->push));
+            cairn_store_free(own->store);
+            _exit(0);
+        }
+        check_child(child);
     }
-    check_child(child);
     close_store(own->store);
     cairn_push_consumer_free(atomic_load(&own->push));
     CHECK(atomic_load(&own->calls) == 0);

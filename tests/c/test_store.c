@@ -332,6 +332,8 @@ int main(int argc, char **argv) {
     reopening(directory);
     plans_and_options(directory);
     errors_say_where(directory);
-    a_forked_child_cannot_write(directory);
+    if (CAN_FORK_BESIDE_THREADS) {
+        a_forked_child_cannot_write(directory);
+    }
     return 0;
 }

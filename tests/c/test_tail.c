@@ -255,6 +255,8 @@ int main(int argc, char **argv) {
         the_end_of_the_store_ends_a_wait(directory, round % 2 == 0, round >= 4);
     }
     closing_ends_a_wait_for_a_message(directory);
-    a_forked_child_cannot_follow(directory);
+    if (CAN_FORK_BESIDE_THREADS) {
+        a_forked_child_cannot_follow(directory);
+    }
     return 0;
 }
