@@ -103,6 +103,17 @@ fn an_idle_worker_does_not_wait_for_an_orderly_backoff() {
 }
 
 #[test]
+fn an_idle_worker_does_not_wait_for_the_job_of_another() {
+    let (_directory, path) = new_store();
+    let ids = append(&path, "Ada\n");
+    let (mut other, _output) = begun(&work(&path, &["--grace", "0"], ENDLESS), 1);
+    assert_eq!(stdout_of(&run(&work(&path, &["--idle", "0"], "cat"))), "");
+    assert_eq!(job(&path, &ids[0])["state"], "running");
+    interrupt(&other);
+    assert!(other.wait().unwrap().success());
+}
+
+#[test]
 fn the_commands_of_a_killed_worker_end_and_their_jobs_stay() {
     let (_directory, path) = new_store();
     let ids = append(&path, "Ada\nBob\nEve\n");

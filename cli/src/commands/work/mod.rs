@@ -31,7 +31,8 @@ const FIRST_LOOK: Duration = Duration::from_micros(50);
 const CANCEL_LOOK: Duration = Duration::from_millis(500);
 /// How long a command has between SIGTERM and SIGKILL.
 const KILL_AFTER: Duration = Duration::from_secs(5);
-/// `--idle` waits at least so long while the group has ready jobs. They can be for other filters.
+/// `--idle` waits at least so long while the group has ready or running jobs. They can be on their
+/// way to a thread of this worker, or be for other workers.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 pub(crate) fn run(command: &Work, options: &StoreOptions) -> Outcome {
@@ -73,6 +74,7 @@ fn work(command: &Work, store: &Store, options: ConsumerOptions) -> Outcome {
         move |jobs: &[Delivery]| jobs.first().map_or(ConsumeStatus::Success, |it| own.consume(it));
     let push = PushOptions { threads: command.parallel.into(), max_batch: 1 };
     let consumer = store.push_consumer(&member.group, options, push, Arc::new(listener))?;
+    *lock(&worker.last_job) = Instant::now();
     while !worker.is_stopping() && !is_idle(command, store, &consumer, &worker) {
         if consumer.state().stopped {
             return Err(Failure::Failed("the store gives the worker no more jobs".to_owned()));
@@ -93,17 +95,21 @@ fn work(command: &Work, store: &Store, options: ConsumerOptions) -> Outcome {
 
 /// Whether the time of `--idle` has passed.
 fn is_idle(command: &Work, store: &Store, consumer: &PushConsumer, worker: &Worker) -> bool {
-    let has_ready = |topic: &String| {
-        store.backlog(&worker.group, topic).is_ok_and(|jobs| jobs.ready > 0 && !jobs.paused)
-    };
-    // A job can be between the group and its thread, so some time must pass in any case.
     let has_waited = |idle: Duration| {
-        consumer.state().busy_threads == 0 && lock(&worker.last_job).elapsed() >= idle.max(LOOK * 5)
+        let mut last_job = lock(&worker.last_job);
+        if consumer.state().busy_threads > 0 {
+            *last_job = Instant::now();
+        }
+        // The minimum keeps a busy worker from being idle.
+        last_job.elapsed() >= idle.max(LOOK * 5)
     };
-    let is_quiet = || {
-        !worker.is_limited && has_waited(PATIENCE) || !command.member.topics.iter().any(has_ready)
+    let is_quiet = |topic: &String| match store.backlog(&worker.group, topic) {
+        Ok(jobs) if jobs.ready > 0 && !jobs.paused => !worker.is_limited && has_waited(PATIENCE),
+        Ok(jobs) if jobs.running > 0 => has_waited(PATIENCE),
+        _ => true,
     };
-    command.idle.is_some_and(|idle| has_waited(idle) && is_quiet() && has_waited(idle))
+    let are_quiet = || command.member.topics.iter().all(is_quiet);
+    command.idle.is_some_and(|idle| has_waited(idle) && are_quiet() && has_waited(idle))
 }
 
 fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -121,7 +127,7 @@ struct Worker {
     output: Forwarder,
     /// Those that have no command now.
     guards: Mutex<Vec<Guard>>,
-    /// When a command has last ended.
+    /// When the worker has last had a job, or else has joined its group.
     last_job: Mutex<Instant>,
     /// When the worker got its signal.
     stopped: OnceLock<Instant>,
