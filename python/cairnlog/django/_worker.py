@@ -30,6 +30,8 @@ from ._waiting import Stopped, Waiter
 _log = logging.getLogger("cairnlog.django")
 _MAX_RETRIES = 2**31 - 2
 """The worker counts the retries, because each task can have its own number."""
+_SIGNAL_CHECK_SECONDS = 0.5
+"""Python handles a signal that arrives just before a wait only after that wait."""
 
 
 class Worker:
@@ -79,7 +81,8 @@ class Worker:
                     for number, child in enumerate(self._children)
                 ]
                 for thread in threads:
-                    thread.join()
+                    while thread.is_alive():
+                        thread.join(_SIGNAL_CHECK_SECONDS)
         self.stop()
         if self._failure:
             raise self._failure
