@@ -138,8 +138,10 @@ class GuestTest extends StoreTestCase {
       for (int number = 0; number < 1500; number++) {
         store.append(message(number % 150 == 50 ? "huge" : "small"));
       }
+      CountDownLatch prepared = new CountDownLatch(1);
       MessageListener listener =
           deliveries -> {
+            prepared.await();
             boolean isHuge = deliveries.get(0).message().text().equals("huge");
             for (List<long[]> rows = new LinkedList<>(); isHuge; ) {
               rows.add(new long[8]);
@@ -150,6 +152,10 @@ class GuestTest extends StoreTestCase {
       ConsumerOptions options = GroupTest.first("g").maxReconsumeTimes(0).build();
       PushOptions push = PushOptions.defaults().errorHandler((jobs, failure) -> {});
       PushConsumer consumer = store.groups().pushConsumer(options, push, listener);
+      // The first calls load classes, which would fail with a full heap.
+      isFinished(store);
+      LockSupport.parkNanos(1);
+      prepared.countDown();
       while (!isFinished(store)) {
         LockSupport.parkNanos(50_000_000);
       }

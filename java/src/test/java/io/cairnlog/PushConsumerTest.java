@@ -257,7 +257,9 @@ class PushConsumerTest extends StoreTestCase {
       PushOptions threads = PushOptions.defaults().threads(3);
       PushConsumer consumer = store.groups().pushConsumer(options, threads, listener);
       assertTrue(store.waitMessage("%DLQ%g", 0, 0, LONG));
-      assertEquals(List.of(0), tried);
+      // Both attempts can time out before a slow thread has reached the listener.
+      eventually("no call", () -> !tried.isEmpty());
+      assertEquals(1, tried.size(), tried.toString());
       GroupTest.fill(store, 1, 1, 4);
       // On a slow machine these messages time out, too, and are delivered twice.
       eventually("no thread is left", () -> Set.copyOf(done).equals(Set.of(1, 2, 3)));
@@ -272,7 +274,10 @@ class PushConsumerTest extends StoreTestCase {
     List<String> seen = new CopyOnWriteArrayList<>();
     MessageListener listener =
         deliveries -> {
-          Thread.sleep(GroupTest.number(deliveries.get(0)) == 0 ? NEVER.toMillis() : 0);
+          // On a slow machine the other call is interrupted, too, so it must not sleep.
+          if (GroupTest.number(deliveries.get(0)) == 0) {
+            Thread.sleep(NEVER.toMillis());
+          }
           seen.add(Thread.currentThread().getName());
           return ConsumeStatus.SUCCESS;
         };
@@ -282,7 +287,8 @@ class PushConsumerTest extends StoreTestCase {
             .interruptOnTimeout(true)
             .threadFactory(work -> new Thread(work, "mine"))
             .errorHandler((deliveries, failure) -> seen.add(failure.getClass().getSimpleName()));
-    ConsumerOptions options = GroupTest.first("g").consumeTimeoutMs(200).build();
+    ConsumerOptions options =
+        GroupTest.first("g").consumeTimeoutMs(200).maxReconsumeTimes(0).build();
     try (CairnStore store = openSmall();
         PushConsumer consumer = store.groups().pushConsumer(options, push, listener)) {
       GroupTest.fill(store, 1, 0, 2);

@@ -21,6 +21,7 @@ class OrderTest {
   void anOrderHasItsMail(@TempDir Path directory) throws SQLException {
     SQLiteDataSource dataSource = new SQLiteDataSource();
     dataSource.setUrl("jdbc:sqlite:" + directory.resolve("shop.db"));
+    dataSource.setBusyTimeout(120_000);
     StoreOptions options = StoreOptions.builder().preset(Preset.JOBS).build();
     String id;
     try (CairnStore store = CairnStore.open(directory.resolve("jobs"), options)) {
@@ -33,6 +34,10 @@ class OrderTest {
           id = outbox.append(connection, Message.of("mails", "order 7"));
           connection.commit();
         }
+      }
+      // Closing waits 5 seconds for the relay. If that is too short, the next relay gets the row.
+      try (Outbox next = Outbox.of(store, dataSource)) {
+        next.relay();
       }
       assertEquals(JobState.READY, store.job("senders", id).orElseThrow().state());
     }

@@ -64,6 +64,7 @@ abstract class ApplicationCase {
         Map.of(
             "cairnlog.path", directory.resolve("jobs").toString(),
             "cairnlog.health-timeout", LONG.toString(),
+            "cairnlog.options.page-cache-busy-timeout-ms", Long.toString(LONG.toMillis()),
             "spring.application.name", "shop",
             "spring.lifecycle.timeout-per-shutdown-phase", "5m",
             "spring.main.banner-mode", "off"));
