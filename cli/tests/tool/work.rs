@@ -59,7 +59,8 @@ fn a_command_gets_the_job_and_its_status_decides() {
 fn a_large_body_and_much_error_output_block_nothing() {
     let (_directory, path) = new_store();
     let ids = append(&path, &"x".repeat(3 << 20));
-    let output = run(&work(&path, &["--idle", "0"], "seq 100000 >&2; wc -c; exit 1"));
+    let flags = ["--idle", "0", "--set", "retry_delays=1h"];
+    let output = run(&work(&path, &flags, "seq 100000 >&2; wc -c; exit 1"));
     assert_eq!(stdout_of(&output).trim(), (3 << 20).to_string());
     assert!(job(&path, &ids[0])["error"].as_str().unwrap().ends_with("99999\n100000"));
 }

@@ -40,7 +40,10 @@ pub(crate) fn copy_directory(from: &Path, to: &Path) {
         if kind.is_dir() {
             copy_directory(&entry.path(), &target);
         } else if !kind.is_socket() {
-            std::fs::copy(entry.path(), target).unwrap();
+            // A thread of an open store can rename a temporary file meanwhile.
+            if let Err(error) = std::fs::copy(entry.path(), target) {
+                assert_eq!(error.kind(), std::io::ErrorKind::NotFound, "{error}");
+            }
         }
     }
 }

@@ -342,6 +342,8 @@ fn a_copy_has_the_attempts_that_have_just_ended() {
     assert!(consumer.acknowledge(&finished));
     assert!(failed.retry_after(Duration::from_secs(3600)).unwrap());
     assert!(dead.give_up().unwrap());
+    // A client does not wait for its acknowledgement. This call does, and saves no offsets.
+    assert_eq!(store.backlog("g", "jobs").unwrap().running, 1);
     scene.back_up();
     let backlog = scene.open("copy").backlog("g", "jobs").unwrap();
     assert_eq!([backlog.ready, backlog.running, backlog.scheduled, backlog.dead], [1, 0, 1, 1]);

@@ -87,10 +87,17 @@ fn a_delayed_message_is_delivered_when_its_index_was_given_out_before() {
     lose(directory.path(), &["commitlog", "consumequeue"]);
     // With the checkpoint, recovery would notice that the log has lost durable records.
     std::fs::remove_file(directory.path().join("checkpoint")).unwrap();
+    let (second, delayed) = (copy_of(directory.path()), Message::new("t", b"delayed"));
     let store = open(directory.path());
-    store.append(&Message::new("t", b"delayed").delay_level(1)).unwrap();
-    let copy = copy_of(store.path());
+    store.append(&delayed.delay_level(1)).unwrap();
     assert!(store.wait_message("t", 0, QueueOffset::new(0), LONG).unwrap());
+    // This store delivers nothing. Otherwise the copy could get a checkpoint beyond its log.
+    let mut idle = options();
+    idle.schedule_enable = false;
+    let store = TestStore::open(second.path(), &idle).unwrap();
+    store.append(&delayed.delay_level(1)).unwrap();
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
+    let copy = copy_of(store.path());
     let store = open(copy.path());
     assert!(store.wait_message("t", 0, QueueOffset::new(0), LONG).unwrap());
 }

@@ -161,7 +161,8 @@ fn a_pause_holds_one_topic_back_and_survives_a_restart() {
     let text = add(&store, Message::new("texts", b"Eve"));
     let other = next(&consumer);
     assert!(other.id() == text && consumer.acknowledge(&other) && is_idle(&consumer));
-    assert!(!is_idle(&store.consumer("other", of_both()).unwrap()));
+    let of_other = next(&store.consumer("other", of_both()).unwrap());
+    assert!(mails.contains(&of_other.id()) || of_other.id() == text);
     drop(consumer);
     store.close().unwrap();
     drop(store);
