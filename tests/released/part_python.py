@@ -6,6 +6,7 @@ The tests include those of Django and Celery, with their real workers.
 from __future__ import annotations
 
 import re
+import tempfile
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
@@ -107,4 +108,7 @@ def pytest(release: Release, settings: str, tests: list[str], name: str) -> Iter
     report = release.work / f"python-{name}.xml"
     command: list[Word] = [PYTHON, "-P", "-m", "pytest", "-q", "-p", "no:cacheprovider"]
     command += ["-c", release.tree / settings, f"--junitxml={report}", *tests]
-    yield from reported(report, run(command, release.work, lanes=TESTING))
+    # By default all runs of pytest share a directory, and each cleans it up at its end.
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as temporary:
+        ended = run([*command, f"--basetemp={temporary}"], release.work, lanes=TESTING)
+    yield from reported(report, ended)
