@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+import cairnlog
 from build_outputs import CHECKOUT, built, c_program, java_program
 
 NAMES = ("producer", "worker", "admin")
@@ -41,6 +42,15 @@ def run(command: list[str], folder: Path, text: str = "") -> str:
     )
     assert ended.returncode == 0, ended.stderr
     return ended.stdout
+
+
+def postpone_the_retry(path: Path) -> None:
+    """Lets the job fail again with the same error. Then no later program finds its retry due."""
+    with cairnlog.Store.open(path) as store, store.consumer("senders", "mails") as consumer:
+        store.retry_jobs("senders", "mails", "retrying")
+        (job,) = consumer.poll(1, MAX_SECONDS)
+        job.note_error(job.message.property("CAIRN_ERROR") or "")
+        assert job.retry_later(delay=3600)
 
 
 @pytest.mark.parametrize(
@@ -72,9 +82,8 @@ def test_a_job_is_sent_a_failed_one_backs_off_and_the_backup_has_the_nightly_job
     assert [retry["body"] for retry in retries] == ["bob"]
     assert retries[0]["deliver_at"] >= started_ms + FIRST_DELAY_MS
 
-    # On a slow machine, a scheduled job can become ready.
-    counts = run(admin, tmp_path)
-    assert counts in [f"{ready} ready, 0 running, {2 - ready} scheduled\n" for ready in range(3)]
+    postpone_the_retry(tmp_path / "data")
+    assert run(admin, tmp_path) == "0 ready, 0 running, 2 scheduled\n"
     nightly = tool("delays", "backup", "--list", "-t", "mails")
     assert [job["every"] for job in nightly if job["keys"]] == ["0 3 * * * Europe/Berlin"]
 

@@ -17,9 +17,11 @@ async def main() -> None:
     async with await AsyncStore.open(sys.argv[1], segment_size_bytes="1M") as store:
         writer = asyncio.create_task(write(store))
         expensive = cairnlog.Filter.sql("price BETWEEN 20 AND 40")
-        async with store.tail("orders", filter=expensive, timeout=1.0) as tail:
-            async for message in tail:
+        async with store.tail("orders", filter=expensive) as tail:
+            async for message in tail:  # waits for more messages, until the program breaks
                 print(bytes(message.body).decode())
+                if message.property("price") == "40":
+                    break
         await writer
 
 

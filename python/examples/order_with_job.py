@@ -17,13 +17,13 @@ def connect() -> sqlite3.Connection:
 
 with cairnlog.Store.open(directory / "jobs", preset="jobs") as store:
     cairnlog.Outbox(store, connect).create_tables()
-    with closing(connect()) as connection:
+    with closing(connect()) as connection, cairnlog.Outbox(store, connect) as outbox:
         connection.execute("CREATE TABLE orders (number INTEGER)")
-        with cairnlog.Outbox(store, connect) as outbox, connection:
+        with connection:
             connection.execute("INSERT INTO orders VALUES (7)")
             outbox.append(connection, "mails", {"order": 7})  # exists if and only if the order does
-    with store.consumer("senders", "mails") as consumer, next(consumer) as job:
-        print(job.message.json())
+        with store.consumer("senders", "mails") as consumer, next(consumer) as job:
+            print(job.message.json())
 
 # Output:
 # {'order': 7}

@@ -24,10 +24,12 @@ def charge(order: str) -> None:
     print("charged:", order)
 
 
-with store.consumer("billing", "orders", start_from="first", timeout=2) as consumer:
-    for delivery in consumer:  # ends after 2 seconds without a message; without timeout, never
+with store.consumer("billing", "orders", start_from="first") as consumer:
+    for delivery in consumer:  # without a timeout, this waits for messages for ever
         with suppress(CardError), delivery:  # if charge raises, the message gets a retry
             charge(delivery.message.text())
+        if store.backlog("billing", "orders").dead:  # the last retry has failed
+            break
 
 print("waiting:", sum(queue.lag for queue in store.group_progress("billing")))
 print("dead letters:", store.retry_dead_letters("billing"))

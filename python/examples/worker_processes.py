@@ -6,12 +6,14 @@ import cairnlog
 
 
 def work(_worker: int) -> list[int]:
-    """Returns the orders that this worker has done, after a second without a job."""
+    """Returns the orders that this worker has done, when no job is left."""
     done = []
     with cairnlog.Store.open("data") as store:  # the store remembers its preset
-        for job in store.consumer("senders", "mails", timeout=1):
-            with job:
-                done.append(job.message.json()["order"])
+        worker = store.consumer("senders", "mails", timeout=1)
+        while (left := store.backlog("senders", "mails")).ready or left.running:
+            for job in worker:  # ends after a second without a job
+                with job:
+                    done.append(job.message.json()["order"])
     return done
 
 
