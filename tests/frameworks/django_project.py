@@ -30,6 +30,8 @@ class Project(Processes):
         self._monkeypatch = monkeypatch
 
     def configure(self, **options):
+        # A busy machine must not make an append fail.
+        options["store"] = {"page_cache_busy_timeout_ms": "10min", **options.get("store", {})}
         self._monkeypatch.setenv("SHOP_OPTIONS", json.dumps(options))
         settings.TASKS["default"]["OPTIONS"] = {"path": "store", **options}
         with override_settings(TASKS=settings.TASKS):  # makes Django forget its backends

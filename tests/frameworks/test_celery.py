@@ -26,7 +26,8 @@ from cairnlog.celery._routing import Subscription, broadcast, has_subscriptions
 from real_workers import MAX_SECONDS, Processes, notes, until
 from shop.celery_app import make_app
 
-SMALL_FILES = "?segment_size_bytes=64K&max_message_size_bytes=16K"
+# Retention runs only when a test calls it, so that the test knows which messages move.
+SMALL_FILES = "&segment_size_bytes=64K&max_message_size_bytes=16K&retention_enable=false"
 
 
 @pytest.fixture
@@ -324,11 +325,13 @@ def test_a_crash_counts_only_for_the_task_that_has_begun(app, worker, flags):
     app.tasks["kill_worker"].delay()
     waiting = [app.tasks["write"].apply_async([it], countdown=it) for it in (0, 50)]
     topic, store = "celery-celery", store_of(app)
+    inspect = app.control.inspect(limit=1, timeout=MAX_SECONDS)
     for kills in (1, 2):
         victim = worker(*flags, "--prefetch-multiplier=4")
         notes(kills)
         until(lambda: store.backlog(topic, topic).running == 4)
-        wait_for_answers(app, 1)  # so the last task is received
+        # The last task counts as begun until the worker has received it.
+        until(lambda: waiting[1].id in str([inspect.scheduled(), inspect.reserved()]))
         os.killpg(victim.pid, signal.SIGKILL)
         victim.wait()
     # Only the first one is a suspect, and runs alone.

@@ -141,8 +141,10 @@ def test_the_task_of_a_killed_worker_runs_in_the_next(project):
 
 def test_a_task_that_kills_each_worker_fails(project):
     result = tasks.die.enqueue()
-    statuses = [project.worker("--burst").wait(MAX_SECONDS) for _ in range(6)]
-    assert statuses == [-signal.SIGKILL] * 5 + [0]
+    for status in [-signal.SIGKILL] * 5 + [0]:
+        assert project.worker("--burst").wait(MAX_SECONDS) == status
+        # The next worker finds no task until the leader has noticed the end of this one.
+        until(lambda: not store().workers("django-default"))
     assert finished(result).errors[0].exception_class is WorkerDiedError
 
 

@@ -320,6 +320,12 @@ def test_an_act_says_what_it_will_do_and_then_does_it(page, tmp_path):
         expect(page.get_by_role("status")).to_contain_text("no program has it open with `shared`")
 
 
+def choose(control):
+    """Uses a link or a button of a live view. A refresh in the middle of a click would lose the
+    click, but it keeps the focus."""
+    control.press("Enter")
+
+
 def test_one_dead_letter_is_retried_or_deleted(page, tmp_path):
     with Store.open(tmp_path, shared=True) as store:
         store.append("calls", "alone")
@@ -332,7 +338,7 @@ def test_one_dead_letter_is_retried_or_deleted(page, tmp_path):
             go(page, address, "group", group="g")
             for body, button in (("first", "Retry"), ("third", "Delete")):
                 row = page.locator("tr", has_text=body)
-                row.get_by_role("button", name=button).click()
+                choose(row.get_by_role("button", name=button))
                 page.get_by_role("button", name="Confirm").click()
                 expect(row).to_have_count(0)
             assert rows(page, "Topic", "Body", below="Dead letters") == [("mails", "second")]
@@ -344,7 +350,7 @@ def test_one_dead_letter_is_retried_or_deleted(page, tmp_path):
 
 def test_an_operator_finds_why_jobs_fail_and_retries_them(page, tmp_path):
     def confirm(button, done):
-        page.get_by_role("button", name=button, exact=True).click()
+        choose(page.get_by_role("button", name=button, exact=True))
         page.get_by_role("button", name="Confirm").click()
         expect(page.get_by_role("status")).to_contain_text(done)
 
@@ -361,9 +367,9 @@ def test_an_operator_finds_why_jobs_fail_and_retries_them(page, tmp_path):
                     raise ValueError(f"no domain in {number}")
     with web(tmp_path, "--allow-changes") as [_, address]:
         page.goto(address)
-        page.get_by_role("link", name="60", exact=True).click()
-        page.get_by_role("link", name="Next").click()
-        page.locator("tr", has_text="mail 59").get_by_role("link").click()
+        choose(page.get_by_role("link", name="60", exact=True))
+        choose(page.get_by_role("link", name="Next"))
+        choose(page.locator("tr", has_text="mail 59").get_by_role("link"))
         expect(page.locator("[aria-label=Traceback]")).to_contain_text("raise ValueError(")
         assert rows(page, "Attempt", "Error", below="Errors") == [
             ("1", "ValueError: no domain in 59")
@@ -379,7 +385,7 @@ def test_an_operator_finds_why_jobs_fail_and_retries_them(page, tmp_path):
         expect(problem(page, "Group g is paused")).to_be_visible()
         confirm("Resume", "again")
         assert counts() == (60, 1, 0, False)
-        page.get_by_role("link", name="60", exact=True).click()
+        choose(page.get_by_role("link", name="60", exact=True))
         confirm("Delete all", "deleted: 60")
         confirm("Take the topic away", "no longer has topic mails")
 

@@ -229,7 +229,9 @@ class Together(Deployment):
         for language in self.commands:
             await self.add(language)
         self.start_cron_job()
-        with WebServer(GUNICORN) as one, WebServer(UVICORN, 8001, how="--workers 4") as two:
+        # uvicorn kills a worker that is silent for this time. The judge does not count that kill.
+        flags = "--workers 4 --timeout-worker-healthcheck 30"
+        with WebServer(GUNICORN) as one, WebServer(UVICORN, 8001, how=flags) as two:
             self.servers = [one, two]
             programs: list[WebServer | str] = [one, two, "cron", *self.commands]
             moves: list[tuple[WebServer | str, str]] = []

@@ -14,6 +14,7 @@ import subprocess
 import sys
 import threading
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from seeds import seed
@@ -103,10 +104,13 @@ class WebServer:
         """Kills a worker. The server starts another one."""
         pid = self._process.pid
         children = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
-        # The helper process of multiprocessing has no part in this.
-        helper = b"resource_tracker"
-        workers = [
-            one for one in children if helper not in Path(f"/proc/{one}/cmdline").read_bytes()
-        ]
-        os.kill(int(self._chance.choice(workers)), signal.SIGKILL)
-        self.killed += 1
+        self._chance.shuffle(children)
+        for child in children:
+            # After `hup`, an old worker can end at any moment.
+            with suppress(FileNotFoundError, ProcessLookupError):
+                # The helper process of multiprocessing has no part in this.
+                if b"resource_tracker" not in Path(f"/proc/{child}/cmdline").read_bytes():
+                    os.kill(int(child), signal.SIGKILL)
+                    self.killed += 1
+                    return
+        raise AssertionError("the server has no worker")

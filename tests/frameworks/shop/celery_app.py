@@ -18,7 +18,8 @@ def note(text):
 
 
 def make_app(query=""):
-    url = f"cairnlog://{Path.cwd()}/store{query}"
+    # A busy machine must not make an append fail.
+    url = f"cairnlog://{Path.cwd()}/store?page_cache_busy_timeout_ms=10min{query}"
     app = Celery("shop", broker=url, backend=url)
     app.conf.update(
         task_acks_late=True, task_reject_on_worker_lost=True, worker_prefetch_multiplier=1

@@ -9,7 +9,14 @@ SECRET_KEY = "test"
 USE_TZ = True
 INSTALLED_APPS = ["cairnlog.django", *(["django_tasks"] if django.VERSION < (6, 0) else [])]
 INSTALLED_APPS += ["cairnlog.django.outbox"]
-DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "shop.db"}}
+DATABASES = {
+    "default": {
+        "ENGINE": "django.db.backends.sqlite3",
+        "NAME": "shop.db",
+        # A test reads while a worker writes, and either one can stall with the lock.
+        "OPTIONS": {"timeout": 120},
+    }
+}
 TASKS = {
     "default": {
         "BACKEND": "cairnlog.django.TaskBackend",
