@@ -102,7 +102,7 @@ impl Relay {
             tracing::warn!(
                 table,
                 "the database does not sync its commits, so after a power failure a job can lack \
-                 its rows or come twice: set {setting}"
+                 its rows or be appended twice: set {setting}"
             );
         }
         let known = unclaimed.lock().take();

@@ -81,7 +81,7 @@ struct Call {
     deliveries: Arc<[Delivery]>,
     since: Instant,
     is_reported: bool,
-    /// Its jobs that have come again meanwhile, and when.
+    /// Its jobs that were redelivered meanwhile, and when.
     parked: Vec<(Delivery, Instant)>,
 }
 

@@ -143,9 +143,13 @@ impl Run {
                 _ => is_in_queue && had,
             }
         };
-        // Attempts that surely wait come first, so that they get what the store has.
+        // Attempts that surely wait come first, so that they get what the store has. Those in
+        // deleted files come last.
         let mut missing: Vec<_> = (0..after.attempts.len()).collect();
-        missing.sort_by_key(|index| after.attempts[*index].audited().is_none());
+        missing.sort_by_key(|index| {
+            let attempt = &after.attempts[*index];
+            (attempt.is_before(self.dropped_before), attempt.audited().is_none())
+        });
         let all = self.find_all()?;
         for found in all.iter().filter(|found| found.is_adopted(after).is_none()) {
             let is_it = |index: &usize| found.is(after, *index) && allows(*index, found.state);

@@ -20,6 +20,8 @@ pub(crate) struct MovedJob {
     /// When it came to its topic. A copy of version 0.1.0 has only the time of its birth.
     pub(crate) stored_ms: i64,
     pub(crate) copy: PhysicalOffset,
+    /// The queue of the retry topic that has the copy.
+    queue_id: i32,
     pub(crate) size_bytes: u32,
 }
 
@@ -48,6 +50,7 @@ impl JobSource<'_> {
                         name: (Identity::of(&copy.record()).id, copy.body_crc()),
                         stored_ms: stored_ms.unwrap_or_else(|| copy.born_timestamp_ms()),
                         copy: copy.physical_offset(),
+                        queue_id,
                         size_bytes: copy.size_bytes(),
                     });
                 }
@@ -75,10 +78,12 @@ impl JobSource<'_> {
             *known.entry(job.name).or_default() += 1;
         }
         for other in &groups {
+            // Equal messages of a batch are in one queue. The same name in two queues is one job,
+            // which a power failure has left beside its later attempt.
             let mut counts = HashMap::<_, usize>::new();
             for job in self.moved_for(positions, other, topic)? {
-                let (count, known) =
-                    (counts.entry(job.name).or_default(), known.entry(job.name).or_default());
+                let count = counts.entry((job.queue_id, job.name)).or_default();
+                let known = known.entry(job.name).or_default();
                 *count += 1;
                 if count > known {
                     *known = *count;

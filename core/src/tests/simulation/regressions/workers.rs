@@ -374,3 +374,22 @@ fn a_job_that_moves_does_not_inherit_failed_attempts_with_properties() {
         ],
     );
 }
+
+#[test]
+fn a_new_group_gets_a_job_once_that_another_group_has_twice() {
+    check(
+        SETUP,
+        &[
+            Fill(1),
+            Append(Job { when: After(Secs(1)), key: Some(1), ..JOB }),
+            Tidy,
+            Work(0, GiveUp),
+            Restart(Stop { how: KillInRetention(Expired, 24), ..POWER_FAILURE }),
+            RetryAllDead(0),
+            Append(Job { when: After(Days(14)), padding_bytes: 1000, ..JOB }),
+            Fill(4),
+            Append(Job { padding_bytes: 5000, ..JOB }),
+            Retain(Expired),
+        ],
+    );
+}
