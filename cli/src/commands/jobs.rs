@@ -103,7 +103,8 @@ fn make(command: &Jobs, options: &StoreOptions, change: Change<'_>) -> Outcome {
 
 /// Asks at a terminal before jobs are lost.
 pub(super) fn confirm(change: Change<'_>, is_sure: bool) -> Outcome {
-    if is_sure || !question::can_ask() || question::ask(&format!("{} Continue?", change.effect()))? {
+    if is_sure || !question::can_ask() || question::ask(&format!("{} Continue?", change.effect()))?
+    {
         return Ok(());
     }
     Err(Failure::Failed("nothing was deleted".to_owned()))
