@@ -167,6 +167,11 @@ impl Groups {
             let what = "committed queue offsets were set back to the end of their queues";
             tracing::warn!(count, example, "{what}");
         }
+        if self.topics.fit_deleted(end)
+            && let Err(error) = self.topics.persist()
+        {
+            tracing::warn!(%error, "the ends of deleted topics cannot be saved yet");
+        }
     }
 
     /// Adds a queue to the state of a group that resumes at `next` in it.

@@ -292,6 +292,23 @@ impl Topics {
         });
     }
 
+    /// Lowers the ends of deleted queues that now end earlier, as after a rebuild. Otherwise a new
+    /// message could end there, and be taken for deleted. Returns whether there were any.
+    pub(crate) fn fit_deleted(&self, end_of: impl Fn(&str, i32) -> u64) -> bool {
+        let mut has_changed = false;
+        self.0.change(|table| {
+            for (topic, ends) in &mut table.deleted {
+                for (queue_id, end) in ends {
+                    let present = end_of(topic, *queue_id);
+                    has_changed |= present < *end;
+                    *end = present.min(*end);
+                }
+            }
+            has_changed
+        });
+        has_changed
+    }
+
     /// Whether a topic was ever deleted. It may have had messages since.
     pub(crate) fn was_deleted(&self, topic: &str) -> bool {
         self.0.read(|table| table.deleted.contains_key(topic))
