@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::failure::{Checked, ensure};
-use super::found::{Found, label_of, scheduled_in};
+use super::found::{Found, scheduled_in};
 use super::model::{Attempt, Model, State};
 use super::plan::{GROUPS, SUBSCRIPTIONS, TOPICS};
 use super::polls::subscribed;
@@ -67,8 +67,7 @@ pub(super) fn find_in(store: &Store) -> Checked<Vec<Found>> {
         }
         // Other jobs have the unique keys of these.
         for (id, _, letter) in store.dead_letters(name)? {
-            let label = label_of(&letter);
-            all.push(Found { group, label, id, failures: 0, state: State::Dead, is_copy: true });
+            all.push(Found { id, is_copy: true, ..Found::in_record(group, &letter, State::Dead) });
         }
     }
     Ok(all)

@@ -58,19 +58,23 @@ pub(super) struct Found {
     pub(super) state: State,
     /// Whether it was delivered from a retry topic.
     pub(super) is_copy: bool,
+    /// The physical offset of the record in which it was found.
+    pub(super) offset: u64,
 }
 
 impl Found {
     pub(super) fn in_record(group: usize, message: &MessageView, state: State) -> Self {
         let failures = if state == State::Dead { 0 } else { message.reconsume_times() };
         let (label, id) = (label_of(message), id_of(message));
-        Self { group, label, id, failures, state, is_copy: false }
+        let offset = message.physical_offset().get();
+        Self { group, label, id, failures, state, is_copy: false, offset }
     }
 
     pub(super) fn of(group: usize, delivery: &Delivery, state: State) -> Self {
-        let (label, id) = (label_of(delivery.message()), delivery.id());
-        let is_copy = delivery.message().topic() != delivery.topic();
-        Self { group, label, id, failures: delivery.message().reconsume_times(), state, is_copy }
+        let message = delivery.message();
+        let (id, failures) = (delivery.id(), message.reconsume_times());
+        let is_copy = message.topic() != delivery.topic();
+        Self { id, failures, is_copy, ..Self::in_record(group, message, state) }
     }
 
     /// Whether this can be an attempt of the model, apart from its state.

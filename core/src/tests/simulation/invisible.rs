@@ -114,6 +114,11 @@ impl Run {
     }
 }
 
+fn is_permutation(one: &[State], other: &[State]) -> bool {
+    let count = |all: &[State], state: &State| all.iter().filter(|it| *it == state).count();
+    one.len() == other.len() && one.iter().all(|state| count(one, state) == count(other, state))
+}
+
 /// Runs a plan again on a store that frees no file, and compares that with the `first` run.
 pub(super) fn compare(setup: Setup, ops: &[Op], first: &Transcript, step: &mut usize) -> Checked {
     let Some((last, _)) = first.entries.last().filter(|_| first.has_freed) else { return Ok(()) };
@@ -136,6 +141,12 @@ pub(super) fn compare(setup: Setup, ops: &[Op], first: &Transcript, step: &mut u
                     .iter()
                     .zip(other)
                     .any(|(one, other)| *one == State::Gone && one != other) =>
+            {
+                break;
+            }
+            // Runs that are due at the same time can get their next runs in another order.
+            (Seen::States(one), Seen::States(other))
+                if !first.unordered.is_empty() && is_permutation(one, other) =>
             {
                 break;
             }

@@ -143,13 +143,9 @@ impl Run {
                 _ => is_in_queue && had,
             }
         };
-        // Attempts that surely wait come first, so that they get what the store has. Those in
-        // deleted files come last.
+        // Attempts that surely wait come first, so that they get what the store has.
         let mut missing: Vec<_> = (0..after.attempts.len()).collect();
-        missing.sort_by_key(|index| {
-            let attempt = &after.attempts[*index];
-            (attempt.is_before(self.dropped_before), attempt.audited().is_none())
-        });
+        missing.sort_by_key(|index| after.attempts[*index].audited().is_none());
         let all = self.find_all()?;
         for found in all.iter().filter(|found| found.is_adopted(after).is_none()) {
             let is_it = |index: &usize| found.is(after, *index) && allows(*index, found.state);
@@ -157,7 +153,13 @@ impl Run {
             let is_there = |index: &usize| {
                 is_it(index) && found.is_copy == (after.attempts[*index].source != Source::Topic)
             };
-            let at = missing.iter().position(is_there).or(missing.iter().position(is_it));
+            // Attempts of one job can look alike, but for their records.
+            let is_same_record = |index: &usize| {
+                is_it(index)
+                    && after.attempts[*index].position.is_some_and(|it| it.offset == found.offset)
+            };
+            let first = |matches: &dyn Fn(&usize) -> bool| missing.iter().position(matches);
+            let at = first(&is_same_record).or(first(&is_there)).or(first(&is_it));
             if let Some(at) = at {
                 self.model.attempts[missing.remove(at)].state = found.state;
             } else {
