@@ -146,8 +146,8 @@ def notices() -> str:
             continue
         directory = Path(package["manifest_path"]).parent
         files = [path for path in directory.iterdir() if path.name.startswith(LICENSE_NAMES)]
-        for path in filter(Path.is_file, sorted(files)):
-            text = path.read_text(errors="replace").strip()
+        texts = [it.read_text(errors="replace").strip() for it in sorted(files) if it.is_file()]
+        for text in texts or [f"The crate has no licence file, and names {package['license']}."]:
             users.setdefault(text, []).append(f"{package['name']} {package['version']}")
     parts = [f"{', '.join(names)}:\n\n{text}\n" for text, names in users.items()]
     return f"\n{'=' * 80}\n\n".join([*parts, *notices_of_compilers()])
