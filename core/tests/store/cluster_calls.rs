@@ -146,7 +146,7 @@ fn answers() -> Vec<String> {
     ask!(store.commit_offset("g", "t", 0, QueueOffset::new(6)));
     ask!(store.consumer_offset("g", "t", 0));
     ask!(store.groups());
-    ask!(store.backlog("g", "t"));
+    ask!(store.backlog("g", "t").map(|it| (it.ready, it.running, it.scheduled, it.dead)));
     ask!(store.flush());
     ask!(store.close());
     ask!(store.append(&job()).map(at));
@@ -205,9 +205,10 @@ fn a_delayed_job_is_listed_and_cancelled() {
         let delay = Duration::from_secs(seconds);
         store.append(&Message::new("t", body.as_bytes()).keys(&[body]).delay(delay)).unwrap()
     };
-    let by_id = append("by-id", 6).offset_message_id();
-    append("by-key", 6);
-    let due_ms = append("kept", 8).store_timestamp_ms + 8000;
+    // A slow broker must not deliver the jobs before they are cancelled.
+    let by_id = append("by-id", 40).offset_message_id();
+    append("by-key", 40);
+    let due_ms = append("kept", 42).store_timestamp_ms + 42_000;
     let count = |key| store.delays(&DelayQuery { topic: Some("t"), key: Some(key), limit: 9 });
     assert_eq!(count("by-key").unwrap().count, 1);
     assert_eq!(["by-key", "by-key", &by_id].map(|key| store.cancel("t", key).unwrap()), [1, 0, 1]);
