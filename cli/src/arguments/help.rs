@@ -88,7 +88,7 @@ pub(super) const WORK: &str = r#"Examples:
   melon"#;
 
 pub(super) const JOBS: &str = "Examples:
-  $ cairnlog work data -g billing -t orders --set retry_delays=1h --idle 0 -- grep -qv plums
+  $ cairnlog work data -g billing -t orders --idle 0 -- grep -qv plums
   cairnlog: attempt 1 of job ... has failed: exit status 1
   $ cairnlog jobs data -g billing --state retrying
   id topic state attempts due process error
