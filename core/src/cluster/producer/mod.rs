@@ -169,11 +169,9 @@ impl Producer {
             self.counted(|| Ok((self.encode(message)?, Selector::of(message)?)))?;
         self.completions.start()?;
         let done = Done::Sink(Arc::clone(sink), token);
-        let route = self.client.known_route(message.topic);
-        let route = route.filter(|_| !self.router.has(message.topic));
-        match route.and_then(|route| selector.choose(&route)) {
+        match self.client.known_route(message.topic).and_then(|route| selector.choose(&route)) {
             Some(target) => self.add(encoded, target, None, done),
-            None => self.admit(encoded, selector, None, done).map(|it| self.route_later(it, None)),
+            None => self.admit(encoded, selector, None, done).map(|it| self.route_later(it)),
         }
     }
 
@@ -227,7 +225,7 @@ impl Producer {
         done: Done,
     ) -> Result<()> {
         let sender = self.sender(&target.queue.broker)?;
-        self.admit(message, target, is_cancelled, done).map(|entry| sender.add(entry))
+        self.admit(message, target, is_cancelled, done).map(|it| self.router.pass_on(it, &sender))
     }
 
     /// Waits until there is room. The entry must get to [`Self::finish`].

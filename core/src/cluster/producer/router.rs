@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
+use super::sender::Sender;
 use super::target::Selector;
 use super::{Entry, Producer};
 use crate::cluster::client::{Peer, is_unanswered};
@@ -40,8 +41,15 @@ impl Router {
         Self { topics: Mutex::default(), emptied: Condvar::new(), signal: Arc::default() }
     }
 
-    pub(super) fn has(&self, topic: &str) -> bool {
-        self.topics.lock().contains_key(topic)
+    /// Gives a message to its sender, unless it must wait here behind others of its topic.
+    pub(super) fn pass_on(&self, entry: Entry, sender: &Sender) {
+        let mut topics = self.topics.lock();
+        match topics.get_mut(&entry.message.topic).zip(entry.target.selector) {
+            Some((unrouted, selector)) => {
+                unrouted.entries.push_back((Instant::now(), entry.to(selector)));
+            }
+            None => sender.add(entry),
+        }
     }
 
     /// Waits until the messages of a topic have their queues, or have failed.
@@ -56,23 +64,50 @@ impl Router {
 }
 
 impl Producer {
-    /// Leaves a message to the thread, which starts if necessary.
-    pub(super) fn route_later(&self, entry: Entry<Selector>, lacking: Option<&Arc<Peer>>) {
-        let (router, own) = (&self.router, self.own.clone());
-        let body = move |signal: &Signal| {
+    /// Leaves a message to the thread.
+    pub(super) fn route_later(&self, entry: Entry<Selector>) {
+        if let Err(error) = self.start_router() {
+            return self.finish(entry, Err(error));
+        }
+        let mut topics = self.router.topics.lock();
+        let unrouted = topics.entry(entry.message.topic.clone()).or_default();
+        unrouted.entries.push_back((Instant::now(), entry));
+        drop(topics);
+        self.router.signal.wakeup();
+    }
+
+    /// Takes back the messages for a queue that a broker lacks. They are older than those here. No
+    /// message gets to a sender while `take` runs, so none can overtake them.
+    pub(super) fn route_again(
+        &self,
+        lacking: &Arc<Peer>,
+        cause: &Error,
+        take: impl FnOnce() -> Vec<Entry>,
+    ) {
+        let can_route = self.start_router().is_ok();
+        let (mut topics, mut failed) = (self.router.topics.lock(), VecDeque::new());
+        for entry in take().into_iter().rev() {
+            let Some(selector) = entry.target.selector.filter(|_| can_route) else {
+                failed.push_front(entry);
+                continue;
+            };
+            let unrouted = topics.entry(entry.message.topic.clone()).or_default();
+            unrouted.lacking = Some(Arc::clone(lacking));
+            unrouted.entries.push_front((Instant::now(), entry.to(selector)));
+        }
+        drop(topics);
+        self.router.signal.wakeup();
+        failed.into_iter().for_each(|entry| self.finish(entry, Err(not_stored(cause))));
+    }
+
+    /// Does nothing if the thread runs.
+    fn start_router(&self) -> Result<()> {
+        let own = self.own.clone();
+        self.client.spawn("cairn-route", &self.router.signal, move |signal| {
             while let (Wake::Notified, Some(own)) = (signal.wait(None), own.upgrade()) {
                 own.route_all();
             }
-        };
-        if let Err(error) = self.client.spawn("cairn-route", &router.signal, body) {
-            return self.finish(entry, Err(error));
-        }
-        let mut topics = router.topics.lock();
-        let unrouted = topics.entry(entry.message.topic.clone()).or_default();
-        unrouted.lacking = lacking.cloned().or(unrouted.lacking.take());
-        unrouted.entries.push_back((Instant::now(), entry));
-        drop(topics);
-        router.signal.wakeup();
+        })
     }
 
     fn route_all(&self) {
@@ -93,7 +128,12 @@ impl Producer {
             .and_then(|()| selector.find(&self.client, topic))
             .and_then(|target| Ok((self.sender(&target.queue.broker)?, target)));
         let (mut topics, mut failed) = (self.router.topics.lock(), Vec::new());
-        let (_, entry) = topics.get_mut(topic)?.entries.pop_front()?;
+        let unrouted = topics.get_mut(topic)?;
+        if unrouted.lacking.is_some() {
+            // Older messages have come back meanwhile.
+            return Some(());
+        }
+        let (_, entry) = unrouted.entries.pop_front()?;
         match found {
             // It is routed only once more, so that its time limit holds.
             Ok((sender, target)) => sender.add(entry.to(target.without_selector())),

@@ -83,8 +83,7 @@ impl Lanes {
     fn work(&mut self) -> Option<Duration> {
         let Inbox { entries, answers } = std::mem::take(&mut *self.sender.inbox.lock());
         for entry in entries {
-            let key = (entry.message.topic.clone(), entry.target.queue.id);
-            self.lanes.entry(key).or_default().queued.push_back(entry);
+            self.lanes.entry(lane_of(&entry)).or_default().queued.push_back(entry);
         }
         let mut lanes = std::mem::take(&mut self.lanes);
         for (key, answer) in answers {
@@ -148,9 +147,13 @@ impl Lanes {
                 sent.into_iter().rev().for_each(|entry| lane.queued.push_front(entry));
                 return self.postpone(lane, &error);
             }
+            // An operator has deleted the topic, or lowered the number of its queues.
             Outcome::NoQueue(error) => {
-                let entries = sent.into_iter().chain(lane.queued.drain(..));
-                return entries.for_each(|entry| self.route_again(entry, &error));
+                return self.producer.route_again(&self.broker, &error, || {
+                    let mut inbox = self.sender.inbox.lock();
+                    let newest = inbox.entries.extract_if(.., |entry| lane_of(entry) == *key);
+                    sent.into_iter().chain(lane.queued.drain(..)).chain(newest).collect()
+                });
             }
             Outcome::NotStored(error) => Err(error),
             Outcome::Unknown(error) => {
@@ -177,14 +180,6 @@ impl Lanes {
         }
     }
 
-    /// An operator has deleted the topic, or lowered the number of its queues.
-    fn route_again(&self, entry: Entry, cause: &Error) {
-        match entry.target.selector {
-            Some(selector) => self.producer.route_later(entry.to(selector), Some(&self.broker)),
-            None => self.producer.finish(entry, Err(not_stored(cause))),
-        }
-    }
-
     /// The broker has taken nothing. Messages go elsewhere if they can, or wait for some time.
     fn postpone(&self, lane: &mut Lane, cause: &Error) {
         let now = Instant::now();
@@ -197,6 +192,10 @@ impl Lanes {
             lane.queued.drain(..).for_each(fail);
         }
     }
+}
+
+fn lane_of(entry: &Entry) -> LaneKey {
+    (entry.message.topic.clone(), entry.target.queue.id)
 }
 
 /// Where the broker has stored the messages.

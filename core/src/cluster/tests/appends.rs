@@ -259,6 +259,20 @@ fn a_message_for_a_deleted_topic_is_routed_once_more() {
 }
 
 #[test]
+fn messages_that_are_routed_once_more_keep_their_order() {
+    let bodies: Vec<_> = (0..300).map(|number| number.to_string()).collect();
+    for _ in 0..50 {
+        let broker = Broker::start();
+        broker.on(SENDS, |count| if count == 1 { Reply::code(17) } else { Reply::Usual });
+        let store = open(&broker.address, LONG_MS);
+        store.append(&job(&bodies[0])).unwrap();
+        let begun = bodies[1..].iter().map(|body| store.append_async(&job(body)).unwrap());
+        begun.collect::<Vec<_>>().into_iter().for_each(|it| assert!(it.wait().is_ok()));
+        assert_eq!(broker.stored(), bodies);
+    }
+}
+
+#[test]
 fn a_wrong_file_for_tls_fails_the_opening() {
     let (broker, directory) = (Broker::start(), tempfile::tempdir().unwrap());
     let empty = directory.path().join("empty.pem");
