@@ -336,3 +336,7 @@ impl Producer {
         StoreStats { messages, bytes, refused, ..StoreStats::default() }
     }
 }
+
+fn not_stored(cause: &Error) -> Error {
+    cause.clone().advise("the message was not stored")
+}

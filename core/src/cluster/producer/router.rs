@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::sender::Sender;
 use super::target::Selector;
-use super::{Entry, Producer};
+use super::{Entry, Producer, not_stored};
 use crate::cluster::client::{Peer, is_unanswered};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};
@@ -156,8 +156,4 @@ impl Producer {
         failed.into_iter().for_each(|(entry, error)| self.finish(entry, Err(error)));
         Some(())
     }
-}
-
-pub(super) fn not_stored(cause: &Error) -> Error {
-    cause.clone().advise("the message was not stored")
 }

@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::router::not_stored;
-use super::{End, Entry, Producer};
+use super::{End, Entry, Producer, not_stored};
 use crate::cluster::client::{Answer, Outcome, Peer, RETRY_AFTER, now_ms};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};
