@@ -146,7 +146,8 @@ fn answers() -> Vec<String> {
     ask!(store.commit_offset("g", "t", 0, QueueOffset::new(6)));
     ask!(store.consumer_offset("g", "t", 0));
     ask!(store.groups());
-    ask!(store.backlog("g", "t").map(|it| (it.ready, it.running, it.scheduled, it.dead)));
+    let ageless = |it: cairnlog::Backlog| (it.ready, it.running, it.scheduled, it.dead, it.paused);
+    ask!(store.backlog("g", "t").map(ageless));
     ask!(store.flush());
     ask!(store.close());
     ask!(store.append(&job()).map(at));
