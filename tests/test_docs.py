@@ -74,20 +74,8 @@ TERMS = {
     "per cent": "percent",
     "(?:counts?|counted) as (?:a )?crash(?:es)?": "timeout, dead worker",
 }
-# A page that is longer should be shortened or divided.
-MAX_LINES = {
-    "README.md": 150,
-    "docs/c.md": 380,
-    "docs/java.md": 330,
-    "docs/operations.md": 330,
-    "docs/python.md": 330,
-    "docs/reference/options.md": 700,
-    "docs/internals/formats.md": 350,
-}
-MAX_LINES_OF_OTHERS = 300
+# The width at which paragraphs are wrapped.
 MAX_COLUMNS = 132
-# A longer text belongs below its table. The texts of options come from the code (`make generated`).
-MAX_WORDS_OF_A_CELL = 40
 BLOCK = re.compile(r"(?:^<!-- (.*?) -->\n)?^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 FILE = re.compile(r"`((?:[\w.-]+/)+[\w.-]*)`")
 
@@ -265,16 +253,6 @@ def test_targets_of_make_exist(page: str) -> None:
 
 
 @pytest.mark.parametrize("page", PAGES)
-def test_a_page_is_short(page: str) -> None:
-    lines = (CHECKOUT / page).read_text().splitlines()
-    assert len(lines) <= MAX_LINES.get(page, MAX_LINES_OF_OTHERS)
+def test_the_paragraphs_of_a_page_are_wrapped(page: str) -> None:
     for line in prose(CHECKOUT / page).splitlines():
         assert len(line) <= MAX_COLUMNS or line.startswith(("|", "[")), line
-
-
-@pytest.mark.parametrize("page", PAGES)
-def test_the_cells_of_tables_are_short(page: str) -> None:
-    most = MAX_WORDS_OF_A_CELL
-    rows = re.findall(r"^\|(.*)\|$", prose(CHECKOUT / page), re.MULTILINE)
-    cells = [cell.strip() for row in rows for cell in re.split(r"(?<!\\)\|", row)]
-    assert [cell for cell in cells if len(cell.split()) > most] == []

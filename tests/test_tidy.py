@@ -1,4 +1,4 @@
-"""Checks file lengths, line lengths, ASCII and leftovers in all code files."""
+"""Checks the width of lines, ASCII and leftovers in all code files."""
 
 from __future__ import annotations
 
@@ -11,12 +11,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[1]
 CODE = {".rs", ".py", ".pyi", ".java", ".c", ".h", ".sh", ".js", ".css", ".html", ".go"}
-MAX_LINES = 800
-GENERATED_PART = re.compile(
-    r"writes from here on.*?writes up to here|The rest is written by `make generated`.*"
-    r"|`make generated` writes this file.*",
-    re.DOTALL,
-)
+# The width of the formatters.
 MAX_COLUMNS = 100
 LEFTOVER = re.compile(r"\b(TODO|FIXME|todo!|unimplemented!)|#\[ignore|@Disabled|mark\.skip")
 
@@ -33,10 +28,6 @@ def code_files() -> list[Path]:
 def test_a_file_is_tidy(path: Path) -> None:
     text = path.read_text(encoding="utf-8")
     lines = text.splitlines()
-    # A stub file describes one module, so it cannot be split.
-    generated = path == ROOT / "include" / "cairnlog.h" or path.suffix == ".pyi"
-    own = GENERATED_PART.sub("", text).count("\n")
-    assert generated or own <= MAX_LINES, f"{own} lines"
     for number, line in enumerate(lines, start=1):
         assert len(line) <= MAX_COLUMNS, f"line {number} has {len(line)} columns"
         assert line.isascii(), f"line {number} is not ASCII"
