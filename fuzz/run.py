@@ -1,12 +1,14 @@
 """Runs the targets under libFuzzer and AddressSanitizer, one after the other.
 
-    python3 fuzz/run.py [--seconds 600] [--target NAME] [--seed N]
-                        [--no-build]
+    python3 fuzz/run.py [--seconds 600] [--target NAME] [--seed N] [--no-build]
 
 Each begins with the inputs in `seeds/` and `found/` and adds to a corpus of its own in
 `target/fuzz-corpus`. What it finds is kept in `artifacts/`, and the other targets run all the same.
-Seeds, executions and coverage are printed and written to `target/fuzz.json`.
+Seeds, executions and coverage are printed and written to `target/fuzz.json`. With
+`--seconds 0`, the targets run only the inputs that they have.
 """
+
+from __future__ import annotations
 
 import argparse
 import datetime
@@ -19,60 +21,52 @@ import re
 import subprocess
 import sys
 import time
+from collections.abc import Sequence
 
 FUZZ = pathlib.Path(__file__).resolve().parent
-TARGET = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", FUZZ.parent / "target"))
+TARGET = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", FUZZ.parent / "target")).resolve()
+BUILD = TARGET / "fuzz"
 TRIPLE = f"{platform.machine()}-unknown-linux-gnu"
 NAMES = sorted(path.stem for path in (FUZZ / "targets").glob("*.rs"))
 # The limits of an input: seconds, MiB of memory for the process, and bytes.
 LIMITS = ["-timeout=60", "-rss_limit_mb=2048", "-max_len=4096"]
-
-MISSING = """Fuzzing needs a nightly compiler and cargo-fuzz. Install them:
-rustup toolchain install nightly --profile minimal; cargo install cargo-fuzz --locked"""
-
-
-def nightly():
-    """What a command of the nightly toolchain begins with."""
-    return ["rustup", "run", os.environ.get("FUZZ_TOOLCHAIN", "nightly")]
-
-
-def cargo(*arguments):
-    """The command line of cargo with the nightly compiler."""
-    return [*nightly(), "cargo", *arguments]
+# AddressSanitizer, and the counters and comparisons that guide libFuzzer to new code.
+FLAGS = [
+    "-Zsanitizer=address",
+    "-Cpasses=sancov-module",
+    "-Cllvm-args=-sanitizer-coverage-level=4",
+    "-Cllvm-args=-sanitizer-coverage-inline-8bit-counters",
+    "-Cllvm-args=-sanitizer-coverage-pc-table",
+    "-Cllvm-args=-sanitizer-coverage-trace-compares",
+]
 
 
-def output_of(command):
-    """What a command prints, or None if it cannot be run."""
-    try:
-        done = subprocess.run(command, cwd=FUZZ, capture_output=True, text=True, check=False)
-    except FileNotFoundError:
-        return None
-    return done.stdout.strip() if done.returncode == 0 else None
-
-
-def build(wanted):
-    """Builds every target if that is wanted; what with."""
-    compiler = output_of([*nightly(), "rustc", "--version"])
-    tool = output_of(cargo("fuzz", "--version"))
-    if compiler is None or tool is None:
-        sys.exit(MISSING)
-    if not wanted:
-        return compiler, tool
-    command = cargo("fuzz", "build", "--fuzz-dir", ".", "--target", TRIPLE)
-    environment = {**os.environ, "CARGO_TARGET_DIR": str(TARGET)}
+def build(names: Sequence[str]) -> None:
+    """Builds the targets. With `--target`, build scripts and macros are not instrumented."""
+    command = [os.environ.get("CARGO", "cargo"), "build", "--locked", "--target", TRIPLE]
+    command += [f"--bin={name}" for name in names]
+    environment = {
+        **os.environ,
+        "CARGO_TARGET_DIR": str(BUILD),
+        "CARGO_INCREMENTAL": "0",
+        # Lets the pinned compiler accept the unstable flag.
+        "RUSTC_BOOTSTRAP": "1",
+        "RUSTFLAGS": " ".join(FLAGS),
+    }
     if subprocess.run(command, cwd=FUZZ, env=environment, check=False).returncode != 0:
         sys.exit("the targets could not be built")
-    return compiler, tool
 
 
-def last_number(pattern, text):
+def last_number(pattern: str, text: str) -> int | None:
     """The last number that stands behind a word of libFuzzer's."""
     found = re.findall(pattern, text)
     return int(found[-1]) if found else None
 
 
-def run(name, seconds, seed):
-    """Runs a target; its figures."""
+def run(name: str, seconds: int, seed: int) -> dict[str, object]:
+    """Runs a target, and returns its figures."""
+    if not any((FUZZ / "seeds" / name).glob("*")):
+        sys.exit(f"{name} has no seeds")
     corpus = TARGET / "fuzz-corpus" / name
     artifacts = FUZZ / "artifacts" / name
     for directory in (corpus, artifacts):
@@ -80,8 +74,10 @@ def run(name, seconds, seed):
     before = set(artifacts.iterdir())
     kept = [FUZZ / kind / name for kind in ("seeds", "found")]
     inputs = [str(path) for path in (corpus, *kept) if path.is_dir()]
-    binary = TARGET / TRIPLE / "release" / name
-    command = [str(binary), *inputs, f"-seed={seed}", f"-max_total_time={seconds}", *LIMITS]
+    binary = BUILD / TRIPLE / "debug" / name
+    # To libFuzzer, a time of 0 means no limit.
+    length = f"-max_total_time={seconds}" if seconds else "-runs=0"
+    command = [str(binary), *inputs, f"-seed={seed}", length, *LIMITS]
     command += ["-print_final_stats=1", f"-artifact_prefix={artifacts}/"]
     print(f"{name}: {seconds} s, -seed={seed}", flush=True)
     started = time.monotonic()
@@ -111,22 +107,24 @@ def run(name, seconds, seed):
     return figures
 
 
-def main():
+def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--seconds", type=int, default=600)
     parser.add_argument("--target", choices=NAMES, action="append")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1, 2**31))
     parser.add_argument("--no-build", action="store_true", help="run what was built before")
     arguments = parser.parse_args()
-    compiler, tool = build(not arguments.no_build)
+    names = arguments.target or NAMES
+    if not arguments.no_build:
+        build(names)
+    compiler = subprocess.check_output(["rustc", "--version"], cwd=FUZZ, text=True).strip()
     report = {
         "date": datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds"),
         "machine": f"{platform.machine()}, {os.cpu_count()} processors, {platform.release()}",
         "compiler": compiler,
-        "tool": tool,
         "targets": {},
     }
-    for number, name in enumerate(arguments.target or NAMES):
+    for number, name in enumerate(names):
         report["targets"][name] = run(name, arguments.seconds, arguments.seed + number)
         text = json.dumps(report, indent=2) + "\n"
         (TARGET / "fuzz.json").write_text(text, encoding="utf-8")
