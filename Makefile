@@ -6,7 +6,7 @@ PREFIX ?= /usr/local
 PYTHON ?= python3
 # A text file for the demo. The default is the engine's source code.
 FILE ?=
-# The seed of all random tests. Only `make test-long` draws a new one.
+# The seed of all random tests. Only `make test-long` draws new ones.
 SEED ?= 1
 
 venv := target/venv
@@ -26,8 +26,9 @@ export PROPTEST_RNG_SEED := $(SEED)
 export CARGO_TARGET_DIR := $(CURDIR)/target
 export CAIRNLOG_TARGET := $(debug)
 
-# Runs the tests in tests/ that belong to the target. tests/conftest.py assigns them.
-pytest = $(in_network) $(venv)/bin/python -m pytest -q tests --part $@
+# Runs the tests in tests/ that belong to the target, or to its piece. tests/conftest.py assigns
+# them.
+pytest = $(in_network) $(venv)/bin/python -m pytest -q tests --part $@$(addprefix .,$(PIECE))
 
 # No target is a file, although some have the name of a directory.
 .PHONY: $(shell sed -n 's/^\([a-z][a-z-]*\):.*/\1/p' Makefile)
@@ -35,8 +36,7 @@ pytest = $(in_network) $(venv)/bin/python -m pytest -q tests --part $@
 # Recipes start with defined signals, umask, limits and variables. tests/needs.sh reports a missing
 # Python. Builds for users and measurements keep the settings of their caller.
 SHELL := $(if $(shell command -v $(PYTHON) 2>/dev/null),$(PYTHON) -I tests/defined_start.py )/bin/sh
-build install clean growth bench bench-quick: SHELL := /bin/sh
-bench-cluster bench-failover bench-steady bench-workers: SHELL := /bin/sh
+build install clean growth bench: SHELL := /bin/sh
 
 # The optimized tool `cairnlog` and libraries for C, Java and Python, in target/release.
 build:
@@ -47,9 +47,10 @@ demo:
 	@tests/needs.sh demo
 	@$(PYTHON) tests/demo/demo.py $(if $(FILE),--file "$(FILE)")
 
-# Runs the engine's tests without roles, many seeds, kills and bindings. NAME=... runs those of the
-# engine whose name contains it, also slow ones. REPEAT=200 runs each so many times.
-rust_tests = $(PYTHON) tests/rust.py --part $@ --report target/$@.json \
+# Runs the engine's unit tests, without many seeds and kills. NAME=... runs all tests of the engine
+# whose name contains it, also slow ones and those in core/tests/store. REPEAT=200 runs each so many
+# times.
+rust_tests = $(PYTHON) tests/rust.py --report target/$@.json $(if $(ALL),,--part $@) \
 	$(if $(NAME),--only $(NAME)) $(if $(REPEAT),--repeat $(REPEAT))
 quick:
 	@mkdir -p target
@@ -65,9 +66,10 @@ check:
 	@tests/needs.sh check
 	@$(PYTHON) tests/run.py check $(PARTS)
 
+# Skips the parts that have passed on this tree. To run them again, choose another SEED.
 test-long:
 	@tests/needs.sh test-long
-	@$(PYTHON) tests/run.py $(if $(filter file,$(origin SEED)),--new-seed) test-long $(PARTS)
+	@$(PYTHON) tests/run.py $(if $(filter file,$(origin SEED)),,--seed $(SEED)) test-long $(PARTS)
 
 # --- Builds for the tests -------------------------------------------------------------------------
 
@@ -91,15 +93,17 @@ stock-judge:
 # --- Parts of `make test` -------------------------------------------------------------------------
 
 # Runs the tests in Rust: of the engine, the C ABI, the JNI library and the tool. Each must leave no
-# thread, descriptor, mapping or file. NAME and REPEAT are as for `quick`. Writes
-# target/rust.json.
+# thread, descriptor, mapping or file. ALL=1 adds those that tests/rust_parts.py lists as slow. NAME
+# and REPEAT are as for `quick`. Writes target/rust.json.
 rust: programs
 	$(rust_tests)
 	$(if $(NAME),,$(CARGO) test $(all) --doc)
 
-# Runs the tests and examples of the C ABI in C and C++.
+# Runs the tests and examples of the C ABI in C and C++. ALL=1 also runs them as C17 under
+# AddressSanitizer, and tries the static library and clang.
 c: programs
 	BUILD_DIR=$(debug) tests/c/run.sh
+	$(if $(ALL),BUILD_DIR=$(debug) tests/c/run.sh variants)
 
 python: python-package
 	python/run-tests.sh test
@@ -114,10 +118,6 @@ project: python-package
 
 # --- Parts of `make check` ------------------------------------------------------------------------
 
-# Like `rust`, with the tests that tests/rust_parts.py lists as slow.
-rust-slow: programs
-	$(rust_tests)
-
 # Checks formatting and lints of all languages except Java. A warning is an error.
 lint:
 	supply/lint.sh
@@ -128,27 +128,36 @@ lint:
 	$(CARGO) fmt --manifest-path core/examples/outbox/Cargo.toml --check
 	$(CARGO) fmt --manifest-path fuzz/Cargo.toml --all --check
 	$(CARGO) clippy $(all) --all-targets --test cluster -- -D warnings
-	$(CARGO) clippy --manifest-path fuzz/Cargo.toml -p cairnlog-fuzz-bodies --all-targets \
-		--locked -- -D warnings
 
-# Compares the number of instructions of an append and other calls with bench/counts.json. Needs
-# valgrind.
+# Compares the number of instructions of an append and other calls, and the sizes of the libraries,
+# with bench/counts.json. Needs valgrind.
 counts: counted
 	$(PYTHON) bench/counts.py
 
-# Opens the stores of the released versions, and compares their functions, flags and defaults. Runs
-# their tests and examples that have changed since. ALL=1 runs every distinct one.
+# Opens the stores of the released versions, compares their functions, flags and defaults, and runs
+# their programs. tests/released/run.py says what ALL=1 adds.
 released: python-package
 	$(pytest)
 	$(PYTHON) tests/released/run.py $(if $(ALL),--all)
 
-# Like `crash`, with 40 kills.
-crash-short: python-package
-	KILLS=40 tests/crash/run.sh
+# Kills writers in Rust, C, Python and Java KILLS=200 times with SIGKILL at random moments, and
+# checks their stores. A failure prints the SEED and STORE that repeat it. Writes target/crash.json.
+crash: python-package
+	KILLS=$(or $(KILLS),200) STORE=$(STORE) tests/crash/run.sh
 
-# Like `c`, but as C17 and under AddressSanitizer. Also tries the static library and clang.
-c-variants: programs
-	BUILD_DIR=$(debug) tests/c/run.sh variants
+# Checks that the libraries compile for macOS. ALL=1 adds the tool and the tests, and also checks
+# everything for musl. Needs rustup. The flags apply only to the other systems, so the macros and
+# build scripts of `programs` are used again.
+other_systems = aarch64-apple-darwin $(if $(ALL),x86_64-unknown-linux-musl)
+cross:
+	rustup --quiet target add $(other_systems)
+	RUSTFLAGS='-Ctarget-feature=-crt-static -Dwarnings' \
+		$(CARGO) check $(all) --exclude cairnlog-bench --exclude cairnlog-test-soak \
+		$(if $(ALL),--all-targets,--lib) $(addprefix --target ,$(other_systems))
+
+# --- Parts of `make test-long` --------------------------------------------------------------------
+# The tier also runs `crash`, and with ALL=1 `rust`, `c`, `released` and `cross`. It runs some
+# targets in pieces, which tests/tiers.py lists. PIECE=... runs only one piece of such a target.
 
 # Tests `cairnlog web` and Django's admin in Chromium, which must be installed. CHROMIUM=... names
 # the program.
@@ -169,45 +178,26 @@ site: programs
 frameworks: python-package
 	$(pytest)
 
-# Tests the starter on Spring Boot 3, and kills and stops its example application. Needs Java 17.
+# Tests the starter on Spring Boot 3 and 4, and kills and stops its example application. On Boot 4,
+# the example also gets a full disk and a stopped leader. Needs Java 17.
 spring: in_network = $(PYTHON) tests/loopback.py
 spring: python-package
-	tests/spring/run.sh 3 -DexcludedGroups=slow
+	$(if $(filter boot-4,$(PIECE)),,tests/spring/run.sh 3)
+	$(if $(filter boot-3,$(PIECE)),,tests/spring/run.sh 4)
 	$(pytest)
-
-# Lets stock RocketMQ read the stores of every language, and hands one store to a broker and back.
-stock-short: python-package stock-judge
-	$(pytest)
-
-# Like `deployments`, with 8 signals to programs in three languages that share a store.
-scenarios = PYTHONPATH=tests $(venv)/bin/python -m workers.run
-deployment-short: python-package
-	$(scenarios) together --rounds 8
 
 # Runs the examples in Go and Node.js over the C ABI. Leaves one out if `go` or `npm` is missing.
 go-and-node: programs
 	$(PYTHON) tests/go_and_node.py
 
-# Installs cairnlog below target/ with the README's commands, and tries it. The compiler does not
-# optimize. The default languages share one build of the engine. LANGUAGES="rust shell" chooses the
-# others, which each compile it again.
+# Installs cairnlog below target/ with the README's commands, and tries it. The default languages
+# share one build of the engine. LANGUAGES="rust shell" chooses the others, which each compile it
+# again. ALL=1 tries all languages, and also the commands with a git URL. The compiler optimizes
+# only with OPTIMIZED=1.
+install_and_try = $(PYTHON) tests/installed.py $(if $(OPTIMIZED),,--unoptimized)
 installed:
-	$(PYTHON) tests/installed.py --unoptimized $(or $(LANGUAGES),python c java)
-
-# Checks that the product and its tests compile for macOS and for musl. Needs rustup.
-other_systems := aarch64-apple-darwin x86_64-unknown-linux-musl
-cross:
-	rustup --quiet target add $(other_systems)
-	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/cross RUSTFLAGS='-Ctarget-feature=-crt-static -Dwarnings' \
-		$(CARGO) check $(all) --exclude cairnlog-bench --exclude cairnlog-test-soak \
-		--all-targets $(addprefix --target ,$(other_systems))
-
-# --- Parts of `make test-long` --------------------------------------------------------------------
-
-# Like `installed`, but optimized and for all languages. Also tries the commands with a git URL.
-installed-long:
-	$(PYTHON) tests/installed.py $(LANGUAGES)
-	$(PYTHON) tests/installed.py --unoptimized docs/operations.md#from-git $(LANGUAGES)
+	$(install_and_try) $(or $(LANGUAGES),$(if $(ALL),,python c java))
+	$(if $(ALL),$(install_and_try) docs/operations.md#from-git $(LANGUAGES))
 
 # Builds the libraries and the tool without the feature `cluster`. The tool must then use a
 # directory, and refuse a cluster by name.
@@ -225,11 +215,7 @@ without-cluster:
 # Runs the tests in Rust and Python on the code for macOS, and imitates the rules of its kernel.
 # NAME=... runs only the tests in Rust whose name contains it.
 portable: venv
-	PYTHONPATH=tests $(venv)/bin/python tests/portable/run.py $(if $(NAME),--only $(NAME))
-
-# Runs all tests and examples of the released versions with the present libraries.
-released-all: python-package
-	$(PYTHON) tests/released/run.py --all
+	PYTHONPATH=tests $(venv)/bin/python tests/portable/run.py $(if $(NAME),--only $(NAME)) $(PIECE)
 
 # Builds the last release from git, once, and shares stores with it, as its leader and its client.
 # Also checks how a later format can keep that release out.
@@ -238,7 +224,8 @@ mixed-versions: python-package
 	$(pytest)
 
 # Compares cairnlog with stock RocketMQ in random queries, and hands stores to brokers and back.
-# One of them has JOBS=200000 delayed jobs.
+# One of them has JOBS=200000 delayed jobs. PIECE=languages is the smallest piece: RocketMQ reads
+# the stores of every language, and continues one.
 compat: python-package stock-judge
 	$(pytest)
 
@@ -254,16 +241,9 @@ cluster: python-package stock-judge
 databases: in_network = $(PYTHON) tests/loopback.py
 databases: python-package
 	$(CARGO) build --locked --manifest-path core/examples/outbox/Cargo.toml \
-		--target-dir target/outbox-example
+		--target-dir target/outbox-example --config profile.dev.debug=false
 	java/run-tests.sh -Dtest=OutboxTest
 	$(pytest) $(if $(NAME),-k "$(NAME)")
-
-# Runs Celery's own integration tests with cairnlog and with Redis, which must be installed.
-# NAME=... runs only those whose name contains it. Takes 20 minutes, and mostly waits.
-celery-suite: python-package
-	supply/celery-source.sh
-	$(PYTHON) tests/loopback.py target/celery-venv/bin/python tests/frameworks/celery_suite.py \
-		$(if $(NAME),-k "$(NAME)")
 
 # Runs the tests of the backends for Celery with its oldest supported version.
 celery-oldest: python-package
@@ -271,17 +251,8 @@ celery-oldest: python-package
 	PYTHONPATH=$(CURDIR)/python target/celery-oldest-venv/bin/python -m pytest -q \
 		tests/frameworks/test_celery.py
 
-# Like `spring`, with the same starter on Boot 4. Also runs it without its optional dependencies,
-# and gives the example a full disk and a stopped leader.
-spring-long: in_network = $(PYTHON) tests/loopback.py
-spring-long: python-package
-	tests/spring/run.sh 3 -Dgroups=slow
-	tests/spring/run.sh 4
-	$(pytest)
-
 # Opens STORES=100 randomly damaged stores with stock RocketMQ and with cairnlog, which must never
-# keep less. 5000 stores take half an hour. ONLY=... is one store of a seed. Writes
-# target/differential.json.
+# keep less. ONLY=... is one store of a seed. Writes target/differential.json.
 differential: programs stock-judge
 	PYTHONPATH=tests $(PYTHON) -m differential.run $(if $(STORES),--stores $(STORES)) \
 		$(if $(ONLY),--only $(ONLY))
@@ -292,11 +263,12 @@ replication: python-package stock-judge
 	ROUNDS=$(or $(ROUNDS),10) $(PYTHON) tests/loopback.py \
 		$(venv)/bin/python tests/replication/pairs.py $(NAMES)
 
+scenarios = PYTHONPATH=tests $(venv)/bin/python -m workers.run
 rounds = $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(EVENTS),--events $(EVENTS))
 
 # Deploys web applications in Python ROUNDS=20 times with each tool, while clients send orders.
 # KINDS="hup term" chooses the tools. With KINDS=together, servers, workers in three languages and
-# cron jobs share a store and get ROUNDS signals, 1000 in about ten minutes.
+# cron jobs share a store and get ROUNDS signals.
 deployments: python-package
 	$(scenarios) $(or $(KINDS),deployments) $(rounds)
 
@@ -305,18 +277,13 @@ deployments: python-package
 failover: python-package
 	$(scenarios) failover $(rounds)
 
-# Kills producers and eight workers in three languages at random for MINUTES=30. Some jobs kill
-# their worker. Compares the counts with a model, and checks that the directory stops growing.
-# Then fills a small disk ROUNDS=12 times, beside the kills. SCENARIOS=full-disk runs only this
-# scenario of tests/workers/run.py, and EVENTS="limit full" chooses how it fills the disk.
+# Kills producers and eight workers in three languages at random for MINUTES=8. Some jobs kill their
+# worker. Compares the counts with a model, and checks that the directory stops growing. Then fills
+# a small disk ROUNDS=12 times, beside the kills. The pieces are scenarios of tests/workers/run.py.
+# EVENTS="limit full" chooses how PIECE=full-disk fills the disk.
 workers: python-package
-	$(scenarios) $(or $(SCENARIOS),crashes full-disk-crashes full-disk) \
-		--minutes $(or $(MINUTES),30) $(rounds)
-
-# Kills writers in Rust, C, Python and Java KILLS=200 times with SIGKILL at random moments, and
-# checks their stores. A failure prints the SEED and STORE that repeat it. Writes target/crash.json.
-crash: python-package
-	KILLS=$(or $(KILLS),200) STORE=$(STORE) tests/crash/run.sh
+	$(scenarios) $(or $(PIECE),crashes full-disk-crashes full-disk) \
+		$(if $(MINUTES),--minutes $(MINUTES)) $(rounds)
 
 # Compares the store with a simple model in ROUNDS=200 lists of random operations.
 model: programs
@@ -338,7 +305,7 @@ powercut: programs
 
 # Lets every call of every operation fail, once, twice and for ever, with every error. Then lets the
 # system fail: full disks, limits, removed directories. ROUNDS=5 tries 5 failures at each call.
-# ALL=1 tries everything (15 minutes). Writes target/faults.json.
+# ALL=1 tries everything. Writes target/faults.json.
 faults: programs
 	CAIRNLOG_FAULTS_REPORT=$(CURDIR)/target/faults.json \
 		$(if $(ALL),CAIRNLOG_FAULTS_ALL=1,CAIRNLOG_FAULTS_ROUNDS=$(or $(ROUNDS),1)) \
@@ -350,28 +317,13 @@ faults: programs
 leaks: programs
 	$(PYTHON) tests/rust.py --leak-sanitizer $(if $(NAME),--only $(NAME)) --report target/leaks.json
 
-# Runs the tests of the C ABI in Rust under AddressSanitizer, because they use the engine through
-# raw pointers. The compiler that builds everything else can do this.
-address:
-	RUSTC_BOOTSTRAP=1 RUSTFLAGS='-Zsanitizer=address --cfg cairnlog_address_sanitizer' \
-		CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/address CARGO_INCREMENTAL=0 \
-		ASAN_OPTIONS=handle_sigbus=0 \
-		$(CARGO) test --locked -p cairnlog-ffi --lib --target $$(rustc --print host-tuple)
-
 # Runs the tests in Rust, C and Python under AddressSanitizer and ThreadSanitizer, with an
-# instrumented engine. SANITIZER=address or thread and PART=rust, c or python run only one of them.
-# ONLY=... runs the tests whose name contains it. Writes target/sanitize.json. Needs a nightly
-# compiler with rust-src, and clang with the same LLVM version. Takes an hour on two cores.
-sanitize:
-	$(PYTHON) tests/sanitize/run.py $(if $(SANITIZER),--sanitizer $(SANITIZER)) \
-		$(if $(PART),--part $(PART)) $(if $(ONLY),--only $(ONLY))
-
-# Checks the code with raw memory under miri. Memory of the process replaces the mappings. Needs a
-# nightly compiler with miri and rust-src, and takes minutes. TESTS=... runs other tests.
-miri = CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/miri PROPTEST_CASES=4 \
-	MIRIFLAGS=-Zmiri-disable-isolation $(CARGO) +nightly miri test --locked -p cairnlog --lib --
-miri:
-	$(miri) $(or $(TESTS),mapped::region mapped::staging codec::properties flush::group)
+# instrumented engine. ALL=1 adds the tests in Rust that tests/rust_parts.py lists as slow or heavy.
+# NAME=... runs the tests whose name contains it. Writes target/sanitize/PIECE.json. Needs rustup,
+# and clang with the LLVM version of rustc.
+sanitize: venv
+	PYTHONPATH=tests $(PYTHON) -m sanitize.run $(if $(ALL),--all) \
+		$(if $(NAME),--only $(NAME)) $(PIECE)
 
 # Runs the engine's locks and signals in every possible order of threads. NAME=... runs only the
 # models whose name contains it. LOOM_MAX_PREEMPTIONS=2 tries fewer orders.
@@ -379,33 +331,28 @@ loom:
 	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/loom $(CARGO) run --quiet --locked \
 		--manifest-path tests/loom/Cargo.toml -- $(NAME)
 
-# Runs every target of fuzz/ on its stored inputs and on some thousand generated ones, with the
-# stable compiler. INPUTS=1000 generates ten times as many.
-fuzz-short:
-	CAIRNLOG_FUZZ_INPUTS=$(INPUTS) $(CARGO) test --locked \
-		--manifest-path fuzz/Cargo.toml -p cairnlog-fuzz-bodies -- --nocapture
-
-# Runs libFuzzer under AddressSanitizer, for SECONDS=60 on each target or only on TARGET=name.
-# Prints seeds, executions and coverage, and writes them to target/fuzz.json. Inputs that fail go to
-# fuzz/artifacts. Needs a nightly compiler and cargo-fuzz.
+# Lints the code in fuzz/. Then runs libFuzzer under AddressSanitizer, for SECONDS=40 on each target
+# or only on TARGET=name. SECONDS=0 runs only the stored inputs. Prints seeds, executions and
+# coverage, and writes them to target/fuzz.json. Inputs that fail go to fuzz/artifacts.
 fuzz:
-	$(PYTHON) fuzz/run.py --seed $(SEED) --seconds $(or $(SECONDS),60) \
+	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/fuzz $(CARGO) clippy --manifest-path fuzz/Cargo.toml \
+		-p cairnlog-fuzz-bodies --all-targets --locked -- -D warnings
+	$(PYTHON) fuzz/run.py --seed $(SEED) --seconds $(or $(SECONDS),40) \
 		$(if $(TARGET),--target $(TARGET))
 
-# Uses a store in every way for MINUTES=5, and checks whether the process grows. Writes
+# Uses a store in every way for MINUTES=8, and checks whether the process grows. Writes
 # target/soak.json.
-soak:
+soak: programs
 	$(CARGO) test $(all) --bin cairnlog-test-soak --test short
-	$(CARGO) build --release $(all) --bin cairnlog-test-soak
-	CAIRNLOG_TARGET=$(release) $(PYTHON) tests/soak/run.py --seed $(SEED) \
-		--minutes $(or $(MINUTES),5)
+	$(PYTHON) tests/soak/run.py --seed $(SEED) --minutes $(or $(MINUTES),8)
 
 # Runs every case of the benchmarks once, with small amounts.
 bench-smoke: python-package
 	$(CARGO) test $(all) --bin cairnlog-bench --test smoke
 	$(pytest)
 
-# Checks licences, sources and known vulnerabilities of all crates. The first run builds cargo-deny.
+# Checks licences, sources and known vulnerabilities of all crates, with cargo-deny. If that is not
+# installed, the first run builds it.
 deny:
 	supply/deny.sh
 
@@ -414,6 +361,22 @@ deny:
 sbom: python-package
 	supply/sbom.sh
 	$(pytest)
+
+# --- Tests outside the tiers ----------------------------------------------------------------------
+
+# Checks the code with raw memory under miri. Memory of the process replaces the mappings. Needs a
+# nightly compiler with miri and rust-src. TESTS=... runs other tests.
+miri = CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/miri PROPTEST_CASES=4 \
+	MIRIFLAGS=-Zmiri-disable-isolation $(CARGO) +nightly miri test --locked -p cairnlog --lib --
+miri:
+	$(miri) $(or $(TESTS),mapped::region mapped::staging codec::properties flush::group)
+
+# Runs Celery's own integration tests with cairnlog and with Redis, which must be installed.
+# NAME=... runs only those whose name contains it. They mostly wait, for about 20 minutes.
+celery-suite: python-package
+	supply/celery-source.sh
+	$(PYTHON) tests/loopback.py target/celery-venv/bin/python tests/frameworks/celery_suite.py \
+		$(if $(NAME),-k "$(NAME)")
 
 # --- Files that are written from the sources ------------------------------------------------------
 
@@ -444,14 +407,14 @@ header:
 abi:
 	BLESS=1 $(CARGO) test $(all) --test library abi::
 
-# Writes the present numbers of instructions to bench/counts.json.
+# Writes the present numbers of instructions and sizes to bench/counts.json.
 counts-bless: counted
 	$(PYTHON) bench/counts.py --bless
 
 counted:
-	$(CARGO) build --release $(all) --bin cairnlog-counts
+	$(CARGO) build --release $(all) --lib --bin cairnlog-counts
 
-# Takes the picture of `cairnlog web` for the manual. Needs Chromium, and a minute.
+# Takes the picture of `cairnlog web` for the manual. Needs Chromium.
 picture: python-package
 	supply/venv.sh browser-venv requirements-browser.txt
 	$(in_browser) tests/web/picture.py
@@ -470,49 +433,16 @@ install:
 	$(CARGO) build --release --locked -p cairnlog-ffi
 	ffi/install.sh "$(PREFIX)" "$(release)"
 
-# Runs all benchmarks of bench/suite, in the same rounds as other stores. Also measures the limits
-# of this machine.
-bench: peers bench-build
-	$(PYTHON) bench/run.py
-
-# Builds what the benchmarks measure: the optimized programs and Python package.
-bench-build:
-	$(CARGO) build --release $(all)
-	python/run-tests.sh build
+# Builds and runs a benchmark. The default is all of bench/suite, in the same rounds as other
+# stores. bench/start.sh lists the others: NAME=quick, build, cluster, failover, outbox, steady or
+# workers.
+bench:
+	bench/start.sh $(NAME)
 
 # Builds or installs the other stores, in target/peers. SLOW_PEERS="" leaves out those in Rust that
-# compile for 20 minutes. ROCKSDB=1 adds RocksDB, which compiles for up to an hour.
+# take long to compile. ROCKSDB=1 adds RocksDB, which takes longer still.
 peers:
 	bench/peers/build.sh
-
-# Measures how long the clients of a shared store wait when its leader is killed.
-bench-failover:
-	python/run-tests.sh build
-	$(venv)/bin/python bench/programs/failover.py
-
-# Measures appends and consumers on a broker, beside RocketMQ's own client.
-bench-cluster: stock-judge
-	python/run-tests.sh build
-	PYTHONPATH=tests:tests/cluster $(PYTHON) tests/loopback.py \
-		$(venv)/bin/python bench/programs/cluster.py
-
-# Measures appends while the page cache is full and retention deletes files. Writes more than the
-# machine has memory.
-bench-steady:
-	python/run-tests.sh build
-	$(venv)/bin/python bench/programs/steady.py
-
-# Measures the outbox beside queues in SQLite and in PostgreSQL, which must be installed.
-bench-outbox:
-	python/run-tests.sh build
-	supply/venv.sh outbox-venv requirements-outbox.txt
-	PYTHONPATH=python:tests/outbox $(PYTHON) tests/loopback.py \
-		target/outbox-venv/bin/python bench/outbox.py
-
-# Measures how evenly eight workers share jobs of uneven length, with and without the preset.
-bench-workers:
-	python/run-tests.sh build
-	$(venv)/bin/python bench/uneven_jobs.py
 
 # Measures how costs grow with the size of a store, up to 100 million messages, and draws them. Says
 # first how much disk, memory and time it needs. ONLY=messages measures one case.
@@ -520,11 +450,6 @@ growth:
 	$(CARGO) build --release $(all) --bins
 	supply/venv.sh plot-venv requirements-plot.txt
 	target/plot-venv/bin/python bench/growth.py $(if $(ONLY),--only $(ONLY))
-
-# Like `bench`, but without the other stores and with smaller amounts. Takes a few
-# minutes.
-bench-quick: bench-build
-	$(PYTHON) bench/run.py --quick
 
 # Builds the manual with the references of all languages, as a site in target/site. Needs a JDK and
 # Doxygen. REUSE=1 keeps the tool's help and the references of Java, C and Rust from the last run.

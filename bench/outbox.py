@@ -1,6 +1,6 @@
 """Measures the outbox beside queues that live in the same database.
 
-    make bench-outbox
+    make bench NAME=outbox
 
 One process commits orders, each with a job, and another one finishes the jobs, which do nothing.
 The time runs from the first order to the last finished job. The floor commits only the orders. All

@@ -144,7 +144,7 @@ def require_build(context: Context) -> None:
     programs = [context.binaries / name for name in ("cairnlog", "cairnlog-bench")]
     for path in (*programs, context.package / "cairnlog" / "_native.abi3.so"):
         if not path.is_file():
-            sys.exit(f"{path} does not exist: run make bench-build in that checkout")
+            sys.exit(f"{path} does not exist: run make bench NAME=build in that checkout")
 
 
 def slow_down_syncs(microseconds: int, library: pathlib.Path) -> None:

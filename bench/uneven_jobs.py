@@ -1,6 +1,6 @@
 """Measures how evenly eight worker processes share 200 jobs of uneven length.
 
-    make bench-workers
+    make bench NAME=workers
 
 The jobs only sleep, and all are in the store before the workers begin. Each figure is the time
 until the last job ends, divided by the best possible: an eighth of the sum of all jobs. The floor

@@ -1,6 +1,6 @@
-"""Assigns each test of this directory to one target of the Makefile, which runs it with `--part`.
+"""Assigns each test of this directory to one part of a tier, which runs it with `--part`.
 
-The marker `part` names the target. Without the marker, the name of the file decides. The marker
+The marker `part` names the part. Without the marker, the name of the file decides. The marker
 `needs_linux` leaves a test out on other systems.
 
 SPDX-License-Identifier: Apache-2.0
@@ -17,17 +17,27 @@ from systems import USES_LINUX
 from tiers import TIERS
 
 WITH_STOCK = ["test_compat.py", "test_differential.py", "test_languages.py", "test_stock_*.py"]
-# The first pattern that matches a file gives its part.
+# The first pattern that matches a file gives its part. A name in braces is a parameter of the test.
 PARTS_OF_FILES = {
-    "test_compat.py": "stock-short",
-    "test_languages.py": "stock-short",
-    "test_stock_backup.py": "stock-short",
-    **dict.fromkeys(["test_differential.py", "test_stock_*.py"], "compat"),
+    "test_compat.py": "compat.languages",
+    "test_languages.py": "compat.languages",
+    "test_stock_backup.py": "compat.languages",
+    "test_stock_handover.py": "compat.handover",
+    "test_stock_judge.py": "compat.stores",
+    "test_stock_queries.py": "compat.stores",
+    "test_differential.py": "compat.stores",
+    "test_stock_*.py": "compat.brokers",
     "test_released_*.py": "released",
-    "cluster/*.py": "cluster",
+    "cluster/test_access.py": "cluster.access",
+    "cluster/test_bad_days.py": "cluster.bad-days-{release}",
+    "cluster/test_handover_programs.py": "cluster.handover",
+    "cluster/test_outages.py": "cluster.outages",
+    "cluster/test_roles.py": "cluster.roles-{release}",
+    "cluster/test_two_masters.py": "cluster.two-masters",
+    "cluster/*.py": "cluster.frameworks",
     "mixed/*.py": "mixed-versions",
     "frameworks/*.py": "frameworks",
-    "spring/*.py": "spring-long",
+    "spring/*.py": "spring.boot-4",
     "*": "project",
 }
 collect_ignore_glob = [*WITH_STOCK, "cluster"] if why_not() else []
@@ -37,13 +47,20 @@ LEFT_OUT = pytest.StashKey[list[str]]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--part", help="runs only the tests of this target of the Makefile")
+    parser.addoption("--part", help="runs only the tests of this part, or of this target's pieces")
 
 
 def part_of(item: pytest.Item) -> str:
     if marker := item.get_closest_marker("part"):
         return str(marker.args[0])
-    return next(part for pattern, part in PARTS_OF_FILES.items() if item.path.match(pattern))
+    part = next(part for pattern, part in PARTS_OF_FILES.items() if item.path.match(pattern))
+    parameters = item.callspec.params if hasattr(item, "callspec") else {}
+    return part.format_map(parameters)
+
+
+def belongs_to(item: pytest.Item, wanted: str) -> bool:
+    part = part_of(item)
+    return wanted in (part, part.partition(".")[0])
 
 
 def parts_that_run_pytest() -> set[str]:
@@ -51,7 +68,7 @@ def parts_that_run_pytest() -> set[str]:
     rules = (Path(__file__).parents[1] / "Makefile").read_text().split("\n\n")
     lines = [line for rule in rules if "\t$(pytest)" in rule for line in rule.splitlines()]
     targets = {line.partition(":")[0] for line in lines}
-    return targets & {part.name for parts in TIERS.values() for part in parts}
+    return {part.name for parts in TIERS.values() for part in parts if part.target in targets}
 
 
 @pytest.hookimpl(trylast=True)
@@ -61,8 +78,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         if part_of(item) not in known:
             raise pytest.UsageError(f"no tier runs {item.nodeid}: its part is {part_of(item)}")
     if wanted := config.getoption("part"):
-        config.hook.pytest_deselected(items=[item for item in items if part_of(item) != wanted])
-        items[:] = [item for item in items if part_of(item) == wanted]
+        config.hook.pytest_deselected(
+            items=[item for item in items if not belongs_to(item, wanted)]
+        )
+        items[:] = [item for item in items if belongs_to(item, wanted)]
     config.stash[LEFT_OUT] = []
     for item in [] if USES_LINUX else list(items):
         if marker := item.get_closest_marker("needs_linux"):

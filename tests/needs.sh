@@ -20,12 +20,13 @@ venv|tiers|-|python3-venv|python3|python3|the tests in Python
 git|tiers|-|git|git|git|the tests that look through all files
 cmake|test test-long|-|cmake|cmake|cmake|the tests of the installed C library
 pkg-config|tiers|-|pkg-config|pkgconf-pkg-config|pkgconf|the installed C library
-npm|check|-|npm|nodejs-npm|node|the lints of JavaScript, and the example in Node.js
+rustup|check test-long|-|-|-|-|more components of the compiler
+npm|check|-|npm|nodejs-npm|node|the lints of JavaScript
 valgrind|check|-|valgrind|valgrind|valgrind|the counts of instructions
-chromium|check|-|chromium|chromium|chromium|the web page and the site; CHROMIUM=... names another
-doxygen|check|-|doxygen|doxygen|doxygen|the reference of C and C++ in the site
-go|check|go|golang-go|golang|go|the example in Go and its lints, with Go 1.21 or later
-redis-server|test-long|redis|redis-server|redis|redis|the comparison in the tests of Celery
+npm|test-long|node|npm|nodejs-npm|node|the example in Node.js
+chromium|test-long|chromium|chromium|chromium|chromium|the web page and site; CHROMIUM=... names one
+doxygen|test-long|doxygen|doxygen|doxygen|doxygen|the reference of C and C++ in the site
+go|check test-long|go|golang-go|golang|go|the example in Go and its lints, with Go 1.21 or later
 postgres|test-long|databases|postgresql|postgresql-server|postgresql|the outbox with PostgreSQL
 mariadbd|test-long|databases|mariadb-server-core|mariadb-server|mariadb|the outbox with MariaDB
 sqlite3.h|test-long|databases|libsqlite3-dev|sqlite-devel|sqlite|the outbox in C and Rust
@@ -97,7 +98,9 @@ END
     packages=$(echo "$packages" | sed 's/ -//g')
     [ -z "$packages" ] || echo "  $install$packages"
     case $necessary in
-    *' cargo '*) echo "  curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh" ;;
+    *' cargo '* | *' rustup '*)
+        echo "  curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh"
+        ;;
     esac
     case $install$necessary in
     brew*' cc '*) echo '  xcode-select --install' ;;

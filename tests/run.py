@@ -1,9 +1,13 @@
 """Runs a tier of the tests, several parts at a time, and lists at the end what was left out.
 
-    python3 tests/run.py [--new-seed] test|check|test-long [PART...]
+    python3 tests/run.py [--seed N] test|check|test-long [PART...]
 
-tests/tiers.py lists the parts. The output of a part is in target/TIER/PART.log. If it fails, the
-end of the output is also shown, and the summary names the tests that have failed.
+tests/tiers.py lists the parts. The name of a target stands for all its pieces. The output of a part
+is in target/TIER/PART.log. If it fails, the end of the output is also shown, and the summary names
+the tests that have failed.
+
+The long tier skips the parts that have passed on this tree; see tests/resuming.py. It fails unless
+each part that was asked for has passed on this tree, in this run or in an earlier one.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -12,8 +16,8 @@ from __future__ import annotations
 
 import argparse
 import os
-import random
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -24,9 +28,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from progress import Progress, clock
+from resuming import Record, Tree
 from scratch import scratch
 from stock_judge import why_not as why_no_stock_store
-from tiers import BUILDS, TIERS, Part
+from tiers import BUILDS, PARAMETERS, TIERS, Part
 
 ROOT = Path(__file__).resolve().parents[1]
 # The number of parts that run at a time. They often wait: for the disk, for downloads and for time
@@ -37,12 +42,8 @@ SHOWN_LINES = 60
 FAILURE = re.compile(r"^(?:FAILED|\[?ERROR|error)\b.{0,250}", re.MULTILINE)
 SUMMARY_LINES = 6
 LEFT_OUT = re.compile(r"LEFT OUT: (.*?)(?: \*\*\*)?$", re.MULTILINE)
-# For the parts with special tools: a command that fails without them, and their names.
-TOOLS = {
-    "miri": (["rustup", "run", "nightly", "cargo", "miri", "--version"], "miri"),
-    "fuzz": (["rustup", "run", "nightly", "cargo", "fuzz", "--version"], "cargo-fuzz"),
-    "sanitize": ([sys.executable, "tests/sanitize/run.py", "--find-tools"], "its clang"),
-}
+RESUMED_TIER = "test-long"
+SHOWN_FILES = 5
 
 
 @dataclass(frozen=True)
@@ -58,7 +59,7 @@ class Result:
 
 def make(part: Part, log: Path, variables: Sequence[str]) -> Result:
     """Runs a part, without the builds that are complete."""
-    command = [os.environ.get("MAKE", "make"), "--no-print-directory", part.name, *variables]
+    command = [os.environ.get("MAKE", "make"), "--no-print-directory", *part.arguments, *variables]
     command += [f"--assume-old={build}" for build in part.after]
     began = time.monotonic()
     with log.open("wb") as output, scratch(on_disk=part.on_disk) as temporary:
@@ -77,20 +78,27 @@ def make(part: Part, log: Path, variables: Sequence[str]) -> Result:
     return Result(process.returncode, text, seconds, usage.ru_utime + usage.ru_stime)
 
 
+def collide(one: Part, other: Part) -> bool:
+    """Whether two parts must not run together. The pieces of a target share its directories."""
+    return one.is_alone or other.is_alone or one.target == other.target
+
+
 class Run:
     """The parts that are waiting, running and done."""
 
     def __init__(
-        self, parts: list[Part], logs: Path, variables: Sequence[str], progress: Progress
+        self, parts: list[Part], logs: Path, progress: Progress, record: Record | None = None
     ) -> None:
         self.logs = logs
-        self.variables = variables
+        self.record = record
         self.progress = progress
         self.waiting = parts
         self.running: list[Part] = []
         self.passed: list[str] = []
         self.failed: dict[str, list[str]] = {}
         """For each part, the lines of its output that name a failure."""
+        self.commands: dict[str, str] = {}
+        """For each part that has started, the command that repeats it."""
         self.left_out: list[str] = []
         self.is_stopped = False
         self._changed = threading.Condition()
@@ -98,7 +106,17 @@ class Run:
     def work(self) -> None:
         """Runs parts until none is left."""
         while part := self._next():
-            self._end(part, make(part, self.logs / f"{part.name}.log", self.variables))
+            # A build is not recorded, because each run must make sure that it is complete.
+            record = None if part in BUILDS else self.record
+            seed = record.begin(part.name) if record else 0
+            variables = [*record.parameters, f"SEED={seed}"] if record else []
+            self.commands[part.name] = shlex.join(["make", *part.arguments, *variables])
+            result = make(part, self.logs / f"{part.name}.log", variables)
+            with self._changed:
+                # After Ctrl-C, a part may have ended early with the status 0.
+                if record and result.status == 0 and not self.is_stopped:
+                    self._note_pass(record, part, seed, result)
+                self._end(part, result)
 
     def stop(self) -> None:
         """Lets no other part begin."""
@@ -112,7 +130,7 @@ class Run:
             while self.waiting:
                 unbuilt = {part.name for part in self.waiting + self.running}
                 for part in self.waiting:
-                    collides = any(part.is_alone or other.is_alone for other in self.running)
+                    collides = any(collide(part, other) for other in self.running)
                     if not collides and not unbuilt.intersection(part.after):
                         self.waiting.remove(part)
                         self.running.append(part)
@@ -120,6 +138,10 @@ class Run:
                         return part
                 self._changed.wait()
         return None
+
+    def _note_pass(self, record: Record, part: Part, seed: int, result: Result) -> None:
+        if not record.note_pass(part.name, seed, LEFT_OUT.findall(result.output)):
+            self.progress.say(f"{part.name} is not recorded, because the tree has changed")
 
     def _end(self, part: Part, result: Result) -> None:
         with self._changed:
@@ -148,13 +170,6 @@ class Run:
         self.progress.running(" and ".join(part.name for part in self.running))
 
 
-def succeeds(command: Sequence[str]) -> bool:
-    try:
-        return subprocess.run(command, cwd=ROOT, capture_output=True, check=False).returncode == 0
-    except FileNotFoundError:
-        return False
-
-
 def missing(needs: set[str]) -> dict[str, list[str]]:
     """Returns why parts cannot run here, by what they need."""
     found: dict[str, list[str]] = {}
@@ -164,9 +179,12 @@ def missing(needs: set[str]) -> dict[str, list[str]]:
         found.setdefault(need, []).append(why)
     if "stock" in needs and (why_not := why_no_stock_store()):
         found["stock"] = [f"tests with stock RocketMQ: {why_not}"]
-    for need, (probe, tool) in TOOLS.items():
-        if need in needs and not succeeds(probe):
-            found[need] = [f"make {need}: it needs a nightly compiler and {tool}"]
+    if "sanitize" in needs:
+        probe = [sys.executable, "-m", "sanitize.run", "--find-tools"]
+        here = Path(__file__).parent
+        ended = subprocess.run(probe, cwd=here, capture_output=True, text=True, check=False)
+        if ended.returncode != 0:
+            found["sanitize"] = [ended.stderr.strip()]
     return {need: reasons for need, reasons in found.items() if need in needs}
 
 
@@ -176,44 +194,90 @@ def with_builds(parts: Sequence[Part]) -> list[Part]:
     return [*(build for build in BUILDS if build.name in needed), *parts]
 
 
-def main() -> int:
+def parse_arguments() -> tuple[str, list[Part], int | None]:
+    """Returns the tier, its parts that the user wants, and the seed."""
     parser = argparse.ArgumentParser(description="Runs a tier of the tests.")
-    parser.add_argument("--new-seed", action="store_true", help="instead of the Makefile's seed")
+    parser.add_argument("--seed", type=int, help=f"of {RESUMED_TIER}; default: a new one")
     parser.add_argument("tier", choices=TIERS)
     parser.add_argument("parts", nargs="*", metavar="PART", help="default: all parts of the tier")
     given = parser.parse_args()
-    known = [part.name for part in TIERS[given.tier]]
-    if unknown := [name for name in given.parts if name not in known]:
-        parser.error(f"{given.tier} has no part {unknown[0]}; its parts are {' '.join(known)}")
-    wanted = [part for part in TIERS[given.tier] if part.name in (given.parts or known)]
-    absent = missing({part.needs for part in wanted})
-    parts = with_builds([part for part in wanted if part.needs not in absent])
-    variables = [f"SEED={random.randrange(2, 1 << 30)}"] if given.new_seed else []
-    logs = ROOT / "target" / given.tier
+    parts = TIERS[given.tier]
+    for name in given.parts:
+        if not any(name in (part.name, part.target) for part in parts):
+            known = " ".join(part.name for part in parts)
+            parser.error(f"{given.tier} has no part {name}; its parts are {known}")
+    names = set(given.parts) or {part.name for part in parts}
+    wanted = [part for part in parts if names & {part.name, part.target}]
+    return given.tier, wanted, given.seed
+
+
+def parameters() -> list[str]:
+    """Returns the parameters that the user has set. Make passes them on in the environment."""
+    return [f"{name}={os.environ[name]}" for name in PARAMETERS if os.environ.get(name)]
+
+
+def run_lanes(run: Run) -> None:
+    # The terminal sends Ctrl-C to the running parts, too.
+    signal.signal(signal.SIGINT, lambda *_: run.stop())
+    lanes = [threading.Thread(target=run.work) for _ in range(LANES)]
+    for lane in lanes:
+        lane.start()
+    for lane in lanes:
+        lane.join()
+
+
+def report_record(record: Record, wanted: Sequence[Part], progress: Progress) -> bool:
+    """Says what the long tier still lacks. Returns whether the wanted parts have all passed."""
+    changed = record.changed_files or record.tree.changed_files()
+    if changed:
+        progress.say(f"the tree has changed during the run: {' '.join(changed[:SHOWN_FILES])}")
+        return False
+    every = TIERS[RESUMED_TIER]
+    lacking = [part.name for part in every if not record.passed(part.name)]
+    passed = len(every) - len(lacking)
+    progress.say(f"{passed} of {len(every)} parts have passed on the tree {record.tree.hash[:12]}")
+    if lacking:
+        progress.say(f"not passed yet: {' '.join(lacking)}")
+    return not any(part.name in lacking for part in wanted)
+
+
+def main() -> int:
+    tier, wanted, seed = parse_arguments()
+    logs = ROOT / "target" / tier
     logs.mkdir(exist_ok=True)
+    record = None
+    earlier = {}
+    if tier == RESUMED_TIER:
+        record = Record(logs / "record", Tree(ROOT), parameters(), seed)
+        earlier = {part.name: attempt for part in wanted if (attempt := record.passed(part.name))}
+    remaining = [part for part in wanted if part.name not in earlier]
+    absent = missing({need for part in remaining for need in part.needs})
+    impossible = [part for part in remaining if absent.keys() & part.needs]
+    parts = with_builds([part for part in remaining if part not in impossible])
     with Progress() as progress:
-        run = Run(parts, logs, variables, progress)
-        run.left_out = [why for reasons in absent.values() for why in reasons]
-        with_seed = "".join(f" with {variable}" for variable in variables)
-        progress.say(f"{len(parts)} parts{with_seed}; their output is in {logs.relative_to(ROOT)}")
-        # The terminal sends Ctrl-C to the running parts, too.
-        signal.signal(signal.SIGINT, lambda *_: run.stop())
-        lanes = [threading.Thread(target=run.work) for _ in range(LANES)]
-        for lane in lanes:
-            lane.start()
-        for lane in lanes:
-            lane.join()
+        if earlier:
+            progress.say(f"have passed on this tree before: {' '.join(earlier)}")
+        progress.say(f"{len(parts)} parts; their output is in {logs.relative_to(ROOT)}")
+        run = Run(parts, logs, progress, record)
+        run_lanes(run)
         if run.is_stopped:
             return 128 + signal.SIGINT
-        for why in dict.fromkeys(run.left_out):
+        left_out = [why for reasons in absent.values() for why in reasons]
+        left_out += [why for attempt in earlier.values() for why in attempt.left_out]
+        for why in dict.fromkeys(left_out + run.left_out):
             progress.say(f"left out: {why}")
+        if impossible:
+            progress.say(f"parts that were left out: {' '.join(part.name for part in impossible)}")
         for name, lines in run.failed.items():
-            command = " ".join(["make", name, *variables])
-            progress.say("\n    ".join([f"failed: {command}", *lines]))
-        if given.tier == "test":
+            progress.say("\n    ".join([f"failed: {run.commands.get(name, name)}", *lines]))
+        is_complete = record is None or report_record(record, wanted, progress)
+        if tier == "test":
             progress.say("a change must also pass `make check`; `make test-long` runs the rest")
-    print(f"{len(run.passed)} passed, {len(run.failed)} failed")
-    return 1 if run.failed else 0
+    summary = f"{len(earlier) + len(run.passed)} passed, {len(run.failed)} failed"
+    if record and impossible:
+        summary += f", {len(impossible)} left out"
+    print(summary)
+    return 0 if is_complete and not run.failed else 1
 
 
 if __name__ == "__main__":

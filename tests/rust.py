@@ -21,21 +21,21 @@ import subprocess
 import sys
 import time
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from leaks.checker import WAIT_MS, LeakChecker, Result, Test
 from leaks.purpose import NOT_SANITIZED, ON_PURPOSE
 from rust_needs_linux import NEEDS_LINUX
-from rust_parts import NOT_QUICK, PARTS, SLOW, matches
+from rust_parts import HEAVY, NOT_QUICK, PARTS, SLOW, matches
 from scratch import scratch
 from systems import USES_LINUX
 
 ROOT = Path(__file__).resolve().parents[1]
 # Many tests wait for other threads or processes.
 TESTS_PER_CORE = 3
-# LeakSanitizer slows these tests down, and they have long runs of their own.
+# A sanitizer slows these tests down, and they have long runs of their own.
 SMALL_AMOUNTS = {"CAIRNLOG_MODEL_CASES": "2", "CAIRNLOG_POWERCUT_STATES": "100"}
 
 
@@ -56,9 +56,9 @@ def tests_of(executable: str, package: Path, target: str, is_bin: bool) -> Itera
         )
 
 
-def built_tests(alias: str = "programs") -> Iterator[Test]:
-    """Builds and lists the tests of an alias in .cargo/config.toml."""
-    command = [os.environ.get("CARGO", "cargo"), alias, "--quiet"]
+def built_tests(arguments: Sequence[str] = ("programs",)) -> Iterator[Test]:
+    """Builds and lists tests. Cargo gets the arguments; .cargo/config.toml has its aliases."""
+    command = [os.environ.get("CARGO", "cargo"), *arguments, "--quiet"]
     command += ["--message-format=json-render-diagnostics"]
     built = subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True)
     for message in map(json.loads, built.stdout.splitlines()):
@@ -103,7 +103,7 @@ def unknown_names(every: Collection[str]) -> list[str]:
     lists = {
         "leaks/purpose.py": [*ON_PURPOSE, *NOT_SANITIZED],
         "rust_needs_linux.py": NEEDS_LINUX,
-        "rust_parts.py": [*SLOW, *NOT_QUICK],
+        "rust_parts.py": [*SLOW, *HEAVY, *NOT_QUICK],
     }
     return [
         f"{name} is in {file}, but is no test"
@@ -127,7 +127,14 @@ def main() -> int:
     if given.leak_sanitizer:
         os.environ.update(SMALL_AMOUNTS)
     is_quick = given.part == "quick"
-    every = {test.name: test for test in built_tests("engine-tests" if is_quick else "programs")}
+    if not is_quick:
+        build = ["programs"]
+    elif given.only:
+        # These tests need the engine without `cfg(test)`, so it is compiled a second time.
+        build = ["engine-tests", "--test", "store"]
+    else:
+        build = ["engine-tests"]
+    every = {test.name: test for test in built_tests(build)}
     seconds = {name: took for name, took in known_seconds(given.report).items() if name in every}
 
     def is_wanted(name: str) -> bool:

@@ -11,8 +11,8 @@ from fnmatch import fnmatchcase
 _ENGINE = "core/cairnlog/"
 _STORE = "core/store/"
 
-# `make rust-slow` runs these, and `make rust` all others. `make rust` has other seeds of the
-# simulation, and the leader's code runs beside each client.
+# `make rust` runs these only with ALL=1. It has other seeds of the simulation, and the leader's
+# code runs beside each client.
 SLOW = (
     f"{_STORE}*::leader",
     f"{_ENGINE}tests::simulation::seeds_from_*",
@@ -23,26 +23,22 @@ SLOW = (
     "cli/damage/*",
 )
 
-# `make quick` runs the two programs of the engine, without the slow tests and without these.
-NOT_QUICK = (
-    f"{_STORE}*::client",
-    # They start processes, or need other programs.
-    *(f"{_STORE}{file}::*" for file in ("examples", "fork", "shared", "sigbus")),
-    "*kill*",
-    # They try many cases, or wait for real time.
+# These try many cases. A sanitizer slows them down several times, so `make sanitize` runs them and
+# the slow tests only with ALL=1.
+HEAVY = (
     f"{_ENGINE}tests::simulation::random_plans",
     f"{_ENGINE}tests::faults::*",
     f"{_ENGINE}tests::index::*",
     f"{_ENGINE}tests::many_queues::*",
+)
+
+# `make quick` runs the engine's unit tests, without the slow ones, the heavy ones and these.
+NOT_QUICK = (
+    "*kill*",
     f"{_ENGINE}tests::parallel_recovery::*",
     "*::each_ring_keeps_its_messages_in_each_lap",
     "*::a_file_beyond_the_limit_is_not_taken_into_memory",
     "*::no_move_is_missed_by_a_task",
-    *(f"{_STORE}{file}::*" for file in ("async_tail", "descriptors", "replication", "warm_up")),
-    f"{_STORE}queues::queues_of_rocketmq_are_read_and_built_to_the_same_bytes::*",
-    f"{_STORE}reader::a_file_that_is_removed_while_the_log_is_opened_is_no_error",
-    f"{_STORE}retention::files_go_while_others_append_read_and_scan::*",
-    f"{_STORE}store_basics::a_read_during_the_close_finds_everything_or_says_so::*",
 )
 
 
@@ -51,7 +47,7 @@ def matches(name: str, patterns: Sequence[str]) -> bool:
 
 
 PARTS: dict[str, Callable[[str], bool]] = {
-    "quick": lambda name: not matches(name, (*SLOW, *NOT_QUICK)),
+    "quick": lambda name: not matches(name, (*SLOW, *HEAVY, *NOT_QUICK)),
     "rust": lambda name: not matches(name, SLOW),
-    "rust-slow": lambda name: matches(name, SLOW),
+    "sanitize": lambda name: not matches(name, (*SLOW, *HEAVY)),
 }

@@ -230,7 +230,7 @@ def append_until_killed(root: Path) -> None:
             store.append("orders", b"%d" % number, queue_id=2)
 
 
-@pytest.mark.part("stock-short")
+@pytest.mark.part("compat.languages")
 def test_a_broker_goes_on_after_processes_that_shared_the_store(tmp_path: Path) -> None:
     root = tmp_path / "store"
     spawn = multiprocessing.get_context("spawn")

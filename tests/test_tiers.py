@@ -1,4 +1,4 @@
-"""Each test belongs to exactly one tier, so that none is forgotten when it moves.
+"""Each test belongs to a tier, so that none is forgotten when it moves.
 
 conftest.py checks the same for the tests of this directory.
 
@@ -11,16 +11,16 @@ import json
 import re
 import subprocess
 import threading
-import time
-from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import run
 from build_outputs import CHECKOUT
 from progress import Progress
-from tiers import BUILDS, COMMANDS, TIERS, Part
+from tiers import BUILDS, COMMANDS, PARAMETERS, TIERS, Part
 
+MAX_SECONDS = 120
 MAKEFILE = (CHECKOUT / "Makefile").read_text()
 PREREQUISITES = {
     target: words.split() for target, words in re.findall(r"^([a-z-]+):(.*)$", MAKEFILE, re.M)
@@ -36,14 +36,32 @@ def all_prerequisites(target):
     return {name for one in PREREQUISITES[target] for name in (one, *all_prerequisites(one))}
 
 
-def test_each_target_is_in_one_tier_or_is_no_test():
-    listed = [*TIERS, *COMMANDS, *(part.name for part in (*BUILDS, *PARTS))]
-    assert Counter(listed) == Counter(list(PREREQUISITES))
+def test_each_target_is_in_a_tier_or_is_listed_as_outside():
+    in_tiers = {part.target for part in (*BUILDS, *PARTS)}
+    assert sorted([*TIERS, *COMMANDS, *in_tiers]) == sorted(PREREQUISITES)
+
+
+def test_no_two_tiers_run_the_same_command():
+    commands = [tuple(part.arguments) for part in PARTS]
+    assert len(set(commands)) == len(commands)
+
+
+@pytest.mark.parametrize("tier", TIERS)
+def test_the_parts_of_a_tier_have_different_names(tier):
+    names = [part.name for part in TIERS[tier]]
+    assert len(set(names)) == len(names)
 
 
 @pytest.mark.parametrize("part", [*BUILDS, *PARTS], ids=lambda part: part.name)
 def test_a_part_waits_for_the_builds_that_its_target_needs(part):
-    assert set(part.after) == all_prerequisites(part.name) - set(COMMANDS)
+    assert set(part.after) == all_prerequisites(part.target) - set(COMMANDS)
+
+
+def test_the_long_tier_knows_each_variable_that_changes_a_part():
+    tools = {"CARGO", "CARGO_TARGET_DIR", "CURDIR", "MAKE", "PYTHON"}
+    of_other_targets = {"FILE", "PARTS", "PLATFORMS", "PREFIX", "TESTS"}
+    used = set(re.findall(r"\$\(([A-Z_]+)\)", MAKEFILE))
+    assert used - set(PARAMETERS) == {"SEED", *tools, *of_other_targets}
 
 
 def test_the_rust_tests_that_make_test_does_not_build_are_in_the_long_tier():
@@ -56,7 +74,7 @@ def test_the_rust_tests_that_make_test_does_not_build_are_in_the_long_tier():
         for target in package["targets"]
         if package["name"] in excluded and target["test"]
     ]
-    recipes = "".join(recipe(part.name) for part in TIERS["test-long"])
+    recipes = "".join(recipe(part.target) for part in TIERS["test-long"])
     commands = "".join(re.findall(r"\$\(CARGO\) test .*\n", recipes))
     assert targets
     assert [target for target in targets if not re.search(rf"{target}\s", commands)] == []
@@ -71,36 +89,53 @@ def test_continuous_integration_runs_the_demo_and_the_first_two_tiers():
 def test_the_manual_names_the_parts_of_each_tier(tier):
     row = re.search(rf"^\| `make {tier}` \|.*", (CHECKOUT / "CONTRIBUTING.md").read_text(), re.M)
     named = re.findall(r"`([a-z-]+)`", row[0])
-    assert sorted(named) == sorted(part.name for part in TIERS[tier])
+    assert sorted(named) == sorted({part.target for part in TIERS[tier]})
 
 
-def test_a_part_that_needs_the_machine_runs_alone(monkeypatch, tmp_path):
-    running, together = set(), []
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        (Part("a", is_alone=True), Part("b")),
+        (Part("a"), Part("b", is_alone=True)),
+        (Part("a.one"), Part("a.two")),
+    ],
+    ids=["the first is alone", "the second is alone", "pieces of one target"],
+)
+def test_a_part_waits_for_one_that_it_must_not_run_beside(monkeypatch, tmp_path, one, other):
+    has_started = threading.Event()
+    may_end = threading.Event()
+    is_waiting = threading.Event()
+    started = []
+
+    class Observed(threading.Condition):
+        def wait(self, timeout=None):
+            is_waiting.set()
+            return super().wait(timeout)
 
     def make(part, *_):
-        running.add(part.name)
-        time.sleep(0.05)
-        together.append(set(running))
-        running.remove(part.name)
+        started.append(part)
+        has_started.set()
+        assert may_end.wait(MAX_SECONDS)
         return run.Result(0, "", 0, 0)
 
     monkeypatch.setattr(run, "make", make)
-    parts = [Part(name, is_alone=name.isupper()) for name in "AbcDe"]
-    with Progress() as progress:
-        tier = run.Run(parts, tmp_path, [], progress)
-        lanes = [threading.Thread(target=tier.work) for _ in range(3)]
+    with Progress() as progress, ThreadPoolExecutor(2) as pool:
+        tier = run.Run([one, other], tmp_path, progress)
+        tier._changed = Observed()
+        lanes = [pool.submit(tier.work) for _ in range(2)]
+        assert has_started.wait(MAX_SECONDS)
+        assert is_waiting.wait(MAX_SECONDS)
+        assert started == [one]
+        may_end.set()
         for lane in lanes:
-            lane.start()
-        for lane in lanes:
-            lane.join()
-    assert sorted(tier.passed) == sorted("AbcDe")
-    assert [names for names in together if names & {"A", "D"}] == [{"A"}, {"D"}]
+            lane.result()
+    assert tier.passed == [one.name, other.name]
 
 
 def test_the_summary_names_the_tests_that_have_failed(monkeypatch, tmp_path):
     output = "ok one\nFAILED two: too late\n" + "ok\n" * 100 + "[ERROR] three\nerrors: 0\n"
     monkeypatch.setattr(run, "make", lambda *_: run.Result(1, output, 0, 0))
     with Progress() as progress:
-        tier = run.Run([Part("a"), Part("b", ("a",))], tmp_path, [], progress)
+        tier = run.Run([Part("a"), Part("b", ("a",))], tmp_path, progress)
         tier.work()
     assert tier.failed == {"a": ["FAILED two: too late", "[ERROR] three"], "b": []}

@@ -1,6 +1,6 @@
 """Measures appends and consumers on one broker, beside RocketMQ's own client in Java.
 
-    make bench-cluster
+    make bench NAME=cluster
 
 SPDX-License-Identifier: Apache-2.0
 """

@@ -1,7 +1,7 @@
 """Measures how long clients wait when the leader of a shared store is killed, and whether this
 grows with the number of kills.
 
-    make bench-failover
+    make bench NAME=failover
 
 SPDX-License-Identifier: Apache-2.0
 """

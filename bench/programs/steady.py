@@ -1,7 +1,7 @@
 """Measures appends without a sync as a long-running program has them: the page cache is full, and
 retention deletes old files.
 
-    make bench-steady
+    make bench NAME=steady
 
 It needs as much disk space as the machine has memory, and 8 GiB more.
 

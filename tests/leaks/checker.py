@@ -134,7 +134,7 @@ class LeakChecker:
             # The tool has a thread that waits for signals until the process ends.
             environment |= {"LEAKS_TOOL": "1", "LEAKS_PERMITTED_THREAD": "ctrl-c"}
         try:
-            result = _execute(test, environment)
+            result = execute(test, environment)
             _gather(result, place, has_hook=self.hook is not None)
         finally:
             shutil.rmtree(place, ignore_errors=True)
@@ -156,7 +156,7 @@ class LeakChecker:
         return wrong
 
 
-def _execute(test: Test, environment: dict[str, str]) -> Result:
+def execute(test: Test, environment: dict[str, str]) -> Result:
     """Runs the process until it ends, or until the time limit."""
     began = time.monotonic()
     with tempfile.TemporaryFile("w+", errors="replace") as output:

@@ -1,6 +1,6 @@
 """Runs the code for macOS on Linux, with the rules of that system where they differ.
 
-    python3 tests/portable/run.py [--only TEXT]
+    python3 tests/portable/run.py [--only TEXT] [rust|python]
 
 Builds with `--cfg cairnlog_portable` in target/portable. Everything runs with xnu.c, 256
 descriptors and a long temporary directory: faults.py, all tests in Rust and Python, and more plans
@@ -90,15 +90,18 @@ def pytest(*arguments: str | Path) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(description="Runs the code for macOS on Linux.")
     parser.add_argument("--only", help="runs only the tests in Rust whose names contain this text")
+    parser.add_argument("piece", nargs="?", choices=("rust", "python"), help="default: both")
     given = parser.parse_args()
     tests = [test for test in build() if (given.only or "") in test.name]
+    if given.piece == "python":
+        tests = []
     for name in sorted(NEEDS_LINUX.keys() & {test.name for test in tests}):
         print(f"LEFT OUT: {name}: it needs Linux, for {NEEDS_LINUX[name]}")
     tests = [test for test in tests if test.name not in NEEDS_LINUX]
     passed = []
     with scratch() as temporary:
         imitate(temporary)
-        if given.only is None:
+        if given.only is None and given.piece != "rust":
             passed.append(pytest("--confcutdir", HERE, HERE / "faults.py"))
             passed.append(pytest(ROOT / "python" / "tests"))
         with ThreadPoolExecutor(TESTS_PER_CORE * (os.cpu_count() or 1)) as pool:

@@ -1,37 +1,43 @@
 """Runs the tests in Rust, C and Python under AddressSanitizer and ThreadSanitizer.
 
-    python3 tests/sanitize/run.py [--sanitizer address|thread] [--part rust|c|python] [--only NAME]
+    PYTHONPATH=tests python3 -m sanitize.run [--all] [--only TEXT] [PIECE...]
 
-The engine is instrumented in each part. First, the sanitizer must report a defect of its kind in a
-program that is built and started like those of the part. The reports of all processes go to
-`target/sanitize/<sanitizer>/<part>`, and any report is a failure. The results are printed, and
-written to `target/sanitize.json`.
+A piece is a sanitizer and a language, such as `thread-c`. All pieces of a sanitizer share one
+instrumented build, which the pinned compiler makes. First, the sanitizer must report a defect of
+its kind in a program that is built and started like those of the piece. The reports of all
+processes go to `target/sanitize/<sanitizer>/<language>`, and any report is a failure. The results
+are printed, and written to `target/sanitize/<piece>.json`.
 """
+
+from __future__ import annotations
 
 import argparse
 import dataclasses
 import json
 import os
-import pathlib
 import platform
 import re
 import shutil
 import subprocess
 import sys
 import time
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
-HERE = pathlib.Path(__file__).resolve().parent
+from leaks.checker import Test, execute
+from rust import SMALL_AMOUNTS, built_tests
+from rust_parts import PARTS as RUST_PARTS
+
+HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-TARGET = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve() / "sanitize"
 TRIPLE = f"{platform.machine()}-unknown-linux-gnu"
-TOOLCHAIN = os.environ.get("SANITIZE_TOOLCHAIN", "nightly")
-# Only the tests that use memory. The others check the header's text, exported symbols and an
-# installation.
-RUST_TESTS = [
-    ["-p", "cairnlog", "--lib", "--tests"],
-    ["-p", "cairnlog-ffi", "--lib"],
-    ["-p", "cairnlog-cli", "--bins", "--tests"],
-]
+# One command builds all of them, because cargo compiles the engine again for another choice.
+PACKAGES = ("cairnlog", "cairnlog-ffi", "cairnlog-cli", "cairnlog-python")
+# These tests check the header's text, exported symbols and an installation, and not memory.
+NOT_RUN = "ffi/library/"
+TESTS_PER_CORE = 2
 REPORT = re.compile(r"(?m)^(?:==\d+==ERROR: |WARNING: )(?:\w+Sanitizer): .*$")
 DEFECTS = {"address": 1, "thread": 2}
 # The first frame must be in the defective code itself, not only in a function of the runtime. This
@@ -42,10 +48,12 @@ EXPECTED = {
     "thread": re.compile("ThreadSanitizer: data race" + FIRST_FRAME),
 }
 
-MISSING = """The sanitizers need a nightly compiler with its sources, and clang of the same LLVM
-({0}) with its runtimes and llvm-symbolizer:
-rustup toolchain install nightly --profile minimal --component rust-src
-apt install clang-{0} llvm-{0}"""
+MISSING = (
+    "the sanitizers: they need Linux, and clang {0} with its runtimes and llvm-symbolizer: "
+    "sudo apt-get install clang-{0} libclang-rt-{0}-dev llvm-{0}"
+)
+
+Command = Sequence[str | Path]
 
 
 @dataclasses.dataclass
@@ -57,36 +65,48 @@ class Tools:
     compiler: str
 
     @property
-    def directory(self):
+    def directory(self) -> Path:
         """The directory for everything that is built with this sanitizer."""
-        return TARGET / "sanitize" / self.sanitizer
+        return TARGET / self.sanitizer
 
     @property
-    def flags(self):
+    def libraries(self) -> Path:
+        return self.directory / TRIPLE / "debug"
+
+    @property
+    def flags(self) -> list[str]:
         """The flags for rustc. Rust and C share one runtime, that of clang."""
         flags = [f"-Zsanitizer={self.sanitizer}", "-Zexternal-clangrt", f"-Clinker={self.clang}"]
         flags += [f"-Clink-arg=-fsanitize={self.sanitizer}"]
+        # thread.supp has names in this form.
+        flags += ["-Csymbol-mangling-version=v0"]
         return flags + ["--cfg", f"cairnlog_{self.sanitizer}_sanitizer"]
 
     @property
-    def runtime(self):
+    def runtime(self) -> str:
         """The runtime to preload into a program that was not linked with it."""
         names = {"address": "asan", "thread": "tsan"}
         name = f"libclang_rt.{names[self.sanitizer]}-{platform.machine()}.so"
         return output_of([self.clang, f"-print-file-name={name}"])
 
     @property
-    def symbolizer(self):
+    def symbolizer(self) -> str:
         """Finds names for addresses. Suppressions need the names."""
         return output_of([self.clang, "-print-prog-name=llvm-symbolizer"])
 
-    def cargo(self, command, *arguments):
-        """Returns a cargo command for the instrumented target. For ThreadSanitizer it also compiles
-        the standard library, because the sanitizer must see its atomics and locks."""
-        line = ["cargo", f"+{TOOLCHAIN}", command, "--locked", "--target", TRIPLE]
-        return line + ["-Zbuild-std"] * (self.sanitizer == "thread") + list(arguments)
+    def build_all(self) -> list[Test]:
+        """Builds the instrumented libraries, programs and tests. Returns the tests in Rust."""
+        arguments = ["build", "--locked", "--target", TRIPLE]
+        arguments += [f"--package={package}" for package in PACKAGES]
+        arguments += ["--lib", "--bins", "--tests", "--examples"]
+        if self.sanitizer == "thread":
+            # ThreadSanitizer must see the atomics and locks of the standard library.
+            subprocess.run(["rustup", "--quiet", "component", "add", "rust-src"], check=True)
+            arguments.append("-Zbuild-std")
+        os.environ.update(self.environment(self.directory / "report-of-build"))
+        return list(built_tests(arguments))
 
-    def environment(self, reports, **more):
+    def environment(self, reports: Path) -> dict[str, str]:
         """The environment for building and running. The names of the report files begin with
         `reports`."""
         options = {
@@ -102,44 +122,48 @@ class Tools:
         return {
             **os.environ,
             "CARGO_TARGET_DIR": str(self.directory),
+            # This build is rare, so the data for incremental builds would only cost time.
+            "CARGO_INCREMENTAL": "0",
+            # Lets the pinned compiler accept the unstable flags.
+            "RUSTC_BOOTSTRAP": "1",
             "RUSTFLAGS": " ".join(self.flags),
             "ASAN_OPTIONS": joined(options),
             "TSAN_OPTIONS": joined(options | {"detect_leaks": 0} | thread),
-            # More states find faults of the file format, but none of memory.
-            "CAIRNLOG_POWERCUT_STATES": "4000",
-            **more,
+            # More cases find faults of the file format, but none of memory.
+            **SMALL_AMOUNTS,
         }
 
 
-def joined(options):
+def joined(options: Mapping[str, object]) -> str:
     """Formats options for a sanitizer's runtime."""
     return ":".join(f"{name}={value}" for name, value in options.items())
 
 
-def output_of(command):
-    """Returns the output of a command, or None if it fails."""
+def output_of(command: Command) -> str:
+    """Returns the output of a command, or nothing if it fails."""
     try:
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     except FileNotFoundError:
-        return None
-    return done.stdout.strip() if done.returncode == 0 else None
+        return ""
+    return done.stdout.strip() if done.returncode == 0 else ""
 
 
-def find_tools(sanitizer):
-    """Returns the tools and None, or None and a text that says what is missing."""
-    version = output_of(["rustc", f"+{TOOLCHAIN}", "-vV"]) or ""
+def find_tools(sanitizer: str) -> Tools:
+    """Returns the tools, or ends the program with a text that says what is missing."""
+    version = output_of(["rustc", "-vV"])
     found = re.search(r"(?m)^LLVM version: (\d+)", version)
     llvm = found[1] if found else "?"
-    for clang in (os.environ.get("CLANG"), f"clang-{llvm}", "clang"):
-        major = output_of([clang, "-dumpversion"]) if clang else None
-        if major and major.split(".")[0] == llvm:
+    for clang in filter(None, (os.environ.get("CLANG"), f"clang-{llvm}", "clang")):
+        if output_of([clang, "-dumpversion"]).partition(".")[0] == llvm:
             tools = Tools(sanitizer, clang, version.splitlines()[0])
-            if pathlib.Path(tools.runtime).is_file() and pathlib.Path(tools.symbolizer).is_file():
-                return tools, None
-    return None, MISSING.format(llvm)
+            if Path(tools.runtime).is_file() and Path(tools.symbolizer).is_file():
+                return tools
+    sys.exit(MISSING.format(llvm))
 
 
-def run(command, log, environment, directory=ROOT):
+def run(
+    command: Command, log: Path, environment: Mapping[str, str], directory: Path = ROOT
+) -> tuple[int, str]:
     """Runs a command with its output in a file. Returns its status and output."""
     print("+ " + " ".join(map(str, command)), flush=True)
     with log.open("w", encoding="utf-8") as out:
@@ -149,7 +173,7 @@ def run(command, log, environment, directory=ROOT):
     return done.returncode, log.read_text(encoding="utf-8", errors="replace")
 
 
-def build(command, log, environment):
+def build(command: Command, log: Path, environment: Mapping[str, str]) -> None:
     """Runs a command and ends the program if it fails."""
     status, text = run(command, log, environment)
     if status != 0:
@@ -157,14 +181,14 @@ def build(command, log, environment):
         sys.exit(f"{command[0]} failed: all of it is in {log}")
 
 
-def check_that_defects_are_reported(tools, part, python=None):
+def check_that_defects_are_reported(tools: Tools, part: str) -> None:
     """Checks that a run without reports means something: the sanitizer must report a known
     defect."""
     work = tools.directory / "defects" / part
     shutil.rmtree(work, ignore_errors=True)
     work.mkdir(parents=True)
     environment = tools.environment(work / "unused")
-    rustc = ["rustc", f"+{TOOLCHAIN}", "--edition=2024", "-g", "--target", TRIPLE]
+    rustc = ["rustc", "--edition=2024", "-g", "--target", TRIPLE]
     # The compiler's own standard library is enough for these programs.
     rustc += [*tools.flags, "-Cunsafe-allow-abi-mismatch=sanitizer", HERE / "defect.rs"]
     kind = DEFECTS[tools.sanitizer]
@@ -182,7 +206,7 @@ def check_that_defects_are_reported(tools, part, python=None):
         ways = [[work / "defect", "c"], [work / "defect", "rust"]]
     if part == "python":
         call = "import ctypes, sys; ctypes.CDLL(sys.argv[1]).defect(int(sys.argv[2]))"
-        ways = [[python, "-c", call, library]]
+        ways = [[venv_python(), "-c", call, library]]
     for number, way in enumerate(ways):
         reports = work / f"report-{number}"
         environment = part_environment(tools, part, reports)
@@ -195,9 +219,12 @@ def check_that_defects_are_reported(tools, part, python=None):
             sys.exit(f"a defect goes unreported by {way[0]}, which ends with {status}: see {work}")
 
 
-def part_environment(tools, part, reports):
-    """The environment for the programs of a part."""
+def part_environment(tools: Tools, part: str, reports: Path) -> dict[str, str]:
+    """The environment for the programs of a language."""
     environment = tools.environment(reports)
+    if part == "rust":
+        # `make leaks` looks for leaks in these tests, and knows the intended ones.
+        environment["ASAN_OPTIONS"] += ":detect_leaks=0"
     if part == "python":
         # The interpreter is not instrumented, and keeps objects until it ends.
         environment["ASAN_OPTIONS"] += ":detect_leaks=0"
@@ -206,43 +233,37 @@ def part_environment(tools, part, reports):
     return environment
 
 
-def check_that_it_is_instrumented(tools, library):
+def check_that_it_is_instrumented(tools: Tools, library: Path) -> None:
     """Checks that the engine in a library calls the sanitizer."""
-    symbols = output_of(["nm", "-D", "--undefined-only", library]) or ""
+    symbols = output_of(["nm", "-D", "--undefined-only", library])
     wanted = {"address": "__asan_report_load8", "thread": "__tsan_read8"}[tools.sanitizer]
     if wanted not in symbols:
         sys.exit(f"{library} is not instrumented")
 
 
-def rust_part(tools, work, only):
-    """Runs the tests in Rust. Returns how many passed and failed."""
+def rust_part(tools: Tools, work: Path, tests: Sequence[Test]) -> tuple[int, int]:
+    """Runs each test in Rust in its own process. Returns how many passed and failed."""
     environment = part_environment(tools, "rust", work / "report")
-    # Some tests run the examples. The examples have no tests of their own.
-    build(tools.cargo("build", "-p", "cairnlog", "--examples"), work / "build.log", environment)
-    passed = failed = 0
-    for number, packages in enumerate(RUST_TESTS):
-        line = tools.cargo("test", "--no-fail-fast", *packages)
-        line += ["--", only] if only else []
-        status, text = run(line, work / f"tests-{number}.log", environment)
-        results = re.findall(r"(?m)^test result: .*?(\d+) passed; (\d+) failed", text)
-        passed += sum(int(result[0]) for result in results)
-        failures = sum(int(result[1]) for result in results)
-        # A program can end before it prints the number of failures.
-        failed += failures or int(status != 0)
-    return passed, failed
+    with ThreadPoolExecutor(TESTS_PER_CORE * (os.cpu_count() or 1)) as pool:
+        results = list(pool.map(lambda test: execute(test, environment), tests))
+    results.sort(key=lambda result: -result.seconds)
+    times = [f"{result.seconds:8.1f} s  {result.test.name}\n" for result in results]
+    (work / "times.log").write_text("".join(times), encoding="utf-8")
+    failed = [result for result in results if not result.passed]
+    for result in failed:
+        print(f"FAILED {result.test.name}: {result.output}", flush=True)
+    return len(results) - len(failed), len(failed)
 
 
-def c_part(tools, work, only):
+def c_part(tools: Tools, work: Path, only: str) -> tuple[int, int]:
     """Runs the tests and examples in C. Returns how many steps passed and failed."""
     environment = part_environment(tools, "c", work / "report")
-    build(tools.cargo("build", "-p", "cairnlog-ffi"), work / "build.log", environment)
-    libraries = tools.directory / TRIPLE / "debug"
-    check_that_it_is_instrumented(tools, libraries / "libcairnlog.so")
+    check_that_it_is_instrumented(tools, tools.libraries / "libcairnlog.so")
     environment |= {
-        "BUILD_DIR": str(libraries),
+        "BUILD_DIR": str(tools.libraries),
         "SANITIZER": tools.sanitizer,
         "CC": tools.clang,
-        "ONLY": only or "",
+        "ONLY": only,
     }
     status, text = run(["tests/c/run.sh"], work / "tests.log", environment)
     result = re.search(r"(?m)^c: (\d+) passed, (\d+) failed", text)
@@ -250,11 +271,9 @@ def c_part(tools, work, only):
     return passed, failed or int(status != 0)
 
 
-def python_part(tools, work, only):
+def python_part(tools: Tools, work: Path, only: str) -> tuple[int, int]:
     """Runs the tests in Python. Returns how many passed and failed."""
-    environment = tools.environment(work / "report")
-    build(tools.cargo("build", "-p", "cairnlog-python"), work / "build.log", environment)
-    library = tools.directory / TRIPLE / "debug" / "lib_native.so"
+    library = tools.libraries / "lib_native.so"
     check_that_it_is_instrumented(tools, library)
     package = work / "package" / "cairnlog"
     shutil.rmtree(work / "package", ignore_errors=True)
@@ -271,27 +290,35 @@ def python_part(tools, work, only):
     return counts.get("passed", 0), failed or int(status != 0)
 
 
-def venv_python():
+def venv_python() -> Path:
     """The interpreter for the tests in Python."""
-    venv = pathlib.Path(os.environ.get("CAIRNLOG_VENV", ROOT / "target/venv"))
+    venv = Path(os.environ.get("CAIRNLOG_VENV", ROOT / "target/venv"))
     return venv / "bin" / "python"
 
 
-PARTS = {"rust": rust_part, "c": c_part, "python": python_part}
+def chosen(tests: Sequence[Test], given: argparse.Namespace) -> list[Test]:
+    """Returns the tests in Rust that the user wants. A name also finds slow and heavy ones."""
+    named = [test for test in tests if given.only in test.name]
+    named = [test for test in named if not test.name.startswith(NOT_RUN)]
+    if given.all or given.only:
+        return named
+    return [test for test in named if RUST_PARTS["sanitize"](test.name)]
 
 
-def run_part(tools, part, tests, only):
-    """Runs a part and returns its results."""
+def run_part(tools: Tools, part: str, given: argparse.Namespace) -> dict[str, int]:
+    """Runs the tests of a language, and returns their results."""
     work = tools.directory / part
     shutil.rmtree(work, ignore_errors=True)
     work.mkdir(parents=True)
-    python = None
-    if part == "python":
-        build(["python/run-tests.sh", "environment"], work / "environment.log", os.environ)
-        python = venv_python()
-    check_that_defects_are_reported(tools, part, python)
+    check_that_defects_are_reported(tools, part)
+    tests = tools.build_all()
     started = time.monotonic()
-    passed, failed = tests(tools, work, only)
+    if part == "rust":
+        passed, failed = rust_part(tools, work, chosen(tests, given))
+    elif part == "c":
+        passed, failed = c_part(tools, work, given.only)
+    else:
+        passed, failed = python_part(tools, work, given.only)
     texts = [path.read_text(errors="replace") for path in sorted(work.glob("report*"))]
     reports = [line for text in texts for line in REPORT.findall(text)]
     if failed or texts:
@@ -309,29 +336,30 @@ def run_part(tools, part, tests, only):
     return figures
 
 
-def main():
+def main() -> int:
+    pieces = [f"{sanitizer}-{part}" for sanitizer in DEFECTS for part in ("rust", "c", "python")]
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--sanitizer", choices=DEFECTS, action="append")
-    parser.add_argument("--part", choices=PARTS, action="append")
-    parser.add_argument("--only", help="tests whose name has this in it")
-    parser.add_argument("--find-tools", action="store_true", help="only look for the compilers")
-    arguments = parser.parse_args()
-    if arguments.find_tools:
-        sys.exit(find_tools("address")[1])
-    report = {"machine": f"{platform.machine()}, {os.cpu_count()} processors", "runs": {}}
-    for sanitizer in arguments.sanitizer or DEFECTS:
-        tools, missing = find_tools(sanitizer)
-        if missing:
-            sys.exit(missing)
-        report["compiler"] = tools.compiler
-        for part in arguments.part or PARTS:
-            figures = run_part(tools, part, PARTS[part], arguments.only)
-            report["runs"][f"{sanitizer} {part}"] = figures
-            text = json.dumps(report, indent=2) + "\n"
-            (TARGET / "sanitize.json").write_text(text, encoding="utf-8")
-    runs = report["runs"].values()
-    sound = all(run["passed"] and not run["failed"] and not run["reports"] for run in runs)
-    return 0 if sound else 1
+    parser.add_argument("pieces", nargs="*", metavar="PIECE", help="default: " + " ".join(pieces))
+    parser.add_argument("--all", action="store_true", help="adds the slow and heavy tests in Rust")
+    parser.add_argument("--only", default="", help="runs the tests whose names contain this text")
+    parser.add_argument("--find-tools", action="store_true", help="only looks for the compilers")
+    given = parser.parse_args()
+    if unknown := set(given.pieces) - set(pieces):
+        parser.error(f"there is no piece {unknown.pop()}; the pieces are {' '.join(pieces)}")
+    if given.find_tools:
+        find_tools("address")
+        return 0
+    status = 0
+    for piece in given.pieces or pieces:
+        sanitizer, part = piece.split("-")
+        tools = find_tools(sanitizer)
+        figures = run_part(tools, part, given)
+        machine = f"{platform.machine()}, {os.cpu_count()} processors"
+        report = {"machine": machine, "compiler": tools.compiler, **figures}
+        (TARGET / f"{piece}.json").write_text(json.dumps(report, indent=2) + "\n", "utf-8")
+        if figures["failed"] or figures["reports"] or not figures["passed"]:
+            status = 1
+    return status
 
 
 if __name__ == "__main__":

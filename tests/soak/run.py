@@ -25,7 +25,7 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     arguments = parser.parse_args()
     target = ROOT / "target"
-    program = pathlib.Path(os.environ.get("CAIRNLOG_TARGET", target / "release"))
+    program = pathlib.Path(os.environ.get("CAIRNLOG_TARGET", target / "debug"))
     with tempfile.TemporaryDirectory(prefix="soak-", dir=target) as directory:
         command = [str(program / "cairnlog-test-soak"), f"{directory}/store"]
         command += ["--seconds", str(60 * arguments.minutes), "--seed", str(arguments.seed)]

@@ -32,7 +32,7 @@ def mail(number: int) -> str:
     return f"ada@example.com: thank you for order {number}"
 
 
-@pytest.mark.parametrize("boot", [pytest.param(3, marks=pytest.mark.part("spring")), 4])
+@pytest.mark.parametrize("boot", [pytest.param(3, marks=pytest.mark.part("spring.boot-3")), 4])
 def test_a_kill_and_a_shutdown_during_jobs_lose_nothing(deployment: Deployment, boot: int) -> None:
     service = deployment.service
     service.answers.clear()

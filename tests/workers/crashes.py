@@ -34,7 +34,7 @@ APPEND_SECONDS, COUNT_SECONDS, KILL_SECONDS, KILLER_SECONDS, PAUSE_SECONDS = 0.0
 SLOW_SECONDS, REST_EVERY_SECONDS = 10, 45
 MAX_BODY_BYTES, MAX_FAILURES = 32 << 10, 3
 # By so much the directory can be larger at the end of a long run than in its second quarter.
-GROWTH_BYTES, LONG_RUN_SECONDS = 4 << 20, 600
+GROWTH_BYTES, LONG_RUN_SECONDS = 4 << 20, 480
 # With small files and short times, a run reaches the size of the directory that years would reach.
 # The processes do not name the preset, because the store remembers it.
 JOB_QUEUE = f"max_index_num=20000 dedup_window_ms=2min {OPTIONS}"

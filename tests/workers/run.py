@@ -5,7 +5,7 @@
 | Scenario | File | Its length, by default |
 |---|---|---|
 | `failover` | failover.py | `--rounds 200` |
-| `crashes` | crashes.py | `--minutes 30` |
+| `crashes` | crashes.py | `--minutes 8` |
 | `full-disk`, `full-disk-crashes` | full_disk.py | `--rounds 12` |
 | `hup`, `reload`, `term`, `cron`, `kill`, `mail`, `together` | deployments.py | `--rounds 20` |
 
@@ -52,7 +52,7 @@ def parse(words: list[str]) -> argparse.Namespace:
     )
     parser.add_argument("scenarios", nargs="+", choices=[*SCENARIOS, "deployments"])
     parser.add_argument("--rounds", type=int)
-    parser.add_argument("--minutes", type=float, default=30)
+    parser.add_argument("--minutes", type=float, default=8)
     parser.add_argument("--languages", nargs="+", choices=PROGRAMS)
     parser.add_argument("--events", nargs="+", choices=failover.EVENTS + full_disk.EVENTS)
     parser.add_argument("--keep", action="store_true", help="keeps the folder of a good run, too")

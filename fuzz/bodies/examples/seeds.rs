@@ -10,7 +10,7 @@ use std::time::Duration;
 use cairnlog::{EncodedBatch, LogEntry, LogReader, Message, QueueOffset, Store, encode_batch_item};
 use cairnlog_fuzz_bodies::image::Image;
 use cairnlog_fuzz_bodies::input::Input;
-use cairnlog_fuzz_bodies::mutate::Random;
+use cairnlog_fuzz_bodies::random::Random;
 use cairnlog_fuzz_bodies::{abi, recovery, scratch};
 
 const EXPRESSIONS: [&str; 12] = [

@@ -1,0 +1,71 @@
+#!/bin/sh
+# Builds and runs one benchmark. `make bench NAME=...` runs this script, and sets its variables.
+#
+#     bench/start.sh [NAME]
+set -eu
+
+cd "$(dirname "$0")/.."
+python=${PYTHON:-python3}
+venv_python=target/venv/bin/python
+
+build_package() {
+    python/run-tests.sh build
+}
+
+build_everything() {
+    "${CARGO:-cargo}" build --release --workspace --locked
+    build_package
+}
+
+case ${1:-all} in
+all)
+    # Runs all of bench/suite, in the same rounds as other stores, and measures the limits of this
+    # machine.
+    bench/peers/build.sh
+    build_everything
+    "$python" bench/run.py
+    ;;
+quick)
+    # Runs it without the other stores, and with smaller amounts.
+    build_everything
+    "$python" bench/run.py --quick
+    ;;
+build)
+    # Only builds what bench/run.py measures: the optimized programs and Python package.
+    build_everything
+    ;;
+cluster)
+    # Measures appends and consumers on a broker, beside RocketMQ's own client.
+    "$python" tests/stock_judge.py
+    build_package
+    PYTHONPATH=tests:tests/cluster "$python" tests/loopback.py \
+        "$venv_python" bench/programs/cluster.py
+    ;;
+failover)
+    # Measures how long the clients of a shared store wait when its leader is killed.
+    build_package
+    "$venv_python" bench/programs/failover.py
+    ;;
+outbox)
+    # Measures the outbox beside queues in SQLite and in PostgreSQL, which must be installed.
+    build_package
+    supply/venv.sh outbox-venv requirements-outbox.txt
+    PYTHONPATH=python:tests/outbox "$python" tests/loopback.py \
+        target/outbox-venv/bin/python bench/outbox.py
+    ;;
+steady)
+    # Measures appends while the page cache is full and retention deletes files. Writes more than
+    # the machine has memory.
+    build_package
+    "$venv_python" bench/programs/steady.py
+    ;;
+workers)
+    # Measures how evenly eight workers share jobs of uneven length, with and without the preset.
+    build_package
+    "$venv_python" bench/uneven_jobs.py
+    ;;
+*)
+    echo "no benchmark $1; try quick, build, cluster, failover, outbox, steady or workers" >&2
+    exit 2
+    ;;
+esac
