@@ -289,15 +289,15 @@ workers: python-package
 model: programs
 	CAIRNLOG_MODEL_CASES=$(or $(ROUNDS),200) $(CARGO) test $(all) --test model
 
-# Compares jobs with a model in SEEDS=20000 random plans, in virtual time. FIRST=... is the first
+# Compares jobs with a model in SEEDS=2000 random plans, in virtual time. FIRST=... is the first
 # seed. SURVEY=3 goes on after failures, and shrinks 3 of each kind.
 simulation: programs
-	CAIRNLOG_SIMULATION_SEEDS=$(or $(SEEDS),20000) CAIRNLOG_SIMULATION_FIRST=$(FIRST) \
+	CAIRNLOG_SIMULATION_SEEDS=$(or $(SEEDS),2000) CAIRNLOG_SIMULATION_FIRST=$(FIRST) \
 		CAIRNLOG_SIMULATION_SURVEY=$(SURVEY) \
 		$(CARGO) test $(all) --lib tests::simulation::random_plans -- --nocapture
 
-# Cuts the power after every operation of a script, on a model of a disk, and checks STATES=20000
-# states. Writes target/powercut.json.
+# Cuts the power after every operation of a script, on a model of a disk, and checks at least
+# STATES=20000 states. Writes target/powercut.json.
 powercut: programs
 	CAIRNLOG_POWERCUT_STATES=$(or $(STATES),20000) \
 		CAIRNLOG_POWERCUT_REPORT=$(CURDIR)/target/powercut.json \

@@ -35,8 +35,8 @@ from systems import USES_LINUX
 ROOT = Path(__file__).resolve().parents[1]
 # Many tests wait for other threads or processes.
 TESTS_PER_CORE = 3
-# A sanitizer slows these tests down, and they have long runs of their own.
-SMALL_AMOUNTS = {"CAIRNLOG_MODEL_CASES": "2", "CAIRNLOG_POWERCUT_STATES": "100"}
+# A sanitizer slows the test of the model down, and that test has a long run of its own.
+SMALL_AMOUNTS = {"CAIRNLOG_MODEL_CASES": "2"}
 
 
 def tests_of(executable: str, package: Path, target: str, is_bin: bool) -> Iterator[Test]:
