@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
-from typing import TypeVar
+from typing import IO, TypeVar
 from xml.etree import ElementTree
 
 HERE = Path(__file__).resolve().parent
@@ -59,6 +59,8 @@ class Release:
     """A released commit."""
 
     commit: str
+    is_newest: bool = False
+    """Only the tests of the newest release run."""
 
     @property
     def name(self) -> str:
@@ -80,8 +82,10 @@ class Release:
         return self.work / "tree"
 
     def differences(self) -> list[dict[str, str]]:
-        listed = tomllib.loads((self.notes / "differences.toml").read_text())
-        return list(listed.get("difference", []))
+        path = self.notes / "differences.toml"
+        if not path.exists():
+            return []
+        return list(tomllib.loads(path.read_text())["difference"])
 
     def take(self) -> None:
         """Takes its files from git, adds its lists, and replaces the texts in differences.toml."""
@@ -111,8 +115,12 @@ def run(
     cwd: Path = ROOT,
     env: Mapping[str, Word] | None = None,
     lanes: threading.Semaphore = COMPILING,
+    errors: IO[str] | None = None,
 ) -> Ended:
-    """Runs a command as soon as one of the lanes is free."""
+    """Runs a command as soon as one of the lanes is free.
+
+    Its errors are a part of its output, unless `errors` is a file for them.
+    """
     environment = {**os.environ, **{name: str(value) for name, value in (env or {}).items()}}
     with lanes, tempfile.TemporaryFile() as output:
         try:
@@ -122,7 +130,7 @@ def run(
                 env=environment,
                 stdin=subprocess.DEVNULL,
                 stdout=output,
-                stderr=subprocess.STDOUT,
+                stderr=errors or subprocess.STDOUT,
                 timeout=LIMIT_SECONDS,
                 check=False,
             ).returncode
@@ -154,6 +162,14 @@ def outcome(name: str, ended: Ended) -> Outcome:
 def lost(name: str, old: Iterable[str], now: Iterable[str]) -> Outcome:
     """Fails if this checkout lacks an entry of a release's list."""
     return Outcome(name, "\n".join(f"lost: {entry}" for entry in sorted(set(old) - set(now))))
+
+
+def printed(name: str, ended: Ended, expected: str) -> Outcome:
+    """Fails if an example has failed, or has not printed the expected text."""
+    status, output = ended
+    if status or output == expected:
+        return outcome(name, ended)
+    return Outcome(name, f"expected:\n{expected}\nfound:\n{output}")
 
 
 def reported(report: Path, ended: Ended) -> Iterator[Outcome]:

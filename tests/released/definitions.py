@@ -36,8 +36,6 @@ class Definition:
     """Its statements. The name is left out, so that a test with a new name stays the same."""
     is_function: bool
     is_test: bool = False
-    start: int = 0
-    """The position of its first character in the file. Only for languages with braces."""
 
     @cached_property
     def words(self) -> frozenset[str]:
@@ -121,4 +119,4 @@ def _with_braces(suffix: str, tokens: list[re.Match[str]]) -> Definition:
     # A formatter adds a comma at the end of a list that it has spread over several lines.
     text = re.sub(r" ,(?= [)\]}])", "", text.replace(f" {name} (", " _ (", 1))
     lines = tuple(re.split(r"(?<=[;{}]) ", text))
-    return Definition(name, lines, is_function, is_test, tokens[0].start())
+    return Definition(name, lines, is_function, is_test)

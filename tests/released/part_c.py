@@ -27,52 +27,53 @@ from checkout import (
     lost,
     must,
     outcome,
+    printed,
     run,
 )
 from choice import Choice
 from definitions import code, definitions
 
-PROGRAMS = ("tests/c/test_*.c", "tests/c/*.cc", "ffi/examples/*.c", "ffi/examples/*.cc")
+EXAMPLES = ("ffi/examples/*.c", "ffi/examples/*.cc")
+TESTS = ("tests/c/test_*.c", "tests/c/*.cc")
 # These programs need each other, and one of them does not end.
 ONLY_COMPILED = ("ffi/examples/mailer/*.c", "ffi/examples/mailer/*.cc")
 COMPILERS = {".c": ["cc", "-std=c11", "-D_POSIX_C_SOURCE=200809L"], ".cc": ["c++", "-std=c++17"]}
 
 
 def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, Job]]:
-    choice = Choice(is_full)
-    for source in files(ROOT, *PROGRAMS):
-        choice.is_new(program_code(ROOT, source, is_full))
+    choice = Choice()
+    for source in files(ROOT, *EXAMPLES, *TESTS):
+        choice.is_new(program_code(ROOT, source))
     for release in releases:
         yield release, partial(interface, release)
-        # Programs ask for the library by its soname.
-        (release.work / "c").mkdir()
-        for name in ("libcairnlog.so", "libcairnlog.so.0"):
-            (release.work / "c" / name).symlink_to(BUILT / "libcairnlog.so")
-        if (generator := release.tree / "tests/c/null.py").exists():
+        if not (is_full or release.is_newest):
+            continue
+        generator = release.tree / "tests/c/null.py"
+        if generator.exists():
             generator.with_name("test_pointers.c").write_text(must([sys.executable, generator]))
-        for source in files(release.tree, *PROGRAMS):
-            is_new = choice.is_new(program_code(release.tree, source, is_full))
-            runs = is_new and choice.is_wanted(source, "main")
-            if runs:
-                leave_out_timed_calls(source, choice)
-            yield release, partial(program, release, source, runs)
-        for source in files(release.tree, *ONLY_COMPILED):
-            yield release, partial(program, release, source, False)
+        for source in files(release.tree, *EXAMPLES, *TESTS, *ONLY_COMPILED):
+            yield release, partial(compiles, release, source)
+        if is_full:
+            yield from run_jobs(release, choice)
 
 
-def program_code(root: Path, source: Path, with_helpers: bool) -> tuple[str, ...]:
+def run_jobs(release: Release, choice: Choice) -> Iterator[tuple[Release, Job]]:
+    # Programs ask for the library by its soname.
+    (release.work / "c").mkdir()
+    for name in ("libcairnlog.so", "libcairnlog.so.0"):
+        (release.work / "c" / name).symlink_to(BUILT / "libcairnlog.so")
+    sources = files(release.tree, *EXAMPLES)
+    if release.is_newest:
+        sources += files(release.tree, *TESTS)
+    for source in sources:
+        if choice.is_new(program_code(release.tree, source)):
+            yield release, partial(runs, release, source)
+
+
+def program_code(root: Path, source: Path) -> tuple[str, ...]:
     """The statements of a program, after a digest of the headers that it is compiled with."""
-    headers = files(root, "include/*", *["tests/c/*.h"][:with_helpers])
+    headers = files(root, "include/*", "tests/c/*.h")
     return sha256(repr([code(header) for header in headers]).encode()).hexdigest(), *code(source)
-
-
-def leave_out_timed_calls(source: Path, choice: Choice) -> None:
-    """Removes the calls of the functions in timed.txt from `main`."""
-    before, main, body = source.read_text().rpartition("\nint main(")
-    for found in definitions(source):
-        if not choice.is_wanted(source, found.name):
-            body = re.sub(rf"(?m)^ +{found.name}\(.*\);$", ";", body)
-    source.write_text(before + main + body)
 
 
 def layout(root: Path) -> Iterator[str]:
@@ -103,39 +104,36 @@ def interface(release: Release) -> Iterator[Outcome]:
     yield lost("include/cairnlog.h", prototypes(release.tree), prototypes(ROOT))
 
 
-def program(release: Release, source: Path, runs: bool) -> Iterator[Outcome]:
-    """Compiles a program with the headers of this checkout. If it runs, then with the old ones."""
-    name, work = str(source.relative_to(release.tree)), release.work / "c"
-    compiler: list[Word] = [*COMPILERS[source.suffix], f"-I{release.tree}/tests/c", source]
-    strict = ["-Werror=implicit-function-declaration", "-Werror=incompatible-pointer-types"]
-    check: list[Word] = [
-        *compiler,
-        f"-I{ROOT}/include",
-        "-fsyntax-only",
-        *strict[: 2 * (source.suffix == ".c")],
-    ]
-    yield outcome(f"{name} with the new headers", run(check))
-    if not runs:
-        return
-    link: list[Word] = [
-        f"-L{work}",
-        "-lcairnlog",
-        f"-Wl,-rpath,{work}",
-        "-pthread",
-        "-o",
-        work / source.stem,
-    ]
-    ended = run([*compiler, f"-I{release.tree}/include", *link])
+def compiler(release: Release, source: Path, headers: Path) -> list[Word]:
+    return [*COMPILERS[source.suffix], f"-I{release.tree}/tests/c", f"-I{headers}", source]
+
+
+def compiles(release: Release, source: Path) -> Iterator[Outcome]:
+    """Checks a program with the headers of this checkout."""
+    command = [*compiler(release, source, ROOT / "include"), "-fsyntax-only"]
+    if source.suffix == ".c":
+        command += ["-Werror=implicit-function-declaration", "-Werror=incompatible-pointer-types"]
+    yield outcome(f"{source.relative_to(release.tree)} with the new headers", run(command))
+
+
+def runs(release: Release, source: Path) -> Iterator[Outcome]:
+    """Compiles a program with its own headers, and runs it with the library of this checkout."""
+    name = str(source.relative_to(release.tree))
+    work = release.work / "c"
+    program = work / source.stem
+    command = compiler(release, source, release.tree / "include")
+    command += [f"-L{work}", "-lcairnlog", f"-Wl,-rpath,{work}", "-pthread", "-o", program]
+    ended = run(command)
     if not ended[0]:
         with tempfile.TemporaryDirectory() as store:
             if source.name == "read_all.c":
                 # This example reads an existing store.
                 shutil.copytree(release.tree / "tests/fixtures/v533-basic/store", f"{store}/store")
                 store += "/store"
-            ended = run([work / source.stem, store], lanes=TESTING)
+            ended = run([program, store], lanes=TESTING)
     # The comment at the end of an example is the output that it must print.
     expected = re.sub(r"(?m)^// ?", "", source.read_text().partition("\n// Output:\n")[2])
-    if not ended[0] and expected and ended[1] != expected:
-        yield Outcome(name, f"expected:\n{expected}\nfound:\n{ended[1]}")
+    if expected:
+        yield printed(name, ended, expected)
     else:
         yield outcome(name, ended)

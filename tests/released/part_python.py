@@ -21,14 +21,14 @@ from checkout import (
     Word,
     files,
     outcome,
+    printed,
     reported,
     run,
 )
 from choice import Choice, Sources
 from definitions import code
 
-# This test has one case for each example.
-EXAMPLES_TEST = ("python/tests/test_documentation.py", "test_examples")
+EXAMPLES = "python/examples/*.py"
 # The number of test functions for which another pytest is started.
 TESTS_PER_PROCESS = 60
 # A parameter that was added breaks no program, and private names are not for programs.
@@ -39,46 +39,68 @@ GUESSED = re.compile(r"^cairnlog\.(celery|django)\..*(generated_(kw)?args|metacl
 
 # Programs cannot reach these parts of the adapters' private modules. A task has got more slots.
 INTERNAL = re.compile(
-    r"^cairnlog\.(django\._(settings|worker)\.|celery\._transport\.Channel\.descriptors )"
+    r"^cairnlog\.(django\._(child|settings|worker)\.|celery\._transport\.Channel\.descriptors )"
     r"|^cairnlog\.django\._backend\.Task\.__slots__ "
 )
 
+# Only a configured project can import these modules. The tests of the frameworks use them.
+NEED_A_PROJECT = re.compile(r"^cairnlog\.django\.(admin|models) failed .* AppRegistryNotReady")
+
 
 def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, Job]]:
-    choice = Choice(is_full)
-    choice.add_checkout(Sources(files(ROOT, "python/tests/*.py")))
-    choice.add_checkout(frameworks(ROOT))
-    for example in files(ROOT, "python/examples/*.py"):
-        choice.is_new(example_code(example))
     for release in releases:
+        if not (is_full or release.is_newest):
+            continue
         yield release, partial(signatures, release)
-        chosen = choice.tests(Sources(files(release.tree, "python/tests/*.py")))
-        tests = [
-            f"{path}::{name}"
-            for path, names in chosen.items()
-            for name in names
-            if name != EXAMPLES_TEST[1]
-        ]
-        for example in files(release.tree, "python/examples/*.py"):
-            if choice.is_wanted(example, "main") and choice.is_new(example_code(example)):
-                tests.append(f"{release.tree}/{'::'.join(EXAMPLES_TEST)}[{example.name}]")
-        for start in range(0, len(tests), TESTS_PER_PROCESS):
-            some = tests[start:][:TESTS_PER_PROCESS]
-            yield release, partial(pytest, release, "python/pyproject.toml", some, str(start))
-        for path, names in choice.tests(frameworks(release.tree)).items():
-            some = [f"{path}::{name}" for name in names]
-            yield release, partial(pytest, release, "tests/pytest.ini", some, path.stem)
         if mailer := files(release.tree, "python/examples/mailer/*.py"):
             yield release, partial(types, release, mailer)
+    if is_full:
+        yield from example_jobs(releases)
+        for release in releases:
+            if release.is_newest:
+                yield from suite_jobs(release)
 
 
-def frameworks(root: Path) -> Sources:
-    return Sources(files(root, "tests/frameworks/**/*.py"))
+def example_jobs(releases: Sequence[Release]) -> Iterator[tuple[Release, Job]]:
+    choice = Choice()
+    for source in files(ROOT, EXAMPLES):
+        choice.is_new((*code(source), expected_output(source)))
+    for release in releases:
+        for source in files(release.tree, EXAMPLES):
+            if choice.is_new((*code(source), expected_output(source))):
+                yield release, partial(example, release, source)
 
 
-def example_code(example: Path) -> tuple[str, ...]:
-    """The statements of an example, and the output that it must print."""
-    return *code(example), example.read_text().partition("# Output:\n")[2]
+def suite_jobs(release: Release) -> Iterator[tuple[Release, Job]]:
+    tests = [test for of_file in changed(release, "python/tests/*.py") for test in of_file]
+    for start in range(0, len(tests), TESTS_PER_PROCESS):
+        some = tests[start : start + TESTS_PER_PROCESS]
+        yield release, partial(pytest, release, "python/pyproject.toml", some, f"package-{start}")
+    for number, some in enumerate(changed(release, "tests/frameworks/**/*.py")):
+        yield release, partial(pytest, release, "tests/pytest.ini", some, f"frameworks-{number}")
+
+
+def changed(release: Release, pattern: str) -> Iterator[list[str]]:
+    """For each file, the tests of a release that this checkout lacks, as pytest names them."""
+    choice = Choice()
+    choice.add_checkout(Sources(files(ROOT, pattern)))
+    for path, names in choice.tests(Sources(files(release.tree, pattern))).items():
+        yield [f"{path}::{name}" for name in names]
+
+
+def expected_output(source: Path) -> str:
+    """The comment at the end of an example is the output that it must print."""
+    return re.sub(r"(?m)^# ?", "", source.read_text().partition("# Output:\n")[2])
+
+
+def example(release: Release, source: Path) -> Iterator[Outcome]:
+    with tempfile.TemporaryDirectory() as directory, tempfile.TemporaryFile("w+") as log:
+        command: list[Word] = [PYTHON, "-W", "error", source, f"{directory}/store"]
+        status, output = run(command, Path(directory), lanes=TESTING, errors=log)
+        if status:
+            log.seek(0)
+            output += log.read()
+    yield printed(str(source.relative_to(release.tree)), (status, output), expected_output(source))
 
 
 def signatures(release: Release) -> Iterator[Outcome]:
@@ -92,8 +114,8 @@ def signatures(release: Release) -> Iterator[Outcome]:
         # The frameworks have no types, which these settings tell mypy.
         check += ["--mypy-config-file", release.tree / "python/pyproject.toml"]
     _, output = run([*check, "cairnlog"], release.work, environment)
-    lines = [line for line in output.splitlines() if not HARMLESS.search(line)]
-    lines = [line for line in lines if not (GUESSED.search(line) or INTERNAL.search(line))]
+    ignored = (HARMLESS, GUESSED, INTERNAL, NEED_A_PROJECT)
+    lines = [line for line in output.splitlines() if not any(one.search(line) for one in ignored)]
     yield Outcome("python/cairnlog", "\n".join(lines))
 
 

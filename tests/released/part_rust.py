@@ -1,12 +1,13 @@
 """Rust: the defaults of the engine, and the programs of a release, compiled with this engine.
 
-The compiler checks every test and example. It makes code only for the tests that run.
+Rust has no list of an interface to compare. So the compiler checks the engine's tests and examples
+and two bindings of each release. It makes code only for the programs that run.
 """
 
 from __future__ import annotations
 
-import os
 import re
+import runpy
 import shutil
 import tomllib
 from collections.abc import Iterator, Sequence
@@ -31,7 +32,7 @@ from checkout import (
     outcome,
     run,
 )
-from choice import Choice, Sources, tests_in
+from choice import Choice, Chosen, Sources, tests_in
 from definitions import IN_EACH_ROLE
 
 # The tests of a release compare their own version with that of the tool, which is this one.
@@ -40,81 +41,81 @@ VERSION_PARTS = [f"CARGO_PKG_VERSION_{part}" for part in ("MAJOR", "MINOR", "PAT
 # These use nearly every function that the engine has.
 LIBRARIES = ("ffi/src/lib.rs", "java/native/src/lib.rs")
 CHECK_ONLY = "--emit=metadata"
-# Without this variable, the models of the releases before 0.1.0 draw a seed of their own.
-SEED = {"CAIRNLOG_MODEL_SEED": os.environ.get("CAIRNLOG_SEED", "1")}
-
-Chosen = dict[Path, list[str]]
+# The test that runs the examples and compares their output. It needs no other file.
+EXAMPLES_TEST = "tests/**/examples.rs"
 
 
 def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, Job]]:
     crates()
     now = defaults()
-    known = documented(ROOT)
     for release in releases:
         recorded = (release.tree / "defaults.txt").read_text().splitlines()
         yield release, partial(list, [lost("defaults", recorded, now)])
-        for library in LIBRARIES:
-            yield release, partial(compiles, release, release.tree / library)
         for calls in files(release.notes, "*.rs"):
             copied = Path(shutil.copy(calls, release.tree / "core"))
-            yield release, partial(compiles, release, copied)
+            yield release, partial(checked, release, copied, "--crate-type=lib")
+        if not (is_full or release.is_newest):
+            continue
+        for library in LIBRARIES:
+            yield release, partial(checked, release, release.tree / library, "--crate-type=lib")
+        for example in files(release.tree / "core/examples", "*.rs", "mailer/*.rs"):
+            yield release, partial(checked, release, example)
+        for main in programs(release.tree / "core"):
+            yield release, partial(checked, release, main, "--test")
+    if is_full:
+        yield from example_jobs(releases)
+        yield from suite_jobs(releases, "core")
+
+
+def example_jobs(releases: Sequence[Release]) -> Iterator[tuple[Release, Job]]:
+    """Jobs for the examples in files, and for those in comments."""
+    choice = Choice()
+    choice.add_checkout(example_sources(ROOT))
+    known = documented(ROOT)
+    for release in releases:
+        for main, tests in choice.tests(example_sources(release.tree)).items():
+            yield release, partial(examples, release, main, tests)
         if new := sorted(documented(release.tree) - known):
             known.update(new)
             yield release, partial(documentation, release, new)
-    yield from test_jobs(releases, is_full, "core")
 
 
-def test_jobs(
-    releases: Sequence[Release], is_full: bool, package: str
-) -> Iterator[tuple[Release, Job]]:
-    """One job for each test program of a package."""
-    crates()
-    choice = Choice(is_full)
-    choice.add_checkout(sources(ROOT / package))
+def suite_jobs(releases: Sequence[Release], package: str) -> Iterator[tuple[Release, Job]]:
+    """One job for each test program of a package that has tests to run."""
+    choice = Choice()
+    choice.add_checkout(suite_sources(ROOT / package))
     for release in releases:
-        chosen = choice.tests(sources(release.tree / package))
-        for main, modules in programs(release.tree / package / "tests").items():
-            yield release, partial(program, release, main, modules, chosen)
-        manifest = tomllib.loads((release.tree / package / "Cargo.toml").read_text())
-        # These programs need brokers, so they are only compiled.
-        for target in manifest.get("test", []):
-            if not target.get("test", True):
-                yield release, partial(checked, release, release.tree / package / target["path"])
+        if not release.is_newest:
+            continue
+        chosen = choice.tests(suite_sources(release.tree / package))
+        for main in files(release.tree / package, "tests/*.rs", "tests/*/main.rs"):
+            modules = {path: chosen.get(path, []) for path in modules_of(main)}
+            if any(modules.values()):
+                yield release, partial(suite, release, main, modules)
 
 
-def sources(package: Path) -> Sources:
-    return Sources(files(package, "tests/**/*.rs"), files(package, "examples/*.rs"))
+def example_sources(root: Path) -> Sources:
+    return Sources(files(root / "core", EXAMPLES_TEST), files(root, "core/examples/*.rs"))
 
 
-def programs(tests: Path) -> dict[Path, list[Path]]:
-    """The main file of each test program, with all its files that have tests.
+def suite_sources(package: Path) -> Sources:
+    others = set(files(package, "tests/**/*.rs")) - set(files(package, EXAMPLES_TEST))
+    return Sources(sorted(others))
 
-    Files that can be modules become one program, because each program takes seconds to link.
-    """
-    found = {main: modules_of(main) for main in files(tests, "*/main.rs")}
-    merged = []
-    for path in files(tests, "*.rs"):
-        if re.search(r"current_exe|global_allocator|mod counting|crate::", path.read_text()):
-            found[path] = [path]
-        else:
-            merged.append(path)
-    if merged:
-        modules = [f"mod {path.stem};\n" for path in merged]
-        for path in merged:
-            # A file that is a module looks for its own modules in a directory with its name.
-            path.write_text(path.read_text().replace("mod common;", "use crate::common;"))
-        if any("crate::common" in path.read_text() for path in merged):
-            modules.append("mod common;\n")
-        (tests / "merged.rs").write_text("".join(modules))
-        found[tests / "merged.rs"] = merged
-    return found
+
+def programs(package: Path) -> list[Path]:
+    """The main file of each test program, also of those that need brokers."""
+    manifest = tomllib.loads((package / "Cargo.toml").read_text())
+    named = [target["path"] for target in manifest.get("test", []) if "path" in target]
+    return files(package, "tests/*.rs", "tests/*/main.rs", *named)
 
 
 def modules_of(main: Path) -> list[Path]:
     """A main file and its modules. Its directory can also have files of another program."""
+    if main.name != "main.rs":
+        return [main]
     names = re.findall(r"\bmod (\w+);", main.read_text())
-    patterns = [pattern for name in names for pattern in (f"{name}.rs", f"{name}/**/*.rs")]
-    return [main, *files(main.parent, *patterns)]
+    return [main, *files(main.parent, *(f"{name}.rs" for name in names))]
 
 
 def package_of(source: Path) -> Path:
@@ -148,27 +149,22 @@ def rustc(source: Path, output: Path, *flags: str, compiler: str = "rustc") -> E
     return run([compiler, *common, *flags, *externs, source, "-o", output], package, environment)
 
 
-def compiles(release: Release, library: Path) -> Iterator[Outcome]:
-    name = str(library.relative_to(release.tree))
-    output = release.work / "libraries" / name.replace("/", "-")
-    yield outcome(name, rustc(library, output, "--crate-type=lib", CHECK_ONLY))
+def checked(release: Release, source: Path, *flags: str) -> Iterator[Outcome]:
+    """Compiles a file without making code."""
+    name = str(source.relative_to(release.tree))
+    output = release.work / "checked" / name.replace("/", "-") / "metadata"
+    yield outcome(name, rustc(source, output, CHECK_ONLY, *flags))
 
 
-def checked(release: Release, main: Path) -> Iterator[Outcome]:
-    """Compiles a test program without making code."""
-    output = release.work / "checked" / main.stem
-    yield outcome(str(main.relative_to(release.tree)), rustc(main, output, "--test", CHECK_ONLY))
-
-
-def keep_only(modules: list[Path], chosen: Chosen) -> None:
-    """Turns the tests that do not run into plain functions, which the compiler still checks.
+def keep_only(modules: Chosen) -> None:
+    """Turns the tests that do not run into plain functions, for which no code is made.
 
     A test stays if a string names it, because another test may start it as a child process.
     """
     texts = {path: path.read_text() for path in modules}
     named = set(re.findall(r'[":](\w+)"', "".join(texts.values())))
     for path, text in texts.items():
-        unused = {test.name for test in tests_in(path)} - named - set(chosen.get(path, []))
+        unused = {test.name for test in tests_in(path)} - named - set(modules[path])
         for name in unused:
             text = re.sub(rf"#\[test\](?=\s*(#\[.*\s*)*fn {name}\()", "", text)
         # In one step, because the compiler may read this file for another program.
@@ -183,50 +179,50 @@ def without(unused: set[str], call: re.Match[str]) -> str:
     return f"in_each_role!({', '.join(names)});" if names else ""
 
 
-def program(release: Release, main: Path, modules: list[Path], chosen: Chosen) -> Iterator[Outcome]:
-    """Compiles a test program, and runs each chosen test in a process of its own."""
-    name, package = str(main.relative_to(release.tree)), package_of(main)
-    built = release.work / package.name
-    stem = main.parent.name if main.name == "main.rs" else main.stem
-    binary = built / "deps" / stem
-    wanted = [(path, test) for path in modules for test in chosen.get(path, [])]
-    if stem == "examples":
-        yield from examples(release, package, [test for _, test in wanted])
-    keep_only(modules, chosen)
-    compiled = rustc(main, binary, "--test", *([] if wanted else [CHECK_ONLY]))
-    yield outcome(name, compiled)
-    if compiled[0] or not wanted:
+def suite(release: Release, main: Path, modules: Chosen) -> Iterator[Outcome]:
+    """Compiles a test program, and runs each chosen test in a process of its own.
+
+    It leaves out the slow tests, which the release did not run in `make test` either.
+    """
+    package = package_of(main)
+    program = main.parent.name if main.name == "main.rs" else main.stem
+    binary = release.work / package.name / "deps" / program
+    keep_only(modules)
+    compiled = rustc(main, binary, "--test")
+    yield outcome(str(main.relative_to(release.tree)), compiled)
+    if compiled[0]:
         return
+    is_quick = runpy.run_path(str(release.tree / "tests/rust_parts.py"))["PARTS"]["rust"]
     listed = re.findall(r"^(\S+): test$", must([binary, "--list"]), re.MULTILINE)
-
-    def run_test(one: tuple[Path, str]) -> Outcome:
-        path, test = one
-        inside = test if path == main else f"{path.stem}::{test}"
-        shown = f"{path.relative_to(release.tree)}::{test}"
-        in_roles = [full for full in listed if inside in (full, full.rpartition("::")[0])]
-        if not in_roles:
-            return Outcome(shown, f"{name} has no test {inside}")
-        ends = (run([binary, "--exact", full], package, SEED, TESTING) for full in in_roles)
-        return outcome(shown, next((ended for ended in ends if ended[0]), (0, "")))
-
-    yield from in_parallel(run_test, wanted)
+    wanted = []
+    for path, tests in modules.items():
+        in_file = [full for full in listed if path == main or full.startswith(f"{path.stem}::")]
+        for test in tests:
+            # The name of a role can follow that of the test.
+            in_roles = [full for full in in_file if test in full.split("::")[-2:]]
+            if not in_roles:
+                yield Outcome(test, f"{main} has no such test")
+            wanted += [full for full in in_roles if is_quick(f"{package.name}/{program}/{full}")]
+    yield from in_parallel(partial(run_test, binary, package), wanted)
 
 
-def examples(release: Release, package: Path, tests: list[str]) -> list[Outcome]:
-    """Checks each example, and builds it if a chosen test runs it."""
-    lines = [
-        line
-        for test in tests_in(package / "tests/examples.rs")
-        if test.name in tests
-        for line in test.lines
-    ]
+def run_test(binary: Path, package: Path, test: str) -> Outcome:
+    ended = run([binary, "--exact", test], package, lanes=TESTING)
+    return outcome(f"{package.name}/{binary.name}/{test}", ended)
 
-    def build(example: Path) -> Outcome:
-        flags = [] if any(f'"{example.stem}"' in line for line in lines) else [CHECK_ONLY]
-        output = release.work / package.name / "examples" / example.stem
-        return outcome(str(example.relative_to(release.tree)), rustc(example, output, *flags))
 
-    return in_parallel(build, files(package, "examples/**/*.rs"))
+def examples(release: Release, main: Path, tests: list[str]) -> Iterator[Outcome]:
+    """Builds the examples with the names of these tests, and runs the tests."""
+    package = release.tree / "core"
+    # The test looks for the examples where cargo puts them.
+    binary = release.work / "core/deps/examples"
+    for name in tests:
+        source = package / f"examples/{name}.rs"
+        compiled = rustc(source, release.work / "core/examples" / name)
+        yield outcome(f"core/examples/{name}.rs", compiled)
+    yield outcome(str(main.relative_to(release.tree)), rustc(main, binary, "--test"))
+    if binary.exists():
+        yield from in_parallel(partial(run_test, binary, package), tests)
 
 
 def documented(root: Path) -> set[str]:

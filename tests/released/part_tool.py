@@ -8,14 +8,15 @@ from functools import partial
 from pathlib import Path
 
 from checkout import BUILT, Job, Outcome, Release, lost, must
-from part_rust import test_jobs
+from part_rust import suite_jobs
 
 
 def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, Job]]:
     now = {line.split()[0]: line.split() for line in flags(BUILT / "cairnlog")}
     for release in releases:
         yield release, partial(interface, release, now)
-    yield from test_jobs(releases, is_full, "cli")
+    if is_full:
+        yield from suite_jobs(releases, "cli")
 
 
 def interface(release: Release, now: dict[str, list[str]]) -> Iterator[Outcome]:

@@ -3,17 +3,34 @@
     python3 tests/released/run.py [--all] [--verbose] [PART...]
     python3 tests/released/run.py --record DIRECTORY
 
-Each run compares the interface of every release with that of this checkout, and compiles its tests
-and examples, which come from git. choice.py says which of them also run. The parts are those in
-PARTS.
+Each run compares the flags, the defaults and the C ABI of every release with those of this
+checkout. For the newest release it also compares Python and Java, and compiles its programs, which
+come from git. That covers most of the earlier releases, too, because it has kept their interfaces.
+The run starts none of these programs, because they have short time limits that cannot be changed
+any more. So its result does not depend on the speed of the machine.
 
-Each release has a directory here. flags.txt lists the flags of its tool, and defaults.txt the
-defaults of its engine. differences.toml changes single expectations, each with its reason, and
-cannot turn off a test. A file in Rust there calls the functions that no program of the release
-calls.
+With --all, it makes these checks for every release, and runs the examples of all releases and the
+tests of the newest one. It leaves out those that this checkout has, too (choice.py). This needs a
+machine that has no other work.
 
-To add a release, write the two lists with --record at its commit, delete the lines of private
-fields from defaults.txt, and add the commit to RELEASES.
+Each release has a directory here:
+
+    flags.txt          the flags of its tool
+    defaults.txt       the defaults of its engine
+    others.rs          calls of the functions in Rust that no program of the release calls
+    differences.toml   what is meant to differ now, if anything does
+
+A [[difference]] replaces the text `old` by `new` in a `file` of the release or in one of the two
+lists, and gives its `reason`. Change only the expectation that differs, so that all others are
+still tested.
+
+To add a release:
+
+1. Write the two lists with --record at its commit. Delete the private fields from defaults.txt.
+2. Add the commit to RELEASES, and move `is_newest` to it.
+3. If a test of the release before it has no successor, copy it into the tests of this checkout.
+   Then delete the differences that only the tests of that release need.
+4. Add its stores (../fixtures/README.md), and name its commit in ../mixed/versions.py.
 """
 
 from __future__ import annotations
@@ -34,8 +51,9 @@ import part_rust
 import part_tool
 from checkout import BUILT, CORES, WORK, Job, Outcome, Release, leave_out, run
 
-# The newest is first, so that of several equal tests the newest one runs.
+# The newest is first, so that of several equal examples the newest one runs.
 RELEASES = (
+    Release("72ff93a9466e68de3e6991d25520be75f4f3076c", is_newest=True),
     Release("6d55f12f741a6c84f1d9d1962ab63248365b25c5"),
     Release("1bf42829d7fba0eb6a7cb89c35fedd2b09d7873a"),
     Release("076129b636a53e0cc42e74043bb0f01e2495a7be"),
@@ -71,8 +89,10 @@ def finish(job: Job) -> list[Outcome]:
 
 def check(parts: Sequence[str], is_full: bool, is_verbose: bool) -> int:
     """Prints each failure and a summary. Returns the number of failures."""
-    started, releases = time.monotonic(), take_releases()
-    tried, failed = Counter[str](), Counter[str]()
+    started = time.monotonic()
+    releases = take_releases()
+    tried = Counter[str]()
+    failed = Counter[str]()
     with ThreadPoolExecutor(8 * CORES) as pool:
         running = {
             pool.submit(finish, job): (release, part)
@@ -105,7 +125,7 @@ def record(directory: Path) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description="Checks the programs of the released versions.")
-    parser.add_argument("--all", action="store_true", help="run every distinct test")
+    parser.add_argument("--all", action="store_true", help="check all releases, and run programs")
     parser.add_argument("--verbose", action="store_true", help="also name the checks that pass")
     parser.add_argument("--record", type=Path, metavar="DIRECTORY", help="only write the lists")
     parser.add_argument("parts", nargs="*", choices=[[], *PARTS], help="default: all parts")
