@@ -29,9 +29,12 @@ CONTENTS = {path.parent: json.loads(path.read_text()) for path in MANIFESTS}
 STORES = [kept for kept, manifest in CONTENTS.items() if "messages" in manifest]
 JOB_STORES = [kept for kept, manifest in CONTENTS.items() if "work" in manifest]
 PRESET_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "preset"]
+STEERED_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "steered"]
 TASK_STORES = [kept for kept, manifest in CONTENTS.items() if "ids" in manifest]
 # A message must become visible within this time on a busy machine, in seconds.
 PATIENCE = 60
+# With these options an append does not fail because the machine is slow.
+PATIENT = {"sync_flush_timeout_ms": PATIENCE * 1000, "page_cache_busy_timeout_ms": PATIENCE * 1000}
 # When a store with jobs is opened, in minutes after it was written. No job is due in the 20 minutes
 # after each of these times.
 OPENINGS = (80, 145, 27 * 60 + 30, 6 * 24 * 60 + 30)
@@ -61,7 +64,7 @@ class Copy:
         logs = [str(directory / name) for name in self.manifest.get("log_directories", [])]
         if logs:
             self.options["commit_log_paths"] = ",".join(logs)
-        is_shared = self.options.get("shared") or kept in PRESET_STORES
+        is_shared = self.options.get("shared") or kept in PRESET_STORES + STEERED_STORES
         if is_shared and self.manifest["closed"] == "killed":
             # The leader has left its socket, which an archive cannot hold.
             os.mknod(self.path / "socket", stat.S_IFSOCK | 0o600)
@@ -71,7 +74,7 @@ class Copy:
         self.conf.write_text("".join(lines).replace("=True", "=true").replace("=False", "=false"))
 
     def open(self) -> Store:
-        return Store.open(self.path, create_if_missing=False, **self.options)
+        return Store.open(self.path, create_if_missing=False, **PATIENT, **self.options)
 
     def verify(self, environment: dict[str, str] | None = None) -> None:
         """Checks that the command line tool finds no fault in the store."""
@@ -201,9 +204,15 @@ def go_on(store: Store, manifest: dict[str, Any]) -> None:
 
 
 def test_there_are_stores_of_each_format() -> None:
-    tested = STORES + JOB_STORES + PRESET_STORES + TASK_STORES
+    tested = STORES + JOB_STORES + PRESET_STORES + STEERED_STORES + TASK_STORES
     counts = Counter(path.parent.name for path in tested)
-    assert counts == {"format-1": 7, "format-1-076129b": 7, "format-2": 10, "format-4": 14}
+    assert counts == {
+        "format-1": 7,
+        "format-1-076129b": 7,
+        "format-2": 10,
+        "format-4": 14,
+        "format-4-72ff93a": 16,
+    }
 
 
 def test_a_reader_finds_everything_and_changes_nothing(copy: Copy) -> None:
@@ -309,6 +318,27 @@ def test_a_job_queue_continues(
         output_of([sys.executable, FIXTURES / "check_preset.py", step], environment)
         copy.verify(environment)
         assert step != "read" or copy.files() == before
+
+
+@pytest.mark.parametrize("where", ["same-boot", "next-boot", "copy"])
+@pytest.mark.parametrize("kept", STEERED_STORES, ids=name_of)
+def test_pauses_outboxes_retries_and_levels_continue(
+    kept: Path, where: str, moment_library: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy = Copy(kept, tmp_path)
+    monkeypatch.chdir(tmp_path)
+    if where != "copy":
+        copy.pass_for_the_original()
+    check: list[str | Path] = [sys.executable, FIXTURES / "check_steered.py"]
+    environment = moment(copy, moment_library, 1, where)
+    before = copy.files()
+    output_of([*check, "read"], environment)
+    assert copy.files() == before
+    # Jobs are due after 60 and 180 minutes. The last opening shows that none of them comes again.
+    for minutes in (1, 120, 240, 480):
+        environment = moment(copy, moment_library, minutes, where)
+        output_of([*check, str(minutes)], environment)
+        copy.verify(environment)
 
 
 @pytest.mark.parametrize("kept", TASK_STORES, ids=name_of)
