@@ -9,12 +9,14 @@ SPDX-License-Identifier: Apache-2.0
 from __future__ import annotations
 
 import pickle
+import sqlite3
 import sys
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import cairnlog
-from cairnlog import Consumer, Delivery, Store
+from cairnlog import Consumer, Delivery, Outbox, Store
 from workload import Workload
 
 PATIENCE_SECONDS = 60
@@ -60,6 +62,48 @@ class Peer:
         (delivery,) = self.consumers[topic].poll(1, PATIENCE_SECONDS)
         self.running[delivery.id] = delivery
         return delivery.id, delivery.reconsume_times
+
+    def run_ready(self, group: str, topic: str, count: int, how: str = "acknowledge") -> list[str]:
+        """Runs `count` jobs with a worker for one topic, and then any others that are ready.
+
+        Returns their bodies. `how` is the method that ends each of them.
+        """
+        deliveries = []
+        with self.store.consumer(group, topic, prefetch=0) as consumer:
+            while len(deliveries) < count:
+                (delivery,) = consumer.poll(1, PATIENCE_SECONDS)
+                deliveries.append(delivery)
+            deliveries += consumer.poll(timeout=0)
+            bodies = sorted(delivery.message.text() for delivery in deliveries)
+            for delivery in deliveries:
+                assert getattr(delivery, how)()
+        return bodies
+
+    def insert_row(self, database: Path, topic: str, body: str) -> None:
+        outbox = Outbox(self.store, lambda: sqlite3.connect(database))
+        outbox.create_tables()
+        with closing(sqlite3.connect(database)) as connection, connection:
+            outbox.append(connection, topic, body)
+
+    def relay(self, database: Path, can_delete: bool = True) -> int:
+        """Makes a pass of a relay, and returns the number of rows that are left."""
+
+        def authorize(action: int, *_: object) -> int:
+            is_refused = action == sqlite3.SQLITE_DELETE and not can_delete
+            return sqlite3.SQLITE_DENY if is_refused else sqlite3.SQLITE_OK
+
+        def connect() -> sqlite3.Connection:
+            connection = sqlite3.connect(database)
+            connection.set_authorizer(authorize)
+            return connection
+
+        outbox = Outbox(self.store, connect)
+        try:
+            outbox.relay()
+        except sqlite3.DatabaseError:
+            if can_delete:
+                raise
+        return outbox.metrics().waiting
 
     def end(self, job_id: str, how: str, **arguments: Any) -> bool:
         return bool(getattr(self.running.pop(job_id), how)(**arguments))

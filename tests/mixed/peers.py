@@ -25,7 +25,12 @@ QUEUE: dict[str, Any] = {
     "preset": "jobs",
     "segment_size_bytes": "64K",
     "max_message_size_bytes": "16K",
-    "message_delay_level": "1s 1s 1s",
+    "message_delay_level": "1s 1s 1s 1h",
+}
+# With these options an append does not fail because the machine is slow.
+PATIENT: dict[str, Any] = {
+    "sync_flush_timeout_ms": MAX_SECONDS * 1000,
+    "page_cache_busy_timeout_ms": MAX_SECONDS * 1000,
 }
 
 
@@ -98,7 +103,7 @@ class Peers:
 
     def open(self, name: str, **options: Any) -> Process:
         process = self.start(name)
-        process.open(**options)
+        process.open(**PATIENT | options)
         return process
 
     def leads(self, process: Process) -> bool:

@@ -16,6 +16,7 @@ import signal
 import socket
 import struct
 import threading
+import zlib
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -28,7 +29,10 @@ from peers import MAX_SECONDS, QUEUE, CallError, Peers
 
 MARKER = "needs-a-later-cairnlog"
 SHARING_BYTE = 2
+# The release speaks the protocols 6 and 7.
 LATER_PROTOCOL = 8
+# The offset of the record of the format in the checkpoint; see docs/internals/formats.md.
+FORMAT_AT = 2160
 OPENINGS: list[dict[str, Any]] = [
     {},
     {"shared": False, "preset": "none"},
@@ -43,7 +47,11 @@ SHARING_COMMANDS = (
     "append -t jobs",
     "append -t jobs --preset jobs",
     "consume -g jobs -t jobs",
+    "work -g jobs -t jobs -- true",
     "cancel jobs key",
+    "pause -g jobs",
+    "resume -g jobs",
+    "jobs -g jobs -t jobs --state ready --delete --yes",
     "retain --max-bytes 1 --yes",
     "serve",
     "groups --group jobs -t jobs --reset-to last",
@@ -54,6 +62,7 @@ EXCLUSIVE_COMMANDS = ("recover", "recover --truncate", "handover")
 READING_COMMANDS = (
     *("cat", "cat -t jobs", "query -t jobs --key key", "topics", "groups", "delays", "verify"),
     *("inspect records", "recover --dry-run", "retain --dry-run", "backup copy"),
+    *("jobs", "jobs -g jobs -t jobs --state ready", "jobs --series"),
 )
 
 
@@ -108,13 +117,43 @@ def test_a_marker_in_the_log_directory_fails_each_opening_and_nothing_changes(
     assert contents(peers.store) == before
 
 
+def format_record(number: int) -> bytes:
+    record = b"CAIRNFMT" + number.to_bytes(4)
+    return record + zlib.crc32(record).to_bytes(4)
+
+
+def recorded_format(store: Path) -> bytes:
+    return (store / "checkpoint").read_bytes()[FORMAT_AT : FORMAT_AT + len(format_record(0))]
+
+
+@pytest.mark.parametrize("ending", ["close", "kill"])
+@pytest.mark.parametrize("number", [4, 5])
+def test_the_release_ignores_the_record_of_the_format_and_erases_it(
+    peers: Peers, number: int, ending: str
+) -> None:
+    write_store(peers, ending)
+    with (peers.store / "checkpoint").open("r+b") as checkpoint:
+        checkpoint.seek(FORMAT_AT)
+        checkpoint.write(format_record(number))
+    old = peers.open("old")
+    old.append("jobs", "of the release")
+    assert old.counts("jobs") == (2, 0, 1, 0)
+    old.close()
+    assert not any(recorded_format(peers.store))
+    assert peers.open("new").counts("jobs") == (2, 0, 1, 0)
+
+
 def test_the_release_ignores_other_signs_of_a_later_format(peers: Peers) -> None:
     write_store(peers)
-    (peers.store / "format").write_text("5\n")
-    settings, checkpoint = peers.store / "config" / "settings.json", peers.store / "checkpoint"
+    for name in ("format", "config/format.json"):
+        (peers.store / name).write_text("5\n")
+    settings = peers.store / "config" / "settings.json"
     settings.write_text(settings.read_text().replace("{", '{"format": "5",', 1))
+    checkpoint = peers.store / "checkpoint"
     checkpoint.write_bytes(checkpoint.read_bytes().replace(b"CAIRNCK5", b"CAIRNCK6"))
-    peers.open("old").append("jobs", "of the release")
+    old = peers.open("old")
+    old.append("jobs", "of the release")
+    assert old.counts("jobs") == (2, 0, 1, 0)
 
 
 def test_the_marker_does_not_keep_a_client_from_changing_settings(peers: Peers) -> None:
@@ -159,7 +198,7 @@ def test_a_leader_with_a_later_protocol_refuses_each_client_and_nothing_changes(
         before, old = contents(peers.store), peers.start("old")
         with lock_bytes(peers.store, 0, 2):
             for options in ({}, {"shared": True, "dedup_window_ms": 12345}):
-                with pytest.raises(CallError, match=r"^STORE_LOCKED.*version 9\.9\.9"):
+                with pytest.raises(CallError, match=r"^STORE_LOCKED.*9\.9\.9.*protocols 6 to 7"):
                     old.open(**options)
             check_refused(peers, SHARING_COMMANDS, "version 9.9.9")
         assert contents(peers.store) == before

@@ -19,6 +19,7 @@ from peers import OTHER, QUEUE, CallError, Peers, Process, until
 from workload import GROUP, JOBS, TICKS
 
 HOUR = 3600
+LEVEL_OF_AN_HOUR = 4
 # In this order, each version is killed and closed three times.
 ENDINGS = ("kill", "kill", "close", "close") * 3
 
@@ -58,18 +59,20 @@ def schedule(process: Process, topic: str) -> list[str]:
     process.append(topic, "replaced", delay=HOUR, debounce_key="document")
     process.append(topic, "by key", delay=HOUR, keys=["key"])
     process.every("1h", topic, "series", key="series")
-    return [append(process, topic, "by id", delay=HOUR), append(process, topic, "ready")]
+    by_id = append(process, topic, "by id", delay=HOUR)
+    with_level = append(process, topic, "with a level", delay_level=LEVEL_OF_AN_HOUR)
+    return [by_id, with_level, append(process, topic, "ready")]
 
 
 def change_schedule(process: Process, topic: str, ids: list[str]) -> None:
     """Finds each job of `schedule`, which a process of the other version has called."""
-    assert process.counts(topic) == (1, 0, 6, 0)
+    assert process.counts(topic) == (1, 0, 7, 0)
     assert process.append(topic, "again", unique_key="unique").repeated
     assert process.append(topic, "again", unique_key="held", unique="until_finished").repeated
     process.append(topic, "debounced", delay=HOUR, debounce_key="document")
     process.every("1h", topic, "series", key="series")
-    assert [process.job_state(topic, job) for job in ids] == ["scheduled", "ready"]
-    assert [process.cancel(topic, key, ready=True) for key in ("key", *ids)] == [1, 1, 1]
+    assert [process.job_state(topic, job) for job in ids] == ["scheduled", "scheduled", "ready"]
+    assert [process.cancel(topic, key, ready=True) for key in ("key", *ids)] == [1, 1, 1, 1]
     assert process.scheduled(topic) == ["debounced", "held", "series", "unique"]
     assert process.cancel(topic, "series") == 1
 
@@ -158,18 +161,73 @@ def test_the_tool_of_the_other_version_joins(peers: Peers, first: str) -> None:
     assert peers.leads(leader)
 
 
-def test_a_leader_of_the_last_release_gets_the_settings_in_its_own_form(
-    peers: Peers, tmp_path: Path
+@each_leader
+def test_the_settings_of_a_command_count_in_a_leader_of_the_other_version(
+    peers: Peers, first: str, tmp_path: Path
 ) -> None:
-    old, new = OTHER
-    leader = peers.open(old, shared=True, segment_size_bytes="1M")
-    peers.open(new, shared=True)
-    assert not (peers.store / "config" / "settings.json").exists(), "that fails on a full disk"
+    leader = peers.open(first, shared=True, segment_size_bytes="1M")
+    leader.append("jobs", "x" * 10_000)
     (tmp_path / "limit.conf").write_text("max_message_size_bytes=1000\n")
     words = ("append", "-t", "jobs", "--conf", str(tmp_path / "limit.conf"))
-    assert peers.tool(new, *words, text="small\n").returncode == 0
+    assert peers.tool(OTHER[first], *words, text="small\n").returncode == 0
     with pytest.raises(CallError, match="TOO_LARGE"):
         leader.append("jobs", "x" * 10_000)
+
+
+@each_leader
+@each_ending
+def test_a_pause_holds_in_the_other_version(peers: Peers, first: str, ending: str) -> None:
+    leader, client = pair(peers, first)
+    for topic in ("mails", "texts"):
+        leader.append(topic, topic)
+    leader.pause("halted")
+    client.pause("senders", "mails")
+
+    leader, client = client, fail_over(peers, leader, client, ending)
+    assert client.run_ready("senders", "texts", 1) == ["texts"]
+    for process in (leader, client):
+        for group in ("halted", "senders"):
+            assert process.backlog(group, "mails").paused
+            assert process.run_ready(group, "mails", 0) == []
+    leader.resume("halted")
+    client.resume("senders", "mails")
+    for group in ("halted", "senders"):
+        assert client.run_ready(group, "mails", 1) == ["mails"]
+
+
+@each_leader
+@each_ending
+def test_the_other_version_relays_no_row_twice(
+    peers: Peers, first: str, ending: str, tmp_path: Path
+) -> None:
+    database = tmp_path / "shop.db"
+    leader, client = pair(peers, first)
+    for process in (leader, client):
+        process.insert_row(database, "orders", process.version)
+    assert leader.relay(database, can_delete=False) == 2
+    assert client.run_ready("orders", "orders", 2) == ["new", "old"]
+
+    leader, client = client, fail_over(peers, leader, client, ending)
+    client.insert_row(database, "orders", "later")
+    assert leader.relay(database) == 0
+    assert client.run_ready("orders", "orders", 1) == ["later"]
+    assert leader.counts("orders") == (0, 0, 0, 0)
+
+
+@each_leader
+@each_ending
+def test_each_retry_reaches_the_worker_of_its_topic(peers: Peers, first: str, ending: str) -> None:
+    leader, client = pair(peers, first)
+    workers = {"mails": leader, "texts": client}
+    for topic, worker in workers.items():
+        worker.append(topic, topic)
+        assert worker.run_ready("senders", topic, 1, "retry_later") == [topic]
+
+    leader, client = client, fail_over(peers, leader, client, ending)
+    # Now each topic has a worker of the other version.
+    workers = {"texts": client, "mails": leader}
+    for topic, worker in workers.items():
+        assert worker.run_ready("senders", topic, 1) == [topic]
 
 
 def has_worked(ledger: Ledger, since: int, names: set[str]) -> bool:

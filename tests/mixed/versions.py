@@ -1,7 +1,8 @@
 """The two versions that share a store in these tests: the last release and this checkout.
 
-The release is built from git, without optimization. Only its Python package and its tool are kept,
-in target/mixed-versions, so that later runs build nothing. Run this file to build them.
+The release is built from git, without optimization and without the feature `cluster`. Only its
+Python package and its tool are kept, in target/mixed-versions, so that later runs build nothing.
+Run this file to build them.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -19,10 +20,10 @@ from pathlib import Path
 from build_outputs import CHECKOUT, built
 from systems import shared_library
 
-COMMIT = "6d55f12f741a6c84f1d9d1962ab63248365b25c5"
+COMMIT = "72ff93a9466e68de3e6991d25520be75f4f3076c"
 KEPT = CHECKOUT / "target" / "mixed-versions" / COMMIT[:7]
-# The release optimizes the engine also for its tests, which takes minutes.
-PROFILE = ("profile.dev.package.cairnlog.opt-level=0", "profile.dev.debug=false")
+# The release optimizes these packages also for its tests, which takes minutes.
+OPTIMIZED = ("cairnlog", "crc32fast", "memchr", "serde_json", "sha2")
 
 
 @dataclass(frozen=True)
@@ -44,7 +45,8 @@ def build_release() -> None:
     if subprocess.run(["git", "cat-file", "-e", COMMIT], cwd=CHECKOUT, check=False).returncode:
         sys.exit(f"commit {COMMIT} is not in this clone; `git fetch --unshallow` brings it")
     work = KEPT.with_name("building")
-    tree, results = work / "tree", work / "results"
+    tree = work / "tree"
+    results = work / "results"
     for directory in (tree, results):
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir(parents=True)
@@ -52,11 +54,13 @@ def build_release() -> None:
     subprocess.run(["tar", "-xf", "-"], input=archive, cwd=tree, check=True)
     command = [os.environ.get("CARGO", "cargo"), "build", "--locked", "--lib", "--bins"]
     command += ["-p", "cairnlog-python", "-p", "cairnlog-cli", f"--target-dir={work / 'target'}"]
-    command += [f"--config={setting}" for setting in PROFILE]
+    command += ["--no-default-features"]
+    command += [f"--config=profile.dev.package.{name}.opt-level=0" for name in OPTIMIZED]
     variables = {"PYO3_BUILD_EXTENSION_MODULE": "1", "PYO3_NO_PYTHON": "1"}
     variables["CARGO_INCREMENTAL"] = "0"
     subprocess.run(command, cwd=tree, env=os.environ | variables, check=True)
-    outputs, package = work / "target" / "debug", results / "python" / "cairnlog"
+    outputs = work / "target" / "debug"
+    package = results / "python" / "cairnlog"
     shutil.copytree(tree / "python" / "cairnlog", package)
     shutil.copy(outputs / shared_library("_native"), package / "_native.abi3.so")
     shutil.copy(outputs / "cairnlog", results)
