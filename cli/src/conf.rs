@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use cairnlog::{Store, StoreOptions};
+use cairnlog::{Status, Store, StoreCheckpoint, StoreOptions};
 
 use crate::failure::Failure;
 use crate::progress;
@@ -22,6 +22,12 @@ pub(crate) fn options_and_other_names(
 ) -> Result<(StoreOptions, Vec<String>), Failure> {
     let (mut options, other_names) = read_all(conf)?;
     options.check_store(store)?;
+    // Some commands read files of a store without opening it, and would misread a later format.
+    if let Err(error) = StoreCheckpoint::read(store)
+        && error.status() == Status::Unsupported
+    {
+        return Err(error.into());
+    }
     progress::of_recovery(&mut options);
     Ok((interruptible(options), other_names))
 }

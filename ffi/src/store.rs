@@ -86,8 +86,9 @@ unsafe impl OpenStruct for cairn_positions {
 /// `options` can be NULL for all defaults. Opening recovers the store after a crash. It can fail
 /// with `CAIRN_STATUS_STORE_LOCKED` (the message names the process that has the store open),
 /// `CAIRN_STATUS_CORRUPTION`, `CAIRN_STATUS_FOREIGN_FILE`, `CAIRN_STATUS_WRONG_FILE_SIZE`,
-/// `CAIRN_STATUS_MISSING_FILE`, `CAIRN_STATUS_STORE_NOT_FOUND` and the statuses from 200 on. If it
-/// fails, it removes the files and directories of a new store again.
+/// `CAIRN_STATUS_MISSING_FILE`, `CAIRN_STATUS_STORE_NOT_FOUND`, `CAIRN_STATUS_UNSUPPORTED` (the
+/// store has the format of a later version) and the statuses from 200 on. If it fails, it removes
+/// the files and directories of a new store again.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_open(

@@ -184,7 +184,8 @@ class ForkedError(StateError):
 
 
 class UnsupportedError(StateError):
-    """A cluster does not have this call or option. Nothing was changed."""
+    """A cluster does not have this call or option, or the store has the format of a later version.
+    Nothing was changed."""
 
 
 class OutcomeUnknownError(StateError):

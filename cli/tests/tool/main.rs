@@ -18,6 +18,7 @@ mod handover_settings;
 mod inspect;
 mod interrupted;
 mod jobs;
+mod later_format;
 mod limits;
 mod missing_parts;
 mod reading;

@@ -2,8 +2,9 @@
 //!
 //! The file has 4096 bytes. The first 40 bytes are RocketMQ's five fields. RocketMQ does not change
 //! the bytes after 2048, so cairnlog keeps blocks of its own there: [`Notes`], their write limit,
-//! [`KnownClock`] and [`LogLocations`]. Each has a checksum.
+//! the number of the store's format, [`KnownClock`] and [`LogLocations`]. Each has a checksum.
 
+mod format;
 mod locations;
 mod set_clock;
 
@@ -23,6 +24,7 @@ use crate::runtime::error::{OrFail, Result};
 use crate::sys::FINDS_HOLES;
 use crate::sys::disk::{Access, Disk, IfExists, OsDisk};
 use crate::types::names::CHECKPOINT_FILE;
+use crate::types::status::Status;
 pub(crate) use locations::{LogDirectory, LogLocations};
 
 const CHECKPOINT_BYTES: usize = 4096;
@@ -35,10 +37,12 @@ const LIMIT_AT: usize = NOTES_AT + NOTES_BYTES;
 const LIMIT_BYTES: usize = 12;
 /// The write limit rises in steps of this size, because each one costs a sync.
 const LIMIT_STEP_BYTES: u64 = 16 << 20;
+const FORMAT_AT: usize = 2160;
 const CLOCK_AT: usize = 2176;
 /// This block has its own sectors, because it changes seldom and the other one every second.
 const LOCATIONS_AT: usize = 2560;
-const _: () = assert!(LIMIT_AT + LIMIT_BYTES <= CLOCK_AT);
+const _: () = assert!(LIMIT_AT + LIMIT_BYTES <= FORMAT_AT);
+const _: () = assert!(FORMAT_AT + format::FORMAT_BYTES <= CLOCK_AT);
 const _: () = assert!(CLOCK_AT + set_clock::CLOCK_BYTES <= LOCATIONS_AT);
 /// The boot id in the notes if the page cache cannot be trusted although the machine was not
 /// restarted. This is so after a failed sync or a close that failed.
@@ -102,6 +106,7 @@ impl StoreCheckpoint {
     /// # Errors
     ///
     /// - [`crate::Status::Io`], [`crate::Status::PermissionDenied`]: the file cannot be read.
+    /// - [`crate::Status::Unsupported`]: the store has the format of a later version.
     pub fn read(store_path: impl AsRef<Path>) -> Result<Option<Self>> {
         Ok(read(&OsDisk, store_path.as_ref())?.map(|found| found.fields))
     }
@@ -243,7 +248,23 @@ impl KeepClock for CheckpointFile {
     }
 }
 
-/// Reads the checkpoint of a store. `None` if there is none, or it is empty or damaged.
+/// Fails if the store has the format of a later version. Call this before reading its settings or
+/// joining its leader.
+pub(crate) fn check_format(store_path: &Path) -> Result<()> {
+    read_if_possible(&OsDisk, store_path).map(drop)
+}
+
+/// Like [`read`], but also returns `None` if the file cannot be read. So it fails only for the
+/// format of a later version.
+pub(crate) fn read_if_possible(disk: &dyn Disk, store_path: &Path) -> Result<Option<Checkpoint>> {
+    match read(disk, store_path) {
+        Err(error) if error.status() != Status::Unsupported => Ok(None),
+        other => other,
+    }
+}
+
+/// Reads the checkpoint of a store. `None` if there is none, or it is empty or damaged. Fails if
+/// the store has the format of a later version.
 pub(crate) fn read(disk: &dyn Disk, store_path: &Path) -> Result<Option<Checkpoint>> {
     let path = store_path.join(CHECKPOINT_FILE);
     let bytes =
@@ -258,6 +279,8 @@ pub(crate) fn read(disk: &dyn Disk, store_path: &Path) -> Result<Option<Checkpoi
         confirm_phy_offset: field(4),
     };
     let block = |at: usize| bytes.get(at..).unwrap_or_default();
+    // This comes first, because a later format may have other notes.
+    format::check(block(FORMAT_AT), store_path)?;
     let mut notes = decode_notes(block(NOTES_AT));
     let is_unused = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
     if notes.is_none()
@@ -354,6 +377,7 @@ fn encode(
     place(NOTES_AT, &covered);
     let crc = u64::from(crc32fast::hash(&covered));
     place(NOTES_AT + covered.len(), &crc.to_be_bytes());
+    place(FORMAT_AT, &format::encode());
     if *clock != KnownClock::default() {
         place(CLOCK_AT, &set_clock::encode(clock));
     }

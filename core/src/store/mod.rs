@@ -34,6 +34,7 @@ use crate::cluster::ClusterHandle;
 use crate::engine::Engine;
 use crate::log::commit_log::recover::RecoveryReport;
 use crate::log::writer::{Caller, Pending};
+use crate::log::checkpoint::check_format;
 use crate::opening::{self, Environment};
 use crate::options::{Preset, StoreOptions};
 use crate::readable::{ReadableStore, StoreReader};
@@ -118,6 +119,7 @@ impl Store {
     ///   that is in a read-only directory.
     /// - [`Status::BrokerUnavailable`]: no name server of the cluster answers.
     /// - [`Status::StoreNotFound`]: there is no store, and `create_if_missing` is off.
+    /// - [`Status::Unsupported`]: the store has the format of a later version. Nothing is changed.
     /// - [`Status::StoreLocked`]: the store is already open, in this process or in another one. To
     ///   read it, use [`Store::open_reader`].
     /// - [`Status::Forked`]: this process was forked while its parent had an exclusive store
@@ -136,6 +138,7 @@ impl Store {
         if Self::is_cluster(path) {
             return Ok(Self { kind: Kind::Cluster(Arc::new(ClusterHandle::open(path, options)?)) });
         }
+        check_format(path)?;
         if options.shared {
             return Self::open_shared(path, options, Environment::of_this_machine());
         }
@@ -161,6 +164,7 @@ impl Store {
         if Self::is_cluster(path) {
             return Self::open(path, options);
         }
+        check_format(path)?;
         let asks_to_share = options.shared || options.preset == Preset::Jobs;
         let opener = if asks_to_share { Opener::Program } else { Opener::Command };
         match SharedHandle::open(path, options, opener, Environment::of_this_machine())? {
@@ -248,10 +252,12 @@ impl Store {
         path: impl AsRef<Path>,
         options: &StoreOptions,
     ) -> Result<StoreOptions> {
-        match Self::is_cluster(&path) {
-            true => ClusterHandle::options_in_effect(path.as_ref(), options),
-            false => shared::options_in_effect(path.as_ref(), options),
+        let path = path.as_ref();
+        if Self::is_cluster(path) {
+            return ClusterHandle::options_in_effect(path, options);
         }
+        check_format(path)?;
+        shared::options_in_effect(path, options)
     }
 
     /// Whether a path is the address of a cluster.
@@ -328,6 +334,7 @@ impl Store {
     ///
     /// - [`Status::InvalidArgument`]: an option is outside its limits.
     /// - [`Status::StoreNotFound`]: there is no store.
+    /// - [`Status::Unsupported`]: the store has the format of a later version.
     /// - [`Status::MissingFile`]: the log that this store had, or a part of it, is not there.
     /// - [`Status::ForeignFile`], [`Status::WrongFileSize`]: the store has a file or directory that
     ///   does not belong there, or a log file has a wrong size.

@@ -114,7 +114,7 @@ pub(crate) fn open_log(
     check_locations(store_path, options)?;
     // Read the checkpoint before the log. A log that grows then has everything that the checkpoint
     // says. Without a readable checkpoint, only the log says where it ends.
-    let known = checkpoint::read(&**disk, store_path).ok().flatten();
+    let known = checkpoint::read_if_possible(&**disk, store_path)?;
     check_owner(&**disk, store_path, known.as_ref())?;
     let known = known.unwrap_or_default();
     let (found, log) = open_found(disk, || find_files(&**disk, store_path, options, &known))?;
@@ -173,6 +173,7 @@ impl LogReader {
     /// - [`Status::ForeignFile`], [`Status::WrongFileSize`]: the store has a file or directory that
     ///   does not belong there, or a log file has a wrong size.
     /// - [`Status::Io`], [`Status::PermissionDenied`]: a file cannot be read.
+    /// - [`Status::Unsupported`]: the store has the format of a later version.
     pub fn open(path: impl AsRef<Path>) -> Result<Self> {
         Self::open_with(path, &StoreOptions::default())
     }
@@ -200,7 +201,7 @@ impl LogReader {
     /// Those of [`LogReader::open`].
     pub fn open_parts(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Vec<Self>> {
         guard::install_if(options.sigbus_guard_enable);
-        let known = checkpoint::read(&OsDisk, path.as_ref()).ok().flatten().unwrap_or_default();
+        let known = checkpoint::read_if_possible(&OsDisk, path.as_ref())?.unwrap_or_default();
         let parts = list_parts(&OsDisk, &paths_of(path.as_ref(), options))?;
         let mut readers = Vec::new();
         for (number, found) in parts.iter().enumerate() {
