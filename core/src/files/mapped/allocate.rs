@@ -24,8 +24,11 @@ use crate::sys::region::PAGE_BYTES;
 use crate::sys::sync::Condvar;
 use crate::types::status::Status;
 
-/// How long an append waits for a file or for space.
+/// How long an append waits for a file or for space, while its process runs.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 60 } else { 5 });
+/// The append waits in steps of this length, and no step counts for more. Otherwise it would fail
+/// after a pause of the whole process, in which the service could not work either.
+const ALLOCATION_STEP: Duration = Duration::from_millis(100);
 /// How long a finished file stays locked in memory, so that its dirty pages can be flushed.
 const UNLOCK_DELAY: Duration = Duration::from_secs(6);
 /// How often the service checks that the current file still exists.
@@ -254,7 +257,7 @@ impl Allocator {
         state: &mut parking_lot::MutexGuard<'_, NextFiles>,
         mut ready: impl FnMut(&mut NextFiles) -> Option<T>,
     ) -> Result<T> {
-        let deadline = Instant::now() + ALLOCATION_TIMEOUT;
+        let mut waited = Duration::ZERO;
         state.failure = None;
         state.waits += 1;
         loop {
@@ -268,11 +271,14 @@ impl Allocator {
                 let what = "the thread that creates log files has ended";
                 return Err(Error::new(Status::NotWriteable, what));
             }
-            self.signal.wakeup();
-            if self.changed.wait_until(state, deadline).timed_out() {
+            if waited >= ALLOCATION_TIMEOUT {
                 let what = "the file system reserved no space for the message within 5 seconds";
                 return Err(Error::new(Status::NotWriteable, what).advise("try again"));
             }
+            self.signal.wakeup();
+            let step_began = Instant::now();
+            self.changed.wait_for(state, ALLOCATION_STEP);
+            waited += step_began.elapsed().min(ALLOCATION_STEP);
         }
     }
 
