@@ -92,6 +92,7 @@ mod backend;
 mod backup;
 #[cfg_attr(not(feature = "cluster"), path = "cluster/absent.rs")]
 mod cluster;
+mod collections;
 mod delivery;
 mod engine;
 mod files;

@@ -4,6 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Map, Value, json};
 
+use crate::collections::{json_fields, json_object};
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_EXPIRES, PROPERTY_OUTBOX_ID};
@@ -72,7 +73,7 @@ pub(crate) fn encode_options(message: &Message<'_>, now_ms: i64, level_ms: i64) 
     }
     let due_ms = message.due.at_ms(now_ms).max(now_ms).saturating_add(level_ms);
     let properties = own_properties(message).into_iter().filter(|it| it.0 != PROPERTY_DELAY);
-    let properties: Map<_, _> = properties.map(|(name, it)| (name.to_owned(), json!(it))).collect();
+    let properties = json_fields(properties.map(|(name, it)| (name.to_owned(), json!(it))));
     let key = match Rule::of_key(message) {
         Some(Rule::Debounce) => "debounce_key",
         Some(_) => "unique_until_finished",
@@ -90,7 +91,7 @@ pub(crate) fn encode_options(message: &Message<'_>, now_ms: i64, level_ms: i64) 
         (key, message.unique_key.map(Value::from)),
     ];
     let given = options.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
-    Ok(Value::Object(given.collect()).to_string())
+    Ok(json_object(given).to_string())
 }
 
 /// A row whose columns are well-formed.

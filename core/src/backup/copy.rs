@@ -1,6 +1,5 @@
 //! Copies the files of a store that another process may write to.
 
-use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io::{self, Read};
@@ -9,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use crate::collections::OrderedMap;
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::{FoundFile, MappedFileQueue};
 use crate::files::state::{CONFIG_DIRECTORY, ConsumerOffsets, MAX_STATE_FILE_BYTES};
@@ -242,7 +242,7 @@ impl Copier<'_> {
 
 /// The files of `config/` by name, with their bytes and the time of their last write. The time is
 /// copied, too, because a store uses the newer one of two files with group offsets.
-pub(super) type StateFiles = BTreeMap<OsString, (Vec<u8>, SystemTime)>;
+pub(super) type StateFiles = OrderedMap<OsString, (Vec<u8>, SystemTime)>;
 
 /// Reads the state files, with the present positions of groups. With older ones, the copy would
 /// have a job that has just failed both as ready and as a retry.
@@ -275,7 +275,7 @@ fn read_settled(directory: &Path) -> Result<StateFiles> {
 const MAX_CONFIG_BYTES: u64 = 8 * MAX_STATE_FILE_BYTES as u64;
 
 fn read_files(directory: &Path) -> io::Result<StateFiles> {
-    let (mut files, mut left_bytes) = (BTreeMap::new(), MAX_CONFIG_BYTES);
+    let (mut files, mut left_bytes) = (OrderedMap::new(), MAX_CONFIG_BYTES);
     if !directory.exists() {
         return Ok(files);
     }

@@ -3,7 +3,6 @@
 //! With POP, a group's offset passes a message when it is delivered. So it does not tell which
 //! messages are running.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +10,7 @@ use serde_json::Value;
 
 use super::client::{Call, Client, Queue, code, now_ms};
 use super::queues::{Queues, SERIES_TOPIC};
+use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::group::{GroupProgress, StartFrom, has_failed_jobs_of};
 use crate::delivery::read::{QueueBatch, ReadRequest, RemoteQueues, TimeBoundary};
 use crate::files::codec::pop::pop_origin;
@@ -72,8 +72,8 @@ impl Offsets {
     }
 
     /// The topics of each group.
-    pub(super) fn groups(&self) -> Result<BTreeMap<String, BTreeSet<String>>> {
-        let mut groups = BTreeMap::<_, BTreeSet<_>>::new();
+    pub(super) fn groups(&self) -> Result<OrderedMap<String, OrderedSet<String>>> {
+        let mut groups = OrderedMap::<_, OrderedSet<_>>::new();
         for broker in self.client.present_brokers()? {
             let all = self.client.call(&broker, &Call::new(Request::GroupOffsets))?;
             let all = all.accepted()?.json()?;

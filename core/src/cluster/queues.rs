@@ -1,6 +1,6 @@
 //! Reads the queues of a cluster, follows them, and searches its key indexes.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::client::{Answer, BrokerLog, Call, Client, Peer, Queue, RETRY_AFTER, Records, code};
 use super::producer::Producer;
+use crate::collections::{OrderedMap, Sort};
 use crate::delivery::read::{QueueBatch, ReadRequest, RemoteQueues, TimeBoundary};
 use crate::files::codec::properties::PROPERTY_UNIQUE_KEY;
 use crate::log::commit_log::{MessageView, check_queue_id, check_topic};
@@ -197,7 +198,7 @@ impl Queues {
                 && (begin_ms..=end_ms).contains(&message.store_timestamp_ms())
                 && (is_unique_key || message.keys().iter().any(|own| own == key))
         });
-        found.sort_by_key(MessageView::physical_offset);
+        found.order_by(MessageView::physical_offset);
         found.dedup_by_key(|message| message.physical_offset());
         Ok(Found { messages: found, is_full, indexed_ms: indexed_ms.filter(|ms| *ms > 0) })
     }
@@ -372,7 +373,7 @@ impl RemoteQueues for Queues {
         let names = names.filter_map(Value::as_str).filter(|topic| !is_of_broker(topic));
         let mut topics: Vec<_> = names.map(str::to_owned).collect();
         topics.extend(self.client.known_topics().into_iter().filter(|it| !is_of_broker(it)));
-        topics.sort_unstable();
+        topics.order();
         topics.dedup();
         Ok(topics)
     }
@@ -429,7 +430,7 @@ impl RemoteQueues for Queues {
         times: (i64, i64),
         max_messages: usize,
     ) -> Result<Vec<MessageView>> {
-        let mut found = BTreeMap::new();
+        let mut found = OrderedMap::new();
         for (index, broker) in self.brokers_of(topic)?.iter().enumerate() {
             let sort_key =
                 |it: &MessageView| (it.store_timestamp_ms(), index, it.physical_offset());

@@ -3,7 +3,6 @@
 //! Such a message is in the key index under the timer's topic. A cancellation is a message there,
 //! too, with the same `UNIQ_KEY`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base64::Engine;
@@ -12,6 +11,7 @@ use base64::prelude::BASE64_URL_SAFE;
 use super::client::{Call, Client, Peer, code, now_ms};
 use super::producer::End;
 use super::queues::{Found, Queues};
+use crate::collections::{OrderedMap, Sort};
 use crate::delivery::delay::{DelayedMessage, DelayedMessages};
 use crate::files::codec::properties::{
     PROPERTY_CANCELS, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_REAL_QUEUE_ID,
@@ -53,7 +53,7 @@ impl Timers<'_> {
         };
         let mut first: Vec<_> = self.waiting(topic, key)?.into_iter().map(listed).collect();
         let count = first.len() as u64;
-        first.sort_by_key(|one| one.deliver_at_ms);
+        first.order_by(|one| one.deliver_at_ms);
         first.truncate(limit);
         Ok(DelayedMessages { count, first })
     }
@@ -101,7 +101,7 @@ impl Timers<'_> {
             found.extend(with_key.into_iter().map(|message| (Arc::clone(&broker), message)));
         }
         // A message that waits for days is appended to the timer's topic several times.
-        let mut waiting = BTreeMap::new();
+        let mut waiting = OrderedMap::new();
         for (broker, message) in found {
             let (unique_key, slot_ms) = (unique_key_of(&message), slot_ms_of(&message));
             if message.property(PROPERTY_REAL_TOPIC).is_none_or(|real| real != topic)
@@ -121,7 +121,7 @@ impl Timers<'_> {
     /// The messages with a key in the timer that are not due. The clock of this machine may be
     /// wrong, so the broker's index tells the time: it has every message that was delivered.
     fn not_due(&self, broker: &Peer, key: &str) -> Result<Vec<MessageView>> {
-        let (mut all, mut end_ms) = (BTreeMap::new(), i64::MAX);
+        let (mut all, mut end_ms) = (OrderedMap::new(), i64::MAX);
         // Goes back in time until the broker has returned all messages with the key.
         loop {
             let Found { mut messages, is_full, indexed_ms } =

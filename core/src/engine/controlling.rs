@@ -2,10 +2,9 @@
 //!
 //! The locks are taken in this order: job table, clock, groups.
 
-use std::collections::BTreeSet;
-
 use super::Engine;
 use crate::backend::Controlling;
+use crate::collections::OrderedSet;
 use crate::delivery::delay::{self, SeriesBy};
 use crate::delivery::group::{Groups, MessageState};
 use crate::files::codec::RecordView;
@@ -103,7 +102,7 @@ impl Engine {
         self.dispatch_appended()?;
         let records = self.writer.jobs()?.with(|table| table.records_with(id))?;
         let Some(record) = records.first().map(MessageView::record) else { return Ok(0) };
-        self.revoke(sender, (Identity::of(&record).topic, id), &BTreeSet::new(), true)
+        self.revoke(sender, (Identity::of(&record).topic, id), &OrderedSet::new(), true)
     }
 
     /// Revokes the jobs with these ids, and those that a key or an id names in the job table.
@@ -111,7 +110,7 @@ impl Engine {
         &self,
         sender: Option<&str>,
         (topic, key): (&str, &str),
-        ids: &BTreeSet<u64>,
+        ids: &OrderedSet<u64>,
         counts_running: bool,
     ) -> Result<u64> {
         let (jobs, end) = (self.writer.jobs()?, self.writer.log.queue().published());
@@ -155,7 +154,7 @@ impl Engine {
     }
 
     /// The ids of the jobs of a topic that have a key. Some of them may be finished.
-    fn ids_with_key(&self, topic: &str, key: &str) -> Result<BTreeSet<u64>> {
+    fn ids_with_key(&self, topic: &str, key: &str) -> Result<OrderedSet<u64>> {
         let has_index = self.dispatching()?.index().is_some();
         if !has_index && check_id(key).is_err() {
             let what = "ready jobs cannot be found by key, because message_index_enable is off";

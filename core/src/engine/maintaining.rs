@@ -1,9 +1,8 @@
 //! Removes old files on request, and makes a slave the master.
 
-use std::collections::BTreeMap;
-
 use super::Engine;
 use crate::backend::{Consuming, Maintaining, check_within};
+use crate::collections::OrderedMap;
 use crate::delivery::read::ReadRequest;
 use crate::opening::StateFiles;
 use crate::options::{Preset, RetentionRule, Role};
@@ -76,8 +75,8 @@ impl Engine {
     /// nothing of a queue in which it has no offset.
     fn first_needed(&self) -> Result<Vec<(String, i32, QueueOffset)>> {
         // The offsets of each topic, by group and queue id.
-        let mut topics: BTreeMap<String, BTreeMap<&str, BTreeMap<i32, QueueOffset>>> =
-            BTreeMap::new();
+        let mut topics: OrderedMap<String, OrderedMap<&str, OrderedMap<i32, QueueOffset>>> =
+            OrderedMap::new();
         for topic in self.readable.topics()?.into_iter().filter(|topic| !is_store_topic(topic)) {
             topics.entry(topic).or_default();
         }

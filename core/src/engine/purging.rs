@@ -4,10 +4,10 @@
 //! and retention know it. If a crash comes in between, consumers still skip them. The same note for
 //! a retry topic revokes the retries and the moved jobs of its group.
 
-use std::collections::BTreeMap;
 use std::iter::once;
 
 use super::Engine;
+use crate::collections::OrderedMap;
 use crate::delivery::group::Groups;
 use crate::log::commit_log::find_at;
 use crate::log::jobs::Revocation;
@@ -34,7 +34,7 @@ const OF_THE_STORE: [&str; 9] = [
 
 impl Engine {
     /// Revokes all jobs of a topic. Returns the queue offset at which each of its queues ended.
-    pub(super) fn purge(&self, topic: &str) -> Result<BTreeMap<i32, u64>> {
+    pub(super) fn purge(&self, topic: &str) -> Result<OrderedMap<i32, u64>> {
         self.check_revocation(topic)?;
         if OF_THE_STORE.iter().any(|beginning| topic.starts_with(beginning)) {
             let what = format!("topic {topic:?} belongs to the store, and cannot be purged");
@@ -61,7 +61,7 @@ impl Engine {
         writer.jobs()?.begin_revocation();
         // Under the append lock, the ends of the queues fit the end of the log.
         let locked = writer.log.lock()?;
-        let mut ends = BTreeMap::from_iter(writer.topics.next_offsets(topic));
+        let mut ends = OrderedMap::from_iter(writer.topics.next_offsets(topic));
         revocation.before = writer.log.queue().published();
         drop(locked);
         ends.retain(|_, end| *end > 0);
@@ -70,7 +70,12 @@ impl Engine {
     }
 
     /// Writes the note of a purge. The caller has the job table.
-    fn write_purge(&self, groups: &Groups, topic: &str, now_ms: i64) -> Result<BTreeMap<i32, u64>> {
+    fn write_purge(
+        &self,
+        groups: &Groups,
+        topic: &str,
+        now_ms: i64,
+    ) -> Result<OrderedMap<i32, u64>> {
         let (writer, mut revocation) = (&self.writer, self.begin_purge(topic)?);
         for group in groups.consumers_of(topic) {
             for searched_topic in once(topic.to_owned()).chain(topics_of_failed(&group)) {

@@ -4,12 +4,12 @@
 //! them before it reads the table. So if a row that it reads has been relayed, the record of that
 //! is after the mark. The store finds the record as long as its log reaches back to the mark.
 
-use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use super::Engine;
 use crate::backend::{OutboxRow, Relayed, Relaying, RowJob, Waiting};
+use crate::collections::OrderedSet;
 use crate::files::codec::properties::PROPERTY_OUTBOX;
 use crate::log::jobs::{OutboxNote, RelayedRow};
 use crate::runtime::error::Result;
@@ -72,14 +72,14 @@ impl Engine {
         outbox: u64,
         mark: Option<u64>,
         jobs: &[(usize, RowJob<'_>)],
-    ) -> Result<(BTreeSet<RowId>, bool)> {
+    ) -> Result<(OrderedSet<RowId>, bool)> {
         let (writer, log) = (&self.writer, self.writer.log.queue());
         let mark = mark.filter(|mark| *mark <= log.published());
         writer.with_jobs(|table, now_ms| {
             if !table.has_outbox(outbox)? {
                 return Err(Relayed::of_another_store());
             }
-            let Some(confirmed) = mark else { return Ok((BTreeSet::new(), false)) };
+            let Some(confirmed) = mark else { return Ok((OrderedSet::new(), false)) };
             if table.unconfirmed_records(outbox)?.first().is_some_and(|first| *first < confirmed) {
                 let note = OutboxNote { outbox, confirmed, rows: Vec::new() };
                 writer.write_outbox_note(&note, now_ms)?;
@@ -95,7 +95,7 @@ impl Engine {
         &self,
         (name, outbox): (&str, u64),
         jobs: &[(usize, RowJob<'_>)],
-        done: &mut BTreeSet<RowId>,
+        done: &mut OrderedSet<RowId>,
         relayed: &mut Relayed,
     ) -> Result<()> {
         let (writer, mut duplicates) = (&self.writer, Vec::new());
@@ -130,10 +130,10 @@ impl Engine {
     fn replaced_rows(
         &self,
         jobs: &[(usize, RowJob<'_>)],
-        done: &BTreeSet<RowId>,
+        done: &OrderedSet<RowId>,
     ) -> Vec<RelayedRow> {
         let (now_ms, mut later, mut replaced) =
-            (self.writer.clock.wall_ms(), BTreeSet::new(), Vec::new());
+            (self.writer.clock.wall_ms(), OrderedSet::new(), Vec::new());
         for (_, job) in jobs.iter().rev().filter(|(_, job)| !done.contains(&job.id)) {
             let Some(key) = job.debounce_key() else { continue };
             let is_due = |message: &Message<'_>| {

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::properties_file::{self, Property};
+use crate::collections::Sort;
 use crate::options::{StoreOptions, nearest_name};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::paths;
@@ -124,7 +125,7 @@ fn read(text: &str, file: Option<&Path>) -> Result<(StoreOptions, Vec<String>)> 
     let last: HashMap<_, _> = properties.iter().map(|it| (it.name.clone(), it.line)).collect();
     properties.retain(|it| last.get(&it.name) == Some(&it.line));
     // This switch comes last, because for a broker it overrides the other one.
-    properties.sort_by_key(|it| it.name == "useABSLock");
+    properties.order_by(|it| it.name == "useABSLock");
     let warn = |line: usize, text: String| match file {
         Some(file) => tracing::warn!("{}: line {line}: {text}", file.display()),
         None => tracing::warn!("line {line}: {text}"),

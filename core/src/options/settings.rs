@@ -1,18 +1,18 @@
 //! The options that a shared store keeps for all its processes, and other options of sharing.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::StoreOptions;
+use crate::collections::{OrderedMap, OrderedSet};
 use crate::runtime::error::Result;
 use crate::runtime::progress::Callback;
 
 /// Names of options, and their values as text.
-pub(crate) type Settings = BTreeMap<String, String>;
+pub(crate) type Settings = OrderedMap<String, String>;
 
 /// The options that were set by name. They do not make options with equal values differ.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Named(BTreeSet<&'static str>);
+pub(crate) struct Named(OrderedSet<&'static str>);
 
 impl Named {
     pub(super) fn add(&mut self, name: &'static str) {

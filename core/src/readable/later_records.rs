@@ -1,9 +1,8 @@
 //! Finds a job whose first record retention has deleted, by a later one: a copy, a delivery, a
 //! retry or a dead letter.
 
-use std::collections::BTreeMap;
-
 use super::{ReadableStore, WrittenBy};
+use crate::collections::{OrderedMap, Sort};
 use crate::delivery::read::KeyKind;
 use crate::files::state::ConsumerOffsets;
 use crate::log::commit_log::{LogReader, MessageView};
@@ -75,14 +74,14 @@ impl ReadableStore {
         for searched_topic in failed_topics.chain([SCHEDULE_TOPIC, TIMER_TOPIC].map(String::from)) {
             later.extend(self.search(Some(&searched_topic), key, (0, i64::MAX), usize::MAX)?);
         }
-        later.sort_by_key(MessageView::physical_offset);
+        later.order_by(MessageView::physical_offset);
         later.retain(|message| {
             let job = Identity::of(&message.record());
             (job.topic == topic && job.group.is_some() && job.id < log_min)
                 && (times.0..=times.1).contains(&message.born_timestamp_ms())
         });
         let id_of = |message: &MessageView| Identity::of(&message.record()).id;
-        let mut jobs: BTreeMap<_, _> = later.into_iter().map(|it| (id_of(&it), it)).collect();
+        let mut jobs: OrderedMap<_, _> = later.into_iter().map(|it| (id_of(&it), it)).collect();
         for message in &found {
             jobs.remove(&id_of(message));
         }

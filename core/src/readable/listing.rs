@@ -1,9 +1,9 @@
 //! Shows jobs, series and workers, from the files alone.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::StoreReader;
+use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::group::backlog::Selection;
 use crate::delivery::group::{JobInfo, JobPage, has_failed_jobs_of};
 use crate::files::state::Topics;
@@ -67,7 +67,7 @@ impl StoreReader {
     /// Those of [`StoreReader::backlog`].
     pub fn workers(&self, group: &str) -> Result<Vec<WorkerInfo>> {
         self.log_now().and(check_group(group))?;
-        let (positions, mut found) = (self.positions()?, BTreeMap::<_, BTreeSet<_>>::new());
+        let (positions, mut found) = (self.positions()?, OrderedMap::<_, OrderedSet<_>>::new());
         for (topic, queue_id, _) in positions.offsets.queues_of(group) {
             for process in positions.offsets.processes(group, &topic, queue_id) {
                 let own = (!has_failed_jobs_of(group, &topic)).then(|| topic.clone());

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 pub(crate) use delayed::listed;
 pub use reader::StoreReader;
 
+use crate::collections::Sort;
 use crate::delivery::filter::Filter;
 use crate::delivery::read::{
     AnyQueues, Follower, KeyKind, QueueBatch, ReadRequest, Reading, RemoteQueues, Search, Source,
@@ -577,7 +578,7 @@ impl ReadableStore {
             _ => Search { store_path: &self.path, topic, key, kind, times, max_messages }
                 .run(reading)?,
         });
-        found.sort_by_key(MessageView::physical_offset);
+        found.order_by(MessageView::physical_offset);
         found.dedup_by_key(|message| message.physical_offset());
         Ok(found.split_off(found.len().saturating_sub(max_messages)))
     }

@@ -5,13 +5,12 @@
 //! slave takes over these positions only when it has the log as far as the master had it then.
 //! Otherwise such messages would be lost with the master.
 
-use std::collections::BTreeMap;
-
 use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::own_log::ask_log;
 use super::parts::{GROUPS_FILE, ReplicationParts};
+use crate::collections::OrderedMap;
 use crate::delivery::delay::take_timer_state;
 use crate::files::state;
 use crate::protocol::remoting::{Request, ask};
@@ -26,7 +25,7 @@ type Answers = Vec<(Request, Vec<u8>)>;
 #[derive(Debug, Default)]
 pub(super) struct Following {
     /// The last answer that was taken over, by the code of its request.
-    taken: Mutex<BTreeMap<i64, Vec<u8>>>,
+    taken: Mutex<OrderedMap<i64, Vec<u8>>>,
     /// The positions that wait for the log, and the end that it must have.
     positions: Mutex<Option<(Answers, u64)>>,
 }

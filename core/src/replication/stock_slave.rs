@@ -12,7 +12,6 @@
 //!    broker that takes messages for the group's retry topic. So this store registers at the name
 //!    server under a name of its own, with only these topics and only for writing.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +19,7 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 
 use super::parts::ReplicationParts;
+use crate::collections::{OrderedMap, OrderedSet, json_fields};
 use crate::delivery::group::{Retry, SentBack};
 use crate::files::state::{self, TopicConfig};
 use crate::protocol::listener::panicked;
@@ -44,7 +44,7 @@ pub(super) struct StockSlave {
     /// The fields with which this store registers.
     registration: Value,
     /// The topics that the slave did not take, such as its own system topics.
-    refused: BTreeSet<String>,
+    refused: OrderedSet<String>,
 }
 
 impl StockSlave {
@@ -91,7 +91,7 @@ impl StockSlave {
         let slave = Peer::connect(address)?;
         let settings = slave.ask(Request::Configuration, &Value::Null, Vec::new())?;
         let settings = String::from_utf8_lossy(&settings);
-        let settings: BTreeMap<_, _> =
+        let settings: OrderedMap<_, _> =
             settings.lines().filter_map(|it| it.split_once('=')).collect();
         let setting = |name| settings.get(name).copied().unwrap_or_default();
         if setting("brokerRole") != "SLAVE" {
@@ -115,7 +115,7 @@ impl StockSlave {
         let (connected, failed): (Vec<_>, Vec<_>) = names.partition(Result::is_ok);
         let usable = if connected.is_empty() { failed } else { connected };
         let name_servers = usable.into_iter().collect::<Result<_>>()?;
-        let connected = Self { slave, name_servers, registration, refused: BTreeSet::new() };
+        let connected = Self { slave, name_servers, registration, refused: OrderedSet::new() };
         // A name server ignores a first registration that has exactly one topic.
         connected.register(&Map::new())?;
         Ok(connected)
@@ -134,7 +134,7 @@ impl StockSlave {
             });
             (name.clone(), topic)
         };
-        self.register(&retry_topics.map(written).collect())?;
+        self.register(&json_fields(retry_topics.map(written)))?;
         let topics = parts.groups()?.topics();
         for topic in topics.names().iter().filter_map(|name| topics.get(name)) {
             let queues = known[&topic.topic]["readQueueNums"].as_i64();

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::RetentionRules;
+use crate::collections::Sort;
 use crate::delivery::group::Groups;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
 use crate::log::writer::Writer;
@@ -202,7 +203,7 @@ fn physical_offset(queue: &ConsumeQueue, index: u64) -> Result<Option<u64>> {
 
 /// The parts of a range that are in none of the gaps.
 fn without(mut rest: Range<u64>, mut gaps: Vec<Range<u64>>) -> Vec<Range<u64>> {
-    gaps.sort_unstable_by_key(|gap| gap.start);
+    gaps.order_by(|gap| gap.start);
     let mut parts = Vec::new();
     for gap in gaps {
         parts.push(rest.start..gap.start.min(rest.end));

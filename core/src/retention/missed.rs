@@ -1,9 +1,9 @@
 //! Warns about messages that were removed before a group had consumed them, and about removed dead
 //! letters.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 
+use crate::collections::OrderedMap;
 use crate::delivery::group::{GroupProgress, Groups};
 use crate::indexes::consume_queue::ConsumeQueues;
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, SYSTEM_GROUP_PREFIX};
@@ -57,7 +57,7 @@ fn warn_of_dead_letters<T>(
         }
     }
     let removed = remove();
-    let mut counts = BTreeMap::<_, u64>::new();
+    let mut counts = OrderedMap::<_, u64>::new();
     for (group, topic, queue_id, next) in before {
         let first = queues.find(topic, queue_id).map_or(0, |queue| queue.range().start);
         *counts.entry(group).or_default() += first.saturating_sub(next);

@@ -12,13 +12,13 @@
 //! dies in between, the next opening finds the copies, and ends their originals. For that,
 //! `config/retention.json` says where the copies of a file begin.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use serde_json::{Value, json};
 
 use super::claims::{Claim, ClaimedQueue, Holder, Queued, first_pin, is_running};
 use super::own_queue::{append_to_own_queue, first_stored_ms, is_copy_in_own_queue};
+use crate::collections::{OrderedMap, Sort};
 use crate::delivery::group::{MessageState, first_id, read_to_move};
 use crate::files::clock::{ClockSteps, HeldClock};
 use crate::files::codec::properties::PROPERTY_MOVED;
@@ -66,7 +66,7 @@ pub(super) struct Move<'a> {
     is_noted: bool,
     queues: Vec<ClaimedQueue>,
     /// The number of messages that have expired, by topic.
-    expired: BTreeMap<String, u64>,
+    expired: OrderedMap<String, u64>,
 }
 
 impl<'a> Move<'a> {
@@ -79,7 +79,7 @@ impl<'a> Move<'a> {
     pub(super) fn copy(&mut self) -> Result<Option<String>> {
         let Queued { writer, groups, .. } = self.queued;
         let mut queues = self.queued.claims_before(self.end)?;
-        queues.sort_by_key(|queue| !is_retry_topic(queue.queue.topic()));
+        queues.order_by(|queue| !is_retry_topic(queue.queue.topic()));
         if let Some(reason) = first_pin(self.queued, &queues, self.end)? {
             return Ok(Some(reason));
         }

@@ -118,7 +118,8 @@ impl ReplicaAcks {
         let mut ends: Vec<u64> = slaves.connected.iter().filter_map(|slave| slave.end).collect();
         self.ready.store(ends.len(), Ordering::Release);
         drop(slaves);
-        ends.sort_unstable_by(|one, other| other.cmp(one));
+        ends.sort_unstable();
+        ends.reverse();
         if let Some(end) = self.needed().checked_sub(1).and_then(|last| ends.get(last)) {
             self.copied.advance(*end);
         }

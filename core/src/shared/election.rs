@@ -265,8 +265,8 @@ pub(super) struct Asking<'a> {
 impl Calls for Asking<'_> {
     fn looked_up<T: for<'a> Wire<'a>>(
         &self,
-        local: &impl Fn(&Service) -> Result<T>,
-        request: &impl Fn(&mut Frame),
+        local: &dyn Fn(&Service) -> Result<T>,
+        request: &dyn Fn(&mut Frame),
     ) -> Result<Outcome<T>> {
         let Self { election, limit } = *self;
         let send = || {

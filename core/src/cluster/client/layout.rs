@@ -4,11 +4,10 @@
 //! key-value table of all name servers, which these keep in a file. The highest version counts, and
 //! a client gives it to each name server that lacks it.
 
-use std::collections::BTreeMap;
-
 use serde_json::{Value, json};
 
 use super::{Call, Client, Peer, now_ms};
+use crate::collections::{OrderedMap, json_object};
 use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
 
@@ -32,7 +31,7 @@ pub(super) struct Share {
 pub(super) struct Layout {
     version: i64,
     /// By the name of their master.
-    pub(super) shares: BTreeMap<String, Share>,
+    pub(super) shares: OrderedMap<String, Share>,
     /// How the topic has grown: a master, and the number of queues that it then had.
     growth: Vec<(String, i32)>,
 }
@@ -70,7 +69,7 @@ impl Layout {
     /// The master and the id of each queue. Later queues come at the end, so that the others keep
     /// their numbers.
     pub(super) fn queues(&self) -> Vec<(&str, i32)> {
-        let (mut queues, mut had) = (Vec::new(), BTreeMap::new());
+        let (mut queues, mut had) = (Vec::new(), OrderedMap::new());
         for (master, count) in &self.growth {
             let first = had.insert(master, *count).unwrap_or(0);
             queues.extend((first..*count).map(|id| (&**master, id)));
@@ -104,7 +103,7 @@ impl Layout {
             });
             (master.clone(), fields)
         };
-        let masters: Value = self.shares.iter().map(share).collect();
+        let masters = json_object(self.shares.iter().map(share));
         json!({ "version": self.version, "masters": masters, "growth": self.growth }).to_string()
     }
 
@@ -120,7 +119,7 @@ impl Layout {
             shares: fields["masters"].as_object()?.iter().map(share).collect::<Option<_>>()?,
             growth: fields["growth"].as_array()?.iter().map(step).collect::<Option<_>>()?,
         };
-        let mut had = BTreeMap::new();
+        let mut had = OrderedMap::new();
         let grows = layout.growth.iter().all(|(it, count)| had.insert(it, *count) < Some(*count));
         let readable = layout.shares.iter().map(|(master, share)| (master, share.readable));
         (grows && readable.filter(|it| it.1 > 0).eq(had)).then_some(layout)

@@ -18,7 +18,7 @@ mod slot;
 mod tls;
 mod topics;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -36,6 +36,7 @@ pub(super) use slot::Slot;
 use tls::Tls;
 
 use super::address::Address;
+use crate::collections::OrderedMap;
 use crate::log::writer::KeyGenerator;
 use crate::options::{FlushMode, StoreOptions};
 use crate::protocol::remoting::Request;
@@ -64,7 +65,7 @@ pub(super) struct Client {
     /// Counts the changes of routes.
     pub(super) routes_changed: Arc<Watermark>,
     name_servers: Vec<Peer>,
-    brokers: RwLock<BTreeMap<String, Arc<Peer>>>,
+    brokers: RwLock<OrderedMap<String, Arc<Peer>>>,
     /// `None` for a topic that was wanted, and does not exist.
     routes: RwLock<HashMap<String, Option<Arc<Route>>>>,
     /// The number of priorities that this client has given to each topic.

@@ -3,12 +3,12 @@
 //! Name servers do not talk to each other, and one that has restarted knows only the brokers that
 //! have registered since. So each request goes to all of them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::Value;
 
 use super::{Answer, Call, Client, Peer, is_unanswered};
+use crate::collections::OrderedMap;
 use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
@@ -55,7 +55,7 @@ impl Client {
         &self,
         listed: impl Iterator<Item = &'v Value>,
     ) -> Vec<Arc<Peer>> {
-        let mut found = BTreeMap::<_, (_, Vec<_>)>::new();
+        let mut found = OrderedMap::<_, (_, Vec<_>)>::new();
         for one in listed {
             let (name, cluster) = (one["brokerName"].as_str(), one["cluster"].as_str());
             if let Some(broker) = name.and_then(|it| self.peer_of(it, cluster.unwrap_or(""))) {

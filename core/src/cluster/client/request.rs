@@ -1,6 +1,5 @@
 //! Requests to brokers and name servers, their signature, and their answers.
 
-use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +10,7 @@ use hmac::{Hmac, Mac};
 use serde_json::{Map, Value, json};
 use sha1::Sha1;
 
+use crate::collections::OrderedMap;
 use crate::files::state::parse_json;
 use crate::options::{Secret, StoreOptions};
 use crate::protocol::remoting::{Command, Request, VERSION};
@@ -42,7 +42,7 @@ pub(in crate::cluster) mod code {
 pub(in crate::cluster) struct Call {
     pub(super) request: Request,
     /// Sorted, as the signature needs them.
-    fields: BTreeMap<&'static str, String>,
+    fields: OrderedMap<&'static str, String>,
     pub(super) body: Vec<u8>,
     /// How long the broker may wait before it answers.
     pub(super) wait: Duration,
@@ -50,7 +50,7 @@ pub(in crate::cluster) struct Call {
 
 impl Call {
     pub(in crate::cluster) fn new(request: Request) -> Self {
-        Self { request, fields: BTreeMap::new(), body: Vec::new(), wait: Duration::ZERO }
+        Self { request, fields: OrderedMap::new(), body: Vec::new(), wait: Duration::ZERO }
     }
 
     pub(in crate::cluster) fn with(mut self, name: &'static str, value: impl ToString) -> Self {
@@ -72,7 +72,7 @@ impl Call {
     }
 
     pub(super) fn header(&self, opaque: i32, keys: Option<&Keys>) -> Value {
-        let mut fields: BTreeMap<_, _> = self.fields.iter().map(|(n, v)| (*n, &**v)).collect();
+        let mut fields: OrderedMap<_, _> = self.fields.iter().map(|(n, v)| (*n, &**v)).collect();
         let signature;
         if let Some(keys) = keys {
             fields.insert("AccessKey", &keys.access);

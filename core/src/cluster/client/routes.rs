@@ -4,7 +4,6 @@
 //! masters that are down. A queue's number is its index in the route. Where the name servers differ
 //! from the layout, the master itself is asked.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
@@ -12,6 +11,7 @@ use serde_json::Value;
 
 use super::layout::{Layout, Share};
 use super::{Call, Client, Peer, code, is_unanswered};
+use crate::collections::OrderedMap;
 use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
 use crate::types::status::Status;
@@ -42,9 +42,9 @@ pub(in crate::cluster) struct Route {
 }
 
 /// What masters have just said about a topic. `None` if one does not have it.
-pub(super) type Reports = BTreeMap<String, Option<Share>>;
+pub(super) type Reports = OrderedMap<String, Option<Share>>;
 /// The share of each master as a name server lists it, and whether the master takes appends.
-type Listed = BTreeMap<String, (Share, bool)>;
+type Listed = OrderedMap<String, (Share, bool)>;
 
 impl Route {
     pub(in crate::cluster) fn queue(&self, number: i32) -> Option<&Queue> {

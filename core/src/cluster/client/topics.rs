@@ -1,6 +1,5 @@
 //! Creates topics and groups on brokers. Settings that an operator has made stay as they are.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -9,6 +8,7 @@ use serde_json::{Value, json};
 use super::layout::{PRIORITIES_FLAG, Share};
 use super::routes::{Reports, settings_of};
 use super::{Call, Client, Peer, Route, code};
+use crate::collections::OrderedSet;
 use crate::files::codec::java_hash;
 use crate::log::commit_log::check_topic;
 use crate::protocol::remoting::Request;
@@ -62,7 +62,7 @@ impl Client {
 
     /// Fails if a new topic could be in several clusters.
     fn check_one_cluster(&self, topic: &str) -> Result<()> {
-        let clusters: BTreeSet<_> = self.brokers().iter().map(|it| it.cluster.clone()).collect();
+        let clusters: OrderedSet<_> = self.brokers().iter().map(|it| it.cluster.clone()).collect();
         if clusters.len() <= 1 {
             return Ok(());
         }

@@ -3,7 +3,6 @@
 //! A renewal replaces the handle of a message. Only this thread uses handles, so an acknowledgement
 //! always has the newest one.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -15,6 +14,7 @@ use super::Session;
 use super::leases::{Ending, Handle, Lease, State};
 use super::sources::LOOK_EVERY;
 use crate::cluster::client::{Answer, Call, Client, RETRY_AFTER, Slot};
+use crate::collections::OrderedMap;
 use crate::delivery::group::{Failure, Reason, TIMED_OUT};
 use crate::protocol::remoting::Request;
 use crate::runtime::service::{Signal, Wake};
@@ -49,7 +49,7 @@ impl Session {
 
     /// Returns false if some must be sent again.
     fn send_ends(&self) -> bool {
-        let (mut acknowledged, mut calls) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let (mut acknowledged, mut calls) = (OrderedMap::<_, Vec<_>>::new(), Vec::new());
         let (mut leases, now) = (self.leases.lock(), Instant::now());
         let (count, mut lapsed) = (leases.ended.len(), Vec::new());
         for (order, id) in &leases.ended {
@@ -107,7 +107,7 @@ impl Session {
 
     /// One request for messages of one broker. It has a set of bits for each queue of each POP.
     fn acknowledgement(&self, ends: &[(u64, Handle)]) -> Call {
-        let mut sets = BTreeMap::<_, Vec<u8>>::new();
+        let mut sets = OrderedMap::<_, Vec<u8>>::new();
         for (_, it) in ends {
             let pop = (
                 &*it.topic,

@@ -1,11 +1,12 @@
 //! The messages that a consumer has taken, until their brokers know what has become of them.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::cluster::client::Peer;
+use crate::collections::OrderedMap;
 use crate::delivery::group::{Failure, Reason, Window};
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Error;
@@ -95,7 +96,7 @@ impl Lease {
 pub(super) struct Leases {
     pub(super) all: HashMap<u64, Lease>,
     /// The leases whose end is not sent yet, in the order in which they ended.
-    pub(super) ended: BTreeMap<u64, u64>,
+    pub(super) ended: OrderedMap<u64, u64>,
     ends: u64,
     /// When a lease must next be renewed, or times out.
     pub(super) next_look: Option<Instant>,

@@ -1,11 +1,11 @@
 //! Where a consumer gets messages, and which of these places to ask next.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::Session;
 use crate::cluster::client::{Call, Peer};
+use crate::collections::OrderedSet;
 use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
 use crate::types::names::retry_topics;
@@ -180,14 +180,14 @@ impl Session {
         let name = |it: &Source| (it.broker.name.clone(), Arc::clone(&it.topic), it.queue_id);
         drop(sources);
         let (wanted, mut is_complete) = (self.wanted_sources()?, true);
-        let names: BTreeSet<_> = wanted.iter().map(name).collect();
+        let names: OrderedSet<_> = wanted.iter().map(name).collect();
         let mut sources = self.sources.lock();
         for it in sources.all.iter_mut().filter(|it| it.source.content == Content::Messages) {
             it.is_wanted = names.contains(&name(&it.source));
         }
-        let mut known: BTreeSet<_> = sources.all.iter().map(|it| name(&it.source)).collect();
+        let mut known: OrderedSet<_> = sources.all.iter().map(|it| name(&it.source)).collect();
         drop(sources);
-        let mut with_group = BTreeSet::new();
+        let mut with_group = OrderedSet::new();
         for source in wanted.into_iter().filter(|it| known.insert(name(it))) {
             if source.broker.is_down() {
                 is_complete = false;

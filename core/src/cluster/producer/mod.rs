@@ -11,7 +11,7 @@ mod router;
 mod sender;
 mod target;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
@@ -30,6 +30,7 @@ use target::Selector;
 pub(super) use target::Target;
 
 use super::client::{Client, Peer, Slot};
+use crate::collections::OrderedMap;
 use crate::log::flush::CompletionSink;
 use crate::runtime::error::{Error, Result};
 use crate::sys::sync::Condvar;
@@ -62,7 +63,7 @@ pub(super) struct Producer {
 struct Unsent {
     bytes: usize,
     /// How many messages of each epoch wait. A wait for the messages so far begins a new epoch.
-    epochs: BTreeMap<u64, usize>,
+    epochs: OrderedMap<u64, usize>,
     epoch: u64,
     is_closed: bool,
 }
@@ -255,7 +256,7 @@ impl Producer {
         let mut waiting = self.waiting.lock();
         waiting.epoch += 1;
         let first_later = waiting.epoch;
-        while waiting.epochs.range(..first_later).next().is_some() {
+        while waiting.epochs.first_key_value().is_some_and(|(epoch, _)| *epoch < first_later) {
             let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
             if left.is_some_and(|left| left.is_zero()) {
                 return false;

@@ -1,7 +1,7 @@
 //! Finds the queues of messages whose callers do not wait, if that needs a request: the topic is
 //! new to this client, or a broker no longer has it. Later messages of the topic wait behind them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -11,6 +11,7 @@ use super::sender::Sender;
 use super::target::Selector;
 use super::{Entry, Producer, not_stored};
 use crate::cluster::client::{Peer, is_unanswered};
+use crate::collections::OrderedMap;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};
 use crate::sys::sync::Condvar;
@@ -18,7 +19,7 @@ use crate::types::status::Status;
 
 pub(super) struct Router {
     /// By topic. The thread leaves a message here while it looks for its queue.
-    topics: Mutex<BTreeMap<String, Unrouted>>,
+    topics: Mutex<OrderedMap<String, Unrouted>>,
     emptied: Condvar,
     signal: Arc<Signal>,
 }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use sha1::{Digest, Sha1};
 
 use crate::cluster::producer::is_of_record;
+use crate::collections::Sort;
 use crate::delivery::delay::{Recurrence, is_own_property};
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
@@ -55,7 +56,7 @@ impl Job {
             properties: message.properties.iter().map(owned).collect(),
             rest,
         };
-        job.properties.sort();
+        job.properties.order();
         let expires_s = rest.expires.map(|time| time.as_secs_f64());
         let numbers = json!([rest.queue_id, rest.flag, rest.priority, expires_s]);
         let fields = json!([schedule, job.tag, job.keys, job.properties, numbers]);

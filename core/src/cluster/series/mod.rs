@@ -7,7 +7,6 @@
 mod job;
 mod table;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,6 +20,7 @@ use super::producer::Producer;
 use super::queues::SERIES_TOPIC;
 use super::timer::Timers;
 use super::warnings::WarningLimit;
+use crate::collections::OrderedMap;
 use crate::delivery::delay::Recurrence;
 use crate::delivery::read::RemoteQueues;
 use crate::files::codec::properties::PROPERTY_EVERY;
@@ -50,9 +50,9 @@ pub(super) struct Series {
 #[derive(Debug, Default)]
 struct State {
     /// By the name of their group.
-    kept: BTreeMap<String, Kept>,
+    kept: OrderedMap<String, Kept>,
     /// The number of consumers of each topic.
-    consumed: BTreeMap<String, usize>,
+    consumed: OrderedMap<String, usize>,
     listed_at: Option<Instant>,
     /// Series from before a handover that are not in the table yet, with their last due time.
     unsaved: Vec<(Job, i64)>,
@@ -203,7 +203,9 @@ impl Series {
     pub(super) fn remove_consumer<'t>(&self, topics: impl Iterator<Item = &'t String>) {
         let State { kept, consumed, .. } = &mut *self.state.lock();
         for topic in topics {
-            consumed.entry(topic.clone()).and_modify(|count| *count -= 1);
+            if let Some(count) = consumed.get_mut(topic) {
+                *count -= 1;
+            }
         }
         consumed.retain(|_, count| *count > 0);
         kept.retain(|_, it| it.is_own || consumed.contains_key(&it.job.topic));

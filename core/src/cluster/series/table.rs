@@ -5,7 +5,6 @@
 //! that counts. The settings of another group list the series of a topic. A broker saves settings
 //! at once, and offsets within seconds.
 
-use std::collections::BTreeMap;
 use std::time::Instant;
 
 use serde_json::{Value, json};
@@ -14,6 +13,7 @@ use super::job::{Job, hash};
 use crate::cluster::client::{Call, Queue, Route, code};
 use crate::cluster::offsets::Offsets;
 use crate::cluster::queues::SERIES_TOPIC;
+use crate::collections::OrderedMap;
 use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
@@ -24,7 +24,7 @@ pub(super) const CANCELLED: u64 = 1;
 const JOB: &str = "job";
 
 /// Texts by name, which a group has in the place of subscriptions.
-type Entries = BTreeMap<String, String>;
+type Entries = OrderedMap<String, String>;
 
 pub(super) struct Table<'o> {
     offsets: &'o Offsets,

@@ -17,6 +17,7 @@ use jiff::tz::TimeZone;
 use self::cron::CronExpression;
 pub use self::zone::check_local_time_zone;
 use self::zone::{UTC, local_zone, zone_named};
+use crate::collections::Sort;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
     PROPERTY_DELIVER_MS, PROPERTY_EVERY, PROPERTY_EXPIRES, PROPERTY_KEYS, PROPERTY_PRIORITY,
@@ -204,8 +205,8 @@ impl Recurrence {
         let given = message.properties.iter();
         let given = given.map(|(name, value)| (name.as_bytes(), value.as_bytes()));
         let mut given: Vec<_> = given.filter(|(name, _)| is_own_property(name)).collect();
-        stored.sort_unstable();
-        given.sort_unstable();
+        stored.order();
+        given.order();
         stored == given
             && record.property(PROPERTY_EVERY).is_some_and(|found| found == self.text)
             && record.body() == message.body

@@ -12,6 +12,7 @@
 
 use super::evaluate::{Form, MatchAt, Node, Order, bounds_ascend};
 use super::lexer::{Kind, Lexer, Token, refusal};
+use crate::collections::Sort;
 use crate::runtime::error::{Error, Result};
 
 /// The deepest nesting of parentheses, signs, NOT and chained operators. It limits the stack that
@@ -255,7 +256,7 @@ impl<'a> Parser<'a> {
             values.push(self.text()?);
         }
         self.expect(Kind::Close, "a comma or )")?;
-        values.sort_unstable();
+        values.order();
         values.dedup();
         Ok(Part { node: Node::In(form, name, values.into()), ..left })
     }

@@ -1,5 +1,6 @@
 //! Tag expressions: `A || B`.
 
+use crate::collections::Sort;
 use crate::files::codec::properties::PROPERTY_TAGS;
 use crate::files::codec::{PropertyIter, java_hash};
 use crate::runtime::error::{Error, Result};
@@ -26,10 +27,10 @@ impl TagSet {
             return Err(Error::new(Status::FilterIllegal, "the tag expression is malformed")
                 .expected("tags separated by ||, or *", "no tag"));
         }
-        tags.sort_unstable();
+        tags.order();
         tags.dedup();
         let mut codes: Vec<i32> = tags.iter().map(|tag| java_hash(tag)).collect();
-        codes.sort_unstable();
+        codes.order();
         Ok(Self { tags: tags.into(), codes: codes.into() })
     }
 

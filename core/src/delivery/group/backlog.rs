@@ -16,7 +16,6 @@ mod moved;
 mod positions;
 mod selection;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -31,6 +30,7 @@ pub(crate) use selection::Selection;
 use super::retry::{
     first_topic, has_failed_jobs_of, is_of_failed_messages, queued_ms, topics_with_jobs,
 };
+use crate::collections::{OrderedMap, OrderedSet};
 use crate::files::codec::properties::{PROPERTY_REAL_TOPIC, PROPERTY_RESULT};
 use crate::files::mapped::MappedFileQueue;
 use crate::files::state::consumer_offsets::check_group;
@@ -64,13 +64,13 @@ pub(crate) struct JobSource<'a> {
 #[derive(Default)]
 struct Timed {
     /// By the topic to which they go.
-    counts: BTreeMap<String, u64>,
+    counts: OrderedMap<String, u64>,
     /// The physical offsets of the retries.
     retries: Vec<u64>,
 }
 
 /// The counts of one group, by topic.
-type Counts = BTreeMap<String, Backlog>;
+type Counts = OrderedMap<String, Backlog>;
 
 impl JobSource<'_> {
     /// Counts the jobs of one group or of all, in one topic or in all. The result is sorted, and
@@ -88,13 +88,13 @@ impl JobSource<'_> {
         // positions and the end of the last catch-up count as ready.
         let topics = group.zip(topic).map(|(group, topic)| topics_with_jobs(group, topic));
         let mut contents = Contents::read(*self, topics)?;
-        self.timed(topic, &BTreeMap::new())?;
+        self.timed(topic, &OrderedMap::new())?;
         let positions = positions()?;
         let groups = positions::read(&positions, &contents, group, topic);
         let timed = self.timed(topic, &groups)?;
         contents.catch_up()?;
 
-        let mut counts = BTreeMap::new();
+        let mut counts = OrderedMap::new();
         for (group, positions) in &groups {
             counts.insert(&**group, self.count_queues(&contents, group, positions)?);
         }
@@ -115,11 +115,11 @@ impl JobSource<'_> {
             rows.extend(counts.into_iter().map(|(topic, counts)| row(Some(group), topic, counts)));
         }
         if group.is_none() {
-            let consumed: BTreeSet<_> = groups.values().flat_map(BTreeMap::keys).collect();
-            let all: BTreeSet<_> = contents.topics().chain(scheduled.keys()).collect();
+            let consumed: OrderedSet<_> = groups.values().flat_map(OrderedMap::keys).collect();
+            let all: OrderedSet<_> = contents.topics().chain(scheduled.keys()).collect();
             let has_jobs = |topic: &str| is_of_program(topic) && !has_results(&contents, topic);
             for topic in all.difference(&consumed).filter(|topic| has_jobs(topic)) {
-                let counts = self.count_topic(&contents, topic, &BTreeMap::new())?;
+                let counts = self.count_topic(&contents, topic, &OrderedMap::new())?;
                 let row = row(None, (*topic).clone(), counts);
                 rows.extend((row.counts.unfinished() > 0).then_some(row));
             }
@@ -132,14 +132,14 @@ impl JobSource<'_> {
     fn timed(
         &self,
         topic: Option<&str>,
-        groups: &BTreeMap<String, GroupPositions>,
+        groups: &OrderedMap<String, GroupPositions>,
     ) -> Result<Timed> {
         if !self.jobs.may_have_jobs() {
             return Ok(Timed::default());
         }
         self.jobs.with(|table| {
             let topics = &table.summary.topics;
-            let (mut timed, mut numbers, mut count) = (Timed::default(), BTreeSet::new(), 0);
+            let (mut timed, mut numbers, mut count) = (Timed::default(), OrderedSet::new(), 0);
             for (name, jobs) in topics.all() {
                 match group_of_retries(name) {
                     Some(group) if groups.contains_key(group) => {
@@ -211,7 +211,7 @@ impl JobSource<'_> {
         &self,
         contents: &Contents<'_>,
         topic: &str,
-        queues: &BTreeMap<i32, Consumed>,
+        queues: &OrderedMap<i32, Consumed>,
     ) -> Result<Backlog> {
         let length = |ranges: &[Range<u64>]| ranges.iter().map(|it| it.end - it.start).sum::<u64>();
         let mut counts = Backlog::default();
@@ -238,8 +238,8 @@ impl JobSource<'_> {
     fn count_scheduled(
         &self,
         timed: Timed,
-        groups: &mut BTreeMap<&str, Counts>,
-    ) -> Result<BTreeMap<String, u64>> {
+        groups: &mut OrderedMap<&str, Counts>,
+    ) -> Result<OrderedMap<String, u64>> {
         let Timed { counts: mut scheduled, retries } = timed;
         // A record that cannot be read is never delivered.
         let retries = retries.into_iter().filter_map(|offset| find_at(self.log, offset)).map(Ok);

@@ -4,11 +4,10 @@
 //! its topic is purged. Retention can move it to the end of its queue at any time: it appends a
 //! copy, and marks the original as done.
 
-use std::collections::BTreeSet;
-
 use super::backlog::{Contents, JobSource, MAX_COUNTS, Positions, without};
 use super::retry::{Retry, first_id, first_topic};
 use super::{Groups, MessageState};
+use crate::collections::OrderedSet;
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{MessageView, read_at};
 use crate::log::jobs::{Identity, JobProperties};
@@ -111,7 +110,7 @@ impl<'a> DeadLetters<'a> {
     /// Retries dead letters, and returns their number. One whose unique key an unfinished job has
     /// stays.
     pub(crate) fn retry(&self, groups: &Groups, writer: &Writer, which: Which<'_>) -> Result<u64> {
-        let (jobs, mut staying) = (self.source.jobs, BTreeSet::new());
+        let (jobs, mut staying) = (self.source.jobs, OrderedSet::new());
         let count = self.remove(groups, which, |letter| {
             let record = letter.record();
             if !JobProperties::of(&record).is_exclusive() {
@@ -198,7 +197,7 @@ impl<'a> DeadLetters<'a> {
     }
 
     fn matcher(&self, which: Which<'_>) -> Result<impl Fn(&MessageView) -> bool> {
-        let mut job_ids = BTreeSet::new();
+        let mut job_ids = OrderedSet::new();
         if let Which::Id(id) = which {
             check_id(id)?;
             let records = self.source.jobs.with(|table| table.records_with(id))?;

@@ -1,6 +1,5 @@
 //! The messages that consumers get.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
@@ -12,6 +11,7 @@ use super::errors::{MAX_ERROR_BYTES, Reason};
 use super::options::MAX_PAUSE_MS;
 use super::retry::{first_id, first_topic, is_copy_of_delivered};
 use super::state::{Address, QueueKey};
+use crate::collections::OrderedMap;
 use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;
 use crate::runtime::error::{Error, Result};
@@ -51,7 +51,7 @@ pub(super) struct Way {
 #[derive(Debug)]
 struct Watch {
     /// The timeouts that the program has changed, by queue offset. `None` if the attempt is over.
-    changed: Mutex<BTreeMap<u64, Option<Instant>>>,
+    changed: Mutex<OrderedMap<u64, Option<Instant>>>,
     watcher: Arc<Signal>,
 }
 
@@ -255,7 +255,7 @@ pub(crate) struct Receiver {
     group: Arc<str>,
     consumer: Weak<dyn DeliveryOwner>,
     /// Why messages fail. They are here, so that a message without an error costs nothing more.
-    reasons: Mutex<BTreeMap<PhysicalOffset, Reason>>,
+    reasons: Mutex<OrderedMap<PhysicalOffset, Reason>>,
 }
 
 impl Receiver {

@@ -1,6 +1,6 @@
 //! The groups of an open store, and the files with their offsets.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -15,6 +15,7 @@ use super::pauses::Pauses;
 use super::position::{MemberId, Position};
 use super::rate::both_times;
 use super::state::{GroupState, Joining, Moved, QueueKey};
+use crate::collections::OrderedMap;
 use crate::delivery::filter::Filter;
 use crate::delivery::read::{Reading, TimeBoundary};
 use crate::files::codec::pop::pop_retry_topics;
@@ -451,7 +452,7 @@ impl Groups {
 
     /// The queues of a topic. Their ranges include messages that are not dispatched yet.
     pub(crate) fn ranges_of(&self, writer: &Writer, topic: &str) -> Vec<(i32, Range<QueueOffset>)> {
-        let mut ranges: BTreeMap<_, _> = self.queues.ranges_of(topic).into_iter().collect();
+        let mut ranges: OrderedMap<_, _> = self.queues.ranges_of(topic).into_iter().collect();
         for (queue_id, next) in writer.topics.next_offsets(topic) {
             if next > 0 {
                 let range = ranges.entry(queue_id).or_default();

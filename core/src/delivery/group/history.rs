@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::collections::b_tree_of;
 use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_REAL_TOPIC};
 use crate::files::codec::record::sys_flag::TRANSACTION_TYPE;
 use crate::log::commit_log::MessageView;
@@ -105,7 +106,7 @@ impl History {
             let crashes = Crashes { count: saved_count(word), is_timeout: word & IS_TIMEOUT != 0 };
             (offset, Mark { crashes, is_orphan: word & IS_RUNNING != 0 })
         };
-        Self { marks: saved.map(mark).collect(), resumed: delivered, delivered }
+        Self { marks: b_tree_of(saved.map(mark)), resumed: delivered, delivered }
     }
 
     /// The messages with crashes, and those that are `running` in consumers which count crashes.

@@ -88,7 +88,7 @@ impl LocalConsumer {
             .then(|| CrashLimit { max: options.max_crashes, process: groups.process(session) });
         let untracked_before = groups.offsets.untracked_before(group);
         let joining = Joining {
-            topics: options.subscriptions.clone(),
+            topics: options.subscriptions.clone().into_iter().collect(),
             order: options.order,
             max_in_hand: options.max_in_hand,
             max_in_flight: options.max_in_flight,

@@ -172,7 +172,7 @@ impl World {
     ) -> MemberId {
         let filter = Filter::tags(WISHES[wish]).unwrap();
         let wants = Joining {
-            topics: BTreeMap::from([(TOPIC.to_owned(), filter)]),
+            topics: [(TOPIC.to_owned(), filter)].into(),
             order,
             max_in_hand: MAX_IN_HAND,
             max_in_flight: if is_limited { MAX_IN_FLIGHT } else { 0 },

@@ -1,10 +1,11 @@
 //! The options of a consumer in one table, with the default, unit and limits of each.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
 use super::rate::Rate;
+use crate::collections::OrderedSet;
 use crate::delivery::filter::Filter;
 use crate::log::commit_log::check_topic;
 use crate::options::OptionInfo;
@@ -87,7 +88,7 @@ macro_rules! consumer_options {
                 pub $field: $type,
             )+
             /// The options that were set by name.
-            pub(crate) named: BTreeSet<&'static str>,
+            pub(crate) named: OrderedSet<&'static str>,
         }
 
         impl Default for ConsumerOptions {

@@ -9,13 +9,13 @@
 //! delayed messages. It appends the messages to the retry topic at once, and acknowledges them. So
 //! a broker that opens the store later does not deliver them again.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 
 use super::Groups;
 use super::retry::Retry;
+use crate::collections::{OrderedMap, OrderedSet};
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::pop_retry_topics;
 use crate::files::codec::properties::PROPERTY_REAL_QUEUE_ID;
@@ -55,7 +55,7 @@ type Name = (String, String, i32, u64, i64);
 /// The messages that a consumer took at once, without those that it acknowledged.
 #[derive(Debug)]
 struct Checkpoint {
-    left: BTreeSet<u64>,
+    left: OrderedSet<u64>,
     /// The group gets messages from this queue offset on in any case. A broker that was killed may
     /// not have stored how far it was.
     next: u64,
@@ -69,7 +69,7 @@ struct Checkpoint {
 /// The messages that POP consumers had not yet acknowledged.
 #[derive(Debug, Default)]
 pub(crate) struct Popped {
-    checkpoints: BTreeMap<Name, Checkpoint>,
+    checkpoints: OrderedMap<Name, Checkpoint>,
     /// The topics with checkpoints from which nothing waits in the timer.
     complete: Vec<String>,
 }
@@ -160,7 +160,9 @@ impl Popped {
 
     /// The number of messages of each group.
     pub(crate) fn counts(&self) -> impl Iterator<Item = (&str, u64)> {
-        let count = |checkpoint: &Checkpoint| checkpoint.left.range(..checkpoint.next).count();
+        let count = |checkpoint: &Checkpoint| {
+            checkpoint.left.iter().take_while(|offset| **offset < checkpoint.next).count()
+        };
         self.checkpoints.iter().map(move |(name, checkpoint)| (&*name.0, count(checkpoint) as u64))
     }
 

@@ -24,6 +24,7 @@ pub(crate) use self::attempts::Attempts;
 use super::by_offset::ByOffset;
 use super::history::{Cause, Crashes, History};
 use super::isolation::Admission;
+use crate::collections::{OrderedMap, OrderedSet, b_tree_of};
 use crate::files::state::consumer_offsets::Ahead;
 use crate::files::state::{Counts, LivePosition, Return};
 use crate::types::jobs::JobError;
@@ -51,7 +52,7 @@ pub(super) struct Position {
     /// See [`Ahead::recent`].
     recent: Vec<(u64, i32)>,
     /// For each interest, a queue offset before which no message waits for it.
-    looked: BTreeMap<InterestId, u64>,
+    looked: OrderedMap<InterestId, u64>,
     /// The queue offset at which the group began, or that the program set. All messages before it
     /// count as done.
     stored: u64,
@@ -175,7 +176,7 @@ impl Position {
 
     /// Resumes where an earlier member stopped.
     pub(super) fn resume(next: u64, ahead: &Ahead, live: Option<LivePosition>) -> Self {
-        let attempts = ahead.attempts.iter().copied().filter(|(_, count)| *count > 0).collect();
+        let attempts = b_tree_of(ahead.attempts.iter().copied().filter(|(_, count)| *count > 0));
         let mut position = Self { live, attempts, ..Self::new(next) };
         for (start, end) in &ahead.done {
             if *start > position.next {
@@ -363,7 +364,7 @@ impl Position {
     }
 
     /// Shows other processes who consumes the queue.
-    pub(super) fn save_processes(&self, processes: &BTreeSet<u32>) {
+    pub(super) fn save_processes(&self, processes: &OrderedSet<u32>) {
         if let Some(live) = &self.live {
             live.store_processes(processes);
         }

@@ -1,9 +1,9 @@
 //! How far consumer groups have consumed their queues.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::groups::GroupProgress;
+use crate::collections::{OrderedMap, OrderedSet};
 use crate::files::state::ConsumerOffsets;
 use crate::types::names::{RETRY_TOPIC_PREFIX, retry_topics};
 use crate::types::offset::QueueOffset;
@@ -26,17 +26,17 @@ impl ConsumerOffsets {
         mut queues: impl FnMut(&str) -> Result<Vec<(i32, Range<QueueOffset>)>, E>,
     ) -> Result<Vec<GroupProgress>, E> {
         let retry_topic = format!("{RETRY_TOPIC_PREFIX}{group}");
-        let mut committed: BTreeMap<String, BTreeMap<i32, QueueOffset>> = BTreeMap::new();
+        let mut committed: OrderedMap<String, OrderedMap<i32, QueueOffset>> = OrderedMap::new();
         for (topic, queue_id, offset) in self.queues_of(group) {
             committed.entry(topic).or_default().insert(queue_id, offset);
         }
-        let mut begun: BTreeSet<String> = self.begun(group).into_iter().collect();
+        let mut begun: OrderedSet<String> = self.begun(group).into_iter().collect();
         begun.extend(retry_topics(group));
-        let topics: BTreeSet<_> = committed.keys().chain(&begun).cloned().collect();
+        let topics: OrderedSet<_> = committed.keys().chain(&begun).cloned().collect();
         let mut progress = Vec::new();
         for topic in topics {
             let committed = committed.remove(&topic).unwrap_or_default();
-            let mut ranges: BTreeMap<_, _> = queues(&topic)?.into_iter().collect();
+            let mut ranges: OrderedMap<_, _> = queues(&topic)?.into_iter().collect();
             ranges.retain(|queue_id, _| begun.contains(&topic) || committed.contains_key(queue_id));
             for queue_id in committed.keys() {
                 ranges.entry(*queue_id).or_default();

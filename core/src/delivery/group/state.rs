@@ -20,7 +20,7 @@ mod steering;
 mod turn;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::thread::ThreadId;
@@ -39,6 +39,7 @@ use super::limits::Limits;
 use super::options::ConsumeOrder;
 use super::position::{Holder, InterestId, MemberId, Position};
 use super::rate::Rate;
+use crate::collections::{OrderedMap, OrderedSet, Sort};
 use crate::delivery::filter::Filter;
 use crate::files::state::RetryQueue;
 use crate::files::state::consumer_offsets::{Ahead, Paused};
@@ -61,7 +62,7 @@ pub(super) type QueueKey = (String, i32);
 /// What a member tells the group when it joins.
 #[derive(Debug, Clone)]
 pub(super) struct Joining {
-    pub(super) topics: BTreeMap<String, Filter>,
+    pub(super) topics: OrderedMap<String, Filter>,
     pub(super) order: ConsumeOrder,
     pub(super) max_in_hand: usize,
     pub(super) max_in_flight: usize,
@@ -83,9 +84,9 @@ pub(super) struct Joining {
 #[derive(Debug)]
 struct Member {
     wants: Joining,
-    interests: BTreeMap<String, InterestId>,
+    interests: OrderedMap<String, InterestId>,
     /// Its queues by priority, the highest one first.
-    levels: BTreeMap<Reverse<i32>, Level>,
+    levels: OrderedMap<Reverse<i32>, Level>,
     limits: Option<Limits>,
     activity: Activity,
     /// Since when it has got nothing from a queue, because it has too many unacknowledged messages.
@@ -178,18 +179,18 @@ impl Queue {
 /// A member that left, for which messages still wait.
 #[derive(Debug)]
 struct Former {
-    interests: BTreeMap<String, InterestId>,
-    topics: BTreeMap<String, Filter>,
+    interests: OrderedMap<String, InterestId>,
+    topics: OrderedMap<String, Filter>,
     until: Instant,
 }
 
 /// The members of a group and their queues.
 #[derive(Debug, Default)]
 pub(super) struct GroupState {
-    members: BTreeMap<MemberId, Member>,
+    members: OrderedMap<MemberId, Member>,
     former: Vec<Former>,
     /// For each topic, the filters whose messages wait, however long no member has them.
-    filters: BTreeMap<String, Vec<Filter>>,
+    filters: OrderedMap<String, Vec<Filter>>,
     /// The topics of which the log has said that jobs wait for such a filter.
     unattended: HashSet<String>,
     paused: Paused,
@@ -197,7 +198,7 @@ pub(super) struct GroupState {
     /// The filters of all members so far, as text. The index of a text is its [`InterestId`].
     interests: Vec<String>,
     queues: Vec<Queue>,
-    queue_indexes: BTreeMap<QueueKey, usize>,
+    queue_indexes: OrderedMap<QueueKey, usize>,
     /// The topics that the group has begun to consume.
     begun: HashSet<String>,
     /// Those of them with priorities.
@@ -248,7 +249,7 @@ impl GroupState {
         };
         let interests = wants.topics.iter().map(interest).collect();
         self.former.retain(|former| former.interests != interests);
-        let (levels, full_since, refusal) = (BTreeMap::new(), None, None);
+        let (levels, full_since, refusal) = (OrderedMap::new(), None, None);
         let limits = Limits::new(wants.max_in_flight, wants.max_per_second);
         let (activity, is_told) = (Activity::new(wants.stall_timeout, now), false);
         let member =
@@ -314,7 +315,7 @@ impl GroupState {
         topics: impl Iterator<Item = &'t String>,
         now: Instant,
     ) {
-        let topics: BTreeMap<_, _> = topics.map(|topic| (topic.clone(), Filter::all())).collect();
+        let topics: OrderedMap<_, _> = topics.map(|topic| (topic.clone(), Filter::all())).collect();
         let interests = topics.keys().map(|topic| (topic.clone(), OTHERS)).collect();
         self.former.push(Former { interests, topics, until: now + REPLACEMENT });
     }
@@ -332,7 +333,7 @@ impl GroupState {
     pub(super) fn topics(&self) -> Vec<String> {
         let of = |member: &Member| member.wants.topics.keys().cloned().collect::<Vec<_>>();
         let mut topics: Vec<_> = self.members.values().flat_map(of).collect();
-        topics.sort_unstable();
+        topics.order();
         topics.dedup();
         topics
     }
@@ -386,7 +387,7 @@ impl GroupState {
     /// Divides the queues among the members.
     pub(super) fn assign(&mut self) {
         let linked = self.link_moved();
-        let mut by_topic: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        let mut by_topic: OrderedMap<&str, Vec<usize>> = OrderedMap::new();
         for (key, queue_index) in &self.queue_indexes {
             by_topic.entry(&key.0).or_default().push(*queue_index);
         }
@@ -394,7 +395,7 @@ impl GroupState {
             member.levels.values_mut().for_each(|level| level.queue_indexes.clear());
         }
         for (topic, queues) in by_topic {
-            let mut readers: BTreeMap<InterestId, Vec<MemberId>> = BTreeMap::new();
+            let mut readers: OrderedMap<InterestId, Vec<MemberId>> = OrderedMap::new();
             for (id, member) in &self.members {
                 if let Some(interest) = member.interests.get(topic) {
                     readers.entry(*interest).or_default().push(*id);
@@ -408,7 +409,7 @@ impl GroupState {
             // Messages of a retry topic keep their priorities.
             let is_ranked =
                 self.ranked.contains(topic) || is_retry_topic(topic) && !self.ranked.is_empty();
-            let mut processes: BTreeMap<usize, BTreeSet<u32>> = BTreeMap::new();
+            let mut processes: OrderedMap<usize, OrderedSet<u32>> = OrderedMap::new();
             for readers in readers.values() {
                 let readers = self.without_stalled(readers);
                 for (position, id) in readers.iter().enumerate() {
@@ -447,8 +448,8 @@ impl GroupState {
                 }
             }
         }
-        let mut orders = self.members.values().map(|member| member.wants.order);
-        self.is_orderly = orders.any(|order| order == ConsumeOrder::Orderly);
+        self.is_orderly =
+            self.members.values().any(|member| member.wants.order == ConsumeOrder::Orderly);
         self.choose_limits();
         self.note_move();
         self.generation += 1;
@@ -462,7 +463,7 @@ impl GroupState {
     /// The queues of a member.
     pub(super) fn assigned(&self, member: MemberId) -> Vec<QueueKey> {
         let mut keys: Vec<_> = self.queues_of(member).map(|queue| (*queue.key).clone()).collect();
-        keys.sort_unstable();
+        keys.order();
         keys
     }
 

@@ -5,6 +5,7 @@ use std::time::Instant;
 use super::groups::{Active, Groups};
 use super::retry::first_id;
 use super::state::QueueKey;
+use crate::collections::Sort;
 use crate::files::mapped::MappedFileQueue;
 use crate::log::commit_log::{MessageView, find_at};
 use crate::runtime::error::{Error, Result};
@@ -54,7 +55,7 @@ impl Groups {
         for group in self.active.lock().values().filter(|group| &*group.name == name) {
             members.extend(group.state.lock().list_members());
         }
-        members.sort_by_key(|(process, ..)| *process);
+        members.order_by(|(process, ..)| *process);
         // A message that cannot be read has just been finished or moved.
         let id_of = |((topic, queue_id), offset): (QueueKey, u64)| {
             Some(first_id(&topic, &self.message_at(log, (&topic, queue_id), offset)?))

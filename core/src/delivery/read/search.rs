@@ -4,12 +4,12 @@
 //! The index lacks the newest messages while the store is in use, after a crash, and after the
 //! store was open without an index. It lacks more if its files were removed or damaged.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
 use super::Reading;
 use super::key::{KeyKind, has_key};
+use crate::collections::OrderedMap;
 use crate::delivery::dispatch::index_start;
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
@@ -40,7 +40,7 @@ impl Search<'_> {
         let notes =
             checkpoint::read(reading.log.disk(), self.store_path)?.and_then(|known| known.notes);
         let now_ms = reading.clock.wall_ms();
-        let mut found = BTreeMap::new();
+        let mut found = OrderedMap::new();
         // The index finds a key only together with its topic. So search all topics that have
         // queues.
         let topics = match self.topic {
@@ -77,7 +77,7 @@ impl Search<'_> {
         &self,
         reading: &Reading,
         range: Range<u64>,
-        found: &mut BTreeMap<u64, MessageView>,
+        found: &mut OrderedMap<u64, MessageView>,
     ) -> Result<()> {
         let (log, now_ms) = (&reading.log, reading.clock.wall_ms());
         let mut walk = Walk::new(log, range.start, CrcCheck::Skip);

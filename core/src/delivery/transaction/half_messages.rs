@@ -11,6 +11,7 @@ use std::sync::Weak;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::Transactions;
+use crate::collections::OrderedMap;
 use crate::delivery::group::Groups;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
@@ -244,11 +245,11 @@ impl Transactions {
         queues: &ConsumeQueues,
         groups: &Groups,
     ) -> Result<Vec<FoundOpen>> {
-        let mut halves = BTreeMap::new();
+        let mut halves = OrderedMap::new();
         // RocketMQ also appends half messages again without a check. A producer then ends the queue
         // offset that it knows, and with it the copies.
-        let mut copies = BTreeMap::new();
-        let mut beginnings = BTreeMap::new();
+        let mut copies = OrderedMap::new();
+        let mut beginnings = OrderedMap::new();
         for_each_message(log, queues, groups, HALF_TOPIC, |index, message| {
             let prepared = message.property(PROPERTY_TRANSACTION_PREPARED_QUEUE_OFFSET);
             if let Some(prepared) = prepared.and_then(|prepared| prepared.parse::<u64>().ok()) {
@@ -292,7 +293,7 @@ impl Transactions {
 
 /// Joins all copies of a half message into one transaction. The newest open copy counts.
 fn join_copies(halves: impl Iterator<Item = Found>) -> Vec<FoundOpen> {
-    let mut transactions: BTreeMap<u64, Vec<Found>> = BTreeMap::new();
+    let mut transactions: OrderedMap<u64, Vec<Found>> = OrderedMap::new();
     // A first copy that has ended is not needed, because all later copies contain its offset.
     for half in halves.filter(|half| !half.ended || half.begun < half.offset) {
         transactions.entry(half.begun).or_default().push(half);

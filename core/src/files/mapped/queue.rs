@@ -10,6 +10,7 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::mapped_file::{MappedFile, Pin};
 use super::staging::StagingBuffer;
+use crate::collections::Sort;
 use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::watermark::Watermark;
@@ -34,7 +35,7 @@ pub(crate) struct QueuePaths {
 
 impl QueuePaths {
     pub(crate) fn new(mut writable: Vec<PathBuf>, read_only: Vec<PathBuf>) -> Self {
-        writable.sort();
+        writable.order();
         writable.dedup();
         Self { writable, read_only }
     }
@@ -105,7 +106,7 @@ fn list_all(disk: &dyn Disk, paths: &QueuePaths) -> Result<Vec<FoundFile>> {
             files.push(FoundFile { path, start, size_bytes: entry.size_bytes, access });
         }
     }
-    files.sort_by_key(|file| file.start);
+    files.order_by(|file| file.start);
     if files.last().is_some_and(|last| last.size_bytes == 0) {
         files.pop();
     }

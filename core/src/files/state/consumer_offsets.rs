@@ -4,7 +4,6 @@ mod ahead;
 mod paused;
 mod subscriptions;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -16,6 +15,7 @@ pub(crate) use self::paused::Paused;
 use self::subscriptions::Subscriptions;
 use super::live::{Left, LivePosition, LivePositions, Return};
 use super::{Content, LOG_END, NOTES, State, file_functions, json};
+use crate::collections::{OrderedMap, OrderedSet, Sort, json_object};
 use crate::files::codec::is_name;
 use crate::runtime::error::{Error, Result};
 use crate::sys::disk::Disk;
@@ -68,21 +68,21 @@ pub struct ConsumerOffsets(State<OffsetTable>);
 /// The offsets by `topic@group`, then by queue.
 #[derive(Debug, Clone, Default)]
 pub(super) struct OffsetTable {
-    offsets: BTreeMap<String, BTreeMap<i32, i64>>,
+    offsets: OrderedMap<String, OrderedMap<i32, i64>>,
     /// Whether the file has a separate table for groups of light queues.
     has_light_table: bool,
     log_end: Option<u64>,
     /// The topics that each group has begun to consume.
-    begun: BTreeMap<String, BTreeSet<String>>,
+    begun: OrderedMap<String, OrderedSet<String>>,
     /// The groups whose consumers had different filters for a topic.
-    mixed: BTreeSet<String>,
+    mixed: OrderedSet<String>,
     subscriptions: Subscriptions,
-    paused: BTreeMap<String, BTreeSet<String>>,
+    paused: OrderedMap<String, OrderedSet<String>>,
     /// See [`ConsumerOffsets::untracked_before`].
-    untracked: BTreeMap<String, u64>,
+    untracked: OrderedMap<String, u64>,
     ahead: AheadTable,
     /// The processes that consumed each queue when this was read. They are not saved.
-    processes: BTreeMap<(String, i32), Vec<u32>>,
+    processes: OrderedMap<(String, i32), Vec<u32>>,
     /// What a killed process was appending, by key and queue. This is not saved either.
     returns: Vec<(String, i32, Return)>,
 }
@@ -126,7 +126,7 @@ impl Content for OffsetTable {
 
     fn decode(fields: &mut Map<String, Value>) -> std::result::Result<Self, String> {
         fields.remove(GROUP_TOPIC_MAP);
-        let mut offsets = BTreeMap::new();
+        let mut offsets = OrderedMap::new();
         for (key, queues) in json::take_object(fields, OFFSET_TABLE)? {
             let name = format!("{OFFSET_TABLE}.{key}");
             let queues = json::offsets(&name, json::object(&name, queues)?)?;
@@ -135,7 +135,7 @@ impl Content for OffsetTable {
         let has_light_table = fields.contains_key(LIGHT_TABLE);
         for (key, offset) in json::take_object(fields, LIGHT_TABLE)? {
             let offset = json::offset(&format!("{LIGHT_TABLE}.{key}"), &offset)?;
-            offsets.insert(key, BTreeMap::from([(LIGHT_QUEUE_ID, offset)]));
+            offsets.insert(key, OrderedMap::from([(LIGHT_QUEUE_ID, offset)]));
         }
         let notes = fields.remove(NOTES).unwrap_or_default();
         let log_end = notes.get(LOG_END).and_then(Value::as_u64);
@@ -151,14 +151,14 @@ impl Content for OffsetTable {
             paused: serde_json::from_value(note(PAUSED)).unwrap_or_default(),
             untracked: serde_json::from_value(note(UNTRACKED)).unwrap_or_default(),
             ahead: AheadTable::decode(&notes),
-            processes: BTreeMap::new(),
+            processes: OrderedMap::new(),
             returns: Vec::new(),
         })
     }
 
     /// Derives the topics of each group from the offsets, as RocketMQ does at every write.
     fn encode(&self, fields: &mut Map<String, Value>) {
-        let mut topics: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        let mut topics: OrderedMap<&str, Vec<&str>> = OrderedMap::new();
         let (mut all, mut light) = (Map::new(), Map::new());
         for (key, queues) in &self.offsets {
             let group = split_key(key).map(|(_, group)| group);
@@ -173,8 +173,7 @@ impl Content for OffsetTable {
                 topics.entry(group).or_default().push(topic);
             }
         }
-        let topics = topics.into_iter().map(|(group, topics)| (group.to_owned(), topics.into()));
-        fields.insert(GROUP_TOPIC_MAP.to_owned(), Value::Object(topics.collect()));
+        fields.insert(GROUP_TOPIC_MAP.to_owned(), json_object(topics.into_iter()));
         fields.insert(OFFSET_TABLE.to_owned(), all.into());
         if self.has_light_table {
             fields.insert(LIGHT_TABLE.to_owned(), light.into());
@@ -304,7 +303,7 @@ impl ConsumerOffsets {
         self.0.read(|table| {
             let committed = table.offsets.keys().filter_map(|key| Some(split_key(key)?.1));
             let begun = table.begun.keys().map(String::as_str);
-            let groups: BTreeSet<_> = committed.chain(begun).collect();
+            let groups: OrderedSet<_> = committed.chain(begun).collect();
             groups.into_iter().map(str::to_owned).collect()
         })
     }
@@ -326,7 +325,7 @@ impl ConsumerOffsets {
                     }
                 }
             }
-            queues.sort_unstable();
+            queues.order();
             queues
         })
     }
@@ -456,7 +455,7 @@ impl ConsumerOffsets {
         topics: impl Iterator<Item = &'t String>,
     ) -> Result<()> {
         self.0.save_addition(|table| {
-            let begun: BTreeSet<String> = topics.cloned().collect();
+            let begun: OrderedSet<String> = topics.cloned().collect();
             let keys = begun.iter().map(|topic| key_of(group, topic));
             let offsets = keys
                 .clone()
@@ -464,7 +463,7 @@ impl ConsumerOffsets {
             OffsetTable {
                 offsets: offsets.collect(),
                 subscriptions: table.subscriptions.part(keys),
-                begun: BTreeMap::from([(group.to_owned(), begun)]),
+                begun: OrderedMap::from([(group.to_owned(), begun)]),
                 ..OffsetTable::default()
             }
         })
@@ -484,10 +483,10 @@ impl ConsumerOffsets {
     pub(crate) fn consumers_of(&self, topic: &str) -> Vec<String> {
         let first = key_of("", topic);
         self.0.read(|table| {
-            let keys = table.offsets.range(first.clone()..).map(|(key, _)| key);
+            let keys = table.offsets.iter_from(&first).map(|(key, _)| key);
             let committed = keys.map_while(|key| key.strip_prefix(&first));
             let begun = table.begun.iter().filter(|(_, topics)| topics.contains(topic));
-            let groups: BTreeSet<_> = committed.chain(begun.map(|(group, _)| &**group)).collect();
+            let groups: OrderedSet<_> = committed.chain(begun.map(|(group, _)| &**group)).collect();
             groups.into_iter().map(str::to_owned).collect()
         })
     }
@@ -496,9 +495,8 @@ impl ConsumerOffsets {
     pub(crate) fn has_consumers(&self, topic: &str) -> bool {
         let first = key_of("", topic);
         let is_of_topic = |key: &String| key.starts_with(&first);
-        self.0.read(|table| {
-            table.offsets.range(first.clone()..).take(1).any(|(key, _)| is_of_topic(key))
-        })
+        self.0
+            .read(|table| table.offsets.iter_from(&first).take(1).any(|(key, _)| is_of_topic(key)))
     }
 
     /// Whether a group has committed an offset for a topic.

@@ -5,13 +5,13 @@
 //! the queue offsets that still wait in a level, as pairs `[first, end]`. A level has it only if
 //! messages between the waiting ones were delivered.
 
-use std::collections::BTreeMap;
 use std::iter;
 use std::ops::Range;
 
 use serde_json::{Map, Value};
 
 use super::{Content, LOG_END, NOTES, State, file_functions, json};
+use crate::collections::{OrderedMap, json_object};
 use crate::types::offset::QueueOffset;
 
 const OFFSET_TABLE: &str = "offsetTable";
@@ -25,10 +25,10 @@ pub struct DelayOffsets(State<LevelTable>);
 /// The offsets by level, and the content of cairnlog's own field.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct LevelTable {
-    next: BTreeMap<i32, i64>,
+    next: OrderedMap<i32, i64>,
     log_end: Option<u64>,
     /// Only for levels with more than one run.
-    runs: BTreeMap<i32, Vec<Range<u64>>>,
+    runs: OrderedMap<i32, Vec<Range<u64>>>,
 }
 
 impl Content for LevelTable {
@@ -57,7 +57,7 @@ impl Content for LevelTable {
                 runs.iter().map(|run| Value::from(vec![run.start, run.end])).collect()
             };
             let runs = self.runs.iter().map(|(level, runs)| (level.to_string(), pairs(runs)));
-            notes.insert(RUNS.to_owned(), runs.collect());
+            notes.insert(RUNS.to_owned(), json_object(runs));
         }
         fields.insert(NOTES.to_owned(), notes.into());
     }

@@ -5,11 +5,12 @@
 //! byte-order mark. This module first changes such text to strict JSON. Then `serde_json` parses
 //! it.
 
-use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::Chars;
 
 use serde_json::{Map, Value};
+
+use crate::collections::{OrderedMap, json_object};
 
 /// The largest number of values in a file. Each value takes about fifty bytes of memory, even if it
 /// is one byte in the file. Each topic has ten values.
@@ -227,7 +228,10 @@ pub(super) fn offset(name: &str, value: &Value) -> Result<i64, String> {
 }
 
 /// Reads a map from 32-bit integers to offsets.
-pub(super) fn offsets(name: &str, table: Map<String, Value>) -> Result<BTreeMap<i32, i64>, String> {
+pub(super) fn offsets(
+    name: &str,
+    table: Map<String, Value>,
+) -> Result<OrderedMap<i32, i64>, String> {
     table
         .into_iter()
         .map(|(key, value)| {
@@ -240,8 +244,8 @@ pub(super) fn offsets(name: &str, table: Map<String, Value>) -> Result<BTreeMap<
 }
 
 /// Writes a map from 32-bit integers to offsets.
-pub(super) fn offsets_object(offsets: &BTreeMap<i32, i64>) -> Value {
-    offsets.iter().map(|(key, offset)| (key.to_string(), Value::from(*offset))).collect()
+pub(super) fn offsets_object(offsets: &OrderedMap<i32, i64>) -> Value {
+    json_object(offsets.iter().map(|(key, offset)| (key.to_string(), *offset)))
 }
 
 #[cfg(test)]

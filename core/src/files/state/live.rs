@@ -19,7 +19,7 @@
 
 mod extra;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -30,6 +30,7 @@ use parking_lot::Mutex;
 use self::extra::Extras;
 pub(crate) use self::extra::{Counts, Return};
 use super::beside;
+use crate::collections::OrderedSet;
 use crate::sys::crc;
 use crate::sys::disk::{Access, Disk, IfExists};
 use crate::sys::words::Words;
@@ -301,7 +302,7 @@ impl LivePosition {
     }
 
     /// Stores the first of the processes that consume the queue.
-    pub(crate) fn store_processes(&self, processes: &BTreeSet<u32>) {
+    pub(crate) fn store_processes(&self, processes: &OrderedSet<u32>) {
         let end = (self.position.get(0) & !IS_POSITION) as usize;
         let words = processes.iter().map(|id| u64::from(*id)).chain(std::iter::repeat(0));
         let block_indexes = end.saturating_sub(PROCESS_WORDS)..end;
@@ -475,7 +476,7 @@ mod tests {
         assert_eq!((found.queue_id, found.offset, found.was_set), (3, last, false));
         let near = |next: u64| next + ring - 40..next + 2 * ring;
         let done = (0..=last).step_by(1000).flat_map(|next| (next + 1..next + 3).chain(near(next)));
-        let done: BTreeSet<u64> = done.filter(|message| *message > last).collect();
+        let done: OrderedSet<u64> = done.filter(|message| *message > last).collect();
         assert!(found.done.into_iter().flatten().eq(done));
         let others = left();
         let others = others.iter().filter(|left| left.key != "t@g").map(|left| left.offset);

@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 use self::retry_queues::RETRY_QUEUE;
 pub(crate) use self::retry_queues::RetryQueue;
 use super::{Content, NOTES, State, file_functions, json};
+use crate::collections::{OrderedMap, Sort, b_tree_of, json_object};
 use crate::files::codec::QueueKind;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::{
@@ -111,7 +112,7 @@ impl TopicConfig {
         fields.remove("topicName");
         Ok(Self {
             topic: topic.to_owned(),
-            attributes: attributes.collect(),
+            attributes: b_tree_of(attributes),
             order: json::take_bool(&mut fields, "order")?,
             perm: json::take_i32(&mut fields, "perm", READ_WRITE)?,
             read_queue_nums: json::take_i32(&mut fields, "readQueueNums", nums)?,
@@ -126,7 +127,7 @@ impl TopicConfig {
         let mut fields = self.other.clone();
         let attributes = self.attributes.iter().map(|(name, value)| (name, value.as_str()));
         let known: [(&str, Value); 8] = [
-            ("attributes", attributes.collect()),
+            ("attributes", json_object(attributes)),
             ("order", self.order.into()),
             ("perm", self.perm.into()),
             ("readQueueNums", self.read_queue_nums.into()),
@@ -170,7 +171,7 @@ pub struct Topics(State<TopicConfigTable>);
 pub(super) struct TopicConfigTable {
     configs: HashMap<String, TopicConfig>,
     /// For each deleted topic, the queue offset at which each of its queues ended.
-    deleted: HashMap<String, BTreeMap<i32, u64>>,
+    deleted: HashMap<String, OrderedMap<i32, u64>>,
 }
 
 impl TopicConfigTable {
@@ -201,7 +202,7 @@ impl Content for TopicConfigTable {
             fields.insert(NOTES.to_owned(), serde_json::json!({ DELETED: self.deleted }));
         }
         let table = self.configs.iter().map(|(topic, config)| (topic, config.encode()));
-        fields.insert(TOPIC_CONFIG_TABLE.to_owned(), table.collect());
+        fields.insert(TOPIC_CONFIG_TABLE.to_owned(), json_object(table));
     }
 
     /// Takes in topics that the program has created. The file may have newer settings of them.
@@ -240,7 +241,7 @@ impl Topics {
     #[must_use]
     pub fn names(&self) -> Vec<String> {
         let mut names: Vec<_> = self.0.read(|table| table.configs.keys().cloned().collect());
-        names.sort_unstable();
+        names.order();
         names
     }
 
@@ -284,7 +285,7 @@ impl Topics {
     }
 
     /// Removes the settings of a topic, and notes where its queues end.
-    pub(crate) fn delete(&self, topic: &str, ends: BTreeMap<i32, u64>) {
+    pub(crate) fn delete(&self, topic: &str, ends: OrderedMap<i32, u64>) {
         self.0.change(|table| {
             let has_queues = !ends.is_empty();
             table.deleted.extend(has_queues.then(|| (topic.to_owned(), ends)));

@@ -3,7 +3,6 @@
 
 mod follow;
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,6 +12,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::handles::HandleCache;
 use super::unit::{DecodedUnit, Unit, Units, partition_point};
+use crate::collections::OrderedSet;
 use crate::files::codec::QueueKind;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Access, Disk, DiskFile, IfExists};
@@ -66,7 +66,7 @@ pub(super) struct QueueFiles {
 #[derive(Debug, Default)]
 struct Unsynced {
     /// The files that were written, by the byte offsets at which they begin.
-    starts: BTreeSet<u64>,
+    starts: OrderedSet<u64>,
     /// Whether a file was created whose directory entry is not durable yet.
     made_file: bool,
 }

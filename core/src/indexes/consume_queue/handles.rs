@@ -3,13 +3,13 @@
 //! All stores and readers of a process share one limit: half of the file descriptors that the
 //! process may have. The other half is for log files and for the program itself.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+use crate::collections::OrderedMap;
 use crate::sys::descriptor_limit;
 use crate::sys::disk::{Access, Disk, DiskFile};
 use crate::sys::errors::is_descriptor_limit;
@@ -26,7 +26,7 @@ struct OpenFile {
 
 #[derive(Debug, Default)]
 struct OpenFiles {
-    files: BTreeMap<FileKey, OpenFile>,
+    files: OrderedMap<FileKey, OpenFile>,
     uses: u64,
     is_closed: bool,
 }

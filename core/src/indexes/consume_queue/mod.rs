@@ -25,7 +25,7 @@ mod handles;
 mod queue;
 mod unit;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -40,6 +40,7 @@ use handles::HandleCache;
 pub(crate) use queue::ConsumeQueue;
 pub(crate) use unit::{DecodedUnit, MAX_BATCH_MESSAGES, MAX_INDEX, Unit, Units, partition_point};
 
+use crate::collections::{OrderedMap, OrderedSet, Sort};
 use crate::files::codec::QueueKind;
 use crate::files::mapped::start_of;
 use crate::options::StoreOptions;
@@ -154,7 +155,7 @@ pub(crate) struct ConsumeQueues {
     version: AtomicU64,
     table: RwLock<Table>,
     /// Directories with new entries that are not durable yet.
-    unsynced: Mutex<BTreeSet<PathBuf>>,
+    unsynced: Mutex<OrderedSet<PathBuf>>,
 }
 
 /// A queue directory and the files in it.
@@ -208,7 +209,7 @@ impl ConsumeQueues {
         for kind in QueueKind::ALL {
             let root = self.store_path.join(kind.directory());
             // For each file size, the number of queues that have it.
-            let mut sizes: BTreeMap<u64, usize> = BTreeMap::new();
+            let mut sizes: OrderedMap<u64, usize> = OrderedMap::new();
             for_each_queue(&*self.shared.disk, &root, is_wanted, |topic, queue_id, path| {
                 let serial = self.next_serial.fetch_add(1, Ordering::Relaxed);
                 let directory = QueueDirectory { serial, kind, path: path.into(), file_bytes: 0 };
@@ -375,7 +376,7 @@ impl ConsumeQueues {
             .filter(|(_, topic)| used(topic))
             .map(|(name, _)| name.to_string())
             .collect();
-        names.sort();
+        names.order();
         names
     }
 

@@ -35,6 +35,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 
+use crate::collections::Sort;
 use crate::files::clock::{Clock, SystemClock};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Disk, Entry, IfExists};
@@ -400,7 +401,7 @@ fn list(disk: &dyn Disk, directory: &Path) -> Result<Vec<(String, Entry)>> {
         .flatten()
         .filter_map(|entry| Some((name::checked(entry.name.to_str()?)?.to_owned(), entry)))
         .collect();
-    found.sort_by(|(one, _), (other, _)| one.cmp(other));
+    found.order_with(|(one, _), (other, _)| one.cmp(other));
     Ok(found)
 }
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 
+use crate::collections::Sort;
 use crate::files::codec::QueueKind;
 use crate::files::codec::plain::PlainEnd;
 use crate::indexes::consume_queue::same_directory;
@@ -229,7 +230,7 @@ impl TopicTable {
                 bytes: topic.bytes.get(),
             })
             .collect();
-        stats.sort_by(|one, other| one.topic.cmp(&other.topic));
+        stats.order_with(|one, other| one.topic.cmp(&other.topic));
         stats
     }
 }

@@ -5,7 +5,6 @@
 //! not good to its end. Results of later files are dropped. So the outcome does not depend on the
 //! number of threads.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -15,6 +14,7 @@ use parking_lot::Mutex;
 use super::last_shutdown::{LastShutdown, is_torn};
 use super::topics::TopicTable;
 use super::walk::{LogItem, Walk, damage_at};
+use crate::collections::OrderedMap;
 use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
@@ -91,7 +91,7 @@ pub(super) fn walk_files(
         state: Mutex::new(WalkProgress {
             next: 0,
             merged: 0,
-            ahead: BTreeMap::new(),
+            ahead: OrderedMap::new(),
             walked: Ok(walked),
         }),
         changed: Condvar::new(),
@@ -143,7 +143,7 @@ struct WalkProgress {
     /// How many files were merged.
     merged: usize,
     /// The results of later files, which are not merged yet.
-    ahead: BTreeMap<usize, Result<Part>>,
+    ahead: OrderedMap<usize, Result<Part>>,
     walked: Result<Walked>,
 }
 

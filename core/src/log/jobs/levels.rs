@@ -9,6 +9,7 @@ use std::ops::Range;
 use super::level_queues::level_of;
 use super::record::JobProperties;
 use super::table::{Job, ROWS_AT_ONCE, Table, TableSnapshot, broker_hash, kind, within};
+use crate::collections::Sort;
 use crate::files::clock::HeldClock;
 use crate::files::codec::properties::{
     PROPERTY_BEGIN, PROPERTY_OWN_DELAY, PROPERTY_REAL_QUEUE_ID, PROPERTY_SENDER, PROPERTY_WAIT,
@@ -28,7 +29,7 @@ fn is_delivery_of(record: &RecordView<'_>, waited: &RecordView<'_>) -> bool {
         let differs = [PROPERTY_WAIT, PROPERTY_SENDER, PROPERTY_OWN_DELAY, PROPERTY_BEGIN];
         let mut properties: Vec<_> = PropertyIter::new(record.own_properties_raw()).collect();
         properties.retain(|(name, _)| !differs.iter().any(|other| other.as_bytes() == *name));
-        properties.sort_unstable();
+        properties.order();
         (record.born_timestamp_ms(), record.body_crc(), record.reconsume_times(), properties)
     }
     let queue_id = waited.property(PROPERTY_REAL_QUEUE_ID).and_then(|id| id.parse().ok());

@@ -6,10 +6,9 @@
 //! duplicates of a unique key, rows that are debounced, and unconfirmed rows whose log files are
 //! deleted.
 
-use std::collections::BTreeMap;
-
 use super::record::JobProperties;
 use super::table::{Table, kind};
+use crate::collections::OrderedMap;
 use crate::files::codec::RecordView;
 use crate::indexes::sorted_set::Entry;
 use crate::log::commit_log::find_at;
@@ -133,6 +132,6 @@ impl Table {
     /// The unconfirmed rows, each once.
     pub(crate) fn unconfirmed(&self, outbox: u64) -> Result<Vec<RelayedRow>> {
         let rows = self.unconfirmed_records(outbox)?.into_iter().flat_map(|at| self.rows_at(at));
-        Ok(BTreeMap::from_iter(rows.map(|row| (row.id, row))).into_values().collect())
+        Ok(OrderedMap::from_iter(rows.map(|row| (row.id, row))).into_values().collect())
     }
 }

@@ -4,13 +4,13 @@
 //! entries in a sorted set, one for each order in which rows are looked for. Names are stored as
 //! hashes, so the caller compares them with the record.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use super::JobsParts;
 use super::level_queues::Levels;
 use super::record::{JobProperties, Rule};
+use crate::collections::OrderedMap;
 use crate::files::clock::ClockStep;
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::files::mapped::MappedFileQueue;
@@ -132,9 +132,9 @@ impl Job {
 /// The topics for which jobs wait.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Topics {
-    numbers: BTreeMap<Arc<str>, u32>,
+    numbers: OrderedMap<Arc<str>, u32>,
     /// By number: the name, and how many jobs wait.
-    pub(super) counts: BTreeMap<u32, (Arc<str>, u64)>,
+    pub(super) counts: OrderedMap<u32, (Arc<str>, u64)>,
 }
 
 impl Topics {
@@ -166,7 +166,9 @@ impl Topics {
     /// Counts a job, and returns the number of its topic.
     fn add(&mut self, topic: &str) -> u32 {
         if let Some(number) = self.number(topic) {
-            self.counts.entry(number).and_modify(|(_, count)| *count += 1);
+            if let Some((_, count)) = self.counts.get_mut(&number) {
+                *count += 1;
+            }
             return number;
         }
         let mut number = fnv_1a(&[topic.as_bytes()]) as u32 & TOPIC_MASK;
@@ -295,7 +297,7 @@ pub(crate) struct Table {
     /// After a failed flush: how full the memtable must be for the next attempt.
     flush_above: usize,
     /// Rows that are being delivered, by physical offset. Their deliveries look them up next.
-    delivering: BTreeMap<u64, Job>,
+    delivering: OrderedMap<u64, Job>,
 }
 
 impl Table {
@@ -310,7 +312,7 @@ impl Table {
             is_incomplete: false,
             limited_with: None,
             flush_above: 0,
-            delivering: BTreeMap::new(),
+            delivering: OrderedMap::new(),
         }
     }
 

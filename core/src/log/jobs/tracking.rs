@@ -4,11 +4,11 @@
 //! copy, a delivery, a retry or a dead letter. A key that counts until its job is finished has an
 //! entry for each record of that job. So it lasts exactly as long as the log has one of them.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use super::record::{Identity, JobProperties, Rule};
 use super::table::{Table, kind};
+use crate::collections::OrderedSet;
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::indexes::sorted_set::Entry;
 use crate::log::commit_log::{MessageView, find_at};
@@ -85,7 +85,7 @@ impl Table {
 
     /// The records that the log still has of the job with an id, the oldest first.
     pub(crate) fn records_of(&self, id: u64) -> Result<Vec<MessageView>> {
-        let (mut offsets, mut records) = (BTreeSet::from([id]), Vec::new());
+        let (mut offsets, mut records) = (OrderedSet::from([id]), Vec::new());
         while let Some(offset) = offsets.pop_first() {
             // A record without the id of its job is itself the id of later ones.
             offsets.extend(self.entries(kind::LATER, &[offset])?.iter().map(|entry| entry.1[2]));
@@ -123,7 +123,7 @@ impl Table {
 
     /// The ids of the jobs that hold a key if they are unfinished. There are several if a dead
     /// letter was retried after the next job had taken the key.
-    pub(super) fn holders(&self, topic: &str, rule: Rule, key: &[u8]) -> Result<BTreeSet<u64>> {
+    pub(super) fn holders(&self, topic: &str, rule: Rule, key: &[u8]) -> Result<OrderedSet<u64>> {
         let holds = |message: MessageView| {
             let (record, properties) = (message.record(), JobProperties::of(&message.record()));
             let of_series = || Some((Rule::NoOverlap, properties.first_key()?));

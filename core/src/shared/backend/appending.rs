@@ -1,11 +1,11 @@
 //! Appends that store each message once, also across failovers.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::Shared;
 use crate::backend::{Appending, Appends};
+use crate::collections::OrderedMap;
 use crate::files::codec::batch::items_after;
 use crate::log::flush::{CompletionSink, PendingCompletion};
 use crate::log::writer::{Caller, Pending, Writer};
@@ -31,7 +31,7 @@ struct Sending<'a> {
     first: Sender,
     /// The later messages of `rest` that a lost leader has stored, by their numbers. The leader
     /// stores nothing for a duplicate, so there can be gaps.
-    found: BTreeMap<u64, AppendResult>,
+    found: OrderedMap<u64, AppendResult>,
     /// The part of a batch that lost leaders have stored.
     begun: Option<AppendResult>,
     is_complete: bool,

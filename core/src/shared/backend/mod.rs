@@ -11,7 +11,6 @@ mod steering;
 mod transacting;
 mod waiting;
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -32,6 +31,7 @@ use super::settings::{self, OwnOptions};
 use super::temporary::Command;
 use super::transport::{CHECK_EVERY, Limit};
 use crate::backend::Backend;
+use crate::collections::OrderedSet;
 use crate::files::lock::{Holder, holder, mark_sharing};
 use crate::log::commit_log::recover::RecoveryReport;
 use crate::log::flush::store_closed;
@@ -79,7 +79,7 @@ pub(crate) struct Shared {
     /// The last transactions that this process has ended, by their half messages.
     ended: Mutex<transacting::Ended>,
     /// The topics of which the leader has said that they have priorities.
-    with_priorities: Mutex<BTreeSet<String>>,
+    with_priorities: Mutex<OrderedSet<String>>,
     /// The counters when they were last asked for.
     stats: Mutex<StoreStats>,
     /// `close` locks this until it is done. So a second call waits for the outcome of the first.

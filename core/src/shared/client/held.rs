@@ -5,6 +5,7 @@ use std::collections::btree_map::Entry;
 use std::thread::ThreadId;
 use std::time::Instant;
 
+use crate::collections::OrderedMap;
 use crate::delivery::group::Receipt;
 use crate::shared::offer::Ticket;
 
@@ -49,9 +50,9 @@ pub(super) struct Messages {
     pub(super) done: BTreeMap<MessageKey, Receipt>,
     /// Where a consumer with `broadcasting` is in each queue. `None` for others, and
     /// before it has joined.
-    pub(super) next: Option<BTreeMap<(String, i32), u64>>,
+    pub(super) next: Option<OrderedMap<(String, i32), u64>>,
     /// Until when orderly queues pause, because a message has failed in this consumer.
-    pub(super) pauses: BTreeMap<(String, i32), Instant>,
+    pub(super) pauses: OrderedMap<(String, i32), Instant>,
 }
 
 impl Messages {

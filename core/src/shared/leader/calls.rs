@@ -55,14 +55,14 @@ macro_rules! calls {
             /// Calls `local` if this process leads, and else sends the request.
             fn looked_up<T: for<'a> Wire<'a>>(
                 &self,
-                local: &impl Fn(&Service) -> Result<T>,
-                request: &impl Fn(&mut Frame),
+                local: &dyn Fn(&Service) -> Result<T>,
+                request: &dyn Fn(&mut Frame),
             ) -> Result<Outcome<T>>;
 
             fn repeated<T: for<'a> Wire<'a>>(
                 &self,
-                local: &impl Fn(&Service) -> Result<T>,
-                request: &impl Fn(&mut Frame),
+                local: &dyn Fn(&Service) -> Result<T>,
+                request: &dyn Fn(&mut Frame),
             ) -> Result<T> {
                 loop {
                     if let Outcome::Answered(answer) = self.looked_up(local, request)? {

@@ -1,8 +1,8 @@
 //! The fields of frames. Numbers are little-endian.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
+use crate::collections::OrderedMap;
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::status::Status;
@@ -291,7 +291,7 @@ macro_rules! choices {
 }
 pub(crate) use choices;
 
-impl<'a, K: Wire<'a> + Ord, V: Wire<'a>> Wire<'a> for BTreeMap<K, V> {
+impl<'a, K: Wire<'a> + Ord, V: Wire<'a>> Wire<'a> for OrderedMap<K, V> {
     fn put(&self, frame: &mut Frame) {
         frame.put(&(self.len() as u32));
         for (key, value) in self {

@@ -1,14 +1,13 @@
 //! Compares schedules with a model of Vixie cron, which wakes up again and again, and looks at the
 //! local time. The model follows the manual pages `cron(8)` and `crontab(5)`.
 
-use std::collections::BTreeSet;
-
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use proptest::prelude::*;
 
 use super::Recurrence;
+use crate::collections::OrderedSet;
 
 /// Clocks change by an hour or half an hour, at night, at midnight, or just before it.
 const ZONES: [&str; 7] = [
@@ -26,7 +25,7 @@ const MINUTE: SignedDuration = SignedDuration::from_mins(1);
 #[derive(Debug, Clone)]
 struct Field {
     text: String,
-    values: BTreeSet<i8>,
+    values: OrderedSet<i8>,
 }
 
 impl Field {

@@ -1,5 +1,6 @@
 //! Cancels jobs that wait for their time.
 
+use crate::collections::Sort;
 use crate::log::commit_log::{MessageView, find_at};
 use crate::log::jobs::{Job, JobProperties, Table};
 use crate::log::writer::Writer;
@@ -28,7 +29,7 @@ pub(crate) fn cancel(
     found.extend(with_id(writer, table, (topic, key), series_by)?);
     // To revoke a retry would cancel its job in the other groups, too.
     found.retain(|job| !job.is_level || !is_retry_topic(topic));
-    found.sort_unstable_by_key(|job| job.offset);
+    found.order_by(|job| job.offset);
     found.dedup();
     found.iter().try_for_each(|job| writer.write_cancellation(table, *job, sender))?;
     Ok(found.len() as u64)

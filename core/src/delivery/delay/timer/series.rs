@@ -6,6 +6,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::{deliver_job, moved_times, with_room};
+use crate::collections::Sort;
 use crate::delivery::delay::every::Recurrence;
 use crate::files::codec::RecordView;
 use crate::files::codec::inherited::own_properties;
@@ -64,7 +65,7 @@ fn runs_of(
 ) -> Result<(Option<AppendResult>, Vec<Job>)> {
     let key = message.keys.first().map_or(&[][..], |key| key.as_bytes());
     let (mut same, mut runs) = (None, table.of_series(message.topic, key)?);
-    runs.sort_unstable_by_key(|job| job.due_ms);
+    runs.order_by(|job| job.due_ms);
     runs.retain(|job| {
         let found = find_at(writer.log.queue(), job.offset);
         let found = found.filter(|found| recurrence.has_made(&found.record(), message));

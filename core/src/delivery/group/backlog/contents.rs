@@ -1,9 +1,9 @@
 //! The messages of queues up to the end of the log, also those that are not dispatched yet.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::JobSource;
+use crate::collections::OrderedMap;
 use crate::delivery::group::retry::is_of_failed_messages;
 use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
@@ -19,7 +19,7 @@ const UNITS_AT_ONCE: u64 = 256;
 pub(crate) struct Contents<'a> {
     source: JobSource<'a>,
     /// By topic and queue id.
-    queues: BTreeMap<String, BTreeMap<i32, Queue>>,
+    queues: OrderedMap<String, OrderedMap<i32, Queue>>,
     /// Whether topics are added that are not in `queues`.
     has_all_topics: bool,
     /// The physical offset up to which the log was read.
@@ -79,7 +79,7 @@ impl<'a> Contents<'a> {
         let (topic, queue_id) = (record.topic(), record.queue_id());
         let (start, offset) = (record.queue_offset().get(), record.physical_offset().get());
         if self.has_all_topics && !self.queues.contains_key(&*topic) {
-            self.queues.insert(topic.to_string(), BTreeMap::new());
+            self.queues.insert(topic.to_string(), OrderedMap::new());
         }
         let Some(queues) = self.queues.get_mut(&*topic) else { return };
         let Queue { range, in_log, last_in_log } = queues.entry(queue_id).or_default();

@@ -4,11 +4,11 @@
 //! times. A job that changes its place gets a later one. So a list can have it twice, but does not
 //! miss it while it keeps its state.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use super::selection::Selection;
 use super::{JobSource, Located, LocatedPage, Positions};
+use crate::collections::{OrderedSet, Sort};
 use crate::delivery::group::position::Attempts;
 use crate::delivery::group::retry::{first_id, first_topic, queued_ms};
 use crate::files::codec::properties::PROPERTY_REAL_TOPIC;
@@ -164,7 +164,7 @@ impl JobSource<'_> {
         }
         if selection.set == JobSet::Ready {
             let adopted = self.moved_for_new_group(positions, selection.group, selection.topic)?;
-            let copies: BTreeSet<_> = adopted.iter().map(|job| job.copy.get()).collect();
+            let copies: OrderedSet<_> = adopted.iter().map(|job| job.copy.get()).collect();
             let offsets: Offsets<'_> =
                 Box::new(copies.into_iter().filter(|at| *at >= from).map(Ok));
             queues.push((None, offsets.peekable()));
@@ -298,7 +298,10 @@ impl JobSource<'_> {
                 runs.into_iter().filter_map(|run| Some((run, find_at(self.log, run.offset)?)));
             found.map(|(run, message)| series_of(table, run, &message)).collect::<Result<Vec<_>>>()
         })?;
-        all.sort_by_cached_key(|it| (it.topic.clone(), it.key.clone(), it.next_run_ms));
+        all.order_with(|one, other| {
+            let by_name = (&one.topic, &one.key).cmp(&(&other.topic, &other.key));
+            by_name.then(one.next_run_ms.cmp(&other.next_run_ms))
+        });
         // A series has two runs while the first one is delivered.
         all.dedup_by(|later, first| (&later.topic, &later.key) == (&first.topic, &first.key));
         Ok(all)

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use super::{Contents, JobSource, Positions, without};
+use crate::collections::Sort;
 use crate::delivery::group::retry::{first_topic, is_moved_unfailed};
 use crate::files::codec::properties::{PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_STORED};
 use crate::log::commit_log::{MessageView, find_at};
@@ -91,7 +92,7 @@ impl JobSource<'_> {
                 }
             }
         }
-        lacking.sort_by_key(|job| job.stored_ms);
+        lacking.order_by(|job| job.stored_ms);
         Ok(lacking)
     }
 

@@ -1,9 +1,9 @@
 //! Which messages of a queue a group has finished, and which ones its consumers have.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::Contents;
+use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::group::history::saved_count;
 use crate::delivery::group::position::Attempts;
 use crate::delivery::group::{Groups, has_failed_jobs_of};
@@ -33,7 +33,7 @@ impl Consumed {
 }
 
 /// The positions of one group, by topic and queue id.
-pub(super) type GroupPositions = BTreeMap<String, BTreeMap<i32, Consumed>>;
+pub(super) type GroupPositions = OrderedMap<String, OrderedMap<i32, Consumed>>;
 
 /// The positions of all groups of a store.
 pub(crate) trait Positions {
@@ -120,11 +120,11 @@ pub(super) fn read(
     contents: &Contents<'_>,
     group: Option<&str>,
     topic: Option<&str>,
-) -> BTreeMap<String, GroupPositions> {
+) -> OrderedMap<String, GroupPositions> {
     let offsets = positions.offsets();
     let of_group = |name: &str| {
         let with_offsets = offsets.queues_of(name).into_iter().map(|(topic, ..)| topic);
-        let mut topics: BTreeSet<_> = with_offsets.chain(offsets.begun(name)).collect();
+        let mut topics: OrderedSet<_> = with_offsets.chain(offsets.begun(name)).collect();
         topics
             .retain(|one| topic.is_none_or(|topic| topic == one) || has_failed_jobs_of(name, one));
         topics.extend(topics_of_failed(name));
@@ -137,7 +137,7 @@ pub(super) fn read(
         (name.to_owned(), topics.into_iter().map(with_queues).collect())
     };
     if let Some(name) = group {
-        return BTreeMap::from([of_group(name)]);
+        return OrderedMap::from([of_group(name)]);
     }
     let names = offsets.groups().into_iter().filter(|name| !name.starts_with(SYSTEM_GROUP_PREFIX));
     names.map(|name| of_group(&name)).collect()

@@ -4,9 +4,10 @@
 //! copy, and the original is done. Its consumer still names the original, so the group forwards
 //! each of its calls.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 
 use super::{GroupState, QueueKey};
+use crate::collections::OrderedSet;
 use crate::delivery::group::position::MessageState;
 use crate::types::offset::{AppendResult, PhysicalOffset};
 
@@ -18,7 +19,7 @@ pub(super) type Forwards = HashMap<Address, (Address, PhysicalOffset)>;
 
 impl GroupState {
     /// Links each queue to the one with its moved jobs. Returns the indexes of the latter.
-    pub(super) fn link_moved(&mut self) -> BTreeSet<usize> {
+    pub(super) fn link_moved(&mut self) -> OrderedSet<usize> {
         let links = self.queues.iter().enumerate().filter_map(|(moved, queue)| {
             let (topic, queue_id) = queue.source()?;
             Some((self.queue_index(&(topic.to_owned(), queue_id))?, moved))

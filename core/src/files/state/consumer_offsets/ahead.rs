@@ -1,10 +1,10 @@
 //! What groups know about the messages from their offsets on. It is in cairnlog's own field.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use serde_json::{Map, Value};
 
+use crate::collections::{OrderedMap, json_object};
 use crate::files::state::live::Left;
 
 /// The names of the lists in the file.
@@ -58,7 +58,7 @@ impl Ahead {
 }
 
 /// Lists by key and queue.
-type ByQueue<T> = BTreeMap<String, BTreeMap<i32, Vec<T>>>;
+type ByQueue<T> = OrderedMap<String, OrderedMap<i32, Vec<T>>>;
 
 /// An [`Ahead`] for each key and queue.
 #[derive(Debug, Clone, Default)]
@@ -157,7 +157,7 @@ fn joined(mut runs: Vec<(u64, u64)>, within: Range<u64>) -> Vec<(u64, u64)> {
 /// The lists of all queues as JSON, with at most `max` items together. Only the longest lists lose
 /// items, at their ends.
 fn first_of_each<T: Copy + Into<Value>>(lists: &ByQueue<(u64, T)>, max: usize) -> Value {
-    let mut lengths: Vec<_> = lists.values().flat_map(BTreeMap::values).map(Vec::len).collect();
+    let mut lengths: Vec<_> = lists.values().flat_map(OrderedMap::values).map(Vec::len).collect();
     lengths.sort_unstable();
     let (mut room, mut longest) = (max, 0);
     for (index, length) in lengths.iter().enumerate() {
@@ -171,10 +171,9 @@ fn first_of_each<T: Copy + Into<Value>>(lists: &ByQueue<(u64, T)>, max: usize) -
     let list = |(id, list): (&i32, &Vec<_>)| {
         (id.to_string(), list.iter().take(longest).map(pair).collect::<Value>())
     };
-    lists
-        .iter()
-        .map(|(key, queues)| (key.clone(), queues.iter().map(list).collect::<Value>()))
-        .collect()
+    json_object(
+        lists.iter().map(|(key, queues)| (key.clone(), json_object(queues.iter().map(list)))),
+    )
 }
 
 #[cfg(test)]
@@ -184,12 +183,15 @@ mod tests {
     #[test]
     fn only_the_longest_lists_are_cut_to_fit_the_file() {
         let queues =
-            BTreeMap::from([9, 1, 6].map(|length| (length, vec![(1, 2); length as usize])));
-        let lists: ByQueue<(u64, u64)> = BTreeMap::from([("t@g".to_owned(), queues)]);
+            OrderedMap::from([9, 1, 6].map(|length| (length, vec![(1, 2); length as usize])));
+        let lists: ByQueue<(u64, u64)> = OrderedMap::from([("t@g".to_owned(), queues)]);
         for (max, expected) in [(16, [1, 6, 9]), (15, [1, 6, 8]), (8, [1, 3, 3])] {
             let saved: ByQueue<(u64, u64)> =
                 serde_json::from_value(first_of_each(&lists, max)).unwrap();
-            assert!(saved["t@g"].values().map(Vec::len).eq(expected), "{max}: {saved:?}");
+            assert!(
+                saved.get("t@g").unwrap().values().map(Vec::len).eq(expected),
+                "{max}: {saved:?}"
+            );
         }
     }
 }

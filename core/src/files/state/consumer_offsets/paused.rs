@@ -1,15 +1,14 @@
 //! The topics of which a group gets no jobs at present.
 
-use std::collections::BTreeSet;
-
 use super::ConsumerOffsets;
+use crate::collections::OrderedSet;
 
 /// Stands for all topics of a group. No topic has this name.
 const ALL: &str = "*";
 
 /// The paused topics of one group.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Paused(BTreeSet<String>);
+pub(crate) struct Paused(OrderedSet<String>);
 
 impl Paused {
     #[inline]

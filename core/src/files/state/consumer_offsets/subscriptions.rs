@@ -1,10 +1,9 @@
 //! How each group has consumed its topics: in order or not, and with which filters.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use serde_json::{Map, Value, json};
 
 use super::{ConsumerOffsets, key_of, split_key};
+use crate::collections::{OrderedMap, OrderedSet};
 
 const ORDERLY: &str = "orderly";
 const FILTERS: &str = "filters";
@@ -13,21 +12,21 @@ const FILTERS: &str = "filters";
 #[derive(Debug, Clone, Default)]
 pub(super) struct Subscriptions {
     /// Where the last consumers were orderly.
-    orderly: BTreeSet<String>,
+    orderly: OrderedSet<String>,
     /// The filters that consumers have had, as text.
-    filters: BTreeMap<String, BTreeSet<String>>,
+    filters: OrderedMap<String, OrderedSet<String>>,
 }
 
-fn groups_in(keys: &BTreeSet<String>) -> BTreeSet<String> {
+fn groups_in(keys: &OrderedSet<String>) -> OrderedSet<String> {
     keys.iter().filter_map(|key| split_key(key)).map(|(_, group)| group.to_owned()).collect()
 }
 
 impl Subscriptions {
     /// `begun` has the topics of each group. Version 0.1.0 names only groups as orderly.
-    pub(super) fn decode(notes: &Value, begun: &BTreeMap<String, BTreeSet<String>>) -> Self {
+    pub(super) fn decode(notes: &Value, begun: &OrderedMap<String, OrderedSet<String>>) -> Self {
         let note = |name| notes.get(name).cloned().unwrap_or_default();
-        let names: BTreeSet<String> = serde_json::from_value(note(ORDERLY)).unwrap_or_default();
-        let (mut orderly, groups): (BTreeSet<_>, BTreeSet<_>) =
+        let names: OrderedSet<String> = serde_json::from_value(note(ORDERLY)).unwrap_or_default();
+        let (mut orderly, groups): (OrderedSet<_>, OrderedSet<_>) =
             names.into_iter().partition(|name| split_key(name).is_some());
         for group in groups.difference(&groups_in(&orderly)) {
             orderly.extend(begun.get(group).into_iter().flatten().map(|it| key_of(group, it)));
@@ -37,7 +36,9 @@ impl Subscriptions {
 
     pub(super) fn encode(&self, notes: &mut Map<String, Value>) {
         if !self.orderly.is_empty() {
-            notes.insert(ORDERLY.to_owned(), json!(&groups_in(&self.orderly) | &self.orderly));
+            let mut names = groups_in(&self.orderly);
+            names.extend(self.orderly.clone());
+            notes.insert(ORDERLY.to_owned(), json!(names));
         }
         if !self.filters.is_empty() {
             notes.insert(FILTERS.to_owned(), json!(self.filters));
@@ -53,14 +54,16 @@ impl Subscriptions {
     pub(super) fn part(&self, keys: impl Iterator<Item = String>) -> Self {
         let mut part = Self::default();
         for key in keys {
-            part.orderly.extend(self.orderly.get(&key).cloned());
+            if self.orderly.contains(&key) {
+                part.orderly.insert(key.clone());
+            }
             part.filters.extend(self.filters.get(&key).map(|filters| (key, filters.clone())));
         }
         part
     }
 
-    pub(super) fn add(&mut self, mut addition: Self) {
-        self.orderly.append(&mut addition.orderly);
+    pub(super) fn add(&mut self, addition: Self) {
+        self.orderly.extend(addition.orderly);
         for (key, filters) in addition.filters {
             self.filters.entry(key).or_default().extend(filters);
         }
@@ -83,7 +86,7 @@ impl ConsumerOffsets {
     }
 
     /// The filters that a group has had for a topic.
-    pub(crate) fn filters(&self, group: &str, topic: &str) -> BTreeSet<String> {
+    pub(crate) fn filters(&self, group: &str, topic: &str) -> OrderedSet<String> {
         let key = key_of(group, topic);
         self.0.read(|table| table.subscriptions.filters.get(&key).cloned().unwrap_or_default())
     }

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use super::{BITS, Block, LivePosition, MAX_BYTES, RING_WORDS};
+use crate::collections::Sort;
 
 /// The words of an extra block, after its length.
 const KIND_AT: usize = 1;
@@ -208,7 +209,7 @@ pub(super) fn ring_at(word: impl Fn(usize) -> u64, block_index: usize) -> Option
 
 /// Sorts runs of messages, and joins those that touch.
 pub(super) fn unite(runs: &mut Vec<Range<u64>>) {
-    runs.sort_by_key(|run| run.start);
+    runs.order_by(|run| run.start);
     runs.dedup_by(|run, before| {
         let touches = run.start <= before.end;
         if touches {

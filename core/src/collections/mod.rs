@@ -1,0 +1,25 @@
+//! Maps and sorting that cost the compiler little.
+//!
+//! The compiler makes a copy of generic code for each type that uses it. A copy of the standard
+//! library's B-tree or sort is so large that together they would be a third of the engine. So the
+//! engine uses this module, with two exceptions for the B-tree: public signatures, and long-lived
+//! maps that grow with the number of messages.
+
+mod json;
+mod ordered_map;
+mod ordered_set;
+mod sort;
+
+use std::collections::BTreeMap;
+
+pub(crate) use json::{json_fields, json_object};
+pub(crate) use ordered_map::OrderedMap;
+pub(crate) use ordered_set::OrderedSet;
+pub(crate) use sort::Sort;
+
+/// Replaces `collect`, which would compile a sort for each caller.
+pub(crate) fn b_tree_of<K: Ord, V>(entries: impl Iterator<Item = (K, V)>) -> BTreeMap<K, V> {
+    let mut map = BTreeMap::new();
+    map.extend(entries);
+    map
+}
