@@ -17,10 +17,15 @@ def clock(seconds: float) -> str:
 
 
 class Progress:
-    """Prints lines with the elapsed time. On a terminal, the last line shows what is running."""
+    """Prints lines with the elapsed time. On a terminal, the last line shows what is running.
 
-    def __init__(self) -> None:
+    Into a pipe or a file, it prints what is running after `longest_silence_s` without a line.
+    """
+
+    def __init__(self, longest_silence_s: float = 120) -> None:
+        self._longest_silence_s = longest_silence_s
         self._began = time.monotonic()
+        self._last_line_at = self._began
         self._running = ""
         self._drawn = ""
         self._lock = threading.Lock()
@@ -28,8 +33,8 @@ class Progress:
         self._terminal = sys.stdout.isatty()
 
     def __enter__(self) -> Progress:
-        if self._terminal:
-            threading.Thread(target=self._redraw_each_second, daemon=True).start()
+        show = self._redraw_each_second if self._terminal else self._break_silences
+        threading.Thread(target=show, daemon=True).start()
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -45,6 +50,7 @@ class Progress:
         with self._lock:
             self._erase()
             print(f"{clock(self.elapsed()):>5}  {text}", flush=True)
+            self._last_line_at = time.monotonic()
             self._draw()
 
     def running(self, text: str) -> None:
@@ -59,6 +65,12 @@ class Progress:
             with self._lock:
                 self._erase()
                 self._draw()
+
+    def _break_silences(self) -> None:
+        while not self._ended.wait(min(1, self._longest_silence_s)):
+            running = self._running
+            if running and time.monotonic() - self._last_line_at >= self._longest_silence_s:
+                self.say(f"{running} ...")
 
     def _erase(self) -> None:
         if self._drawn:

@@ -38,13 +38,12 @@ WORK = TARGET / "demo"
 STORE = WORK / "store"
 TOPIC = "lines"
 QUEUES = 4
-# The demo builds a part of what `make test` builds, so that cargo compiles nothing twice. With an
-# example among the targets, the crates get the features that they have in the tests.
-BUILD = ("build-tested", "--example", "append_messages")
-FIRST_RUN = (
-    "compiling first. On two cores the main job starts after about 90 seconds, and the demo ends "
-    "after two minutes"
-)
+# Into a pipe, the demo prints what it is doing if it has said nothing for so long.
+LONGEST_SILENCE_S = 20
+# The demo uses no cluster, and its engine is fast enough without optimization.
+BUILD = ("build", "--locked", "--no-default-features")
+UNOPTIMIZED = ("--config", "profile.dev.package.cairnlog.opt-level=0")
+FIRST_RUN = "compiling first: the engine, the tool and their dependencies"
 BUILD_VARIABLES = {"PYO3_BUILD_EXTENSION_MODULE": "1", "PYO3_NO_PYTHON": "1"}
 
 
@@ -60,12 +59,20 @@ def run(
     return done
 
 
+def left_out() -> list[str]:
+    """Why Java cannot take part. Empty if it can. tests/needs.sh wrote the file."""
+    return [line.partition("|")[2] for line in (TARGET / "missing").read_text().splitlines()]
+
+
 def build(progress: Progress, what: str, *targets: str) -> None:
     """Runs cargo, and shows its progress."""
     progress.running(what)
+    # Each build names all packages, because cargo compiles the engine again for another choice.
+    packages = ["cli", "ffi", "python"] if left_out() else ["cli", "ffi", "python", "jni"]
+    chosen = [f"--package=cairnlog-{package}" for package in packages]
     variables = {"CARGO_TERM_PROGRESS_WHEN": "always", "CARGO_TERM_PROGRESS_WIDTH": "80"}
     cargo = subprocess.Popen(
-        [os.environ.get("CARGO", "cargo"), *BUILD, *targets],
+        [os.environ.get("CARGO", "cargo"), *BUILD, *UNOPTIMIZED, *chosen, *targets],
         cwd=ROOT,
         env={**os.environ, **BUILD_VARIABLES, **variables, "CARGO_TARGET_DIR": str(TARGET)},
         stderr=subprocess.PIPE,
@@ -268,7 +275,7 @@ def main() -> None:
     WORK.mkdir(parents=True)
     os.environ["CAIRNLOG_TARGET"] = str(DEBUG)
     lines = make_input(file)
-    with Progress() as progress:
+    with Progress(longest_silence_s=LONGEST_SILENCE_S) as progress:
         if not TOOL.exists():
             progress.say(FIRST_RUN)
         build(progress, "building the tool", "--bin", "cairnlog")
@@ -282,21 +289,21 @@ def main() -> None:
         bodies = run([sys.executable, PROGRAMS / "write.py", STORE], package).stdout
         check_equal("Python", bodies, lines)
         progress.say(f"Python read all {len(lines):,} lines")
-        missing = (TARGET / "missing").read_text().splitlines()
-        if not missing:
+        if not left_out():
             check_equal("Java", read_in_java(), lines)
             progress.say(f"Java read all {len(lines):,} lines")
         progress.running("consuming in a group")
         consume(progress, package)
         run([TOOL, "verify", STORE])
-        for line in missing:
-            progress.say(f"left out: {line.partition('|')[2]}")
+        for reason in left_out():
+            progress.say(f"left out: {reason}")
         progress.say("done: nothing that was acknowledged is lost")
     tool, store = TOOL.relative_to(ROOT), STORE.relative_to(ROOT)
     print(
         f"\nLook at the store:  {tool} topics {store}\n"
         f"Read some of it:    {tool} cat {store} -t {TOPIC} | head\n"
-        "This tool is not optimized. `make build` makes the fast one in target/release."
+        "This tool is not optimized, and cannot use a cluster. `make build` makes the full one in\n"
+        "target/release."
     )
 
 
