@@ -59,7 +59,21 @@ class Platform:
         flags = "-Ctarget-feature=-crt-static" if self.is_musl and not static else ""
         output = str(self.output(static).parents[1])
         path = f"{VENV}:{os.environ['PATH']}"
-        return {**os.environ, "PATH": path, "RUSTFLAGS": flags, "CARGO_TARGET_DIR": output}
+        variables = {**os.environ, "PATH": path, "RUSTFLAGS": flags, "CARGO_TARGET_DIR": output}
+        if not self.is_macos:
+            # Zig would also remove the function names. `strip` does this step instead.
+            variables["CARGO_PROFILE_RELEASE_STRIP"] = "none"
+        return variables
+
+    def strip(self, *files: Path) -> None:
+        """Removes the debug information of the standard library, and keeps the function names."""
+        if self.is_macos:
+            return
+        sysroot = printed_by_rustc("sysroot")
+        objcopy = printed_by_rustc("target-libdir").with_name("bin") / "rust-objcopy"
+        libraries = dict.fromkeys(("LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH"), str(sysroot / "lib"))
+        for file in files:
+            run(objcopy, "--strip-debug", file, environment={**os.environ, **libraries})
 
     def output(self, static: bool) -> Path:
         """The directory with the libraries and programs that cargo builds."""
@@ -92,6 +106,13 @@ def run(*words: object, environment: dict[str, str] | None = None) -> None:
         sys.exit(f"dist: failed: {' '.join(command)}")
 
 
+def printed_by_rustc(directory: str) -> Path:
+    """A directory of the compiler, such as `sysroot`."""
+    command = ["rustc", "--print", directory]
+    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True)
+    return Path(done.stdout.strip())
+
+
 def cargo(platform: Platform, *crates: str, static: bool = False) -> Path:
     """Builds crates, and returns the directory with the libraries and programs."""
     packages = [word for crate in crates for word in ("-p", crate)]
@@ -110,6 +131,7 @@ def wheel(platform: Platform, texts: dict[str, str]) -> None:
     (built,) = (WORK / "wheel" / platform.name).glob("*.whl")
     run(VENV / "wheel", "unpack", "--dest", built.parent, built)
     directory = built.parent / f"cairnlog-{VERSION}"
+    platform.strip(directory / "cairnlog" / "_native.abi3.so")
     licences = directory / f"cairnlog-{VERSION}.dist-info" / "licenses"
     licences.mkdir(exist_ok=True)
     write(texts, licences)
@@ -155,10 +177,7 @@ def notices() -> str:
 
 def notices_of_compilers() -> list[str]:
     """The licences of what the compilers link: Rust's standard library, musl and libunwind."""
-    printed = subprocess.run(
-        ["rustc", "--print", "sysroot"], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True
-    ).stdout
-    page = Path(printed.strip()) / "share" / "doc" / "rust" / "COPYRIGHT-library.html"
+    page = printed_by_rustc("sysroot") / "share" / "doc" / "rust" / "COPYRIGHT-library.html"
     text = html.unescape(re.sub(r"<[^>]+>", "", page.read_text()))
     (zig,) = VENV.parent.glob("lib/python*/site-packages/ziglang/lib")
     musl, unwind = zig / "libc" / "musl" / "COPYRIGHT", zig / "libunwind" / "LICENSE.TXT"
@@ -188,7 +207,8 @@ def archive(name: str, directory: Path) -> None:
 
 def pages() -> dict[str, str]:
     """The manual page of the tool, and what shells need to complete its commands."""
-    command = ["cargo", "run", "--quiet", "--locked", "-p", "cairnlog-cli", "--"]
+    run("cargo", "build-tested", "--bin", "cairnlog", "--target-dir", ROOT / "target")
+    program = ROOT / "target" / "debug" / "cairnlog"
     wanted = {
         "share/man/man1/cairnlog.1": ["man"],
         "share/bash-completion/completions/cairnlog": ["completions", "bash"],
@@ -197,7 +217,7 @@ def pages() -> dict[str, str]:
     }
     return {
         path: subprocess.run(
-            [*command, *words], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True
+            [program, *words], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True
         ).stdout
         for path, words in wanted.items()
     }
@@ -206,6 +226,7 @@ def pages() -> dict[str, str]:
 def tool(platform: Platform, texts: dict[str, str]) -> None:
     """Packs the tool. On Linux it is a static program, which runs with every C library."""
     built = cargo(platform, "cairnlog-cli", static=platform.is_musl)
+    platform.strip(built / "cairnlog")
     name = f"cairnlog-{VERSION}-{platform.name.removesuffix('-musl')}"
     directory = WORK / "tool" / name
     (directory / "bin").mkdir(parents=True)
@@ -217,12 +238,15 @@ def tool(platform: Platform, texts: dict[str, str]) -> None:
 def libraries(platform: Platform, texts: dict[str, str]) -> Path:
     """Packs the C library. Returns the library for Java."""
     built = cargo(platform, "cairnlog-ffi", "cairnlog-jni")
+    suffix = "dylib" if platform.is_macos else "so"
+    for_java = built / f"libcairnlog_jni.{suffix}"
+    platform.strip(built / f"libcairnlog.{suffix}", for_java)
     directory = WORK / "c" / platform.name
     run("ffi/install.sh", directory, built)
     write(texts, directory / "share" / "doc" / "cairnlog")
     shutil.copy(ROOT / "ffi" / "cmake" / "CMakeLists.txt", directory)
     archive(f"cairnlog-c-{VERSION}-{platform.name}", directory)
-    return built / f"libcairnlog_jni.{'dylib' if platform.is_macos else 'so'}"
+    return for_java
 
 
 def jars(natives: dict[str, Path], texts: dict[str, str]) -> None:
