@@ -1,4 +1,5 @@
-"""Counts the instructions of appends and other operations, and compares them with saved counts.
+"""Compares the instructions of appends and other operations, and the sizes of the libraries, with
+saved counts.
 
     python3 bench/counts.py [--bless] [--binary FILE]
 
@@ -18,10 +19,13 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
 
 BENCH = pathlib.Path(__file__).resolve().parent
 KEPT = BENCH / "counts.json"
 BINARY = BENCH.parent / "target" / "release" / "cairnlog-counts"
+# They are in the directory of the binary.
+LIBRARIES = {"C": "libcairnlog.so", "Java": "libcairnlog_jni.so", "Python": "lib_native.so"}
 
 MISSING = """valgrind is missing, and without it nobody sees when an append takes more instructions.
 Install it: apt-get install valgrind, dnf install valgrind, or pacman -S valgrind."""
@@ -73,22 +77,31 @@ def count(binary):
     return {name: min(rounds) for name, rounds in counts.items()}
 
 
-def differences(kept, counted):
-    """One line for each operation that is new, missing, or needs more instructions than allowed."""
-    growth = kept["allowed_growth"]
+def library_sizes(directory: pathlib.Path) -> dict[str, int]:
+    """The number of bytes of each library."""
+    return {
+        f"the library for {language}": (directory / name).stat().st_size
+        for language, name in LIBRARIES.items()
+    }
+
+
+def differences(
+    saved: dict[str, int], counted: dict[str, int], growth: float, unit: str
+) -> Iterator[str]:
+    """One line for each count that is new, missing, or has grown by more than `growth`."""
     for name, now in counted.items():
-        before = kept["instructions"].get(name)
+        before = saved.get(name)
         if before is None:
-            yield f"{name}: not counted before, {now} now"
+            yield f"{name}: not counted before, {now} {unit} now"
         elif now > before * (1 + growth):
             percent = 100 * (now / before - 1) if before else 100
-            yield f"{name}: grew from {before} to {now} instructions, by {percent:.1f} %"
-    for name in kept["instructions"].keys() - counted.keys():
+            yield f"{name}: grew from {before} to {now} {unit}, by {percent:.1f} %"
+    for name in saved.keys() - counted.keys():
         yield f"{name}: is counted no more"
 
 
 def main():
-    """Counts the instructions, then compares or saves the counts."""
+    """Counts the instructions and bytes, then compares or saves the counts."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--bless", action="store_true", help=f"write {KEPT.name} anew")
     parser.add_argument("--binary", type=pathlib.Path, default=BINARY)
@@ -98,19 +111,26 @@ def main():
     kept = json.loads(KEPT.read_text(encoding="utf-8"))
     if kept["processor"] != platform.machine() and not arguments.bless:
         sys.exit(f"{KEPT} has the counts of {kept['processor']}, this is {platform.machine()}")
-    counted = count(arguments.binary.resolve())
+    binary = arguments.binary.resolve()
+    counted = {"instructions": count(binary), "bytes": library_sizes(binary.parent)}
     if arguments.bless:
-        kept |= {"processor": platform.machine(), "instructions": counted}
+        kept |= {"processor": platform.machine(), **counted}
         KEPT.write_text(json.dumps(kept, indent=2) + "\n", encoding="utf-8")
         return
-    different = list(differences(kept, counted))
+    growth = kept["allowed_growth"]
+    different = [
+        line
+        for unit, counts in counted.items()
+        for line in differences(kept[unit], counts, growth, unit)
+    ]
     if different:
         lines = "\n  ".join(different)
         sys.exit(
-            f"instructions for each message, of which {100 * kept['allowed_growth']:g} % more are"
-            f" allowed:\n  {lines}\n`make counts-bless` keeps the new ones, if they are meant."
+            f"a count may grow by {100 * growth:g} %:\n  {lines}\n"
+            "`make counts-bless` keeps the new ones, if they are meant."
         )
-    print(f"{len(counted)} counts of instructions are as they were, or less")
+    for unit, counts in counted.items():
+        print(f"{len(counts)} counts of {unit} are within their limits")
 
 
 if __name__ == "__main__":
