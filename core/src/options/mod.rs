@@ -86,7 +86,7 @@ impl OptionInfo {
 
 /// Each entry has the text for all languages, the field with its type and default, RocketMQ's name,
 /// the function that reads it from text, and the limits of a number. The store reads a field once,
-/// when it is opened. The first paragraph of a text becomes a table cell of at most 40 words, and
+/// when it is opened. The first paragraph of a text becomes a table cell, and
 /// further ones stand below the table. They cannot have lists. After a change, run
 /// `make generated`.
 macro_rules! options {

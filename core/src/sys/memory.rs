@@ -38,7 +38,9 @@ impl Memory {
         self.words.len() * 8
     }
 
+    /// Keeps its own frame, by which `tests/sanitize/thread.supp` names it.
     #[cfg(test)]
+    #[inline(never)]
     pub(crate) fn load(&self, offset: usize, bytes: &mut [u8]) {
         assert!(offset + bytes.len() <= self.len());
         // SAFETY: the check above shows that the offset is inside the memory.
