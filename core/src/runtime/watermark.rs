@@ -30,6 +30,9 @@ struct Registered {
     next_number: u64,
     wakers: BTreeMap<u64, (u64, Waker)>,
     reader: DispatchingReader,
+    /// Whether the dispatcher thread has checked the position, and was not woken since.
+    #[cfg(test)]
+    dispatcher_sleeps: bool,
 }
 
 /// The state of the reader that dispatches in place of the dispatcher thread.
@@ -167,6 +170,10 @@ impl Watermark {
         if registered.reader == DispatchingReader::Waits {
             registered.reader = DispatchingReader::Called;
         }
+        #[cfg(test)]
+        if wakes_dispatcher {
+            registered.dispatcher_sleeps = false;
+        }
         drop(registered);
         self.waiters.fetch_sub(woken.len(), Ordering::Relaxed);
         self.moved.notify_all();
@@ -191,7 +198,7 @@ impl Watermark {
         waits.then_some(registration)
     }
 
-    /// The number of waiters.
+    /// The number of waiters. A thread counts before it has checked the position and sleeps.
     #[cfg(test)]
     pub(crate) fn waiters(&self) -> usize {
         self.waiters.load(Ordering::Relaxed)
@@ -201,6 +208,12 @@ impl Watermark {
     #[cfg(test)]
     pub(crate) fn has_dispatching_reader(&self) -> bool {
         self.registered.lock().reader == DispatchingReader::Waits
+    }
+
+    /// Whether the dispatcher thread sleeps, so that it sees a move only if that wakes it.
+    #[cfg(test)]
+    pub(crate) fn has_sleeping_dispatcher(&self) -> bool {
+        self.registered.lock().dispatcher_sleeps
     }
 
     /// Wakes all waiting threads, so that each checks again whether to give up.
@@ -248,7 +261,11 @@ impl Watermark {
             if ended {
                 return None;
             }
-            self.wait(&self.moved_for_dispatcher, position, None, &ends, |_, _| {});
+            #[cfg(test)]
+            let mark = |registered: &mut Registered, waits| registered.dispatcher_sleeps = waits;
+            #[cfg(not(test))]
+            let mark = |_: &mut Registered, _| {};
+            self.wait(&self.moved_for_dispatcher, position, None, &ends, mark);
         }
     }
 
@@ -339,7 +356,7 @@ mod tests {
         let (mark, done) = (Watermark::default(), Watermark::default());
         std::thread::scope(|scope| {
             let dispatcher = scope.spawn(|| mark.next_for_dispatcher(&done, || false));
-            while mark.waiters() == 0 {
+            while !mark.has_sleeping_dispatcher() {
                 std::thread::yield_now();
             }
             // The reader is slow and never runs.
