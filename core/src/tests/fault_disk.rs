@@ -11,6 +11,7 @@ use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::{Condvar, Mutex};
+use tempfile::TempDir;
 
 use super::PATIENCE;
 use crate::files::clock::Clock;
@@ -160,6 +161,8 @@ struct Shared {
     ignores_case: AtomicBool,
     /// Whether it seems that a whole file system can be synced at once.
     syncs_file_systems: AtomicBool,
+    /// A temporary directory that must exist as long as anything uses the disk.
+    _directory: Option<Arc<TempDir>>,
 }
 
 impl Shared {
@@ -201,6 +204,13 @@ impl Shared {
 pub(super) struct FaultDisk(Arc<Shared>);
 
 impl FaultDisk {
+    /// Returns a disk that keeps a temporary directory until its last store, thread and file are
+    /// gone. Otherwise a thread of an open store could create a file while the directory is being
+    /// removed, and the directory would stay.
+    pub(super) fn keeping(directory: &Arc<TempDir>) -> Self {
+        Self(Arc::new(Shared { _directory: Some(Arc::clone(directory)), ..Shared::default() }))
+    }
+
     fn add(&self, call: Call, path_part: &str, hits: Hits, fault: Fault) {
         self.0.rules.lock().push(Rule {
             call,

@@ -17,9 +17,10 @@ use crate::{FlushMode, Message, PhysicalOffset, Result, Store, StoreOptions};
 /// The size of the log files in these tests.
 pub(super) const SEGMENT: u64 = 64 * 1024;
 
-/// A directory and the options for its store.
+/// A directory and the options for its store. The directory is removed when the scene and all
+/// stores from [`Scene::open`] are dropped, in any order.
 pub(super) struct Scene {
-    directory: tempfile::TempDir,
+    directory: Arc<tempfile::TempDir>,
     pub(super) disk: FaultDisk,
     pub(super) clock: Arc<TestClock>,
     pub(super) options: StoreOptions,
@@ -45,9 +46,10 @@ impl Scene {
             append_record_crc: false,
             ..StoreOptions::default()
         };
+        let directory = Arc::new(tempfile::tempdir().unwrap());
         Self {
-            directory: tempfile::tempdir().unwrap(),
-            disk: FaultDisk::default(),
+            disk: FaultDisk::keeping(&directory),
+            directory,
             clock: Arc::new(TestClock::new()),
             options,
             boot_id: 1,
@@ -81,6 +83,7 @@ impl Scene {
     }
 
     /// Opens the store with the option `shared`, on the clock of the scene and on the real disk.
+    /// Drop the store before the scene.
     pub(super) fn open_shared(&self) -> Store {
         let options = StoreOptions { shared: true, ..self.options.clone() };
         Store::open_shared(self.path(), &options, with_clock(&self.clock)).unwrap()
@@ -89,11 +92,11 @@ impl Scene {
     /// Returns a scene with a copy of the directory as it is now. This is the state after a kill of
     /// the process.
     pub(super) fn copy(&self) -> Self {
-        let copy = tempfile::tempdir().unwrap();
+        let copy = Arc::new(tempfile::tempdir().unwrap());
         copy_directories(&OsDisk, self.path(), copy.path(), &[""]).unwrap();
         Self {
+            disk: FaultDisk::keeping(&copy),
             directory: copy,
-            disk: FaultDisk::default(),
             clock: self.clock.clone(),
             options: self.options.clone(),
             boot_id: self.boot_id,
