@@ -19,6 +19,9 @@ use crate::types::status::Status;
 
 /// For a process that cannot be seen, and for one in a container that is paused.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
+/// The time between two checks counts as at most this much silence. Otherwise a leader would seem
+/// stalled after a pause of the whole container or machine, in which it could not answer.
+const LONGEST_STEP: Duration = Duration::from_secs(1);
 
 /// The time limit of a call.
 #[derive(Debug, Clone, Copy)]
@@ -89,6 +92,10 @@ pub(crate) struct LeaderWait<'a> {
     stalls: &'a Stalls,
     limit: Limit,
     since: Instant,
+    /// How long the answer was overdue at the last check.
+    overdue: Cell<Duration>,
+    /// The part of that time in which this process was running.
+    silence: Cell<Duration>,
     /// The leader, if its process can be seen from here.
     process: Cell<Option<u32>>,
     /// Set when the call has given up.
@@ -97,8 +104,15 @@ pub(crate) struct LeaderWait<'a> {
 
 impl<'a> LeaderWait<'a> {
     pub(crate) fn new(stalls: &'a Stalls, limit: Limit) -> Self {
-        let (process, error) = Default::default();
-        Self { stalls, limit, since: Instant::now(), process, error }
+        Self {
+            stalls,
+            limit,
+            since: Instant::now(),
+            overdue: Cell::default(),
+            silence: Cell::default(),
+            process: Cell::default(),
+            error: OnceCell::new(),
+        }
     }
 
     pub(super) fn wait_for(&self, process: Option<u32>) {
@@ -132,8 +146,16 @@ impl<'a> LeaderWait<'a> {
 
     fn is_stalled(&self) -> bool {
         self.stalls.is_stalled.load(Ordering::Relaxed)
-            || self.since.elapsed().saturating_sub(self.limit.asked_to_wait) >= STALLED_AFTER
+            || self.count_silence() >= STALLED_AFTER
             || self.process.get().is_some_and(is_stopped)
+    }
+
+    /// Adds the time since the last check to the leader's silence, and returns the sum.
+    fn count_silence(&self) -> Duration {
+        let overdue = self.since.elapsed().saturating_sub(self.limit.asked_to_wait);
+        let step = overdue.saturating_sub(self.overdue.replace(overdue));
+        self.silence.set(self.silence.get() + step.min(LONGEST_STEP));
+        self.silence.get()
     }
 
     fn is_over(&self) -> bool {
@@ -156,5 +178,25 @@ impl<'a> LeaderWait<'a> {
             || "a process that cannot be seen from here".to_owned(),
             |id| format!("process {id}"),
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Lets time pass for a wait, and returns whether its leader is then stalled.
+    fn is_stalled_after(wait: &mut LeaderWait<'_>, time: Duration) -> bool {
+        wait.since = wait.since.checked_sub(time).unwrap();
+        wait.is_stalled()
+    }
+
+    #[test]
+    fn a_pause_of_the_waiting_process_does_not_make_the_leader_stalled() {
+        let stalls = Stalls::new(HeldDirectory::new("/store".into()), Callback::default());
+        let mut wait = LeaderWait::new(&stalls, Limit::now());
+        assert!(!is_stalled_after(&mut wait, 2 * STALLED_AFTER));
+        assert!(!is_stalled_after(&mut wait, LONGEST_STEP));
+        assert!(is_stalled_after(&mut wait, LONGEST_STEP));
     }
 }
