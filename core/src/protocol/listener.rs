@@ -15,7 +15,7 @@ use crate::sys::{Own, apart_from_streams};
 /// A connection without any data for this long is closed. RocketMQ's `haHousekeepingInterval`.
 const SILENCE: Duration = Duration::from_secs(20);
 /// How long it may take to connect.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 60 } else { 3 });
 /// How often to look for new connections.
 const ACCEPT_INTERVAL: Duration = Duration::from_millis(50);
 

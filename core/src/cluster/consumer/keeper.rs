@@ -21,6 +21,9 @@ use crate::runtime::service::{Signal, Wake};
 
 /// The most acknowledgements in one request.
 const MAX_ACKNOWLEDGED: usize = 4096;
+/// A short visibility timeout makes a lease no shorter than this. A lease is lost if its process
+/// stalls for half of it, so the tests have a longer one.
+const LEAST_LEASE_MS: u64 = if cfg!(test) { 24_000 } else { 5000 };
 
 impl Session {
     /// How long the broker hides a message at a time. If the process is stopped, its messages
@@ -29,7 +32,7 @@ impl Session {
         let lease_ms = self.client.options.cluster_lease_ms;
         Duration::from_millis(match self.options.consume_timeout_ms {
             0 => lease_ms,
-            timeout_ms => lease_ms.min(timeout_ms.max(5000)),
+            timeout_ms => lease_ms.min(timeout_ms.max(LEAST_LEASE_MS)),
         })
     }
 

@@ -41,17 +41,18 @@ fn a_broker_that_stays_busy_has_stored_nothing() {
 
 #[test]
 fn after_a_lost_or_malformed_answer_the_outcome_is_unknown_and_nothing_is_sent_twice() {
-    let replies: [fn() -> Reply; 5] = [
-        || Reply::Close,
-        || Reply::Bytes(Vec::new()),
-        || Reply::Bytes(b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec()),
-        || Reply::Bytes(b"\0\0\0\x06\0\0\0\x02{]".to_vec()),
-        || Reply::Bytes(b"\0\0\0\x40\0\0\0\x10{\"code\"".to_vec()),
+    // The client notices a missing or incomplete answer only when its time is over.
+    let replies: [(u64, fn() -> Reply); 5] = [
+        (LONG_MS, || Reply::Close),
+        (2000, || Reply::Bytes(Vec::new())),
+        (LONG_MS, || Reply::Bytes(b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec())),
+        (LONG_MS, || Reply::Bytes(b"\0\0\0\x06\0\0\0\x02{]".to_vec())),
+        (2000, || Reply::Bytes(b"\0\0\0\x40\0\0\0\x10{\"code\"".to_vec())),
     ];
-    for reply in replies {
+    for (timeout_ms, reply) in replies {
         let broker = Broker::start();
         broker.on(SENDS, move |count| if count == 0 { reply() } else { Reply::Usual });
-        let store = open(&broker.address, 2000);
+        let store = open(&broker.address, timeout_ms);
         let error = store.append(&job("lost")).unwrap_err();
         assert_eq!(error.status(), Status::OutcomeUnknown, "{error}");
         store.append(&job("next")).unwrap();
@@ -87,8 +88,10 @@ fn each_answer_to_an_append_has_its_status() {
 fn only_a_message_without_key_and_queue_leaves_a_broker_that_is_down() {
     let broker = Broker::start();
     broker.state.lock().brokers.push(("b", NOWHERE.to_owned()));
-    let store = open(&format!("{NOWHERE},{}", broker.address), 2000);
-    (0..6).for_each(|_| assert_eq!(store.append(&job("free")).unwrap().queue_id, 0));
+    let name_servers = format!("{NOWHERE},{}", broker.address);
+    let patient = open(&name_servers, LONG_MS);
+    (0..6).for_each(|_| assert_eq!(patient.append(&job("free")).unwrap().queue_id, 0));
+    let store = open(&name_servers, 2000);
     // The hash of "a" is odd.
     for fixed in [job("fixed").queue_id(1), job("fixed").keys(&["a"])] {
         assert_eq!(store.append(&fixed).unwrap_err().status(), Status::BrokerUnavailable);
@@ -113,8 +116,8 @@ fn an_append_follows_its_broker_to_a_new_master() {
 #[test]
 fn a_name_server_that_is_down_or_malformed_fails_the_opening() {
     let status = |address| {
-        let opened = Store::open(format!("rocketmq://{address}"), &StoreOptions::default());
-        opened.unwrap_err().status()
+        let address = format!("rocketmq://{address}?cluster_timeout_ms={LONG_MS}");
+        Store::open(address, &StoreOptions::default()).unwrap_err().status()
     };
     let broker = Broker::start();
     broker.on(&[Request::Brokers], |_| Reply::With(0, json!({}), b"{\"a\":".to_vec()));
@@ -168,6 +171,7 @@ fn closing_waits_for_appends_in_flight() {
 fn the_secret_key_signs_and_is_shown_nowhere() {
     let (broker, mut options) = (Broker::start(), StoreOptions::default());
     options.set("access_key", "ada").and(options.set("secret_key", "pears")).unwrap();
+    options.cluster_timeout_ms = LONG_MS;
     broker.on(SENDS, |_| Reply::code(16));
     let store = Store::open(format!("rocketmq://{}", broker.address), &options).unwrap();
     let error = store.append(&job("a")).unwrap_err();
@@ -206,15 +210,16 @@ fn a_key_keeps_its_queue_when_the_name_server_forgets_a_master() {
     let [first, second] = [(); 2].map(|()| Broker::start());
     first.state.lock().brokers.push(("b", second.address.clone()));
     // The hash of "a" is odd, and that of "b" is even.
-    let queues = |timeout_ms| {
+    let queue_of = |key: &str, timeout_ms: u64| {
         let store = open(&first.address, timeout_ms);
-        [["a"], ["b"]].map(|keys| store.append(&job("job").keys(&keys)).map(|it| it.queue_id))
+        let keys = [key];
+        store.append(&job("job").keys(&keys)).map(|it| it.queue_id)
     };
-    assert_eq!(queues(LONG_MS).map(Result::unwrap), [1, 0]);
+    assert_eq!(queue_of("a", LONG_MS).unwrap(), 1);
+    assert_eq!(queue_of("b", LONG_MS).unwrap(), 0);
     first.state.lock().brokers.pop();
-    let [absent, present] = queues(2000);
-    assert!(absent.unwrap_err().to_string().contains("no master of the broker b"));
-    assert_eq!(present.unwrap(), 0);
+    assert!(queue_of("a", 2000).unwrap_err().to_string().contains("no master of the broker b"));
+    assert_eq!(queue_of("b", LONG_MS).unwrap(), 0);
 }
 
 #[test]

@@ -172,7 +172,7 @@ fn the_acknowledgement_has_the_handle_of_the_last_renewal() {
     broker.on(&[Request::Hide], |_| Reply::fields(handle(77)));
     let store = open(&broker.address, 60_000);
     let mut options = ConsumerOptions::of_topic("t");
-    // The lease is then five seconds.
+    // The lease is then the shortest one, and is renewed when half of it is over.
     (options.consume_timeout_ms, options.auto_extend) = (1, true);
     let consumer = store.consumer("g", options).unwrap();
     let running = next(&consumer);
