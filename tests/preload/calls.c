@@ -8,6 +8,9 @@
  *                     come between calls that follow each other within microseconds. `write` is not
  *                     delayed, because writers acknowledge messages with it
  *   CALLS_SYNC_US=N   each sync takes so many microseconds longer, as on a slow disk
+ *   CALLS_STOP=TEXT   the first call whose line begins with this text appends "stopping" to
+ *                     CALLS_LOG, and stops the process with SIGSTOP. After SIGCONT, the call gives
+ *                     the other threads a moment to run first
  *
  * SPDX-License-Identifier: Apache-2.0
  */
@@ -16,6 +19,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <signal.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,6 +34,7 @@
 
 static int log_file = -1;
 static const char *failing;
+static const char *stopping;
 static int delays;
 static useconds_t sync_us;
 
@@ -36,6 +42,7 @@ __attribute__((constructor)) static void begin(void) {
     const char *log = getenv("CALLS_LOG");
     if (log != NULL) log_file = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
     failing = getenv("CALLS_FAIL");
+    stopping = getenv("CALLS_STOP");
     delays = getenv("CALLS_DELAY") != NULL;
     const char *slow = getenv("CALLS_SYNC_US");
     if (slow != NULL) sync_us = (useconds_t)atoi(slow);
@@ -53,6 +60,18 @@ static void pause_shortly(void) {
     struct timespec time = {0, 20000 + number() % 400000};
     nanosleep(&time, NULL);
     errno = error;
+}
+
+static int begins_with(const char *line, const char *text) {
+    return text != NULL && strncmp(line, text, strlen(text)) == 0;
+}
+
+static void stop_once(void) {
+    static atomic_flag has_stopped = ATOMIC_FLAG_INIT;
+    if (atomic_flag_test_and_set(&has_stopped)) return;
+    if (log_file >= 0) dprintf(log_file, "stopping\n");
+    raise(SIGSTOP);
+    usleep(200000);
 }
 
 /* The path of an open file. */
@@ -97,8 +116,10 @@ static const char *written(int file, const char *bytes, size_t size, char *path)
         static type(*real) parameters; \
         if (real == NULL) *(void **)&real = dlsym(RTLD_NEXT, #name); \
         char room[PATH_BYTES] = "", line[PATH_BYTES + 16] = ""; \
-        if (log_file >= 0 || failing != NULL) snprintf(line, sizeof line, "%s %s", #name, path); \
-        if (failing != NULL && strncmp(line, failing, strlen(failing)) == 0) { \
+        int needs_line = log_file >= 0 || failing != NULL || stopping != NULL; \
+        if (needs_line) snprintf(line, sizeof line, "%s %s", #name, path); \
+        if (begins_with(line, stopping)) stop_once(); \
+        if (begins_with(line, failing)) { \
             errno = EIO; \
             return -1; \
         } \
