@@ -16,6 +16,7 @@ from build_outputs import CHECKOUT, built
 
 sys.path.insert(0, str(CHECKOUT / "bench"))
 
+import counts
 from suite import cases, figures, jobs, peers, report, syncs
 
 # Replaces the program that runs other stores. One store syncs, one only says so, and one fails and
@@ -240,3 +241,19 @@ def test_what_prints_no_figures_has_failed() -> None:
     with pytest.raises(subprocess.CalledProcessError) as failed:
         syncs.printed(["sh", "-c", "echo why >&2"])
     assert failed.value.stderr == "why"
+
+
+def test_a_library_may_grow_by_5_percent_and_no_more(tmp_path: Path) -> None:
+    growth = json.loads(counts.KEPT.read_text())["allowed_growth"]
+    saved = {f"the library for {language}": 1000 for language in counts.LIBRARIES}
+    for language, size in {"C": 1051, "Java": 1050, "Python": 500}.items():
+        (tmp_path / counts.LIBRARIES[language]).write_bytes(bytes(size))
+    found = counts.differences(saved, counts.library_sizes(tmp_path), growth, "bytes")
+    assert list(found) == ["the library for C: grew from 1000 to 1051 bytes, by 5.1 %"]
+
+
+def test_a_size_that_is_new_or_missing_is_a_difference() -> None:
+    assert list(counts.differences({"old": 7}, {"new": 7}, 0.05, "bytes")) == [
+        "new: not counted before, 7 bytes now",
+        "old: is counted no more",
+    ]
