@@ -44,11 +44,13 @@ class Disk:
 @pytest.mark.parametrize("pool", [[], ["--pool"]], ids=["sync", "pool"])
 def test_what_is_acknowledged_was_synced_before(tmp_path: Path, pool: list[str]) -> None:
     store, log = tmp_path / "store", tmp_path / "calls"
+    conf = tmp_path / "conf"
+    conf.write_text("sync_flush_timeout_ms=10min\n")
     # Three messages fill a log file.
     command = [built("cairnlog"), "append", store, "-t", "t", "--flush", "sync", *pool]
     environment = {"LD_PRELOAD": str(calls_library(tmp_path / "calls.so")), "CALLS_LOG": str(log)}
     done = subprocess.run(
-        [*command, "--segment-size", "64K", "--acks", "-"],
+        [*command, "--segment-size", "64K", "--conf", conf, "--acks", "-"],
         input=(b"x" * 20_000 + b"\n") * MESSAGES,
         env={**os.environ, **environment},
         stdout=subprocess.PIPE,

@@ -35,7 +35,7 @@ fn main() -> Outcome {
 
 fn print_next(store: &Store, offset: u64) -> Outcome {
     let mut tail = store.tail("orders", 0, QueueOffset::new(offset), Filter::all())?;
-    let message = tail.next_timeout(Duration::from_secs(20))?.ok_or("nothing came")?;
+    let message = tail.next_timeout(Duration::from_secs(60))?.ok_or("nothing came")?;
     println!("{}", String::from_utf8_lossy(message.body()));
     Ok(())
 }

@@ -20,7 +20,7 @@ fn main() -> Outcome {
         let order = Message::new("orders", body.as_bytes()).tag("new").keys(&keys);
         store.append(&order.properties(&properties))?;
     }
-    store.wait_dispatched(store.max_offset(), Duration::from_secs(10))?;
+    store.wait_dispatched(store.max_offset(), Duration::from_secs(60))?;
 
     read_all(&store)?;
     read_queue(&store)?;

@@ -98,7 +98,7 @@ fn work_in_order(store: &Store) -> Outcome {
 
     let consumer = store.consumer("accounting", options)?;
     for _ in 0..3 {
-        for delivery in consumer.poll(1, Duration::from_secs(10))? {
+        for delivery in consumer.poll(1, Duration::from_secs(60))? {
             println!("booked: {}", String::from_utf8_lossy(delivery.message().body()));
             consumer.acknowledge(&delivery);
         }

@@ -25,7 +25,7 @@ static void print_next(const cairn_tail *tail) {
     cairn_error *error = NULL;
     cairn_batch *batch = NULL;
     cairn_message_view message = CAIRN_MESSAGE_VIEW_INIT;
-    must(cairn_tail_next(tail, 1, 20000, &batch, &error), &error);
+    must(cairn_tail_next(tail, 1, 60000, &batch, &error), &error);
     must(cairn_batch_get(batch, 0, &message), &error);
     printf("%.*s\n", (int)message.body.length, (const char *)message.body.data);
     cairn_batch_free(batch);

@@ -145,7 +145,7 @@ int main(int argc, char **argv) {
     append(store, CAIRN_STR("20 pears"), CAIRN_STR("order-0"), CAIRN_STR("0"));
     append(store, CAIRN_STR("3 plums"), CAIRN_STR("order-1"), CAIRN_STR("10"));
     append(store, CAIRN_STR("1 fig"), CAIRN_STR("order-2"), CAIRN_STR("20"));
-    must(cairn_store_wait_message(store, CAIRN_STR("orders"), 0, 2, 10000, &error), &error);
+    must(cairn_store_wait_message(store, CAIRN_STR("orders"), 0, 2, 60000, &error), &error);
     int64_t next = read_all(store);
     read_queue(store);
     append(store, CAIRN_STR("7 apples"), CAIRN_STR("order-3"), CAIRN_STR("30"));

@@ -188,7 +188,8 @@ def test_a_loop_that_ends_first_is_no_error(directory: Path) -> None:
     kept: list[AsyncStore] = []
 
     async def main() -> None:
-        kept.append(await AsyncStore.open(directory, segment_size_bytes="1M", flush_mode="sync"))
+        options = PATIENT | {"segment_size_bytes": "1M", "flush_mode": "sync"}
+        kept.append(await AsyncStore.open(directory, **options))
         for _ in range(200):
             kept[0].append("orders", b"x")
 

@@ -60,6 +60,9 @@ def test_a_daemon_thread_does_not_see_the_exit(directory: Path, work: str) -> No
 
 
 LEFT_OPEN = """
+import cairnlog.push
+
+cairnlog.push._EXIT_SECONDS = 3600
 began = threading.Event()
 
 def listen(delivery):

@@ -14,7 +14,8 @@ import os, sys, threading, warnings
 import cairnlog
 warnings.simplefilter("ignore", DeprecationWarning)
 
-store = cairnlog.Store.open(sys.argv[1], segment_size_bytes="1M", flush_mode="sync")
+options = {"segment_size_bytes": "1M", "flush_mode": "sync", "sync_flush_timeout_ms": "1h"}
+store = cairnlog.Store.open(sys.argv[1], **options)
 store.append("orders", b"parent")
 consumer = store.consumer("billing", "orders", start_from="first")
 delivery = next(consumer)
@@ -75,16 +76,17 @@ LATER = """
 import os, sys
 import cairnlog
 
-with cairnlog.Store.open(sys.argv[1], segment_size_bytes="1M", flush_mode="sync") as store:
+sync = {"flush_mode": "sync", "sync_flush_timeout_ms": "1h"}
+with cairnlog.Store.open(sys.argv[1], segment_size_bytes="1M", **sync) as store:
     store.append("orders", b"parent")
 child = os.fork()
 if child == 0:
-    with cairnlog.Store.open(sys.argv[2], segment_size_bytes="1M", flush_mode="sync") as own:
+    with cairnlog.Store.open(sys.argv[2], segment_size_bytes="1M", **sync) as own:
         own.append_async("orders", b"of the child").result()
     sys.exit(0)
 _, status = os.waitpid(child, 0)
 assert os.waitstatus_to_exitcode(status) == 0, status
-with cairnlog.Store.open(sys.argv[1], flush_mode="sync") as store:
+with cairnlog.Store.open(sys.argv[1], **sync) as store:
     store.append("orders", b"parent again")
 """
 

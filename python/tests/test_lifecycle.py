@@ -215,7 +215,8 @@ def test_a_store_that_nobody_holds_any_more_is_closed(
 def test_a_store_left_open_at_exit_is_closed(open_store: OpenStore, directory: Path) -> None:
     code = (
         "import cairnlog, sys, threading\n"
-        "store = cairnlog.Store.open(sys.argv[1], segment_size_bytes='1M', flush_mode='sync')\n"
+        "sync = {'flush_mode': 'sync', 'sync_flush_timeout_ms': '1h'}\n"
+        "store = cairnlog.Store.open(sys.argv[1], segment_size_bytes='1M', **sync)\n"
         "futures = [store.append_async('orders', b'%d' % n) for n in range(500)]\n"
         "def follow():\n"
         "    for message in store.tail_log(0): pass\n"

@@ -91,7 +91,7 @@ with cairnlog.Store.open("store", **options) as store, store.consumer("g", "mail
         while True:
             store.append("mails", bytes(100), properties=dict(CAIRN_FINISHES="true"))
     for _ in range({finished}):
-        worker.poll(1, 30)[0].acknowledge()
+        worker.poll(1, 120)[0].acknowledge()
     end = time.monotonic() + {wait}
     # The store takes some of the free space again, for its ballast.
     while not (is_free := shutil.disk_usage(".").free >= 5_000_000) and time.monotonic() < end:

@@ -259,7 +259,7 @@ static void plans_and_options(const char *directory) {
     cairn_store *store = NULL;
     CHECK_OK(cairn_options_from_properties(
         CAIRN_STR("# a broker's file\nbrokerName = b\nflushDiskType = SYNC_FLUSH\n"
-                  "mappedFileSizeCommitLog=131072\nnamesrvAddr=x\n"),
+                  "syncFlushTimeout=60000\nmappedFileSizeCommitLog=131072\nnamesrvAddr=x\n"),
         &options, &error));
     CHECK(cairn_options_unknown_count(options) == 2);
     CHECK(same_text(cairn_options_unknown_name(options, 1), "namesrvAddr"));

@@ -130,9 +130,12 @@ def read_acks(path: Path) -> list[Ack]:
 
 def append(source: Path, acks: Path, kill_after: int | None) -> bool:
     """Appends the lines of a file. Returns true if the writer was killed before the end."""
+    # By default, an append fails if a busy machine takes more than 5 seconds for its sync.
+    conf = WORK / "patient.conf"
+    conf.write_text("sync_flush_timeout_ms=10min\n")
     command: list[str | Path] = [TOOL, "append", STORE, "-t", TOPIC, "--queues", str(QUEUES)]
     command += ["--flush", "sync", "--inflight", "32", "--segment-size", "1M"]
-    command += ["--acks", acks, source]
+    command += ["--conf", conf, "--acks", acks, source]
     writer = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     while kill_after is not None and writer.poll() is None:
         if acks.exists() and acks.read_bytes().count(b"\n") >= kill_after:

@@ -203,6 +203,9 @@ pub(crate) fn conf_with(directory: &TempDir, lines: &str) -> String {
     text(&path)
 }
 
+/// Lines for `--conf`, with which an append does not time out on a slow machine.
+pub(crate) const PATIENT: &str = "sync_flush_timeout_ms=60s\npage_cache_busy_timeout_ms=60s\n";
+
 /// Copies a directory and everything in it.
 pub(crate) fn copy_tree(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();

@@ -138,10 +138,12 @@ fn many_in_flight_from_many_threads_all_arrive_once() {
         ] {
             let (directory, store) = new_store();
             let acks_file = text(&directory.path().join("acks"));
+            let conf = conf_with(&directory, PATIENT);
             let lines = numbered(3000);
             let mut arguments =
                 vec!["append", store.as_str(), "-t", "T", "--queues", "4", "--flush", flush];
             arguments.extend(["--segment-size", "64K", "--acks", acks_file.as_str()]);
+            arguments.extend(["--conf", conf.as_str()]);
             arguments.extend(extra);
             stdout_of(&run_with_input(&arguments, joined(&lines).as_bytes()));
             let acks = acks(&fs::read_to_string(&acks_file).unwrap());
@@ -299,9 +301,10 @@ fn what_was_acknowledged_survives_kill_nine() {
         let (directory, store) = new_store();
         let acks_file = directory.path().join("acks");
         let acks_name = text(&acks_file);
+        let conf = conf_with(&directory, PATIENT);
         let lines = numbered(200_000);
         let mut arguments = vec!["append", store.as_str(), "-t", "T", "--acks", acks_name.as_str()];
-        arguments.extend(["--segment-size", "256K"]);
+        arguments.extend(["--segment-size", "256K", "--conf", conf.as_str()]);
         arguments.extend(extra);
         let mut child =
             cairnlog(&arguments).stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
@@ -351,9 +354,8 @@ fn a_reader_of_acknowledgements_that_goes_away_ends_it_quietly() {
 #[test]
 fn options_come_from_a_broker_conf_and_the_command_line_wins() {
     let (directory, store) = new_store();
-    let conf = text(&directory.path().join("broker.conf"));
-    fs::write(&conf, "brokerName=b\nmappedFileSizeCommitLog=131072\nflushDiskType=SYNC_FLUSH\n")
-        .unwrap();
+    let lines = "brokerName=b\nmappedFileSizeCommitLog=131072\nflushDiskType=SYNC_FLUSH\n";
+    let conf = conf_with(&directory, &format!("{lines}{PATIENT}"));
     let arguments = ["append", &store, "-t", "T", "--conf", &conf, "--json"];
     let output = run_with_input(&arguments, b"x\n");
     let summary: Value = serde_json::from_str(&stdout_of(&output)).unwrap();

@@ -37,7 +37,8 @@ fn a_killed_backup_leaves_a_copy_that_opens() {
     let copy = text(&directory.path().join("copy"));
     append_lines(&store, "t", &"pears\n".repeat(100));
     back_up(&store, &copy);
-    let append = ["append", &store, "-t", "t", "--flush", "sync"];
+    let conf = conf_with(&directory, PATIENT);
+    let append = ["append", &store, "-t", "t", "--flush", "sync", "--conf", &conf];
     let mut writer = cairnlog(append).stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
     let mut lines = writer.stdin.take().unwrap();
     let mut had = 100;

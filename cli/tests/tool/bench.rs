@@ -27,7 +27,10 @@ const FIELDS: [&str; 16] = [
 fn bench(extra: &[&str]) -> Value {
     let directory = tempfile::tempdir().unwrap();
     let path = text(directory.path());
+    let conf_directory = tempfile::tempdir().unwrap();
+    let conf = conf_with(&conf_directory, PATIENT);
     let mut arguments = vec!["bench", path.as_str(), "--seconds", "0.3", "--json"];
+    arguments.extend(["--conf", conf.as_str()]);
     arguments.extend(extra);
     let output = stdout_of(&run(&arguments));
     assert_eq!(output.lines().count(), 1);
@@ -88,7 +91,9 @@ fn many_in_flight_share_syncs() {
 fn text_has_the_figures() {
     let directory = tempfile::tempdir().unwrap();
     let path = text(directory.path());
-    let output = stdout_of(&run(&["bench", &path, "--seconds", "0.1", "--threads", "2"]));
+    let conf = conf_with(&directory, PATIENT);
+    let arguments = ["bench", &path, "--seconds", "0.1", "--threads", "2", "--conf", &conf];
+    let output = stdout_of(&run(&arguments));
     for part in ["async append", "messages/s", "p99.99"] {
         assert!(output.contains(part), "{output}");
     }
@@ -98,8 +103,10 @@ fn text_has_the_figures() {
 fn ctrl_c_leaves_nothing_behind() {
     let directory = tempfile::tempdir().unwrap();
     let path = text(directory.path());
-    let mut child =
-        cairnlog(["bench", path.as_str(), "--seconds", "600", "--mode", "sync"]).spawn().unwrap();
+    let conf_directory = tempfile::tempdir().unwrap();
+    let conf = conf_with(&conf_directory, PATIENT);
+    let arguments = ["bench", &path, "--seconds", "600", "--mode", "sync", "--conf", &conf];
+    let mut child = cairnlog(arguments).spawn().unwrap();
     wait_until("the store", || fs::read_dir(&path).unwrap().count() > 0);
     std::thread::sleep(std::time::Duration::from_millis(400));
     interrupt(&child);

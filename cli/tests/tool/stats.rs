@@ -7,9 +7,11 @@ use crate::common::*;
 
 #[test]
 fn a_running_program_is_watched_until_it_closes_the_store() {
-    let (_directory, store) = new_store();
+    let (directory, store) = new_store();
     assert_fails(&run(&["stats", &store]), 1, &["there is no store here"]);
-    let arguments = ["append", &store, "-t", "t", "--flush", "sync", "--acks", "-"];
+    let conf = conf_with(&directory, PATIENT);
+    let arguments =
+        ["append", &store, "-t", "t", "--flush", "sync", "--acks", "-", "--conf", &conf];
     let mut writer =
         cairnlog(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let (mut input, output) = (writer.stdin.take().unwrap(), writer.stdout.take().unwrap());
@@ -35,7 +37,12 @@ fn a_running_program_is_watched_until_it_closes_the_store() {
     };
     assert_eq!(second().unwrap()["messages"], 0);
     append(30);
-    while second().unwrap()["messages"] != 30 {}
+    // The appends can be spread over several seconds.
+    let mut counted = 0;
+    while counted < 30 {
+        counted += second().unwrap()["messages"].as_u64().unwrap();
+    }
+    assert_eq!(counted, 30);
     drop(input);
     writer.wait().unwrap();
     while second().is_some() {}

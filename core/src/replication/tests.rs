@@ -55,6 +55,7 @@ fn options(role: Role) -> StoreOptions {
     options.role = role;
     options.replica_timeout_ms = 60_000;
     options.sync_flush_timeout_ms = 60_000;
+    options.page_cache_busy_timeout_ms = 60_000;
     // No name of a host has this port, so the slave's own thread connects to nothing.
     options.ha_master_address = "test:none".to_owned();
     options.master_address = "test:none".to_owned();

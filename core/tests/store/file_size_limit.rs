@@ -35,7 +35,7 @@ fn a_limit_on_file_sizes_is_an_error_and_no_signal() {
     let directory = tempfile::tempdir().unwrap();
     let options = StoreOptions::from_properties(
         "segment_size_bytes=262144\nmax_hash_slot_num=100\nmax_index_num=100\n\
-         consume_queue_file_size_bytes=2000\n",
+         consume_queue_file_size_bytes=2000\nsync_flush_timeout_ms=60s\n",
     );
     let (mut options, _) = options.unwrap();
     let usual = getrlimit(Resource::Fsize);

@@ -28,9 +28,14 @@ fn options() -> StoreOptions {
     StoreOptions { shared: true, segment_size_bytes: 1 << 20, ..StoreOptions::default() }
 }
 
+/// With these options, an append does not time out on a slow machine.
+fn patient_options() -> StoreOptions {
+    StoreOptions { sync_flush_timeout_ms: 60_000, page_cache_busy_timeout_ms: 60_000, ..options() }
+}
+
 /// Opens a store with some options by name.
 fn open(path: &Path, named: &[(&str, &str)]) -> Store {
-    let mut options = options();
+    let mut options = patient_options();
     named.iter().for_each(|(name, value)| options.set(name, value).unwrap());
     Store::open(path, &options).unwrap()
 }

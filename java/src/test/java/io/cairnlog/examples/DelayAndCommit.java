@@ -41,7 +41,7 @@ public final class DelayAndCommit {
   }
 
   private static void printNext(MessageTail tail) {
-    System.out.println(tail.next(Duration.ofSeconds(20)).orElseThrow().text());
+    System.out.println(tail.next(Duration.ofSeconds(60)).orElseThrow().text());
   }
 
   /** The work that the message reports. Put your own here. */

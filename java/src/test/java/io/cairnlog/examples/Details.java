@@ -99,7 +99,7 @@ public final class Details {
     workers.submit(worker);
 
     workers.shutdownNow();
-    workers.awaitTermination(10, TimeUnit.SECONDS); // then close the store
+    workers.awaitTermination(60, TimeUnit.SECONDS); // then close the store
   }
 
   /**

@@ -33,7 +33,7 @@ public final class ReadMessages {
       append(store, 0, "20 pears");
       append(store, 1, "3 plums");
       append(store, 2, "1 fig");
-      store.waitMessage("orders", 0, 2, Duration.ofSeconds(10));
+      store.waitMessage("orders", 0, 2, Duration.ofSeconds(60));
       readAll(store);
       readQueue(store);
       readBeside(directory);

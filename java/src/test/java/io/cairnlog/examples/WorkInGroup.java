@@ -102,7 +102,7 @@ public final class WorkInGroup {
             .build();
     try (Consumer consumer = store.groups().consumer(options)) {
       for (int number = 0; number < 3; number++) {
-        for (Delivery delivery : consumer.poll(1, Duration.ofSeconds(10))) {
+        for (Delivery delivery : consumer.poll(1, Duration.ofSeconds(60))) {
           System.out.println("booked: " + new String(delivery.message().body(), UTF_8));
           consumer.acknowledge(delivery);
         }
