@@ -101,10 +101,10 @@
 
 // The version of this header; cairn_version_number() tells that of the loaded library.
 #define CAIRN_VERSION_MAJOR 0
-#define CAIRN_VERSION_MINOR 2
+#define CAIRN_VERSION_MINOR 3
 #define CAIRN_VERSION_PATCH 0
-#define CAIRN_VERSION_NUMBER 2000
-#define CAIRN_VERSION_STRING "0.2.0"
+#define CAIRN_VERSION_NUMBER 3000
+#define CAIRN_VERSION_STRING "0.3.0"
 
 // The initial value of a struct with struct_size: the size, and 0 in all other fields.
 #ifdef __cplusplus
@@ -1465,8 +1465,9 @@ extern "C" {
 // `options` can be NULL for all defaults. Opening recovers the store after a crash. It can fail
 // with `CAIRN_STATUS_STORE_LOCKED` (the message names the process that has the store open),
 // `CAIRN_STATUS_CORRUPTION`, `CAIRN_STATUS_FOREIGN_FILE`, `CAIRN_STATUS_WRONG_FILE_SIZE`,
-// `CAIRN_STATUS_MISSING_FILE`, `CAIRN_STATUS_STORE_NOT_FOUND` and the statuses from 200 on. If it
-// fails, it removes the files and directories of a new store again.
+// `CAIRN_STATUS_MISSING_FILE`, `CAIRN_STATUS_STORE_NOT_FOUND`, `CAIRN_STATUS_UNSUPPORTED` (the
+// store has the format of a later version) and the statuses from 200 on. If it fails, it removes
+// the files and directories of a new store again.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_open(struct cairn_str path,
                               const struct cairn_options *options,
@@ -3595,7 +3596,7 @@ cairn_status cairn_message_init(struct cairn_message *out_message,
 // 1000000, plus minor times 1000, plus patch.
 uint32_t cairn_version_number(void);
 
-// Returns the version of the loaded library, for example `"0.2.0"`. The text is never freed.
+// Returns the version of the loaded library, for example `"0.3.0"`. The text is never freed.
 const char *cairn_version_string(void);
 
 // Returns the `CAIRN_ABI_VERSION` of the loaded library, for example for an error message.
