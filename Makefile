@@ -134,8 +134,8 @@ lint:
 counts: counted
 	$(PYTHON) bench/counts.py
 
-# Opens the stores of the released versions, compares their functions, flags and defaults, and runs
-# their programs. tests/released/run.py says what ALL=1 adds.
+# Opens the stores of the released versions, compares their interfaces, and compiles the programs of
+# the newest one. ALL=1 does so for all, and runs their examples and the tests of the newest one.
 released: python-package
 	$(pytest)
 	$(PYTHON) tests/released/run.py $(if $(ALL),--all)

@@ -70,7 +70,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("lint"),
         Part("cross"),
         Part("crash", _PACKAGE, size=("KILLS=40",)),
-        Part("released", _PACKAGE, is_alone=True),
+        Part("released", _PACKAGE),
     ),
     # By default, each of these parts should take at most ten minutes on two cores, without its
     # build. Make a part that takes longer smaller, or divide it into pieces.
