@@ -264,7 +264,8 @@ enum cairn_status
     CAIRN_STATUS_NOT_ENOUGH_REPLICAS = 113,
     // The program has interrupted the poll. The consumer can poll again.
     CAIRN_STATUS_INTERRUPTED = 114,
-    // A cluster, or a leader of an earlier version, lacks this call. Nothing was changed.
+    // A cluster, or a leader of an earlier version, lacks this call. Or the store has the format
+    // of a later version. Nothing was changed.
     CAIRN_STATUS_UNSUPPORTED = 115,
     // The answer of a broker was lost. The message may or may not be stored.
     CAIRN_STATUS_OUTCOME_UNKNOWN = 116,

@@ -105,7 +105,10 @@ public enum Status {
   NOT_ENOUGH_REPLICAS(113),
   /** The program has interrupted the poll. The consumer can poll again. */
   INTERRUPTED(114),
-  /** A cluster, or a leader of an earlier version, lacks this call. Nothing was changed. */
+  /**
+   * A cluster, or a leader of an earlier version, lacks this call. Or the store has the format of a
+   * later version. Nothing was changed.
+   */
   UNSUPPORTED(115),
   /** The answer of a broker was lost. The message may or may not be stored. */
   OUTCOME_UNKNOWN(116),
