@@ -207,7 +207,10 @@ def archive(name: str, directory: Path) -> None:
 
 def pages() -> dict[str, str]:
     """The manual page of the tool, and what shells need to complete its commands."""
-    run("cargo", "build-tested", "--bin", "cairnlog", "--target-dir", ROOT / "target")
+    # With an example, the crates get the features that they have in the tests, so that cargo uses
+    # the build of the tests again.
+    targets = ("--bin", "cairnlog", "--example", "append_messages")
+    run("cargo", "build-tested", *targets, "--target-dir", ROOT / "target")
     program = ROOT / "target" / "debug" / "cairnlog"
     wanted = {
         "share/man/man1/cairnlog.1": ["man"],
