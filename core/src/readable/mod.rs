@@ -643,6 +643,7 @@ impl ReadableStore {
 
     /// The log. If another process writes it, looks for new messages first, and checks that the
     /// reader can continue.
+    #[inline(always)]
     fn log_now(&self) -> Result<&Arc<MappedFileQueue>> {
         self.check()?;
         if let WrittenBy::OtherProcess(follower) = &self.written_by {

@@ -249,13 +249,6 @@ struct Filling {
     next: u64,
 }
 
-/// The result of looking at one unit.
-enum Examined {
-    Message(MessageView),
-    Filtered,
-    Removed,
-}
-
 impl Reading {
     /// Reads messages of a queue, starting at a queue offset. Finds everything that was appended
     /// before the call.
@@ -419,51 +412,40 @@ impl Reading {
                 return Ok(true);
             }
             filling.next = filling.next.max(unit.index_end());
-            let examined = self.examine(queue, number, unit, &request.filter, &mut filling.near);
-            if examined.is_err() && !batch.messages.is_empty() {
-                // Returns the good messages first. The next read reports the damage.
-                filling.next = unit.index;
-                return Ok(true);
+            // With `enableConsumeQueueExt`, RocketMQ stores an address here, which says nothing
+            // about the tag.
+            let is_address = unit.tags_code < i64::from(i32::MIN);
+            if !is_address && !request.filter.may_match_tags_code(unit.tags_code) {
+                batch.outcome = batch.unless_found(ReadOutcome::NoMatchedMessage);
+                continue;
             }
-            match examined? {
-                Examined::Filtered => {
-                    batch.outcome = batch.unless_found(ReadOutcome::NoMatchedMessage)
+            let message = match self.message(queue, number, unit, &mut filling.near) {
+                Ok(Some(message)) => message,
+                Ok(None) => {
+                    batch.outcome = batch.unless_found(ReadOutcome::MessageWasRemoving);
+                    continue;
                 }
-                Examined::Removed => {
-                    batch.outcome = batch.unless_found(ReadOutcome::MessageWasRemoving)
+                Err(error) if batch.messages.is_empty() => return Err(error),
+                Err(_) => {
+                    // Returns the good messages first. The next read reports the damage.
+                    filling.next = unit.index;
+                    return Ok(true);
                 }
-                Examined::Message(message) => {
-                    (filling.messages, filling.bytes) = (messages, bytes);
-                    if queue.kind() == QueueKind::Simple {
-                        let count = message.record().message_count_in(queue.topic());
-                        filling.next = filling.next.max(unit.index + u64::from(count));
-                    }
-                    batch.messages.push(message);
-                    batch.outcome = ReadOutcome::Found;
-                }
+            };
+            if !request.filter.matches(&message) {
+                batch.outcome = batch.unless_found(ReadOutcome::NoMatchedMessage);
+                continue;
             }
+            filling.messages = messages;
+            filling.bytes = bytes;
+            if queue.kind() == QueueKind::Simple {
+                let count = message.record().message_count_in(queue.topic());
+                filling.next = filling.next.max(unit.index + u64::from(count));
+            }
+            batch.messages.push(message);
+            batch.outcome = ReadOutcome::Found;
         }
         Ok(false)
-    }
-
-    fn examine(
-        &self,
-        queue: &ConsumeQueue,
-        number: u64,
-        unit: Unit,
-        filter: &Filter,
-        near: &mut Option<Pin>,
-    ) -> Result<Examined> {
-        // With `enableConsumeQueueExt`, RocketMQ stores an address here, which says nothing about
-        // the tag.
-        let is_address = unit.tags_code < i64::from(i32::MIN);
-        if !is_address && !filter.may_match_tags_code(unit.tags_code) {
-            return Ok(Examined::Filtered);
-        }
-        let Some(message) = self.message(queue, number, unit, near)? else {
-            return Ok(Examined::Removed);
-        };
-        Ok(if filter.matches(&message) { Examined::Message(message) } else { Examined::Filtered })
     }
 
     /// The message of a unit. `None` if retention removed it. `near` pins an earlier message, which

@@ -192,6 +192,7 @@ impl Writer {
     }
 
     /// Fails if the store was closed, or belongs to the parent process.
+    #[inline(always)]
     pub(crate) fn check_readable(&self) -> Result<()> {
         if self.fork.is_child() {
             let what = "a forked child cannot use the store of its parent";
