@@ -56,7 +56,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_gives_the_order_of_the_stable_sort(keys in proptest::collection::vec(0..20u8, 0..99)) {
+        fn it_gives_the_order_of_the_stable_sort(
+            keys in proptest::collection::vec(0..20u8, 0..99),
+        ) {
             let mut items: Vec<_> = keys.into_iter().enumerate().collect();
             let mut expected = items.clone();
             expected.sort_by_key(|(_, key)| *key);
