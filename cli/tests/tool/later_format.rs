@@ -89,6 +89,16 @@ fn each_way_to_open_a_store_refuses_a_later_format() {
 }
 
 #[test]
+fn no_backup_replaces_a_copy_of_a_later_format() {
+    let (directory, copy) = store_of_a_later_version();
+    let before = snapshot(directory.path());
+    let (_other, store) = new_store();
+    stdout_of(&append_lines(&store, "T", "one\n"));
+    assert_fails(&run(&["backup", &store, &copy]), 1, &["format 5", "upgrade cairnlog"]);
+    assert!(snapshot(directory.path()) == before);
+}
+
+#[test]
 fn each_command_refuses_a_later_format() {
     let (directory, store) = store_of_a_later_version();
     let before = snapshot(directory.path());

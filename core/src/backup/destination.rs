@@ -89,6 +89,7 @@ impl Destination {
                 ));
             }
         }
+        checkpoint::check_format(&path)?;
         match fs::read_dir(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 OsDisk.create_directory(&path).or_fail("cannot create", &path)?;

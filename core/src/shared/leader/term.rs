@@ -9,6 +9,7 @@ use super::service::Service;
 use super::serving::Serving;
 use crate::backend::Backend;
 use crate::engine::Engine;
+use crate::log::checkpoint::check_format;
 use crate::opening::Environment;
 use crate::options::Settings;
 use crate::runtime::error::{Error, OrFail, Result};
@@ -47,6 +48,7 @@ impl Leader {
         (session, keepalive): (u64, Arc<Signal>),
     ) -> std::result::Result<(Self, StoreSocket), NotLeading> {
         let path = &directory.path().map_err(|_| removed(directory.name()))?;
+        check_format(path)?;
         let stored = settings::read(path)?;
         let mut options = own.of_leader(&stored)?;
         if directory.is_held() {
