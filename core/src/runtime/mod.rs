@@ -6,5 +6,6 @@ pub(crate) mod metrics;
 pub(crate) mod paths;
 pub(crate) mod progress;
 pub(crate) mod replica_acks;
+pub(crate) mod running_time;
 pub(crate) mod service;
 pub(crate) mod watermark;

@@ -15,6 +15,7 @@ use crate::files::lock::{Holder, holder, in_use};
 use crate::opening::Environment;
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
+use crate::runtime::running_time::RunningTime;
 use crate::runtime::service::{Signal, catch_panic};
 use crate::sys::HeldDirectory;
 use crate::sys::disk::OsDisk;
@@ -145,13 +146,14 @@ impl Election {
     pub(super) fn connect_or_lead(&self, limit: Limit) -> Result<()> {
         self.session.check_open()?;
         self.elections.fetch_add(1, Ordering::Relaxed);
-        let (begin, [mut pause, longest]) = (Instant::now(), PAUSES);
+        let [mut pause, longest] = PAUSES;
+        let mut time = RunningTime::begin();
         let leader_wait = self.session.leader_wait(limit);
         let lock_timeout = Duration::from_millis(self.options().lock_timeout_ms);
         while self.service().is_none() {
             self.session.check_open()?;
             let Some((error, timeout)) = self.try_once(limit)? else { break };
-            let waited = begin.elapsed();
+            let waited = time.elapsed();
             if waited >= timeout.max(lock_timeout) || !self.opening_goes_on() {
                 return Err(error);
             }

@@ -17,6 +17,7 @@ use super::queue::{MappedFileQueue, QueuePaths};
 use super::transient_pool::{PoolBuffer, TransientStorePool};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::fence::Fence;
+use crate::runtime::running_time::RunningTime;
 use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::sys::MAX_RESERVED_AT_ONCE;
 use crate::sys::disk::IfExists;
@@ -26,8 +27,7 @@ use crate::types::status::Status;
 
 /// How long an append waits for a file or for space, while its process runs.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 60 } else { 5 });
-/// The append waits in steps of this length, and no step counts for more. Otherwise it would fail
-/// after a pause of the whole process, in which the service could not work either.
+/// How often the waiting append looks at the time.
 const ALLOCATION_STEP: Duration = Duration::from_millis(100);
 /// How long a finished file stays locked in memory, so that its dirty pages can be flushed.
 const UNLOCK_DELAY: Duration = Duration::from_secs(6);
@@ -257,7 +257,7 @@ impl Allocator {
         state: &mut parking_lot::MutexGuard<'_, NextFiles>,
         mut ready: impl FnMut(&mut NextFiles) -> Option<T>,
     ) -> Result<T> {
-        let mut waited = Duration::ZERO;
+        let mut time = RunningTime::begin();
         state.failure = None;
         state.waits += 1;
         loop {
@@ -271,14 +271,12 @@ impl Allocator {
                 let what = "the thread that creates log files has ended";
                 return Err(Error::new(Status::NotWriteable, what));
             }
-            if waited >= ALLOCATION_TIMEOUT {
+            if time.elapsed() >= ALLOCATION_TIMEOUT {
                 let what = "the file system reserved no space for the message within 5 seconds";
                 return Err(Error::new(Status::NotWriteable, what).advise("try again"));
             }
             self.signal.wakeup();
-            let step_began = Instant::now();
             self.changed.wait_for(state, ALLOCATION_STEP);
-            waited += step_began.elapsed().min(ALLOCATION_STEP);
         }
     }
 

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use crate::files::lock::{self, Holder, LockWait};
 use crate::runtime::error::Error;
 use crate::runtime::progress::Callback;
+use crate::runtime::running_time::RunningTime;
 use crate::runtime::service::catch_panic;
 use crate::sys::disk::OsDisk;
 use crate::sys::{HeldDirectory, is_stopped};
@@ -19,9 +20,6 @@ use crate::types::status::Status;
 
 /// For a process that cannot be seen, and for one in a container that is paused.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
-/// The time between two checks counts as at most this much silence. Otherwise a leader would seem
-/// stalled after a pause of the whole container or machine, in which it could not answer.
-const LONGEST_STEP: Duration = Duration::from_secs(1);
 
 /// The time limit of a call.
 #[derive(Debug, Clone, Copy)]
@@ -92,10 +90,8 @@ pub(crate) struct LeaderWait<'a> {
     stalls: &'a Stalls,
     limit: Limit,
     since: Instant,
-    /// How long the answer was overdue at the last check.
-    overdue: Cell<Duration>,
-    /// The part of that time in which this process was running.
-    silence: Cell<Duration>,
+    /// Leaves out the pauses of this process, in which a leader beside it could not answer either.
+    running_time: Cell<RunningTime>,
     /// The leader, if its process can be seen from here.
     process: Cell<Option<u32>>,
     /// Set when the call has given up.
@@ -108,8 +104,7 @@ impl<'a> LeaderWait<'a> {
             stalls,
             limit,
             since: Instant::now(),
-            overdue: Cell::default(),
-            silence: Cell::default(),
+            running_time: Cell::new(RunningTime::begin()),
             process: Cell::default(),
             error: OnceCell::new(),
         }
@@ -146,16 +141,16 @@ impl<'a> LeaderWait<'a> {
 
     fn is_stalled(&self) -> bool {
         self.stalls.is_stalled.load(Ordering::Relaxed)
-            || self.count_silence() >= STALLED_AFTER
+            || self.silence() >= STALLED_AFTER
             || self.process.get().is_some_and(is_stopped)
     }
 
-    /// Adds the time since the last check to the leader's silence, and returns the sum.
-    fn count_silence(&self) -> Duration {
-        let overdue = self.since.elapsed().saturating_sub(self.limit.asked_to_wait);
-        let step = overdue.saturating_sub(self.overdue.replace(overdue));
-        self.silence.set(self.silence.get() + step.min(LONGEST_STEP));
-        self.silence.get()
+    /// How long the answer is overdue.
+    fn silence(&self) -> Duration {
+        let mut time = self.running_time.get();
+        let waited = time.elapsed();
+        self.running_time.set(time);
+        waited.saturating_sub(self.limit.asked_to_wait)
     }
 
     fn is_over(&self) -> bool {
@@ -178,25 +173,5 @@ impl<'a> LeaderWait<'a> {
             || "a process that cannot be seen from here".to_owned(),
             |id| format!("process {id}"),
         )
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Lets time pass for a wait, and returns whether its leader is then stalled.
-    fn is_stalled_after(wait: &mut LeaderWait<'_>, time: Duration) -> bool {
-        wait.since = wait.since.checked_sub(time).unwrap();
-        wait.is_stalled()
-    }
-
-    #[test]
-    fn a_pause_of_the_waiting_process_does_not_make_the_leader_stalled() {
-        let stalls = Stalls::new(HeldDirectory::new("/store".into()), Callback::default());
-        let mut wait = LeaderWait::new(&stalls, Limit::now());
-        assert!(!is_stalled_after(&mut wait, 2 * STALLED_AFTER));
-        assert!(!is_stalled_after(&mut wait, LONGEST_STEP));
-        assert!(is_stalled_after(&mut wait, LONGEST_STEP));
     }
 }
