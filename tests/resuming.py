@@ -116,13 +116,14 @@ class Record:
     def begin(self, part: str) -> int:
         """Records that a part starts, and returns its seed.
 
-        A part keeps its seed until it has passed, also on another tree. Otherwise a new seed would
-        hide the fault that the old one has found.
+        A part keeps its seed until it has passed, also on another tree. It also keeps it after a
+        pass with other parameters, which may have tested less. Otherwise a new seed would hide the
+        fault that the old one has found.
         """
         latest = self._read(part)
         if self._chosen_seed is not None:
             seed = self._chosen_seed
-        elif latest is not None and not latest.has_passed:
+        elif latest is not None and (not latest.has_passed or latest.parameters != self.parameters):
             seed = latest.seed
         else:
             seed = self._new_seed

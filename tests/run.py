@@ -61,12 +61,14 @@ def make(part: Part, log: Path, variables: Sequence[str]) -> Result:
     """Runs a part, without the builds that are complete."""
     command = [os.environ.get("MAKE", "make"), "--no-print-directory", *part.arguments, *variables]
     command += [f"--assume-old={build}" for build in part.after]
+    # Flags such as `-i` would hide a failure. Make also passes its variables in the environment.
+    environment = {name: value for name, value in os.environ.items() if name != "MAKEFLAGS"}
     began = time.monotonic()
     with log.open("wb") as output, scratch(on_disk=part.on_disk) as temporary:
         process = subprocess.Popen(
             command,
             cwd=ROOT,
-            env={**os.environ, "TMPDIR": str(temporary)},
+            env={**environment, "TMPDIR": str(temporary)},
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=subprocess.STDOUT,
@@ -108,15 +110,22 @@ class Run:
         while part := self._next():
             # A build is not recorded, because each run must make sure that it is complete.
             record = None if part in BUILDS else self.record
-            seed = record.begin(part.name) if record else 0
-            variables = [*record.parameters, f"SEED={seed}"] if record else []
-            self.commands[part.name] = shlex.join(["make", *part.arguments, *variables])
-            result = make(part, self.logs / f"{part.name}.log", variables)
-            with self._changed:
-                # After Ctrl-C, a part may have ended early with the status 0.
-                if record and result.status == 0 and not self.is_stopped:
-                    self._note_pass(record, part, seed, result)
-                self._end(part, result)
+            try:
+                result = self._run(part, record)
+            except OSError as error:
+                result = Result(1, f"error: {error}", 0, 0)
+            self._end(part, result)
+
+    def _run(self, part: Part, record: Record | None) -> Result:
+        seed = record.begin(part.name) if record else 0
+        variables = [*record.parameters, f"SEED={seed}"] if record else []
+        self.commands[part.name] = shlex.join(["make", *part.arguments, *variables])
+        result = make(part, self.logs / f"{part.name}.log", variables)
+        with self._changed:
+            # After Ctrl-C, a part may have ended early with the status 0.
+            if record and result.status == 0 and not self.is_stopped:
+                self._note_pass(record, part, seed, result)
+        return result
 
     def stop(self) -> None:
         """Lets no other part begin."""
@@ -201,6 +210,8 @@ def parse_arguments() -> tuple[str, list[Part], int | None]:
     parser.add_argument("tier", choices=TIERS)
     parser.add_argument("parts", nargs="*", metavar="PART", help="default: all parts of the tier")
     given = parser.parse_args()
+    if os.environ.get("PIECE"):
+        parser.error("in a tier, choose a piece with PARTS=TARGET.PIECE")
     parts = TIERS[given.tier]
     for name in given.parts:
         if not any(name in (part.name, part.target) for part in parts):
@@ -235,7 +246,8 @@ def report_record(record: Record, wanted: Sequence[Part], progress: Progress) ->
     every = TIERS[RESUMED_TIER]
     lacking = [part.name for part in every if not record.passed(part.name)]
     passed = len(every) - len(lacking)
-    progress.say(f"{passed} of {len(every)} parts have passed on the tree {record.tree.hash[:12]}")
+    conditions = " with ".join([f"the tree {record.tree.hash[:12]}", *record.parameters])
+    progress.say(f"{passed} of {len(every)} parts have passed on {conditions}")
     if lacking:
         progress.say(f"not passed yet: {' '.join(lacking)}")
     return not any(part.name in lacking for part in wanted)

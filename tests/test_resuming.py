@@ -234,3 +234,29 @@ def test_a_part_with_a_damaged_record_runs_again(checkout: Checkout) -> None:
     (checkout.target / "test-long" / "record" / "second.b.json").write_text('{"tree": "')
     resumed = checkout.run()
     assert (resumed.status, resumed.started) == (0, ["second.b"])
+
+
+def test_no_flag_of_make_hides_a_failure(checkout: Checkout) -> None:
+    checkout.let("first", "exit 1")
+    assert checkout.run("first", MAKEFLAGS="i").status == 1
+
+
+def test_a_part_that_cannot_start_has_failed(checkout: Checkout) -> None:
+    (checkout.target / "test-long" / "first.log").mkdir(parents=True)
+    ended = checkout.run()
+    assert ended.status == 1
+    assert ended.output.endswith("3 passed, 1 failed\n")
+
+
+def test_a_smaller_run_does_not_lose_the_seed_that_found_a_fault(checkout: Checkout) -> None:
+    checkout.let("first", "exit 1")
+    seed = checkout.run("first").seeds["first"]
+    checkout.let("first", "true")
+    assert "with SEEDS=1" in checkout.run("first", SEEDS="1").output
+    assert checkout.run("first").seeds["first"] == seed
+
+
+def test_one_piece_cannot_stand_for_the_others(checkout: Checkout) -> None:
+    ended = checkout.run("second", PIECE="a")
+    assert ended.status == 2
+    assert ended.started == []

@@ -138,6 +138,11 @@ TIERS: dict[str, tuple[Part, ...]] = {
 # them runs again.
 PARAMETERS = (
     "ALL",
+    "CAIRNLOG_CLUSTERS",
+    "CAIRNLOG_FAULTS_ONLY",
+    "CAIRNLOG_KILLS",
+    "CAIRNLOG_POWERCUT_CUT",
+    "CAIRNLOG_TEST_SYSTEM",
     "EVENTS",
     "FIRST",
     "JOBS",
