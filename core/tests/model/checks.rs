@@ -236,8 +236,19 @@ impl Pair {
         let mut records: Vec<_> = records.rev().take(max).collect();
         records.reverse();
         let places: Vec<_> = found.iter().map(|view| view.physical_offset().get()).collect();
-        assert_eq!(places.len(), records.len(), "{key} of {topic} at {places:?}: {records:?}");
-        for (view, record) in found.iter().zip(records) {
+        let what = format!("{key} of {topic} at {places:?}: {records:?}");
+        assert!((records.len()..=max).contains(&found.len()), "{what}");
+        let (substitutes, own) = found.split_at(found.len() - records.len());
+        for (view, record) in own.iter().zip(records) {
+            record.assert_is(view);
+        }
+        // If retention has deleted the message of a job, its retry or dead letter stands for it.
+        for view in substitutes {
+            let is_found = |record: &&Record| record.start == view.physical_offset().get();
+            let record = self.model.live(self.limit()).find(is_found).expect(&what);
+            assert!(self.model.min > 0, "{what}");
+            assert_eq!(record.retried_from.as_deref(), Some(topic), "{what}");
+            assert_eq!(record.content.key, Some(key), "{what}");
             record.assert_is(view);
         }
     }
