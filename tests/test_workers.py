@@ -232,6 +232,17 @@ def test_good_counts_are_accepted():
     assert crash(model, MAX_CRASHES).settle(model.jobs["ready"], "dead")
 
 
+def test_a_retry_begins_without_crashes():
+    model = crash(scene(), 1)
+    job = model.polled("v", "ready", 0, True)
+    model.ending(job, "retry")(False)
+    assert job.crashes == 1
+    model.ending(job, "retry")(True)
+    model.polled("v", "ready", 1, True)
+    model.killed("v")
+    assert model.polled("w", "ready", 1, True).crashes == 1
+
+
 FAULTS = [
     ("after its end", lambda m: m.polled("w", "forgotten", 0, False)),
     ("after its end", lambda m: end(m, "acknowledge").polled("v", "running", 0, True)),

@@ -120,7 +120,10 @@ class Model(Judge):
         self._set(job, states | {"running"})
         self.figures[call] += 1
         job.may_return = call not in ("acknowledge", "give_up")
-        job.failures += call.startswith("retry")
+        crashes = job.crashes
+        if call.startswith("retry"):
+            job.failures += 1
+            job.crashes = 0
         if call == "acknowledge":
             self._unconfirmed.setdefault(delivery.worker, []).append((job, delivery))
 
@@ -130,6 +133,7 @@ class Model(Judge):
                 assert call not in ("acknowledge", "give_back"), f"{call} needs no room: {job}"
                 delivery.state, job.holder, job.may_return = "running", delivery.worker, True
                 job.failures = delivery.attempt
+                job.crashes = crashes
                 self._set(job, {"running"})
                 return
             if call != "acknowledge":
