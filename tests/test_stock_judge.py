@@ -208,5 +208,13 @@ def test_missing_directory_is_an_error(tmp_path: Path) -> None:
         judge(tmp_path / "nothing", "498")
 
 
-def test_nothing_is_left_behind() -> None:
-    assert list((build() / "tmp").iterdir()) == []
+def test_nothing_is_left_behind(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    # Other tests may use the judge's directory at the same time, so this one gets its own.
+    for entry in build().iterdir():
+        if entry.name != "tmp":
+            (tmp_path / entry.name).symlink_to(entry)
+    monkeypatch.setattr("stock_judge.build", lambda: tmp_path)
+    judge(FIXTURES / "v533-running" / "store", "533", commit_log_size=65536)
+    with pytest.raises(JudgeError):
+        judge(tmp_path / "nothing", "533")
+    assert list((tmp_path / "tmp").iterdir()) == []
