@@ -261,7 +261,7 @@ differential: programs stock-judge
 # full disks. Runs the scenarios in NAMES="...", or all. Kills ROUNDS=10 pairs.
 replication: python-package stock-judge
 	ROUNDS=$(or $(ROUNDS),10) $(PYTHON) tests/loopback.py \
-		$(venv)/bin/python tests/replication/pairs.py $(NAMES)
+		$(venv)/bin/python tests/replication/pairs.py $(or $(NAMES),$(PIECE))
 
 scenarios = PYTHONPATH=tests $(venv)/bin/python -m workers.run
 rounds = $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(EVENTS),--events $(EVENTS))
@@ -279,8 +279,8 @@ failover: python-package
 
 # Kills producers and eight workers in three languages at random for MINUTES=8. Some jobs kill their
 # worker. Compares the counts with a model, and checks that the directory stops growing. Then fills
-# a small disk ROUNDS=12 times, beside the kills. The pieces are scenarios of tests/workers/run.py.
-# EVENTS="limit full" chooses how PIECE=full-disk fills the disk.
+# a small disk ROUNDS times, beside the kills. The pieces are scenarios of tests/workers/run.py,
+# which has their defaults. EVENTS="limit full" chooses how PIECE=full-disk fills the disk.
 workers: python-package
 	$(scenarios) $(or $(PIECE),crashes full-disk-crashes full-disk) \
 		$(if $(MINUTES),--minutes $(MINUTES)) $(rounds)

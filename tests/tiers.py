@@ -103,7 +103,9 @@ TIERS: dict[str, tuple[Part, ...]] = {
         *Part("compat", _STOCK, needs=("stock",)).in_pieces(
             "handover", "brokers", "stores", "languages"
         ),
-        Part("replication", _STOCK, needs=("stock",), on_disk=True),
+        *Part("replication", _STOCK, needs=("stock",), on_disk=True).in_pieces(
+            "faults", "brokers", "small-disks"
+        ),
         Part("databases", _PACKAGE, needs=("databases", "java")),
         Part("rust", _PROGRAMS, size=_ALL),
         Part("simulation", _PROGRAMS),

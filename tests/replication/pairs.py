@@ -2,7 +2,7 @@
 
     python3 tests/loopback.py target/venv/bin/python tests/replication/pairs.py [NAME...]
 
-Runs the scenarios with these names, or all. Each prints ``ok`` or what was wrong.
+Runs the pieces or scenarios with these names, or all. Each prints ``ok`` or what was wrong.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -336,22 +336,36 @@ def a_full_disk_on_the_slave(work: Path) -> None:
     ours.close()
 
 
-SCENARIOS = (
-    a_slave_follows,
-    nothing_is_lost_with_one_machine,
-    a_slow_and_a_broken_network,
-    a_stock_slave_copies_and_serves,
-    a_cluster_serves_two_programs,
-    consumers_get_new_topics_and_retries,
-    a_stock_broker_is_followed,
-    rocketmq_copies_ours,
-    we_copy_rocketmq,
-    the_page_is_true,
-    a_full_disk_on_the_slave,
-    slow_link_and_slow_cold_disk,
-    a_small_slave,
-    a_small_stock_slave,
-)
+# The scenarios of each piece of `make replication`.
+PIECES = {
+    "faults": (
+        a_slave_follows,
+        nothing_is_lost_with_one_machine,
+        a_slow_and_a_broken_network,
+        the_page_is_true,
+        a_full_disk_on_the_slave,
+        slow_link_and_slow_cold_disk,
+    ),
+    "brokers": (
+        a_stock_slave_copies_and_serves,
+        a_cluster_serves_two_programs,
+        consumers_get_new_topics_and_retries,
+        a_stock_broker_is_followed,
+        rocketmq_copies_ours,
+        we_copy_rocketmq,
+    ),
+    "small-disks": (a_small_slave, a_small_stock_slave),
+}
+
+
+def chosen(names: list[str]) -> list[Callable[[Path], None]]:
+    """Returns the scenarios of these pieces or with these names. Without a name, returns all."""
+    by_name = {one.__name__: (one,) for piece in PIECES.values() for one in piece}
+    known = {**PIECES, **by_name}
+    for name in names:
+        if name not in known:
+            sys.exit(f"there is no piece or scenario {name}; choose from: {' '.join(known)}")
+    return [scenario for name in names or PIECES for scenario in known[name]]
 
 
 @contextmanager
@@ -369,11 +383,8 @@ def directory() -> Iterator[Path]:
 
 
 def main() -> int:
-    names = sys.argv[1:]
     failed = 0
-    for scenario in SCENARIOS:
-        if names and scenario.__name__ not in names:
-            continue
+    for scenario in chosen(sys.argv[1:]):
         began = time.monotonic()
         try:
             with directory() as work:

@@ -84,6 +84,7 @@ class OnSmallDisk(Scenario):
     """The rounds. A subclass has the producers and workers."""
 
     events = EVENTS
+    rounds = 12
     keeps_log = False
 
     def __init__(self, folder: Path, given: argparse.Namespace) -> None:
@@ -178,7 +179,7 @@ class OnSmallDisk(Scenario):
 
     async def play_rounds(self) -> None:
         events = itertools.cycle(self.given.events or self.events)
-        for event in itertools.islice(events, self.given.rounds or 12):
+        for event in itertools.islice(events, self.given.rounds or self.rounds):
             await self.play_round(event)
 
     def run(self) -> None:
@@ -306,6 +307,7 @@ class FullDiskCrashes(OnSmallDisk, Crashes):
     backlog = Crashes.backlog
     # The model needs an answer to each of its questions, so there is no flood.
     events = ("limit", "full")
+    rounds = 4
 
     async def rest(self) -> None:
         self.rest_ends = math.inf

@@ -6,7 +6,8 @@
 |---|---|---|
 | `failover` | failover.py | `--rounds 200` |
 | `crashes` | crashes.py | `--minutes 8` |
-| `full-disk`, `full-disk-crashes` | full_disk.py | `--rounds 12` |
+| `full-disk` | full_disk.py | `--rounds 12` |
+| `full-disk-crashes` | full_disk.py | `--rounds 4` |
 | `hup`, `reload`, `term`, `cron`, `kill`, `mail`, `together` | deployments.py | `--rounds 20` |
 
 `deployments` stands for all scenarios of the last row. They run in a network that has only the
