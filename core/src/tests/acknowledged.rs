@@ -164,6 +164,29 @@ fn a_pool_loses_positions_with_the_messages() {
     assert_eq!(rest(&scene.copy().open().unwrap()), [0]);
 }
 
+/// The leader of a shared store closes the consumer of a killed client like this.
+#[test]
+fn a_consumer_that_closes_during_its_retry_leaves_only_the_retry() {
+    let scene = Scene::new(FlushMode::Sync);
+    let store = scene.open().unwrap();
+    fill(&store, 1);
+    let consumer = join(&store);
+    let delivery = consumer.poll(1, PATIENCE).unwrap().remove(0);
+    let sync = scene.disk.hold(Call::SyncData, "commitlog", Hits::From(1));
+    std::thread::scope(|scope| {
+        let retry = scope.spawn(|| consumer.retry_later(&delivery));
+        sync.wait_for_call();
+        scope.spawn(|| consumer.close());
+        // A close that does not wait for the retry would end in this time.
+        std::thread::sleep(Duration::from_millis(100));
+        let successor = join(&store);
+        let redelivered = successor.poll(1, Duration::ZERO).unwrap();
+        sync.open();
+        assert!(retry.join().unwrap().unwrap());
+        assert_eq!(redelivered.len(), 0);
+    });
+}
+
 #[test]
 fn a_time_limit_that_ends_while_another_message_goes_back_is_noticed() {
     let scene = Scene::new(FlushMode::Sync);

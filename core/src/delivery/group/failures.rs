@@ -78,6 +78,7 @@ impl Membership {
     /// Appends a message to the retry topic or to the dead-letter topic. Returns false if the
     /// member does not have it.
     pub(super) fn send_back(&self, delivery: &Delivery, outcome: Outcome) -> Result<bool> {
+        let _retrying = self.group.retries.read();
         let mut state = self.group.state.lock();
         let (queue_index, offset, epoch) = state.resolve(delivery.address());
         let began =
@@ -164,6 +165,7 @@ impl Membership {
     /// for the next ones.
     pub(super) fn send_back_overdue(&self) -> Result<Option<Duration>> {
         self.writer.check_readable()?;
+        let _retrying = self.group.retries.read();
         let looked = self.now();
         let mut state = self.group.state.lock();
         state.extend_after_pause(|| self.groups.pauses.has_recent().then_some(looked));

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 use super::isolation::Process;
 use super::options::{ConsumeMode, ConsumerOptions, StartFrom};
@@ -40,6 +40,10 @@ pub(super) struct Group {
     pub(super) name: Arc<str>,
     /// Whether the store keeps its offsets.
     keeps_offsets: bool,
+    /// Shared from the beginning of a retry or a dead letter until its original is done. Take it
+    /// exclusively to take all messages from a member. Otherwise the group could get both the
+    /// original and its copy. Lock it before all other locks.
+    pub(super) retries: RwLock<()>,
     pub(super) state: Mutex<GroupState>,
     /// Notified when a thread has read a queue.
     pub(super) read_ended: Condvar,
@@ -282,8 +286,14 @@ impl Groups {
         let made = || {
             let mut state = GroupState::default();
             state.set_paused(self.offsets.paused(name));
-            let (state, read_ended, changed) = (Mutex::new(state), Condvar::new(), Arc::default());
-            Arc::new(Group { name: name.into(), keeps_offsets, state, read_ended, changed })
+            Arc::new(Group {
+                name: name.into(),
+                keeps_offsets,
+                retries: RwLock::default(),
+                state: Mutex::new(state),
+                read_ended: Condvar::new(),
+                changed: Arc::default(),
+            })
         };
         let mut active = self.active.lock();
         // With broadcasting, each member is a group of its own.
@@ -491,6 +501,7 @@ impl Groups {
     /// Removes a member. A group without members is dropped from memory. Its next member resumes at
     /// the saved offsets.
     pub(super) fn leave(&self, group: &Group, member: MemberId, now: Instant) {
+        let _no_retry = group.retries.write();
         let mut active = self.active.lock();
         let mut state = group.state.lock();
         state.leave(member, now);
@@ -711,7 +722,11 @@ impl ConfigService {
     /// Ends the service and writes what changed.
     pub(crate) fn shutdown(&self) -> Result<()> {
         self.thread.stop_and_join();
-        self.groups.active.lock().values().for_each(|group| group.state.lock().release_all());
+        let active: Vec<_> = self.groups.active.lock().values().cloned().collect();
+        for group in active {
+            let _no_retry = group.retries.write();
+            group.state.lock().release_all();
+        }
         self.groups.persist()?;
         if let Some(live) = &self.groups.live {
             live.remove();

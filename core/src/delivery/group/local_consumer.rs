@@ -513,7 +513,9 @@ impl Member for LocalConsumer {
         if self.member.options.max_crashes > 0 && self.check_store().is_ok() {
             // Otherwise a waiting poll could take the messages again.
             self.stop_polls();
+            let no_retry = self.member.group.retries.write();
             self.member.group.state.lock().take_back(self.member.id, Cause::Death);
+            drop(no_retry);
             self.close();
         }
     }
