@@ -99,7 +99,7 @@ def test_on_a_full_disk_jobs_wait_in_the_outbox_and_a_worker_starts(deployment: 
 
     (disk / "other").unlink()
     wait_until(lambda: deployment.orders("confirmed") == {2})
-    wait_until(lambda: "shop.Mailer#report" in deployment.tool("jobs", "--series").stdout)
+    wait_until(lambda: "spring:shop" in deployment.tool("jobs", "--series").stdout)
     worker.process.terminate()
     assert worker.process.wait(MAX_SECONDS) == AFTER_SIGTERM
 
