@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use super::super::fault_disk::{Call, Made};
 use super::super::scene::{Scene, bodies};
 use crate::tests::PATIENCE;
+use crate::types::names::JOB_TABLE_DIRECTORY;
 use crate::types::offset::AppendResult;
 use crate::{Error, FlushMode, Message, PhysicalOffset, ReadRequest, Result, Status, Store};
 
@@ -132,8 +133,10 @@ impl Run {
     }
 
     /// After a clean close, all new directory entries are durable, and so is the removal of the
-    /// `abort` file.
+    /// `abort` file. If the job table cannot be saved, the store closes all the same, because the
+    /// next opening builds the table from the log.
     fn check_directories(&self, made: &[Made]) {
+        let job_table = self.scene.path().join(JOB_TABLE_DIRECTORY);
         for (at, change) in made.iter().enumerate().skip(self.opened_at.min(made.len())) {
             let gone = made[at + 1..]
                 .iter()
@@ -143,7 +146,8 @@ impl Run {
                 Call::Remove => change.path.ends_with("abort"),
                 _ => false,
             };
-            if lasts && !change.failed {
+            let may_be_unsaved = self.errno.is_some() && change.path.starts_with(&job_table);
+            if lasts && !change.failed && !may_be_unsaved {
                 assert!(is_durable(&made[at..]), "{} is not durable", change.path.display());
             }
         }
