@@ -54,8 +54,9 @@ impl Run {
         ensure!(is_taken || !has_job || is_overdue, "a worker loses its job", "{}", text());
         if !is_taken {
             if has_job {
-                // A leader can have taken this before its answer was lost.
-                self.model.attempts[index].crash(answer != Answer::SetStarted(false));
+                // A leader can have taken these before its answer was lost.
+                let is_sure = !matches!(answer, Answer::SetStarted(false) | Answer::Extend(_));
+                self.model.attempts[index].crash(is_sure);
             }
             return Ok(());
         }

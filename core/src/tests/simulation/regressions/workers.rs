@@ -399,3 +399,21 @@ fn a_deleted_topic_is_known_again_after_its_queue_was_rebuilt() {
     let rebuild = Restart(Stop { deletes_queues: true, ..STOP });
     check(SETUP, &[Append(JOB), DeleteTopic(0), Fill(4), Retain(Expired), rebuild, Append(JOB)]);
 }
+
+#[test]
+fn a_late_extension_whose_answer_is_lost_can_prevent_a_timeout() {
+    check(
+        Setup { is_shared: true, max_crashes: 2, ..SETUP },
+        &[
+            Append(JOB),
+            Poll(1, 1),
+            Wait(Hours(1)),
+            Poll(1, 1),
+            Reply(0, Acknowledge),
+            Wait(Days(14)),
+            LoseAnswer,
+            Reply(0, Extend(Secs(600))),
+            Poll(1, 1),
+        ],
+    );
+}
