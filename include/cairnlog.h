@@ -2226,7 +2226,12 @@ int32_t cairn_queue_ids_get(const struct cairn_queue_ids *queue_ids, size_t inde
 void cairn_queue_ids_free(struct cairn_queue_ids *queue_ids);
 
 // Makes a tail that follows all queues of a topic, in the order in which messages got there. All
-// its offsets are physical offsets. `from_offset` 0 is the oldest message.
+// its offsets are physical offsets. `from_offset` 0 is the oldest message. It needs no consume
+// queues.
+//
+// Like the tail of a queue, it returns only durable messages if the writer has synchronous flush,
+// unless `read_uncommitted` is set. If retention has removed the next messages, it continues with
+// the first one that is there.
 CAIRN_MUST_CHECK
 cairn_status cairn_tail_open_topic(const struct cairn_store *store,
                                    struct cairn_str topic,

@@ -27,6 +27,11 @@ _TESTS_BY_FEATURE = {
         *_in("sys::unix::kernel::procfs::tests", "only_network_file_systems_have_a_name"),
         "core/store/fork::a_forked_child_is_refused_and_the_parent_goes_on",
         "core/store/descriptors::a_store_that_lost_a_descriptor_writes_nothing_to_others",
+        "core/store/footprint::mlockall_does_not_lock_log_files",
+        "core/store/footprint::without_address_space::the_error_names_the_option_that_needs_less",
+        "core/store/footprint::without_address_space::"
+        "a_call_that_cannot_start_its_thread_stores_nothing_and_other_starts_are_repeated",
+        "core/store/threads::a_service_has_a_thread_only_when_it_has_work",
         "core/store/threads::no_thread_is_left_behind",
         "core/store/warm_up::warm_files_are_locked_until_some_seconds_after_their_end",
     ),

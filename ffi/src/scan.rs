@@ -2,7 +2,7 @@
 
 use std::ffi::c_void;
 
-use engine::{Error, Filter, Following, Status};
+use engine::{Error, Following, Status};
 
 use crate::arguments::{null_argument, physical_offset, wait_limit};
 use crate::error::cairn_error;
@@ -51,10 +51,10 @@ pub unsafe extern "C" fn cairn_store_scan(
         let from = physical_offset(from_offset, "from_offset")?;
         let callback = callback.ok_or_else(|| null_argument("callback"))?;
         let _inside = store.fence.enter();
-        let mut scan = match topic {
-            "" => Following::Topic(store.opened.scan_from(from)?),
-            topic => store.opened.follow(topic, from, Filter::all())?,
-        };
+        let mut scan = Following::Topic(match topic {
+            "" => store.opened.scan_from(from)?,
+            topic => store.opened.scan_topic(topic, from)?,
+        });
         loop {
             let messages = scan.take(READ_AHEAD, wait_limit(timeout_ms))?;
             if messages.is_empty() {

@@ -141,7 +141,12 @@ pub unsafe extern "C" fn cairn_tail_open(
 }
 
 /// Makes a tail that follows all queues of a topic, in the order in which messages got there. All
-/// its offsets are physical offsets. `from_offset` 0 is the oldest message.
+/// its offsets are physical offsets. `from_offset` 0 is the oldest message. It needs no consume
+/// queues.
+///
+/// Like the tail of a queue, it returns only durable messages if the writer has synchronous flush,
+/// unless `read_uncommitted` is set. If retention has removed the next messages, it continues with
+/// the first one that is there.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_tail_open_topic(
@@ -159,7 +164,7 @@ pub unsafe extern "C" fn cairn_tail_open_topic(
         let from = physical_offset(from_offset, "from_offset")?;
         let filter = cairn_filter::engine_filter(optional!(filter));
         let _inside = store.fence.enter();
-        let tail = store.opened.follow(topic, from, filter)?;
+        let tail = Following::Topic(store.opened.follow(topic, from, filter)?);
         out_tail.give(cairn_tail::new(store, None, tail));
         Ok(())
     })

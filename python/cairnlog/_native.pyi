@@ -1502,7 +1502,10 @@ class ReadableStore:
           timeout: stop after this time without a message, in seconds, or a timedelta; default
               None: never
 
-        It ends with ClosedError if the store is closed.
+        Like `tail`, it returns only durable messages if the writer has `flush_mode="sync"`,
+        unless `read_uncommitted` is set. If retention has removed the next messages, it
+        continues with the first one that is there. It ends with ClosedError if the store is
+        closed.
         """
     def read(
         self,
@@ -1798,6 +1801,7 @@ class Store(ReadableStore):
         reserve_ahead_bytes: _Size | None = ...,
         sigbus_guard_enable: bool | None = ...,
         append_record_crc: bool | None = ...,
+        append_batch_mark: bool | None = ...,
         check_crc_on_recover: bool | None = ...,
         check_crc_on_read: bool | None = ...,
         reader_spin_us: _Size | None = ...,
@@ -1928,6 +1932,8 @@ class Store(ReadableStore):
               refuse or truncate; default refuse
           append_record_crc: Adds a CRC of the whole record, in the property `__CRC32#`;
               default True
+          append_batch_mark: Marks the records of `append_batch`, so that a power failure
+              leaves all of a batch or none; default False
           check_crc_on_recover: Verifies the CRCs of the records that recovery reads; default
               True
           check_crc_on_read: Verifies the CRC of each message that the store returns; default
@@ -1956,8 +1962,8 @@ class Store(ReadableStore):
           max_index_num: Entries of a new index file, from 2 to 2147483647; default 20000000
           flush_consumer_offset_interval_ms: How soon the store writes the positions of
               groups, and new topics, to their files; at least 1 ms; default 5000 ms
-          read_uncommitted: With sync flush: lets consumers see messages before they are
-              durable; default False
+          read_uncommitted: With sync flush: lets consumers and tails see messages before they
+              are durable; default False
 
         Delayed messages and transactions:
 
@@ -2038,8 +2044,7 @@ class Store(ReadableStore):
 
         Raises LockedError if the store is already open for writing, CorruptionError if damage
         keeps it closed, StoreNotFoundError if there is no store and `create_if_missing` is
-        False, and InvalidArgumentError for an unknown option. Raises ForkedError in a process
-        that was forked while a store was open without `shared`.
+        False, and InvalidArgumentError for an unknown option.
 
         If `on_recovery_progress` raises an exception, the store logs it, does not call the
         function again, and opens all the same.
@@ -2855,9 +2860,7 @@ def release_locks() -> None:
     """Releases these locks after a `fork()`, in the parent."""
 
 def begin_child() -> None:
-    """Releases these locks after a `fork()`, in the child. If the parent had an exclusive store
-    open, the child can open none.
-    """
+    """Releases these locks after a `fork()`, in the child."""
 
 def set_diagnostics_level(level: int) -> None:
     """Sets the lowest level of diagnostics that the engine makes, as a number of `logging`."""

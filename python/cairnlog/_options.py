@@ -98,6 +98,7 @@ class StoreOptions(RocketMqOptions, total=False):
     reserve_ahead_bytes: Size | None
     sigbus_guard_enable: bool | None
     append_record_crc: bool | None
+    append_batch_mark: bool | None
     check_crc_on_recover: bool | None
     check_crc_on_read: bool | None
     reader_spin_us: Size | None

@@ -179,8 +179,8 @@ class WaitTimeoutError(StateError, TimeoutError):
 
 
 class ForkedError(StateError):
-    """This process was forked while a store was open without ``shared``. It cannot use or open a
-    store. Nor can a child use the consumers of its parent."""
+    """A forked child has used a consumer of its parent, or a store that its parent has opened
+    without ``shared``."""
 
 
 class UnsupportedError(StateError):

@@ -10,7 +10,6 @@ use crate::diagnostics;
 use crate::errors::OrRaise;
 use crate::options::from_keywords;
 use crate::results::BackupReport;
-use crate::shutdown;
 
 /// Copies the store in directory `path` to directory `destination`, also while this or another
 /// process writes to it.
@@ -40,7 +39,6 @@ pub(crate) fn backup(
     options: Option<&Bound<'_, PyDict>>,
 ) -> PyResult<BackupReport> {
     let options = from_keywords(py, options)?;
-    shutdown::check_child().or_raise(py)?;
     diagnostics::start(py)?;
     let copy = move || cairnlog::backup(path, destination, &options);
     let report = blocking::run_apart(py, copy)?.or_raise(py)?;

@@ -27,9 +27,9 @@ const READ_AHEAD: (usize, usize) = (32, 512);
 /// What an iterator does at the readable end of the log.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum AtEnd {
-    /// It stops.
+    /// It stops. This is a scan.
     Stop,
-    /// It waits for the next message, at most this long.
+    /// It waits for the next message, at most this long. This is a tail.
     Follow(Option<Duration>),
 }
 
@@ -114,7 +114,11 @@ impl Scan {
     ) -> PyResult<Self> {
         let (py, opened) = (store.py(), store.get().opened());
         let from = PhysicalOffset::new(from);
-        let mut scan = blocking::run(py, || opened.scan_from(from)).or_raise(py)?;
+        let open = || match at_end {
+            AtEnd::Stop => opened.scan_from(from),
+            AtEnd::Follow(_) => opened.tail_log(from),
+        };
+        let mut scan = blocking::run(py, open).or_raise(py)?;
         if topic.is_some() || filter.is_some() {
             scan = scan.select(topic, read::filter(py, filter)?);
         }
@@ -171,7 +175,11 @@ impl Scan {
         }
         let opened = self.store.get().opened();
         // Fails if the store was closed, even if there are more messages to read.
-        match opened.wait_readable(position.offset(), slice) {
+        let waited = match self.at_end {
+            AtEnd::Stop => opened.wait_readable(position.offset(), slice),
+            AtEnd::Follow(_) => opened.wait_for_tail(position.offset(), slice),
+        };
+        match waited {
             Ok(true) => position.next(),
             Ok(false) if opened.is_closed() => {
                 let what = "the store was closed";
@@ -230,7 +238,10 @@ impl Scan {
         let (Some(end), opened) = (end, self.store.get().opened()) else {
             return Ok(None);
         };
-        let wait = || opened.wait_readable_async(end);
+        let wait = || match self.at_end {
+            AtEnd::Stop => opened.wait_readable_async(end),
+            AtEnd::Follow(_) => opened.wait_for_tail_async(end),
+        };
         Ok(Some(Wait::to_look(blocking::run(py, wait).or_raise(py)?)))
     }
 

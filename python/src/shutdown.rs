@@ -2,7 +2,6 @@
 //! reference to a store is dropped.
 
 use std::cell::RefCell;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use pyo3::exceptions::PyException;
@@ -46,36 +45,14 @@ pub(crate) fn release_locks() {
     HELD.set(None);
 }
 
-/// Whether this process was forked while an exclusive store was open.
-static FORKED_WITH_STORES: AtomicBool = AtomicBool::new(false);
-
-/// Releases these locks after a `fork()`, in the child. If the parent had an exclusive store open,
-/// the child can open none.
+/// Releases these locks after a `fork()`, in the child.
 #[pyfunction]
 pub(crate) fn begin_child() {
     let Some((stores, diagnostics)) = HELD.take() else { return };
-    let has_open = |is_shared| {
-        let of_kind = stores.iter().filter(|known| known.is_shared == is_shared);
-        let mut of_kind = of_kind.filter_map(|known| known.store.upgrade());
-        // Dropping the last reference here would wait for threads that do not exist in this
-        // process.
-        of_kind.any(|store| !std::mem::ManuallyDrop::new(store).is_closed())
-    };
-    FORKED_WITH_STORES.fetch_or(has_open(false), Ordering::Relaxed);
-    diagnostics.begin_child(has_open(true));
-}
-
-/// Refuses to open a store if this process was forked while an exclusive store was open.
-pub(crate) fn check_child() -> cairnlog::Result<()> {
-    if FORKED_WITH_STORES.load(Ordering::Relaxed) {
-        return Err(cairnlog::Error::new(
-            cairnlog::Status::Forked,
-            "this process was forked while a store was open without shared=True, so it cannot \
-             open one: share that store, open stores after the fork, or start processes with \
-             spawn or forkserver",
-        ));
-    }
-    Ok(())
+    let shared = stores.iter().filter(|known| known.is_shared);
+    let mut shared = shared.filter_map(|known| known.store.upgrade());
+    // Dropping the last reference here would wait for threads that do not exist in this process.
+    diagnostics.begin_child(shared.any(|store| !std::mem::ManuallyDrop::new(store).is_closed()));
 }
 
 /// Remembers an open store, so that the exit can close it.

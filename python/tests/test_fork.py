@@ -47,7 +47,6 @@ if child == 0:
         lambda: store.read("orders", 0, 0),
         lambda: next(store.tail("orders")),
         lambda: store.wait_message("orders", 0, 0),
-        lambda: cairnlog.Store.open(sys.argv[2]),
     ]
     for use in uses:
         try:
@@ -56,6 +55,8 @@ if child == 0:
             assert error.status is cairnlog.Status.FORKED
         else:
             os._exit(10)
+    with cairnlog.Store.open(sys.argv[2], segment_size_bytes="1M") as own:
+        own.append_async("orders", b"of the child").result()
     push.close()
     del uses, use, push, delivery, waiting, consumer
     # An ordinary exit, with atexit functions and destructors.
@@ -71,7 +72,7 @@ store.close()
 """
 
 
-# The parent closes its store before the fork, so the child may open its own.
+# The parent closes its store before the fork.
 LATER = """
 import os, sys
 import cairnlog
@@ -122,10 +123,10 @@ def bodies(store: cairnlog.Store) -> list[bytes]:
     return [bytes(message.body) for message in store.scan()]
 
 
-def test_a_forked_child_is_refused(open_store: OpenStore, tmp_path: Path) -> None:
+def test_a_forked_child_can_use_only_its_own_store(open_store: OpenStore, tmp_path: Path) -> None:
     run(PARENT, tmp_path / "store", tmp_path / "child")
     assert bodies(open_store(tmp_path / "store")) == [b"parent", b"parent again"]
-    assert not (tmp_path / "child").exists()
+    assert bodies(open_store(tmp_path / "child")) == [b"of the child"]
 
 
 def test_a_child_forked_without_open_stores_opens_its_own(

@@ -30,10 +30,11 @@ def test_a_child_opens_the_store_of_its_parent(open_store: OpenStore, start: Sta
     assert child.exit() == 0
 
 
-def test_the_child_of_a_parent_with_an_exclusive_store_opens_none(start: Start) -> None:
+def test_the_child_of_a_parent_with_an_exclusive_store_opens_only_others(start: Start) -> None:
     child = start().open(shared=False)
     child.run(CHILD_GOES_ON)
-    assert child.ask("cairnlog.Store.open(path + '2', **SHARED)").startswith("ForkedError")
+    assert child.ask("cairnlog.Store.open(path)").startswith("LockedError")
+    child.run("cairnlog.Store.open(path + '2', **SHARED).append('orders', 'own')")
     assert child.exit() == 0
 
 

@@ -83,6 +83,27 @@ def full(directory: Path, mode: str, left_kib: int) -> None:
         verify(store, mode, ledger)
 
 
+def filled_while_closed(directory: Path, mode: str) -> None:
+    """The file system becomes completely full after the store has freed its reserve."""
+    with small_file_system(directory):
+        ledger, store, ballast = Ledger(), directory / "store", directory / "ballast"
+        with Host(store, mode, ledger) as host:
+            for command in ("open", "append 30 3000", "close"):
+                host.ok(command)
+            fill = ["dd", "if=/dev/zero", f"of={ballast}", "bs=4096"]
+            subprocess.run(fill, check=False, capture_output=True)
+            if shutil.disk_usage(directory).free:
+                raise Wrong("the file system is not full")
+            for command in ("open", "read"):
+                host.ok(command)
+            host.refused("append 2000 3000", errno.ENOSPC)
+            host.ok("read")
+            ballast.unlink()
+            for command in ("append 30 3000", "dispatch", "close"):
+                host.ok(command)
+        verify(store, mode, ledger)
+
+
 def read_only(directory: Path, mode: str) -> None:
     """The file system is mounted read-only, and writable again later."""
 
@@ -291,6 +312,7 @@ SIZES = [0, 1, 3, 4, 100, 4095, 4096, 8000, 20000, 65536, 262143, 262144]
 # Each function, the modes to call it with, and the values of its last argument.
 KINDS: list[tuple[Callable[..., None], Sequence[str], Sequence[object]]] = [
     (full, tuple(MODES), FREE_KIB),
+    (filled_while_closed, tuple(MODES), ()),
     (read_only, tuple(MODES), ()),
     (file_size, tuple(MODES), SIZES),
     (file_size_later, tuple(MODES), [0, 100, 4096, 100000, 262143]),
@@ -341,7 +363,7 @@ def main() -> int:
     with scratch() as work:
         if why := why_no_mount(work / "mount"):
             print(f"*** LEFT OUT: full and read-only file systems: {why} ***", file=sys.stderr)
-            chosen = (case for case in chosen if case[0] not in (full, read_only))
+            chosen = (case for case in chosen if case[0] not in (full, filled_while_closed, read_only))
         # Most of a case is waiting for the program.
         with ThreadPoolExecutor(4 * (os.cpu_count() or 1)) as pool:
             results = [

@@ -78,6 +78,18 @@ void *mmap(void *at, size_t length, int access, int flags, int file, off_t from)
     return mmap64(at, length, access, flags, file, from);
 }
 
+// The library never chooses the new address, so there is no fifth argument.
+void *mremap(void *at, size_t length, size_t new_length, int flags, ...) {
+    pthread_mutex_lock(&mappings_lock);
+    void *mapped = (void *)syscall(SYS_mremap, at, length, new_length, flags);
+    if (mapped != MAP_FAILED) {
+        forget_mappings((uintptr_t)at, page_end(at, length));
+        note_mapping((mapping){(uintptr_t)mapped, page_end(mapped, new_length), gettid()});
+    }
+    pthread_mutex_unlock(&mappings_lock);
+    return mapped;
+}
+
 int munmap(void *at, size_t length) {
     pthread_mutex_lock(&mappings_lock);
     int result = (int)syscall(SYS_munmap, at, length);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use crate::collections::OrderedMap;
+use crate::files::codec::atomic_batch::{PENDING_AT, pending_head};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::{FoundFile, MappedFileQueue};
 use crate::files::state::{CONFIG_DIRECTORY, ConsumerOffsets, MAX_STATE_FILE_BYTES};
@@ -59,13 +60,26 @@ pub(super) fn log(
         let target = OsDisk.open(&path, Access::Write).or_fail("cannot open", &path)?;
         let is_whole = (from, to) == (file.start(), file.end());
         let mut position = if is_whole && clone_file(file.path(), &path) { to } else { from };
+        let write = |bytes: &[u8], at: u64| {
+            target.write_all_at(bytes, at - file.start()).or_fail("cannot write", &path)
+        };
+        // The new records are pending until the end, so that a kill leaves no part of a batch.
+        let first = log.pin(position).filter(|_| position < to);
+        let pending = first.and_then(|pin| pending_head(pin.bytes()));
+        if let Some((head, _)) = pending {
+            write(&head, from)?;
+            position += head.len() as u64;
+        }
         while let Some(pin) = log.pin(position).filter(|_| position < to) {
             let length = usize::try_from(CHUNK_BYTES.min(to - position)).unwrap_or(usize::MAX);
             let bytes = pin.bytes().get(..length).unwrap_or(pin.bytes());
-            target.write_all_at(bytes, position - file.start()).or_fail("cannot write", &path)?;
+            write(bytes, position)?;
             pin.check(bytes.len())?;
             position += bytes.len() as u64;
             progress(position - range.start);
+        }
+        if let Some((_, last)) = pending {
+            write(&[last], from + PENDING_AT as u64)?;
         }
         target.sync_all().or_fail("cannot sync", &path)?;
         progress(to - range.start);

@@ -93,7 +93,6 @@ pub struct BackupReport {
 ///   is inside the other.
 /// - [`Status::StoreLocked`]: the copy is open, or another backup is writing to it.
 /// - [`Status::Corruption`]: a new record is damaged. An older copy stays as it is.
-/// - [`Status::Forked`]: this process was forked while its parent had a store open.
 /// - [`Status::Io`], [`Status::DiskFull`], [`Status::PermissionDenied`] and the others of
 ///   [`Store::open`]: a file cannot be read or written.
 pub fn backup(

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::client::{Answer, BrokerLog, Call, Client, Peer, Queue, RETRY_AFTER, Records, code};
@@ -19,6 +18,7 @@ use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};
 use crate::runtime::watermark::Watermark;
+use crate::sys::sync::Mutex;
 use crate::types::names::{CHECK_MAX_TIME_TOPIC, is_store_topic};
 use crate::types::offset::{QueueOffset, decode_offset_message_id};
 use crate::types::status::{ReadOutcome, Status};

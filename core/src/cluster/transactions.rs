@@ -8,7 +8,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use serde_json::json;
 
 use super::client::{Answer, Call, Client, Outcome, Peer, Records, once_stored};
@@ -24,6 +23,7 @@ use crate::files::codec::record::sys_flag;
 use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result, unsupported};
 use crate::runtime::service::{ServiceThread, Signal, Wake};
+use crate::sys::sync::Mutex;
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, PhysicalOffset};
 use crate::types::status::Status;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use crate::sys::sync::Mutex;
 
 const WARN_EVERY: Duration = Duration::from_secs(60);
 

@@ -41,7 +41,7 @@ impl Engine {
     /// 10. The threads that still run after a failure stop. Then waiting readers give up, files are
     ///     unmapped, and another process can open the store.
     pub(super) fn shut_down(&self, grace: Duration) -> Result<()> {
-        if self.writer.fork.is_child() {
+        if self.writer.origin.is_parent() {
             return self.writer.check_readable();
         }
         if let Some(groups) = self.stop_listeners() {
@@ -74,8 +74,8 @@ impl Engine {
         if let Some(jobs) = &self.writer.jobs {
             jobs.release();
         }
-        if let Some(thread) = &self.checkpoint_thread {
-            thread.stop_and_join();
+        if let Some(service) = &self.checkpoint_service {
+            service.stop_and_join();
         }
         if let Err(error) = &outcome
             && !self.lacks_only_space(error)
@@ -83,13 +83,13 @@ impl Engine {
             self.mark_cache_untrusted(error);
         }
         self.writer.log.queue().committed().close();
+        self.writer.log.queue().durable().close();
         if let Some(queues) = &self.queues {
             queues.close();
         }
         self.writer.log.queue().clear();
         self.writer.metrics.leave_file();
         ending.lock.take();
-        self.writer.fork.end();
         ending.outcome = Some(outcome.clone());
         let end = self.writer.log.queue().published();
         let path = self.readable.path().display();

@@ -26,7 +26,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use closing::Ending;
-use parking_lot::Mutex;
 pub(crate) use steering::Change;
 
 use crate::backend::Backend;
@@ -44,7 +43,9 @@ use crate::replication::Replication;
 use crate::retention::Cleaner;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
+use crate::runtime::periodic::PeriodicService;
 use crate::runtime::service::ServiceThread;
+use crate::sys::sync::Mutex;
 use crate::types::stats::StoreStats;
 
 /// The files of a store, open for writing. Its owner must close it.
@@ -57,7 +58,7 @@ pub(crate) struct Engine {
     queues: Option<QueueServices>,
     delays: Option<Arc<ScheduleMessageService>>,
     /// `None` if `consume_queue_enable` is on. Then [`Dispatching`] updates the checkpoint.
-    checkpoint_thread: Option<ServiceThread>,
+    checkpoint_service: Option<PeriodicService>,
     pub(crate) cleaner: Arc<Cleaner>,
     /// `None` if `retention_enable` is off.
     retention_thread: Option<ServiceThread>,

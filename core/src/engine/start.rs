@@ -1,10 +1,8 @@
 //! Starts the services of a store after recovery.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-
-use parking_lot::Mutex;
 
 use super::Engine;
 use super::closing::Ending;
@@ -24,8 +22,9 @@ use crate::replication::{Replication, ReplicationParts};
 use crate::retention::{Cleaner, CleanerParts, RetentionRules, start_clean_commit_log};
 use crate::runtime::error::Result;
 use crate::runtime::replica_acks::ReplicaAcks;
-use crate::sys::ForkWatch;
+use crate::sys::Origin;
 use crate::sys::disk::Access;
+use crate::sys::sync::Mutex;
 use crate::types::stats::Counters;
 
 pub(super) fn start(opening: Opening) -> Result<Engine> {
@@ -43,7 +42,7 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
         copies: Arc::new(ReplicaAcks::new(options.needed_slaves(options.role))),
     };
     let flush = FlushServices::start(&acknowledged, fence, metrics, options)?;
-    let (mut queues, mut checkpoint_thread) = (None, None);
+    let (mut queues, mut checkpoint_service) = (None, None);
     if let Some(groups) = state.groups {
         let parts = QueueServices::start(&recovered, found, groups, &flush.sync, &mut reporter)?;
         queues = Some(parts);
@@ -51,7 +50,8 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
         let interval = Duration::from_millis(options.flush_consume_queue_interval_ms);
         let (log, checkpoint) = (Arc::clone(log), Arc::clone(checkpoint));
         let moved = Arc::clone(&flush.moved);
-        checkpoint_thread = Some(start_checkpoint_service(log, checkpoint, interval, moved)?);
+        checkpoint_service =
+            Some(start_checkpoint_service(log, checkpoint, interval, moved, &recovered.starter)?);
     }
     let rules = RetentionRules::new(options)?;
     let disk_limit = DiskLimit {
@@ -96,7 +96,7 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
     let writer = Arc::new(Writer {
         options: options.clone(),
         has_quick_way: has_quick_way(options),
-        fork: ForkWatch::new(!options.shared),
+        origin: Origin::here(),
         closed: AtomicBool::new(false),
         fence: Arc::clone(fence),
         disk_limit,
@@ -108,6 +108,7 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
         partitioner,
         keys: KeyGenerator::new(options.store_host, clock.wall_ms()),
         jobs,
+        schedule: OnceLock::new(),
         deduplicator: Deduplicator {
             index: queues.as_ref().and_then(|queues| queues.dispatching.index().cloned()),
             window_ms,
@@ -123,7 +124,9 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
     if let (Some(QueueServices { dispatching, config }), Some(jobs)) = (&queues, &writer.jobs) {
         jobs.set_groups(config.groups());
         transactions.load(log, dispatching.queues(), config.groups())?;
-        delays = Some(Arc::new(ScheduleMessageService::new(&writer, jobs)));
+        let service = Arc::new(ScheduleMessageService::new(&writer, jobs));
+        recovered.starter.add(&service);
+        delays = Some(service);
     }
     let delivers = options.role != Role::Slave;
     if let (Some(delays), Some(offsets)) = (&delays, state.delays.filter(|_| delivers)) {
@@ -157,7 +160,7 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
         replication,
         queues,
         delays,
-        checkpoint_thread,
+        checkpoint_service,
         cleaner,
         retention_thread,
         transactions,

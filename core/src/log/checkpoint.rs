@@ -13,8 +13,6 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use crate::files::clock::{KeepClock, KnownClock};
 use crate::files::codec::read_i64;
 use crate::files::mapped::allocate::WriteLimit;
@@ -23,6 +21,7 @@ use crate::indexes::consume_queue::QueueSummary;
 use crate::runtime::error::{OrFail, Result};
 use crate::sys::FINDS_HOLES;
 use crate::sys::disk::{Access, Disk, IfExists, OsDisk};
+use crate::sys::sync::Mutex;
 use crate::types::names::CHECKPOINT_FILE;
 use crate::types::status::Status;
 pub(crate) use locations::{LogDirectory, LogLocations};

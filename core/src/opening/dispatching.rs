@@ -4,8 +4,6 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use super::queues::FoundQueues;
 use super::recovered::Recovered;
 use crate::delivery::dispatch::{
@@ -16,11 +14,12 @@ use crate::indexes::consume_queue::ConsumeQueues;
 use crate::indexes::index::{Index, LastStop};
 use crate::log::checkpoint::CheckpointFile;
 use crate::log::commit_log::last_shutdown::LastShutdown;
-use crate::options::FlushMode;
 use crate::options::delay_levels::DueTimes;
 use crate::runtime::error::Result;
+use crate::runtime::periodic::PeriodicService;
 use crate::runtime::progress::Reporter;
-use crate::runtime::service::{ServiceThread, Signal};
+use crate::runtime::service::Signal;
+use crate::sys::sync::Mutex;
 use crate::types::status::{RecoveryPhase, Status};
 
 /// How the last use of the index ended.
@@ -43,7 +42,7 @@ pub(crate) struct Dispatching {
     pub(crate) dispatcher: Arc<Dispatcher>,
     reput: ReputMessageService,
     flusher: Arc<QueueFlusher>,
-    flush: ServiceThread,
+    flush: PeriodicService,
 }
 
 impl Dispatching {
@@ -77,9 +76,9 @@ impl Dispatching {
                 }
             }
         };
-        let limit = match options.flush_mode {
-            FlushMode::Sync if !options.read_uncommitted => DispatchLimit::Durable,
-            _ => DispatchLimit::Committed,
+        let limit = match options.reads_only_durable() {
+            true => DispatchLimit::Durable,
+            false => DispatchLimit::Committed,
         };
         let dispatched = Arc::new(Signal::default());
         let parts = DispatchParts {
@@ -129,7 +128,12 @@ impl Dispatching {
             flusher.flush()?;
         }
         let interval = Duration::from_millis(options.flush_consume_queue_interval_ms);
-        let flush = start_flush_consume_queue(Arc::clone(&flusher), interval, dispatched)?;
+        let flush = start_flush_consume_queue(
+            Arc::clone(&flusher),
+            interval,
+            dispatched,
+            &recovered.starter,
+        )?;
         let is_manual = recovered.environment.is_manual;
         let reput = ReputMessageService::start(Arc::clone(&dispatcher), is_manual)?;
         Ok(Self { dispatcher, reput, flusher, flush })

@@ -237,6 +237,7 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
         clock_steps,
         fence: Arc::new(Fence::shown_in(&metrics)),
         metrics,
+        starter: Arc::default(),
     };
     Ok(Opening { recovered, queues, state, buffers, abort, keep_abort, reporter })
 }

@@ -52,7 +52,8 @@ impl QueueServices {
         }
         let groups = Arc::new(groups);
         let interval = Duration::from_millis(recovered.options.flush_consumer_offset_interval_ms);
-        Ok(Self { config: ConfigService::start(groups, interval)?, dispatching })
+        let config = ConfigService::start(groups, interval, &recovered.starter)?;
+        Ok(Self { dispatching, config })
     }
 
     /// Stops the threads, also if some messages are not dispatched yet.

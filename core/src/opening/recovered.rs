@@ -6,7 +6,9 @@ use std::sync::Arc;
 use super::queues::FoundQueues;
 use crate::files::clock::{Clock, ClockSteps, LEAST_WARNING_MS, SystemClock};
 use crate::files::lock::AbortMarker;
-use crate::files::mapped::allocate::{AllocateMappedFileService, AllocateSettings};
+use crate::files::mapped::allocate::{
+    AllocateMappedFileService, AllocateSettings, LEAST_KEPT_BYTES,
+};
 use crate::files::mapped::{MappedFileQueue, QueuePaths, StagingBuffer, TransientStorePool};
 use crate::files::state::delay_offsets::DelayOffsets;
 use crate::files::state::{ConsumerOffsets, Topics};
@@ -14,10 +16,11 @@ use crate::log::checkpoint::CheckpointFile;
 use crate::log::commit_log::TopicTable;
 use crate::log::commit_log::last_shutdown::LastShutdown;
 use crate::log::commit_log::recover::Plan;
-use crate::options::{FlushMode, Role, StoreOptions};
+use crate::options::{FlushMode, RetentionRule, Role, StoreOptions};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::metrics::Recorder;
+use crate::runtime::periodic::Starter;
 use crate::runtime::progress::Reporter;
 use crate::sys::boot_id;
 use crate::sys::disk::{Disk, HeldDisk};
@@ -71,6 +74,7 @@ pub(crate) struct Recovered {
     pub(crate) clock_steps: Arc<ClockSteps>,
     pub(crate) fence: Arc<Fence>,
     pub(crate) metrics: Arc<Recorder>,
+    pub(crate) starter: Arc<Starter>,
 }
 
 impl Recovered {
@@ -83,7 +87,12 @@ impl Recovered {
         let settings = AllocateSettings {
             paths: paths.clone(),
             write_limit: Arc::clone(&self.checkpoint) as _,
+            starter: Arc::clone(&self.starter),
             reserve_ahead_bytes: options.reserve_ahead_bytes,
+            kept_bytes: match options.retention_rule {
+                RetentionRule::Age => LEAST_KEPT_BYTES,
+                RetentionRule::Jobs => options.reserve_ahead_bytes,
+            },
             synced_often: options.flush_mode == FlushMode::Sync,
             warm: options.warm_mapped_file_enable,
             pool: buffers.pool,

@@ -341,8 +341,11 @@ options! {
     /// full.
     warm_mapped_file_enable: bool = false, "warmMapedFileEnable", value::switch;
     /// How much disk space the store reserves for the next messages, so that appends do not wait.
-    /// If a log file has more data, the store reserves as much as that. It prepares up to this much
-    /// memory, too.
+    /// As a log file fills, the store reserves more, up to four times as much. It prepares up to
+    /// this much memory, too.
+    ///
+    /// Closing the store frees the space. With the retention rule `jobs`, this much stays reserved,
+    /// so that workers can finish their jobs on a disk that has filled in the meantime.
     reserve_ahead_bytes: u64 = 32 * 1024 * 1024,
         "", value::positive, from 1_048_576 to 1_073_741_824;
     /// Installs a handler for `SIGBUS`, so that a call fails, and the process lives, if another
@@ -355,6 +358,13 @@ options! {
     /// Adds a CRC of the whole record, in the property `__CRC32#`. Without it, only the body has a
     /// CRC. RocketMQ shows this property to its consumers.
     append_record_crc: bool = true, "enabledAppendPropCRC", value::switch;
+    /// Marks the records of `append_batch`, so that a power failure leaves all of a batch or none.
+    /// After a crash of the process, this is so in any case. A master always marks its batches, so
+    /// that a slave has none in part.
+    ///
+    /// The mark is in the field `prepared_transaction_offset`, which must be 0 in a batch. This
+    /// version reads it as 0. RocketMQ and earlier versions ignore the mark, but show it there.
+    append_batch_mark: bool = false, "", value::switch;
     /// Verifies the CRCs of the records that recovery reads.
     check_crc_on_recover: bool = true, "checkCRCOnRecover", value::switch;
     /// Verifies the CRC of each message that the store returns. `read_at` verifies it in any case.
@@ -400,8 +410,8 @@ options! {
     /// How soon the store writes the positions of groups, and new topics, to their files.
     flush_consumer_offset_interval_ms: u64 = 5000,
         "flushConsumerOffsetInterval", value::positive_ms, from 1;
-    /// With sync flush: lets consumers see messages before they are durable. In this name,
-    /// "uncommitted" means "not yet durable".
+    /// With sync flush: lets consumers and tails see messages before they are durable. In this
+    /// name, "uncommitted" means "not yet durable".
     read_uncommitted: bool = false, "readUnCommitted", value::switch;
     /// The delay of each level, as numbers with `s`, `m`, `h` or `d`. The first is level 1. A
     /// change does not affect scheduled messages.
@@ -733,6 +743,11 @@ impl StoreOptions {
     /// Whether reading verifies the CRC of messages.
     pub(crate) fn crc_check_on_read(&self) -> CrcCheck {
         if self.check_crc_on_read { CrcCheck::Verify } else { CrcCheck::Skip }
+    }
+
+    /// Whether consumers and tails get a message only when it is durable.
+    pub(crate) fn reads_only_durable(&self) -> bool {
+        self.flush_mode == FlushMode::Sync && !self.read_uncommitted
     }
 
     /// The size of a new consume queue file, rounded up to whole units.

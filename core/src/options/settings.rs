@@ -44,7 +44,7 @@ macro_rules! settings {
 }
 
 settings! {
-    preset max_message_size_bytes append_record_crc store_host
+    preset max_message_size_bytes append_record_crc append_batch_mark store_host
     consume_queue_enable consume_queue_file_size_bytes batch_consume_queue_file_size_bytes
     message_index_enable max_hash_slot_num max_index_num
     message_delay_level dedup_window_ms

@@ -4,9 +4,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
-use parking_lot::Mutex;
-
 use super::sql::Tables;
+use crate::sys::sync::Mutex;
 
 /// The limits of the time between two passes.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(5);

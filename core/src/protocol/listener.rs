@@ -5,11 +5,10 @@ use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use super::link::Link;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
+use crate::sys::sync::Mutex;
 use crate::sys::{Own, apart_from_streams};
 
 /// A connection without any data for this long is closed. RocketMQ's `haHousekeepingInterval`.

@@ -6,6 +6,7 @@ mod delayed;
 mod finished;
 mod later_records;
 mod listing;
+mod log_tail;
 mod reader;
 
 use std::ops::Range;
@@ -229,10 +230,10 @@ impl ReadableStore {
     pub fn scan(&self, from: PhysicalOffset) -> Result<Scan> {
         self.check_has_log("scan")?;
         let scan = commit_log::open_scan(self.log_now()?, from, self.crc)?;
-        Ok(match &self.written_by {
-            WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => scan,
-            WrittenBy::OtherProcess(follower) => scan.following(Arc::clone(follower) as _),
-        })
+        Ok(scan.following(match &self.written_by {
+            WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => None,
+            WrittenBy::OtherProcess(follower) => Some(Arc::clone(follower) as _),
+        }))
     }
 
     /// Like [`Self::scan`], but 0 stands for the oldest message.
@@ -243,6 +244,13 @@ impl ReadableStore {
     #[doc(hidden)]
     pub fn scan_from(&self, from: PhysicalOffset) -> Result<Scan> {
         self.scan(if from.get() == 0 { self.min_offset() } else { from })
+    }
+
+    /// Like [`Self::scan_from`], for the messages that consumers of a topic see.
+    #[doc(hidden)]
+    pub fn scan_topic(&self, topic: &str, from: PhysicalOffset) -> Result<Scan> {
+        check_topic(topic)?;
+        Ok(self.scan_from(from)?.select(Some(topic), Filter::all()))
     }
 
     /// Waits until the byte at a physical offset can be read. Returns false if the time ran out or
@@ -575,8 +583,11 @@ impl ReadableStore {
                 let query = KeyQuery { topic, key, begin_ms, end_ms, now_ms };
                 reading.query_key(&query, kind, max_messages)?
             }
-            _ => Search { store_path: &self.path, topic, key, kind, times, max_messages }
-                .run(reading)?,
+            _ => {
+                let limit = self.end_for_tails().map_or(u64::MAX, |end| end.limit());
+                Search { store_path: &self.path, topic, key, kind, times, max_messages, limit }
+                    .run(reading)?
+            }
         });
         found.order_by(MessageView::physical_offset);
         found.dedup_by_key(|message| message.physical_offset());

@@ -5,7 +5,6 @@
 //! slave takes over these positions only when it has the log as far as the master had it then.
 //! Otherwise such messages would be lost with the master.
 
-use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::own_log::ask_log;
@@ -15,6 +14,7 @@ use crate::delivery::delay::take_timer_state;
 use crate::files::state;
 use crate::protocol::remoting::{Request, ask};
 use crate::runtime::error::Result;
+use crate::sys::sync::Mutex;
 
 const DELAYS_FILE: &str = "delayOffset.json";
 

@@ -4,10 +4,9 @@ use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::ops::Range;
 
-use parking_lot::Mutex;
-
 use super::incoming::Incoming;
 use crate::protocol::link::{Link, receive_frame};
+use crate::sys::sync::Mutex;
 
 /// A connection on which the other side has sent everything.
 #[derive(Debug)]

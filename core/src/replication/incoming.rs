@@ -1,4 +1,5 @@
-//! Splits the bytes that arrive from a master into records and ends of files.
+//! Splits the bytes that arrive from a master into records and ends of files. The records of a
+//! marked batch stay together.
 
 use std::ops::Range;
 
@@ -8,7 +9,7 @@ use crate::files::codec::record::{BLANK_BYTES, CrcCheck, Defect, MAGIC_BLANK, Pa
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
-/// The most bytes of records that are appended together.
+/// The most bytes of records that are appended together, unless a batch has more.
 const MAX_TOGETHER_BYTES: usize = 256 << 10;
 
 /// The part of the log that follows on what the slave has.
@@ -20,6 +21,8 @@ pub(super) struct Incoming {
     bytes: Vec<u8>,
     /// How many of `bytes` are taken.
     taken: usize,
+    /// How many bytes after these are good records of a batch whose end has not arrived.
+    open_batch_bytes: usize,
     /// The blank at the end of a file, which can be larger than memory.
     blank: Option<Blank>,
     /// A record whose CRC is wrong in the master's log, too.
@@ -57,7 +60,15 @@ impl Incoming {
     /// For bytes that begin at `start`, which is the beginning of a record.
     pub(super) fn new(start: u64, file_size_bytes: u64, known_damage: Option<u64>) -> Self {
         let bytes = Vec::new();
-        Self { file_size_bytes, start, bytes, taken: 0, blank: None, known_damage }
+        Self {
+            file_size_bytes,
+            start,
+            bytes,
+            taken: 0,
+            open_batch_bytes: 0,
+            blank: None,
+            known_damage,
+        }
     }
 
     /// The physical offset of the next piece.
@@ -123,16 +134,17 @@ impl Incoming {
     }
 
     /// The length of the complete records at the beginning. Stops before a file's end, and before a
-    /// record that ends after `limit` unless it is the first.
-    fn whole_records(&self, limit: u64) -> Result<usize> {
-        let mut length = 0;
-        while length < MAX_TOGETHER_BYTES {
+    /// record that ends after `limit` unless it is the first. Leaves out a batch that lacks its end.
+    fn whole_records(&mut self, limit: u64) -> Result<usize> {
+        let (mut whole, mut length) = (0, std::mem::take(&mut self.open_batch_bytes));
+        while whole < MAX_TOGETHER_BYTES {
             let at = self.start + length as u64;
             let rest = self.rest().get(length..).unwrap_or_default();
             let (Some(size), Some(magic)) = (read_i32(rest, 0), read_i32(rest, 4)) else {
                 break;
             };
             if magic == MAGIC_BLANK.cast_signed() {
+                whole = length;
                 break;
             }
             let room = self.room() - length as u64;
@@ -144,19 +156,25 @@ impl Incoming {
                 Some(record) if length == 0 || at + u64::from(size) <= limit => record,
                 _ => break,
             };
-            match parse(record, at, CrcCheck::Verify) {
-                Ok(Parsed::Record(_)) => {}
+            let is_continued = match parse(record, at, CrcCheck::Verify) {
+                Ok(Parsed::Record(layout)) => RecordView::new(record, layout).has_batch_mark(),
                 Err(defect) if defect.is_of_crc() && self.known_damage == Some(at) => {
                     tracing::error!(offset = at, "a record is damaged in the master's log, too");
+                    false
                 }
                 Err(Defect::Damaged { what, expected, found }) => {
                     return Err(damage(at, what).expected(expected, found));
                 }
                 _ => return Err(damage(at, "this is no record")),
-            }
+            };
             length += size as usize;
+            // Records before a limit are only compared, so they need not wait for their batch.
+            if !is_continued || limit < u64::MAX {
+                whole = length;
+            }
         }
-        Ok(length)
+        self.open_batch_bytes = length - whole;
+        Ok(whole)
     }
 }
 

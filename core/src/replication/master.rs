@@ -9,8 +9,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::lag::Lag;
 use super::status::ReplicationPeer;
 use crate::files::mapped::MappedFileQueue;
@@ -20,6 +18,7 @@ use crate::protocol::listener::{Listener, Socket};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::replica_acks::ReplicaAcks;
 use crate::runtime::service::{Signal, Wake};
+use crate::sys::sync::Mutex;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 

@@ -4,8 +4,6 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use super::following::Following;
 use super::master::Master;
 use super::own_log::ask_log;
@@ -19,6 +17,7 @@ use crate::protocol::listener::panicked;
 use crate::protocol::remoting::{Answering, Command, Request, info_address};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
+use crate::sys::sync::Mutex;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 

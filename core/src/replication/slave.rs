@@ -9,8 +9,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::compare::{describe, first_difference, newest_record};
 use super::incoming::Incoming;
 use super::lag::Lag;
@@ -21,6 +19,7 @@ use crate::protocol::link::{Link, receive_frame, send_report};
 use crate::protocol::listener::{connect, panicked};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal, Wake};
+use crate::sys::sync::Mutex;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use super::{Cleaner, RemovedFiles};
 use crate::options::{RetentionRule, StoreOptions};
 use crate::runtime::error::Result;
+use crate::runtime::periodic::Period;
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::types::status::Status;
 
@@ -22,7 +23,7 @@ pub(crate) fn start_clean_commit_log(
     cleaner: Arc<Cleaner>,
     options: &StoreOptions,
 ) -> Result<ServiceThread> {
-    let period = Duration::from_millis(options.clean_resource_interval_ms);
+    let interval = Duration::from_millis(options.clean_resource_interval_ms);
     let pause = Duration::from_millis(options.delete_commit_log_files_interval_ms);
     let keeps_jobs = options.retention_rule == RetentionRule::Jobs;
     cleaner.measure();
@@ -30,12 +31,12 @@ pub(crate) fn start_clean_commit_log(
     let signal = Arc::new(Signal::default());
     signal.wakeup();
     let failure = "old files cannot be removed";
-    ServiceThread::start_periodic("cairn-clean", signal, period, failure, move |signal| {
+    Period { name: "cairn-clean", signal, interval, failure }.start_thread(move |signal| {
         let begin = Instant::now();
         match cleaner.round(|| signal.rest(pause)) {
             Ok(RemovedFiles { files: 0, .. }) if keeps_jobs => {
                 let rest = (begin.elapsed() * REST_PER_WORK).min(LONGEST_REST);
-                signal.rest(rest.saturating_sub(period));
+                signal.rest(rest.saturating_sub(interval));
                 Ok(true)
             }
             Err(error) if ![Status::StoreClosed, Status::Fenced].contains(&error.status()) => {

@@ -6,8 +6,6 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
-use parking_lot::Mutex;
-
 use super::age::NewestTime;
 use super::claims::Queued;
 use super::copy_forward::{copy_forward, copy_waiting};
@@ -24,6 +22,7 @@ use crate::options::RetentionRule;
 use crate::replication::ask_log_of_master;
 use crate::runtime::error::{Error, Result};
 use crate::sys::disk::DiskUsage;
+use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
 /// The state of the cleaner. Only the thread that holds its lock removes files.

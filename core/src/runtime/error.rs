@@ -73,18 +73,23 @@ impl Error {
         Self::new(status, what).with(|detail| detail.os = Some(Arc::new(source)))
     }
 
-    /// Creates an error for a file that cannot be mapped. Names the limit of the system if the
-    /// process has reached it.
-    pub(crate) fn cannot_map(source: io::Error) -> Self {
+    /// Creates an error for a log file that cannot be mapped. If the process has reached a limit,
+    /// the error names it, and the option that needs less.
+    pub(crate) fn cannot_map_log(source: io::Error) -> Self {
         let error = Self::io("cannot map", source);
-        let reached = || sys::reached_mapping_limit();
-        match (error.status() == Status::OutOfMemory).then(reached).flatten() {
+        if error.status() != Status::OutOfMemory {
+            return error;
+        }
+        match sys::reached_mapping_limit() {
             Some(max) => error.advise(format!(
                 "each log file needs a memory mapping, and this process has reached the limit \
                  of {max}: raise vm.max_map_count with sysctl, or create stores with larger log \
-                 files"
+                 files (segment_size_bytes)"
             )),
-            None => error,
+            None => error.advise(
+                "each log file needs address space of its size: raise the limit of the process \
+                 (ulimit -v), or create the store with a smaller segment_size_bytes",
+            ),
         }
     }
 

@@ -4,6 +4,7 @@ pub(crate) mod error;
 pub(crate) mod fence;
 pub(crate) mod metrics;
 pub(crate) mod paths;
+pub(crate) mod periodic;
 pub(crate) mod progress;
 pub(crate) mod replica_acks;
 pub(crate) mod running_time;

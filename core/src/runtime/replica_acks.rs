@@ -5,11 +5,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard};
-
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
 use crate::runtime::watermark::Watermark;
+use crate::sys::sync::{Mutex, MutexGuard};
 use crate::types::status::Status;
 
 /// If the log is this far ahead of the copies, an append would not be copied in time.

@@ -12,9 +12,6 @@ use crate::sys::sync::{Condvar, Mutex};
 use crate::sys::{Origin, ProgramSignals, ordinary_stack_bytes, without_signals};
 use crate::types::status::Status;
 
-/// After a failure, a periodic service waits this long, and then its interval.
-const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
-
 /// Why a wait ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wake {
@@ -54,6 +51,11 @@ impl Signal {
     pub(crate) fn stop(&self) {
         self.state.lock().stopped = true;
         self.changed.notify_one();
+    }
+
+    /// Whether a wakeup has come that no wait has taken.
+    pub(crate) fn is_woken(&self) -> bool {
+        self.state.lock().notified
     }
 
     /// Whether the service must end.
@@ -167,31 +169,6 @@ impl ServiceThread {
         Self::start_with(thread, name, signal, body, on_panic)
     }
 
-    /// Starts a thread that calls `work` about `interval` after `signal` was woken.
-    ///
-    /// If `work` returns true or fails, the thread calls it again without a wakeup. It logs each
-    /// error, with `failure` as the message. A panic ends the thread, and is only logged, too.
-    pub(crate) fn start_periodic(
-        name: &'static str,
-        signal: Arc<Signal>,
-        interval: Duration,
-        failure: &'static str,
-        mut work: impl FnMut(&Signal) -> Result<bool> + Send + 'static,
-    ) -> Result<Self> {
-        let body = move |signal: &Signal| {
-            let mut again = false;
-            while (again || signal.wait(None) != Wake::Stopped) && !signal.rest(interval) {
-                again = work(signal).unwrap_or_else(|error| {
-                    tracing::error!(%error, "{failure}");
-                    signal.rest(PAUSE_AFTER_ERROR);
-                    true
-                });
-            }
-        };
-        let on_panic = move |message: String| tracing::error!(message, "{name} panicked");
-        Self::start(name, signal, body, on_panic)
-    }
-
     pub(crate) fn wakeup(&self) {
         self.signal.wakeup();
     }
@@ -259,6 +236,15 @@ impl OnDemandThread {
         start: impl FnOnce(Arc<Signal>) -> Result<ServiceThread>,
     ) -> Result<()> {
         self.signal.wakeup();
+        self.start(start)
+    }
+
+    /// Starts the thread with `start`, unless it was started or stopped.
+    #[inline]
+    pub(crate) fn start(
+        &self,
+        start: impl FnOnce(Arc<Signal>) -> Result<ServiceThread>,
+    ) -> Result<()> {
         if self.is_started() {
             return Ok(());
         }
@@ -268,6 +254,16 @@ impl OnDemandThread {
             self.started.store(true, Ordering::Release);
         }
         Ok(())
+    }
+
+    /// The signal for which the thread waits.
+    pub(crate) fn signal(&self) -> &Signal {
+        &self.signal
+    }
+
+    /// Whether the thread was woken, and could not be started.
+    pub(crate) fn is_missing(&self) -> bool {
+        !self.is_started() && self.signal.is_woken()
     }
 
     /// Whether the thread was started.

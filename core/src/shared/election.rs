@@ -4,8 +4,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::leader::calls::{Calls, Outcome};
 use super::leader::service::Service;
 use super::leader::{Leader, NotLeading};
@@ -19,6 +17,7 @@ use crate::runtime::running_time::RunningTime;
 use crate::runtime::service::{Signal, catch_panic};
 use crate::sys::HeldDirectory;
 use crate::sys::disk::OsDisk;
+use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
 /// How long to wait for a leader that has the lock and cannot be reached. It is just opening or

@@ -9,8 +9,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::Mutex;
-
 use super::temporary::{self, Command};
 use crate::backend::Backend;
 use crate::engine::Engine;
@@ -21,6 +19,7 @@ use crate::options::{Preset, RetentionRule, Settings, StoreOptions, decode_text}
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Disk, OsDisk};
 use crate::sys::remove_socket;
+use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
 const FILE: &str = "settings.json";

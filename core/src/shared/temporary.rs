@@ -8,13 +8,12 @@
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
-use parking_lot::Mutex;
-
 use super::transport::new_id;
 use crate::files::lock::{COMMANDS, has_command, mark_command};
 use crate::options::Settings;
 use crate::runtime::error::Result;
 use crate::sys::FileLock;
+use crate::sys::sync::Mutex;
 
 const PREFIX: &str = "temporary.";
 

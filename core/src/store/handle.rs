@@ -5,14 +5,12 @@ use std::time::Duration;
 
 use super::Store;
 use crate::delivery::delay::{DelayQuery, DelayedMessages};
-use crate::delivery::filter::Filter;
 use crate::delivery::read::Tail;
-use crate::log::commit_log::{MessageView, Scan, check_topic};
+use crate::log::commit_log::{MessageView, Scan};
 use crate::readable::{ReadableStore, StoreReader};
 use crate::replication::ReplicationStatus;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
-use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
 /// A store that is open for appending and reading, or for reading only.
@@ -90,18 +88,6 @@ impl Following {
 }
 
 impl StoreHandle {
-    /// Follows all queues of a topic, from a physical offset on. 0 is the oldest message.
-    ///
-    /// # Errors
-    ///
-    /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`]: there can be
-    ///   no such topic.
-    /// - Those of [`ReadableStore::scan`].
-    pub fn follow(&self, topic: &str, from: PhysicalOffset, filter: Filter) -> Result<Following> {
-        check_topic(topic)?;
-        Ok(Following::Topic(self.scan_from(from)?.select(Some(topic), filter)))
-    }
-
     /// The store, for a call that only a writer has.
     ///
     /// # Errors

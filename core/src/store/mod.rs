@@ -42,9 +42,10 @@ use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::paths;
 use crate::shared::{self, Opener, SharedHandle};
-use crate::sys::{forked_while_open, remove_socket};
+use crate::sys::remove_socket;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
+#[cfg(doc)]
 use crate::types::status::Status;
 
 /// How long `close` waits for listeners to finish their messages.
@@ -122,8 +123,6 @@ impl Store {
     /// - [`Status::Unsupported`]: the store has the format of a later version. Nothing is changed.
     /// - [`Status::StoreLocked`]: the store is already open, in this process or in another one. To
     ///   read it, use [`Store::open_reader`].
-    /// - [`Status::Forked`]: this process was forked while its parent had an exclusive store
-    ///   open. It can open only shared ones.
     /// - [`Status::Corruption`]: a record is damaged and good records follow it, or a file in
     ///   `config/` is damaged and has no good `.bak`. Nothing is cut off. To cut the log at the
     ///   damaged record, set `damage_policy`.
@@ -193,7 +192,7 @@ impl Store {
         options: &StoreOptions,
         environment: &Environment,
     ) -> Result<Self> {
-        Self::exclusive(path, || shared::open_exclusive(path, options, environment))
+        shared::open_exclusive(path, options, environment).map(Self::exclusive)
     }
 
     /// Opens an exclusive store with just these options. It neither inherits nor stores settings.
@@ -212,16 +211,11 @@ impl Store {
             remove_socket(path);
             Ok(|| ())
         };
-        Self::exclusive(path, || Engine::open(path, options, environment, when_locked))
+        Engine::open(path, options, environment, when_locked).map(Self::exclusive)
     }
 
-    fn exclusive(path: &Path, open: impl FnOnce() -> Result<Engine>) -> Result<Self> {
-        if forked_while_open() {
-            let what =
-                "this process was forked while its parent had a store open, so it cannot open one";
-            return Err(Error::new(Status::Forked, what).at_path(path));
-        }
-        Ok(Self { kind: Kind::Exclusive(Arc::new(open()?)) })
+    fn exclusive(engine: Engine) -> Self {
+        Self { kind: Kind::Exclusive(Arc::new(engine)) }
     }
 
     #[inline]
@@ -482,7 +476,7 @@ impl Drop for Store {
         match &self.kind {
             // The threads are in the parent process, so this process cannot stop them. Leak the
             // store instead of dropping it.
-            Kind::Exclusive(engine) if engine.writer.fork.is_child() => {
+            Kind::Exclusive(engine) if engine.writer.origin.is_parent() => {
                 return std::mem::forget(Arc::clone(engine));
             }
             Kind::Exclusive(_) | Kind::Shared(_) | Kind::Cluster(_) => {}

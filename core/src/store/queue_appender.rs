@@ -141,6 +141,7 @@ impl QueueAppender {
         token: u64,
     ) -> Result<AppendResult> {
         let direct = |writer: &Writer, queue: &QueueState, message: &Message<'_>| {
+            writer.start_completions()?;
             let write = || writer.write_to_queue(message, queue);
             let placed = writer.quickly_or(message, Some(queue), |placed| placed, write)?;
             writer.submit(placed, message, sink, token)

@@ -197,6 +197,10 @@ pub(crate) trait DiskFile: Debug + Send + Sync {
     fn map(&self, size_bytes: usize, access: Access) -> io::Result<Region>;
     /// Reserves space for a range, which must not contain data yet.
     fn allocate(&self, offset: u64, length: u64) -> io::Result<()>;
+    /// Frees the space of a range that contains only zeros.
+    fn release(&self, _range: Range<u64>) -> io::Result<()> {
+        Ok(())
+    }
     /// Writes some of the bytes, and returns how many.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize>;
     /// Writes zeros, so that the file system marks the range as written.

@@ -49,14 +49,16 @@ unsafe impl Send for Region {}
 unsafe impl Sync for Region {}
 
 impl Region {
-    /// Maps the first `length` bytes of a file.
+    /// Maps the first `length` bytes of a file. An earlier `mlockall` of the program does not lock
+    /// them in memory.
     pub(crate) fn map(file: &File, length: usize, access: Access) -> io::Result<Self> {
-        let mut options = MmapOptions::new();
-        options.len(length);
-        let mapping = match access {
-            Access::Read => options.map_raw_read_only(file)?,
-            Access::Write | Access::WriteShared => options.map_raw(file)?,
-        };
+        let mapping = Os::map_unlocked(length, &|length| {
+            let mut options = MmapOptions::new();
+            match access {
+                Access::Read => options.len(length).map_raw_read_only(file),
+                Access::Write | Access::WriteShared => options.len(length).map_raw(file),
+            }
+        })?;
         let mut region = Self::of_mapping(mapping, access)?;
         region.guard = Some(Guard::new(region.base, region.length, access));
         Ok(region)

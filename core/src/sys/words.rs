@@ -4,7 +4,7 @@
 use std::io;
 use std::num::NonZeroU32;
 use std::ops::Deref;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering, fence};
 use std::time::{Duration, Instant};
 
 use super::region::Region;
@@ -120,6 +120,21 @@ impl<const N: usize> Deref for Words<N> {
         // They are reached only through this type, as atomic words.
         unsafe { self.0.base().cast().as_ref() }
     }
+}
+
+/// Reads one of the [`Words`] of another process. The region may be read-only. `None` if it is too
+/// short.
+pub(crate) fn load_shared(region: &Region, word: usize) -> Option<u64> {
+    if word >= region.len() / 8 {
+        return None;
+    }
+    // SAFETY: the word is inside the region.
+    let address = unsafe { region.base().cast::<AtomicU64>().add(word) };
+    // SAFETY: the region begins at a page, so the word is aligned. It is used only as an atomic
+    // word, and a relaxed load of that size is allowed in read-only memory.
+    let value = unsafe { address.as_ref() }.load(Ordering::Relaxed);
+    fence(Ordering::Acquire);
+    Some(value)
 }
 
 /// A counter on which threads of all processes can wait. It is in a word that is used for nothing

@@ -121,10 +121,10 @@ fn who_begins_to_wait_after_space_was_freed_gets_it() {
     store.close().unwrap();
 }
 
-/// The reserved part grows with the file. When an eighth of the file is used, half of it is
-/// reserved. This happens before the store creates the next file, which may take long.
+/// The reserved part grows with the file. When an eighth of the file is used, four times the option
+/// is reserved. This happens before the store creates the next file, which may take long.
 #[test]
-fn a_file_that_is_used_to_an_eighth_is_reserved_to_its_half() {
+fn the_reserve_grows_before_the_next_file_is_created() {
     const SEGMENT: u64 = 32 << 20;
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.segment_size_bytes = SEGMENT;
@@ -139,7 +139,7 @@ fn a_file_that_is_used_to_an_eighth_is_reserved_to_its_half() {
         store.append(&Message::new("t", &body)).unwrap();
     }
     gate.wait_for_call();
-    assert!(reserved() >= SEGMENT / 2, "{} of {SEGMENT}", reserved());
+    assert!(reserved() >= SEGMENT / 8 + (4 << 20), "{} of {SEGMENT}", reserved());
     let calls = scene.disk.count(Call::Allocate, "commitlog");
     assert!(calls < 12, "reserved in {calls} steps");
     gate.open();

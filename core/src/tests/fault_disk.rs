@@ -418,6 +418,10 @@ impl DiskFile for FaultFile {
         self.file.allocate(offset, length)
     }
 
+    fn release(&self, range: Range<u64>) -> io::Result<()> {
+        self.file.release(range)
+    }
+
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
         let range = offset..offset + bytes.len() as u64;
         let max = self.shared.meet_at(Call::WriteAt, &self.path, range)?.max;

@@ -5,11 +5,10 @@ use std::sync::{Arc, Barrier, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::RwLock;
-
 use super::scene::{Scene, eventually, wait_for_queues};
 use super::{PATIENCE, warnings_of};
 use crate::files::lock::mark_consumer;
+use crate::sys::sync::RwLock;
 use crate::{
     ConsumeOrder, ConsumeStatus, Consumer, ConsumerOptions, DelayQuery, Delivery, FlushMode,
     GroupProgress, Message, Polled, PushOptions, StartFrom, Store,

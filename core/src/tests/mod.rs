@@ -4,6 +4,7 @@
 //! R12). The comment above the test describes the defect.
 
 mod acknowledged;
+mod atomic_batches;
 mod blocked_queues;
 mod clocks;
 mod closing;
@@ -66,6 +67,7 @@ mod transactions;
 mod tried_again;
 mod unwaited;
 mod warnings;
+mod ways_to_read;
 
 pub(crate) use warnings::warnings_of;
 

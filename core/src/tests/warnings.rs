@@ -3,7 +3,8 @@
 use std::fmt::{Debug, Write};
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::Mutex;
+use crate::sys::sync::Mutex;
+
 use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Dispatch, Event, Level, Metadata, Subscriber};

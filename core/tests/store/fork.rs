@@ -1,12 +1,12 @@
 //! A child made by `fork` must not use its parent's store. It shares the files, but it has neither
-//! the lock nor the threads that flush.
+//! the lock nor the threads that flush. It can open other stores.
 #![allow(unsafe_code, reason = "fork, waitpid and _exit are C calls")]
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use cairnlog::{FlushMode, Message, PhysicalOffset, Status, Store};
+use cairnlog::{Filter, FlushMode, Message, PhysicalOffset, Status, Store};
 
 use crate::alone::ran_in_own_process;
 use crate::common::{LONG, patient_options};
@@ -88,11 +88,10 @@ fn a_forked_child_is_refused_and_the_parent_goes_on() {
                 is(store.close(), Status::Forked),
                 view.body() == b"before",
                 locked_and_held() == [0, 1],
-                // The child cannot open any store, because locks may still belong to threads of the
-                // parent.
-                is(Store::open(directory.path(), &options), Status::Forked),
-                is(Store::open(elsewhere.path(), &options), Status::Forked),
-                is(Store::plan_recovery(elsewhere.path(), &options), Status::StoreNotFound),
+                is(store.follow("t", start, Filter::all()), Status::Forked),
+                is(Store::open(directory.path(), &options), Status::StoreLocked),
+                Store::open(elsewhere.path(), &options)
+                    .is_ok_and(|own| own.append(&message).is_ok() && own.close().is_ok()),
             ]
         });
         assert_eq!(failure, None, "{mode:?}: the check of this number failed");
@@ -102,14 +101,51 @@ fn a_forked_child_is_refused_and_the_parent_goes_on() {
         assert!(store.recovery_report().clean_stop);
         assert_eq!(store.scan(store.min_offset()).unwrap().count(), 2);
         store.close().unwrap();
-        // A child can open stores if none was open at the fork.
-        let failure = first_failure_in_child(|| {
-            let own = Store::open(elsewhere.path(), &options).unwrap();
-            let appended = own.append(&Message::new("t", b"child"));
-            vec![appended.is_ok(), own.close().is_ok()]
-        });
-        assert_eq!(failure, None, "{mode:?}: a store of its own");
     }
+}
+
+/// The threads of the parent wait for locks at the moment of the fork. They do not exist in the
+/// child, whose own threads get their memory. ThreadSanitizer cannot run such a child.
+#[cfg(not(cairnlog_thread_sanitizer))]
+#[test]
+fn the_child_of_a_busy_parent_can_keep_its_own_store_busy() {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    const THREADS: usize = 16;
+    if ran_in_own_process() {
+        return;
+    }
+    let mut options = patient_options();
+    (options.segment_size_bytes, options.flush_mode) = (256 * 1024, FlushMode::Sync);
+    let (directory, message) = (tempfile::tempdir().unwrap(), Message::new("t", b"x"));
+    let (store, is_over) =
+        (Store::open(directory.path(), &options).unwrap(), AtomicBool::new(false));
+    let work_in_child = || {
+        // SAFETY: the signal ends a child that hangs.
+        unsafe { libc::alarm(LONG.as_secs() as u32) };
+        let elsewhere = tempfile::tempdir().unwrap();
+        let own = Store::open(elsewhere.path(), &options).unwrap();
+        let append = || own.append(&message.wait_store_ok(false)).unwrap();
+        std::thread::scope(|scope| {
+            for _ in 0..THREADS {
+                scope.spawn(|| std::iter::repeat_with(append).take(200).count());
+            }
+        });
+        vec![own.scan(own.min_offset()).unwrap().count() == THREADS * 200, own.close().is_ok()]
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..THREADS {
+            scope.spawn(|| {
+                while !is_over.load(Ordering::Relaxed) {
+                    store.append(&message).unwrap();
+                }
+            });
+        }
+        let children = || (0..20).find_map(|_| first_failure_in_child(work_in_child));
+        let failure = std::panic::catch_unwind(std::panic::AssertUnwindSafe(children));
+        is_over.store(true, Ordering::Relaxed);
+        assert_eq!(failure.unwrap(), None);
+    });
 }
 
 /// A web server opens the store before it forks its workers.

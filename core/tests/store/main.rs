@@ -25,6 +25,7 @@ mod file_size_limit;
 mod files_in_use;
 mod filter;
 mod fixtures;
+mod footprint;
 mod fork;
 mod group_promises;
 mod groups;

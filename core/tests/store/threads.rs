@@ -1,4 +1,4 @@
-//! All threads of a store end with it, even if closing it has failed.
+//! A store has only the threads that have work. All end with it, even if closing it has failed.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use cairnlog::{
 };
 
 use crate::alone::ran_in_own_process;
-use crate::common::{LONG, patient_options};
+use crate::common::{LONG, patient_options, wait_until};
 
 /// Returns the names of cairnlog's threads in this process.
 fn threads() -> Vec<String> {
@@ -29,6 +29,37 @@ fn threads_when(right: impl Fn(usize) -> bool) -> Vec<String> {
         }
         std::thread::sleep(Duration::from_millis(1));
     }
+}
+
+/// Waits until just so many threads run.
+pub(crate) fn wait_for_threads(wanted: usize) {
+    let names = threads_when(|count| count == wanted);
+    assert_eq!(names.len(), wanted, "{names:?}");
+}
+
+#[test]
+fn a_service_has_a_thread_only_when_it_has_work() {
+    if ran_in_own_process() {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = patient_options();
+    options.flush_mode = FlushMode::Sync;
+    options.flush_consumer_offset_interval_ms = 1000;
+    let (store, message) =
+        (Store::open(directory.path(), &options).unwrap(), Message::new("t", b"x"));
+    store.append(&message).unwrap();
+    store.commit_offset("saved", "t", 0, QueueOffset::new(1)).unwrap();
+    let offsets = directory.path().join("config/consumerOffset.json");
+    wait_until(|| std::fs::read_to_string(&offsets).is_ok_and(|text| text.contains("t@saved")));
+    wait_for_threads(3);
+    drop(store.append_async(&message).unwrap());
+    wait_until(|| threads().contains(&"cairn-complete".to_owned()));
+    store.append(&message.delay(LONG * 60)).unwrap();
+    store.close().unwrap();
+    wait_for_threads(0);
+    let _with_stored_work = Store::open(directory.path(), &options).unwrap();
+    wait_until(|| threads().contains(&"cairn-schedule".to_owned()));
 }
 
 /// The tasks of a reader share one thread. It ends after the last wait. A closed reader holds no

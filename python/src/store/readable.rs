@@ -83,7 +83,9 @@ impl ReadableStore {
     ///   timeout: stop after this time without a message, in seconds, or a timedelta; default None:
     ///       never
     ///
-    /// It ends with ClosedError if the store is closed.
+    /// Like `tail`, it returns only durable messages if the writer has `flush_mode="sync"`, unless
+    /// `read_uncommitted` is set. If retention has removed the next messages, it continues with the
+    /// first one that is there. It ends with ClosedError if the store is closed.
     #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, timeout=None))]
     fn tail_log(
         slf: &Bound<'_, Self>,

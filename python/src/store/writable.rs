@@ -49,7 +49,6 @@ impl Store {
         let py = class.py();
         let mut options = from_keywords(py, options)?;
         let listening = listen(&mut options, on_recovery_progress)?;
-        shutdown::check_child().or_raise(py)?;
         diagnostics::start(py)?;
         // After Ctrl-C, the thread that opens the store must not start to wait.
         let given_up = Arc::new(AtomicBool::new(false));

@@ -90,6 +90,7 @@ const DECISIONS: &[(&str, Decision)] = &[
     ("reserve_ahead_bytes", Irrelevant(OF_PROCESS)),
     ("sigbus_guard_enable", Irrelevant(OF_PROCESS)),
     ("append_record_crc", Code(record_crc)),
+    ("append_batch_mark", Irrelevant("RocketMQ has no atomic batches, and ignores the mark")),
     plain!(Same, check_crc_on_recover),
     ("check_crc_on_read", Irrelevant("RocketMQ's consumers verify the CRC themselves")),
     ("reader_spin_us", Irrelevant("it concerns only the process that reads")),

@@ -9,8 +9,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::address::Address;
 use super::client::Client;
 use super::consumer::ClusterConsumer;
@@ -33,6 +31,7 @@ use crate::options::StoreOptions;
 use crate::readable::ReadableStore;
 use crate::runtime::error::{Error, Result, unsupported};
 use crate::runtime::metrics::Metrics;
+use crate::sys::sync::Mutex;
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;

@@ -9,13 +9,12 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::request::{Answer, Call, Keys};
 use super::tls::Tls;
 use crate::protocol::remoting::{self, Command, Link, Request};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
+use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
 /// How often to look for requests whose time is over.

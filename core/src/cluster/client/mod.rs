@@ -25,7 +25,6 @@ use std::time::{Duration, Instant};
 
 pub(super) use broker_log::BrokerLog;
 pub(super) use outcome::{Outcome, once_stored};
-use parking_lot::{Mutex, RwLock};
 pub(super) use peer::Peer;
 use peer::Settings;
 pub(super) use records::Records;
@@ -43,6 +42,7 @@ use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::runtime::watermark::Watermark;
+use crate::sys::sync::{Mutex, RwLock};
 use crate::sys::{Origin, wall_time};
 use crate::types::status::Status;
 

@@ -5,13 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::connection::{Callback, Connection};
 use super::request::{Answer, Call, Keys};
 use super::tls::Tls;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
+use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
 /// For so long, the error of an attempt to connect also counts for other threads.

@@ -3,10 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use crate::runtime::error::{Error, Result};
-use crate::sys::sync::Condvar;
+use crate::sys::sync::{Condvar, Mutex};
 use crate::types::status::Status;
 
 /// After so long, the program is asked whether to keep waiting, and then at each [`ASK_EVERY`].

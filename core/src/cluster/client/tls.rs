@@ -6,7 +6,6 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -19,6 +18,7 @@ use rustls::{
 use crate::cluster::address::Address;
 use crate::protocol::remoting::Link;
 use crate::runtime::error::{Error, Result};
+use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
 /// The largest record of TLS has a little more.

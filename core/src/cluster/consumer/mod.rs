@@ -27,7 +27,6 @@ use std::time::{Duration, Instant};
 
 pub(super) use copies::Copies;
 use leases::{Ending, Leases, State};
-use parking_lot::Mutex;
 use sources::Sources;
 
 use super::client::{Client, is_unanswered};
@@ -45,6 +44,7 @@ use crate::files::state::consumer_offsets::check_group;
 use crate::runtime::error::{Error, Result, unsupported};
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::runtime::watermark::Watermark;
+use crate::sys::sync::Mutex;
 use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;

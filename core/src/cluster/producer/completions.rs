@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use crate::log::flush::{Completion, CompletionSink};
 use crate::runtime::error::Result;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake, catch_panic};
+use crate::sys::sync::Mutex;
 use crate::types::offset::AppendResult;
 
 type Groups = Mutex<Vec<(Arc<dyn CompletionSink>, Vec<Completion>)>>;

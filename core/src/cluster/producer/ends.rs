@@ -2,8 +2,7 @@
 
 use std::collections::HashMap;
 
-use parking_lot::Mutex;
-
+use crate::sys::sync::Mutex;
 use crate::types::offset::AppendResult;
 
 /// By the name of their broker.

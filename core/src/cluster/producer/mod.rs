@@ -23,7 +23,6 @@ pub(super) use outgoing::{
     Encoder, Outgoing, PROPERTY_ATTEMPTS, PROPERTY_ORIGIN_GROUP, PROPERTY_PRODUCER_GROUP,
     is_of_record,
 };
-use parking_lot::Mutex;
 use router::Router;
 use sender::Sender;
 use target::Selector;
@@ -33,7 +32,7 @@ use super::client::{Client, Peer, Slot};
 use crate::collections::OrderedMap;
 use crate::log::flush::CompletionSink;
 use crate::runtime::error::{Error, Result};
-use crate::sys::sync::Condvar;
+use crate::sys::sync::{Condvar, Mutex};
 use crate::types::message::{EncodedBatch, Message};
 use crate::types::offset::AppendResult;
 use crate::types::stats::StoreStats;

@@ -5,8 +5,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
 use super::sender::Sender;
 use super::target::Selector;
 use super::{Entry, Producer, not_stored};
@@ -14,7 +12,7 @@ use crate::cluster::client::{Peer, is_unanswered};
 use crate::collections::OrderedMap;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};
-use crate::sys::sync::Condvar;
+use crate::sys::sync::{Condvar, Mutex};
 use crate::types::status::Status;
 
 pub(super) struct Router {

@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::{End, Entry, Producer, not_stored};
 use crate::cluster::client::{Answer, Outcome, Peer, RETRY_AFTER, now_ms};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};
+use crate::sys::sync::Mutex;
 use crate::types::offset::{AppendResult, QueueOffset, decode_offset_message_id};
 use crate::types::status::Status;
 

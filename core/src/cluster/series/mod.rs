@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use job::Job;
-use parking_lot::Mutex;
 use table::{CANCELLED, Table, group_of};
 
 use super::client::{now_ms, once_stored};
@@ -27,6 +26,7 @@ use crate::files::codec::properties::PROPERTY_EVERY;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::{Error, Result, unsupported};
 use crate::runtime::service::{Signal, Wake};
+use crate::sys::sync::Mutex;
 use crate::types::message::{Due, Message, UNTIL_FINISHED};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Wake};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::scripted::{Broker, Reply};
 use super::{LONG, job, open, wait_until};
 use crate::protocol::remoting::Request;
+use crate::sys::sync::Mutex;
 use crate::{
     Consumer, ConsumerOptions, ConsumerWait, Delivery, Polled, Status, Store, StoreOptions,
 };

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
-use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::cluster::queues::SERIES_TOPIC;
 use crate::files::codec::batch::BatchItems;
 use crate::protocol::remoting::{Command, Request};
+use crate::sys::sync::Mutex;
 
 pub(super) enum Reply {
     /// The broker does its work and answers.

@@ -12,8 +12,9 @@ use super::timer::{self, Timer};
 use super::{LiveBytes, ScheduleCounts, Scheduled};
 use crate::files::state::DelayOffsets;
 use crate::log::jobs::Jobs;
-use crate::log::writer::Writer;
+use crate::log::writer::{Schedule, Writer};
 use crate::runtime::error::Result;
+use crate::runtime::periodic::StartsLater;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake};
 use crate::types::names::retry_topics;
 
@@ -65,8 +66,9 @@ impl ScheduleMessageService {
         self.delivers.load(Ordering::Acquire)
     }
 
-    /// Starts the thread if jobs wait already.
+    /// Starts the thread if jobs wait already. Otherwise the append of the first job starts it.
     pub(crate) fn start(self: &Arc<Self>) {
+        self.writer.schedule.get_or_init(|| Arc::downgrade(self) as _);
         let all = DelayQuery { limit: 0, ..DelayQuery::default() };
         if !self.list(&all).is_ok_and(|all| all.count == 0) {
             self.notice();
@@ -75,17 +77,18 @@ impl ScheduleMessageService {
 
     /// Wakes the thread, or starts it, because new jobs were dispatched.
     pub(crate) fn notice(self: &Arc<Self>) {
-        let awake = self.thread.wakeup(|signal| {
-            let (service, fence) = (Arc::clone(self), Arc::clone(&self.writer.fence));
-            let body = move |signal: &Signal| service.serve(signal);
-            ServiceThread::start("cairn-schedule", signal, body, move |text| {
-                fence.close_after_panic("ScheduleMessageService", &text);
-            })
-        });
-        if let Err(error) = awake {
-            // The next job tries again.
+        if let Err(error) = self.thread.wakeup(|signal| self.spawn(signal)) {
+            // The starter tries again.
             tracing::error!(%error, "delayed messages cannot be delivered");
         }
+    }
+
+    fn spawn(self: &Arc<Self>, signal: Arc<Signal>) -> Result<ServiceThread> {
+        let (service, fence) = (Arc::clone(self), Arc::clone(&self.writer.fence));
+        let body = move |signal: &Signal| service.serve(signal);
+        ServiceThread::start("cairn-schedule", signal, body, move |text| {
+            fence.close_after_panic("ScheduleMessageService", &text);
+        })
     }
 
     /// Ends the thread. A delivery that has begun is completed.
@@ -144,6 +147,20 @@ impl ScheduleMessageService {
             Ok(self.list(&DelayQuery { topic: Some(topic), key: None, limit: 0 })?.count)
         };
         retry_topics(group).iter().map(count).sum()
+    }
+}
+
+impl Schedule for ScheduleMessageService {
+    fn start_thread(self: Arc<Self>) -> Result<()> {
+        self.thread.start(|signal| self.spawn(signal))
+    }
+}
+
+impl StartsLater for ScheduleMessageService {
+    fn start_if_due(self: Arc<Self>) {
+        if self.thread.is_missing() {
+            self.notice();
+        }
     }
 }
 

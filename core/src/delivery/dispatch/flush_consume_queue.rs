@@ -5,8 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::{DispatchSnapshot, Dispatcher};
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::ConsumeQueues;
@@ -14,7 +12,9 @@ use crate::indexes::index::Index;
 use crate::log::checkpoint::CheckpointFile;
 use crate::log::jobs::Jobs;
 use crate::runtime::error::Result;
-use crate::runtime::service::{ServiceThread, Signal};
+use crate::runtime::periodic::{Period, PeriodicService, Starter};
+use crate::runtime::service::Signal;
+use crate::sys::sync::Mutex;
 
 /// After a sync, the service pauses at least this many times as long as the sync took.
 const REST_PER_WORK: u32 = 9;
@@ -143,9 +143,11 @@ pub(crate) fn start_flush_consume_queue(
     flusher: Arc<QueueFlusher>,
     interval: Duration,
     signal: Arc<Signal>,
-) -> Result<ServiceThread> {
+    starter: &Starter,
+) -> Result<PeriodicService> {
     let failure = "consume queues cannot be made durable";
-    ServiceThread::start_periodic("cairn-flush-cq", signal, interval, failure, move |signal| {
+    let period = Period { name: "cairn-flush-cq", signal, interval, failure };
+    PeriodicService::start(period, starter, move |signal| {
         let begin = Instant::now();
         let outcome = flusher.flush().and_then(|()| flusher.save_jobs());
         signal.rest((begin.elapsed() * REST_PER_WORK).saturating_sub(interval));

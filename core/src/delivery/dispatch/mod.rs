@@ -25,8 +25,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
-
 use crate::delivery::delay::ScheduleMessageService;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, QueueSummary};
@@ -38,6 +36,7 @@ use crate::runtime::fence::Fence;
 use crate::runtime::metrics::{Measured, Recorder};
 use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::runtime::watermark::{Watermark, Woken};
+use crate::sys::sync::{Mutex, MutexGuard};
 use crate::sys::{Origin, wall_time};
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::status::Status;

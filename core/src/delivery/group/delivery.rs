@@ -3,8 +3,6 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::backoff::Failure;
 use super::causes::chain;
 use super::errors::{MAX_ERROR_BYTES, Reason};
@@ -16,6 +14,7 @@ use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
+use crate::sys::sync::Mutex;
 use crate::types::names::is_retry_topic;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;

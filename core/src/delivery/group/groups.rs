@@ -7,8 +7,6 @@ use std::sync::{Arc, Weak};
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, RwLock};
-
 use super::isolation::Process;
 use super::options::{ConsumeMode, ConsumerOptions, StartFrom};
 use super::pauses::Pauses;
@@ -27,9 +25,10 @@ use crate::log::flush::FlushService;
 use crate::log::writer::{Registry, Writer};
 use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
-use crate::runtime::service::{ServiceThread, Signal};
+use crate::runtime::periodic::{Period, PeriodicService, Starter};
+use crate::runtime::service::Signal;
 use crate::runtime::watermark::Watermark;
-use crate::sys::sync::Condvar;
+use crate::sys::sync::{Condvar, Mutex, RwLock};
 use crate::types::names::{LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX, is_retry_topic, retry_topics};
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
@@ -692,23 +691,25 @@ impl Group {
     }
 }
 
-/// The thread that writes offsets and topics.
+/// The service that writes offsets and topics.
 #[derive(Debug)]
 pub(crate) struct ConfigService {
     groups: Arc<Groups>,
-    thread: ServiceThread,
+    service: PeriodicService,
 }
 
 impl ConfigService {
     /// Starts the service. It saves a change about `interval` later.
-    pub(crate) fn start(groups: Arc<Groups>, interval: Duration) -> Result<Self> {
+    pub(crate) fn start(
+        groups: Arc<Groups>,
+        interval: Duration,
+        starter: &Starter,
+    ) -> Result<Self> {
         let (shared, signal) = (Arc::clone(&groups), Arc::clone(&groups.signal));
         let failure = "offsets and topics cannot be written";
-        let thread =
-            ServiceThread::start_periodic("cairn-config", signal, interval, failure, move |_| {
-                shared.persist().map(|()| false)
-            })?;
-        Ok(Self { groups, thread })
+        let period = Period { name: "cairn-config", signal, interval, failure };
+        let work = move |_: &Signal| shared.persist().map(|()| false);
+        Ok(Self { groups, service: PeriodicService::start(period, starter, work)? })
     }
 
     pub(crate) fn groups(&self) -> &Arc<Groups> {
@@ -716,12 +717,12 @@ impl ConfigService {
     }
 
     pub(crate) fn stop(&self) {
-        self.thread.stop_and_join();
+        self.service.stop_and_join();
     }
 
     /// Ends the service and writes what changed.
     pub(crate) fn shutdown(&self) -> Result<()> {
-        self.thread.stop_and_join();
+        self.service.stop_and_join();
         let active: Vec<_> = self.groups.active.lock().values().cloned().collect();
         for group in active {
             let _no_retry = group.retries.write();

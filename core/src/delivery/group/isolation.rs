@@ -7,9 +7,8 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::history::Crashes;
+use crate::sys::sync::Mutex;
 
 /// A message is a suspect after so many crashes. So one kill of a busy process slows nothing down.
 const SUSPECT_AFTER: usize = 2;

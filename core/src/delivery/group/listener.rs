@@ -11,13 +11,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard};
-
 use super::consumer::Consumer;
 use super::delivery::Delivery;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
-use crate::sys::sync::Condvar;
+use crate::sys::sync::{Condvar, Mutex, MutexGuard};
 use crate::types::status::Status;
 
 /// The backoff of a thread whose poll failed, or whose listener gave messages back. It would

@@ -560,7 +560,7 @@ impl Member for LocalConsumer {
 impl Drop for LocalConsumer {
     fn drop(&mut self) {
         // In a forked child, threads that exist only in the parent may hold the locks of the group.
-        if !self.member.writer.fork.is_child() {
+        if !self.member.writer.origin.is_parent() {
             self.close();
         }
     }

@@ -4,8 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use parking_lot::MutexGuard;
-
 use super::backoff::{Backoff, Outcome};
 use super::delivery::{Delivery, Receiver, Way};
 use super::groups::{Group, Groups};
@@ -25,6 +23,7 @@ use crate::log::writer::Writer;
 use crate::runtime::error::Result;
 use crate::runtime::metrics::Measured;
 use crate::runtime::service::Signal;
+use crate::sys::sync::MutexGuard;
 use crate::types::names::is_retry_topic;
 use crate::types::offset::QueueOffset;
 use crate::types::status::ReadOutcome;

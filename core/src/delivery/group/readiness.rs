@@ -6,13 +6,12 @@ use std::sync::Arc;
 use std::task::{self, Context, Waker};
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
 use super::wake::ConsumerWait;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::sys::Descriptor;
 use crate::sys::Event;
+use crate::sys::sync::Mutex;
 
 /// The descriptor, and a thread that makes it readable when a wait is over.
 #[derive(Debug)]

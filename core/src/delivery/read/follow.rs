@@ -1,7 +1,8 @@
 //! Follows a store that another process writes: finds the end of its log, and its files.
 //!
 //! The bytes after the end of the log are zero, and a writer stores the size of a record last. So
-//! the word at the end shows in memory whether there is a new record. A waiting thread looks at it
+//! the word at the end shows in memory whether there is a new record. The records of a batch become
+//! readable together ([`atomic_batch`](crate::files::codec::atomic_batch)). A waiting thread looks at it
 //! at intervals that double while the log does not grow. Through the file `metrics`, the writer
 //! wakes it earlier. Directories are listed when the end reaches the end of the last known file,
 //! and about once per second. If the log was removed or replaced for three seconds, all calls fail.
@@ -14,8 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
+use super::durable::LeftOver;
 use super::gap::Lacking;
 use super::tail_poller::{LEAST_PAUSE, MAX_PAUSE, TailPoller};
 use super::{Follower, LeaderLog};
@@ -29,6 +29,7 @@ use crate::log::commit_log::{FollowLog, find_at, find_record};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::RemoteWriter;
 use crate::sys::disk::Access;
+use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
 /// The least time between two listings of a directory, while the next file is missing or a caller
@@ -76,6 +77,8 @@ impl Follower {
         let follower = Self {
             store_path: store_path.to_owned(),
             writer: Mutex::default(),
+            durable_at_opening: durable,
+            left_over: LeftOver::default(),
             paths,
             log,
             queues,
@@ -212,8 +215,34 @@ impl Follower {
         }
     }
 
-    /// Moves the readable end past the records that were stored after it.
-    fn walk(&self, listed: &mut Instant) {
+    /// Waits until `there` is true. Spins first, for the time that is left to `position`.
+    pub(super) fn spin_and_wait(
+        &self,
+        position: u64,
+        deadline: Option<Instant>,
+        there: impl Fn() -> bool,
+    ) -> bool {
+        if !self.spin.is_zero() {
+            // A binding waits in slices, which share one time to spin.
+            let mut last = self.spinning.lock();
+            let (_, end) = match *last {
+                Some(known) if known.0 == position => known,
+                _ => *last.insert((position, Instant::now() + self.spin)),
+            };
+            drop(last);
+            let end = deadline.map_or(end, |deadline| deadline.min(end));
+            while !there() && !self.is_closed() && Instant::now() < end {
+                std::hint::spin_loop();
+                self.look();
+            }
+        }
+        self.wait(deadline, there)
+    }
+
+    /// Moves the readable end past the records that were stored after it. Stops before a marked
+    /// batch that lacks its end, because recovery will remove it. The log is known to keep
+    /// everything before `kept`.
+    fn walk(&self, listed: &mut Instant, kept: u64) {
         let mut end = self.log.committed().get();
         loop {
             // The next writer may remove a file without a record and create it again. So such a
@@ -224,9 +253,12 @@ impl Follower {
                 end = end.max(self.log.committed().get());
             }
             let Some(file) = self.log.find(end) else { break };
-            let before = end;
-            while let Some(next) = self.behind(&file, end) {
-                end = next;
+            let (before, mut position) = (end, end);
+            while let Some((next, is_continued)) = self.behind(&file, position) {
+                position = next;
+                if !is_continued || next <= kept {
+                    end = next;
+                }
             }
             if end > before {
                 self.log.follow_to(end);
@@ -237,8 +269,9 @@ impl Follower {
         }
     }
 
-    /// The end of the record or blank at a position. `None` if the file has no complete one there.
-    fn behind(&self, file: &MappedFile, position: u64) -> Option<u64> {
+    /// The end of the record or blank at a position, and whether it has the batch mark. `None` if
+    /// the file has no complete one there.
+    fn behind(&self, file: &MappedFile, position: u64) -> Option<(u64, bool)> {
         let bytes = file.stored_at(position)?;
         let end = position + bytes.len() as u64;
         // If a writer stores the size last, the whole record is there. RocketMQ and writers that
@@ -252,9 +285,10 @@ impl Follower {
         let crc = if last { CrcCheck::Verify } else { CrcCheck::Skip };
         match parse(bytes, position, crc) {
             Ok(Parsed::Record(layout)) if layout.size as usize == bytes.len() => {
-                Some(end).filter(|_| !last || !ends_in_zero(&RecordView::new(bytes, layout)))
+                let record = RecordView::new(bytes, layout);
+                (!last || !ends_in_zero(&record)).then(|| (end, record.has_batch_mark()))
             }
-            Ok(Parsed::Blank(_)) => Some(end).filter(|end| *end == file.end()),
+            Ok(Parsed::Blank(_)) => (end == file.end()).then_some((end, false)),
             _ => None,
         }
     }
@@ -328,6 +362,9 @@ impl Follower {
             return Ok(());
         };
         let is_copy = matches!(compared, Compared::Copy);
+        if is_copy {
+            self.writer.lock().take();
+        }
         let (known, end) = (self.log.files(), self.log.committed().get());
         let mut files = Vec::with_capacity(found.len());
         for file in &found {
@@ -348,33 +385,20 @@ impl Follower {
 impl FollowLog for Follower {
     fn look(&self) {
         let known_end = self.leader().map_or(0, |leader| leader.known_end());
+        let kept = known_end.max(self.durable_at_opening);
         let mut listed = self.listed.lock();
         self.list(&mut listed, LIST_LATER);
-        self.walk(&mut listed);
+        self.walk(&mut listed, kept);
         if self.log.committed().get() < known_end {
             // The rest is in a file that this process has not seen yet.
             self.list(&mut listed, Duration::ZERO);
-            self.walk(&mut listed);
+            self.walk(&mut listed, kept);
         }
     }
 
     fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool {
         let there = || self.log.committed().get() > position || self.check().is_err();
-        if !self.spin.is_zero() {
-            // A binding waits in slices, which share one time to spin.
-            let mut last = self.spinning.lock();
-            let (_, end) = match *last {
-                Some(known) if known.0 == position => known,
-                _ => *last.insert((position, Instant::now() + self.spin)),
-            };
-            drop(last);
-            let end = deadline.map_or(end, |deadline| deadline.min(end));
-            while !there() && !self.is_closed() && Instant::now() < end {
-                std::hint::spin_loop();
-                self.look();
-            }
-        }
-        self.wait(deadline, there)
+        self.spin_and_wait(position, deadline, there)
     }
 
     fn check(&self) -> Result<()> {

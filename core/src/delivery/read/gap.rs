@@ -8,13 +8,12 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use parking_lot::Mutex;
-
 use super::{Follower, Reading, Source};
 use crate::files::codec::record::CrcCheck;
 use crate::indexes::consume_queue::{ConsumeQueue, DecodedUnit, MAX_INDEX, Units};
 use crate::log::commit_log::{LogItem, Walk};
 use crate::runtime::error::Result;
+use crate::sys::sync::Mutex;
 
 /// The queues that lacked a message at their last read, each with that message.
 #[derive(Debug, Default)]

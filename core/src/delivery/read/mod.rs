@@ -2,6 +2,7 @@
 //! record.
 
 mod async_tail;
+mod durable;
 mod follow;
 mod gap;
 mod key;
@@ -14,6 +15,7 @@ mod topic;
 mod wait;
 
 pub use async_tail::AsyncTail;
+pub(crate) use durable::{DurableHere, DurableThere};
 pub(crate) use key::KeyKind;
 pub(crate) use remote::{AnyQueues, RemoteQueues};
 pub(crate) use search::Search;
@@ -29,7 +31,6 @@ use std::time::{Duration, Instant};
 
 use gap::Lacking;
 use key::has_key;
-use parking_lot::Mutex;
 use tail_poller::TailPoller;
 
 use crate::delivery::dispatch::Dispatcher;
@@ -45,6 +46,7 @@ use crate::indexes::index::{Index, KeyQuery};
 use crate::log::commit_log::{MessageView, check_pages, defect_at};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::RemoteWriter;
+use crate::sys::sync::Mutex;
 use crate::types::offset::{QueueOffset, decode_offset_message_id};
 use crate::types::status::{ReadOutcome, Status};
 
@@ -218,6 +220,9 @@ pub(crate) struct Follower {
     store_path: PathBuf,
     /// Tells of new messages. `None` until a wait has found it.
     writer: Mutex<Option<Arc<RemoteWriter>>>,
+    /// How far the log was durable according to the checkpoint.
+    durable_at_opening: u64,
+    left_over: durable::LeftOver,
     /// Set in a shared store.
     leader: OnceLock<Weak<dyn LeaderLog>>,
     /// The reason why the log can no longer be followed.

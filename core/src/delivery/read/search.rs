@@ -30,6 +30,8 @@ pub(crate) struct Search<'a> {
     /// The first and the last store time, in milliseconds.
     pub(crate) times: (i64, i64),
     pub(crate) max_messages: usize,
+    /// The physical offset from which on the writer does not show messages yet.
+    pub(crate) limit: u64,
 }
 
 impl Search<'_> {
@@ -61,7 +63,7 @@ impl Search<'_> {
                 false => lacking(index, log, notes)?,
             };
             for range in ranges {
-                self.search_log(reading, range, &mut found)?;
+                self.search_log(reading, range.start..range.end.min(self.limit), &mut found)?;
             }
         }
         let surplus = found.len().saturating_sub(self.max_messages);

@@ -8,14 +8,12 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::Follower;
 use super::wait::WaitFuture;
 use crate::log::commit_log::FollowLog;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::watermark::Watermark;
-use crate::sys::sync::Condvar;
+use crate::sys::sync::{Condvar, Mutex};
 use crate::sys::without_signals;
 use crate::types::status::Status;
 

@@ -12,8 +12,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use super::half_messages::{OpenHalves, QUEUE_ID, name_beginning};
 use super::{EndedBy, Transactions};
 use crate::delivery::delay::real_queue;
@@ -26,6 +24,7 @@ use crate::log::commit_log::MessageView;
 use crate::log::flush::store_closed;
 use crate::runtime::error::Result;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake, catch_panic};
+use crate::sys::sync::Mutex;
 use crate::types::names::{CHECK_MAX_TIME_TOPIC, HALF_TOPIC};
 use crate::types::offset::{AppendResult, PhysicalOffset};
 use crate::types::status::Status;
@@ -213,30 +212,47 @@ impl Default for Checking {
 }
 
 impl Transactions {
-    /// Sets the checker, in place of an earlier one.
+    /// Sets the checker, in place of an earlier one. Fails if transactions are open, and the thread
+    /// that asks it cannot be started.
     pub(crate) fn set_checker(
         self: &Arc<Self>,
         checker: Arc<dyn TransactionChecker>,
     ) -> Result<()> {
+        let has_open = || !self.open.lock().by_offset.is_empty();
+        if has_open() {
+            self.start_checks()?;
+        }
         self.checking.program.set(checker)?;
         self.checking.has_checker.store(true, Ordering::SeqCst);
-        let open = !self.open.lock().by_offset.is_empty();
-        if open {
+        if has_open() {
             self.wake_checks();
         }
         Ok(())
     }
 
-    fn wake_checks(self: &Arc<Self>) {
-        let awake = self.checking.program.thread.wakeup(|signal| {
+    fn start_checks(self: &Arc<Self>) -> Result<()> {
+        self.checking.program.thread.start(|signal| {
             let (transactions, fence) = (Arc::clone(self), Arc::clone(&self.writer.fence));
             let body = move |signal: &Signal| transactions.serve_checks(signal);
             ServiceThread::start_for_program("cairn-check", signal, body, move |text| {
                 fence.close_after_panic("TransactionalMessageCheckService", &text);
             })
-        });
-        if let Err(error) = awake {
-            // The next half message tries to start it again.
+        })
+    }
+
+    /// Starts the thread if there is a checker. Call this before a half message is written.
+    pub(super) fn prepare_checks(self: &Arc<Self>) -> Result<()> {
+        match self.checking.has_checker.load(Ordering::SeqCst) {
+            true => self.start_checks(),
+            false => Ok(()),
+        }
+    }
+
+    /// The thread runs already, unless the first checker and the first half message came at once.
+    fn wake_checks(self: &Arc<Self>) {
+        self.checking.program.thread.signal().wakeup();
+        if let Err(error) = self.start_checks() {
+            // The next half message tries again.
             tracing::error!(%error, "open transactions cannot be checked");
         }
     }

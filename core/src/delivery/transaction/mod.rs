@@ -16,7 +16,6 @@ use checks::Checking;
 pub(crate) use checks::{CheckerThread, CountedCheck};
 pub use checks::{TransactionAnswer, TransactionCheck, TransactionChecker};
 use half_messages::{ENDED_TAG, OpenHalf, OpenHalves, QUEUE_ID};
-use parking_lot::Mutex;
 
 pub(crate) use self::half_messages::beginning;
 use crate::delivery::delay::real_queue;
@@ -28,6 +27,7 @@ use crate::log::commit_log::{self, MessageView, check_topic};
 use crate::log::writer::Writer;
 use crate::options::delay_levels::{with_begin, without_own_delay};
 use crate::runtime::error::{Error, Result};
+use crate::sys::sync::Mutex;
 use crate::types::message::Message;
 use crate::types::names::{HALF_TOPIC, OP_TOPIC, SCHEDULE_TOPIC};
 use crate::types::offset::{AppendResult, PhysicalOffset};
@@ -221,6 +221,7 @@ impl Transactions {
             ..*message
         };
         let new_record = self.writer.builder.half(message, HALF_TOPIC, QUEUE_ID)?;
+        self.prepare_checks()?;
         let half = self.writer.write_records(&[new_record], HALF_TOPIC, QUEUE_ID, 1)?;
         self.writer.register_queue(message.topic, message.queue_id);
         let immunity = property(message, PROPERTY_CHECK_IMMUNITY_TIME);

@@ -10,11 +10,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
-
 use super::Clock;
 use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::Result;
+use crate::sys::sync::{Mutex, MutexGuard};
 
 /// The clock counts as set if it is off by at least this much. Reading both clocks is more exact.
 const MIN_STEP_MS: u64 = 100;

@@ -3,6 +3,7 @@
 //!
 //! All integers are big-endian. `docs/internals/formats.md` shows the layouts.
 
+pub(crate) mod atomic_batch;
 pub(crate) mod batch;
 mod content;
 #[cfg(feature = "compression")]

@@ -1,5 +1,6 @@
 //! Encodes a record, and parses and checks a stored one.
 
+use super::atomic_batch::batch_mark;
 use super::pop::is_pop_retry;
 use super::properties::{
     MAX_PROPERTIES_BYTES, PROPERTY_SEPARATOR, PropertySource, RECORD_CRC_BYTES,
@@ -92,6 +93,7 @@ pub(crate) struct NewRecord<'a> {
     behind_body: crc::Pieces,
     properties_bytes: u16,
     size: u32,
+    has_batch_mark: bool,
 }
 
 /// Some processors are slow at combining the CRCs of two parts. There, the CRC of a record below
@@ -188,6 +190,7 @@ impl<'a> NewRecord<'a> {
             behind_body: crc::Pieces::new(),
             properties_bytes: 0,
             size: 0,
+            has_batch_mark: false,
         }
     }
 
@@ -238,6 +241,12 @@ impl<'a> NewRecord<'a> {
         &self.fields
     }
 
+    /// Lets the record say that another record of its batch follows.
+    pub(crate) fn set_batch_mark(&mut self) {
+        debug_assert_eq!(self.fields.prepared_transaction_offset, 0, "the mark takes this field");
+        self.has_batch_mark = true;
+    }
+
     /// Computes the CRC of all bytes between the head and the record CRC.
     #[inline(always)]
     fn sum_rest(&mut self, body_crc: u32) -> crc::Rest {
@@ -280,7 +289,10 @@ impl<'a> NewRecord<'a> {
             born_timestamp_ms: fields.born_timestamp_ms.unwrap_or(stamp.now_ms),
             hosts,
             reconsume_times: fields.reconsume_times,
-            prepared_transaction_offset: fields.prepared_transaction_offset,
+            prepared_transaction_offset: match self.has_batch_mark {
+                true => batch_mark(stamp.physical_offset),
+                false => fields.prepared_transaction_offset,
+            },
         };
         head.words(stamp)
     }

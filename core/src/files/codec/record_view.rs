@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use super::atomic_batch::batch_mark;
 use super::content::content;
 use super::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_TAGS,
@@ -163,6 +164,17 @@ impl<'a> RecordView<'a> {
     /// For a committed transaction, the physical offset of its half message. Else 0.
     #[must_use]
     pub fn prepared_transaction_offset(&self) -> i64 {
+        if self.has_batch_mark() { 0 } else { self.stored_transaction_offset() }
+    }
+
+    /// Whether the record says that another record of its batch follows.
+    #[inline]
+    pub(crate) fn has_batch_mark(&self) -> bool {
+        self.stored_transaction_offset() == batch_mark(self.physical_offset().get())
+    }
+
+    #[inline]
+    fn stored_transaction_offset(&self) -> i64 {
         self.i64_at(self.layout.body_start as usize - 12)
     }
 

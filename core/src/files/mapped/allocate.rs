@@ -1,6 +1,7 @@
 //! `AllocateMappedFileService`: creates the next log file, reserves disk space and takes page
 //! faults ahead of the append position. While the service keeps up, no append waits for any of
-//! these. Twice a second, it also checks that the current file still exists.
+//! these. Twice a second, it also checks that the current file still exists, and runs the
+//! [`Starter`].
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -10,19 +11,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::mapped_file::MappedFile;
 use super::queue::{MappedFileQueue, QueuePaths};
 use super::transient_pool::{PoolBuffer, TransientStorePool};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::fence::Fence;
+use crate::runtime::periodic::{START_INTERVAL, Starter};
 use crate::runtime::running_time::RunningTime;
 use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::sys::MAX_RESERVED_AT_ONCE;
 use crate::sys::disk::IfExists;
 use crate::sys::region::PAGE_BYTES;
-use crate::sys::sync::Condvar;
+use crate::sys::sync::{Condvar, Mutex, MutexGuard};
 use crate::types::status::Status;
 
 /// How long an append waits for a file or for space, while its process runs.
@@ -31,11 +31,14 @@ const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 60 } el
 const ALLOCATION_STEP: Duration = Duration::from_millis(100);
 /// How long a finished file stays locked in memory, so that its dirty pages can be flushed.
 const UNLOCK_DELAY: Duration = Duration::from_secs(6);
-/// How often the service checks that the current file still exists.
-const NAME_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Before it creates the next file, the service reserves at least this many times the space that
-/// the current file already uses.
+/// Before it creates the next file, the service reserves this many times the space that the current
+/// file already uses.
 const RESERVED_BEFORE_A_FILE: u64 = 4;
+/// The service reserves at most this many times `reserve_ahead_bytes` ahead of the appends.
+const MAX_RESERVED_TIMES: u64 = 4;
+/// This much stays reserved after the end of a closed log. Readers look there, and on a full tmpfs
+/// they could not read a page without space.
+pub(crate) const LEAST_KEPT_BYTES: u64 = 64 << 10;
 /// While the number of unsynced bytes is in this range, the service writes no zeros ahead. They
 /// save each sync a journal entry of the file system, but here they cost the device more than that.
 /// With more unsynced bytes, a sync takes longer without the zeros.
@@ -67,7 +70,10 @@ pub(crate) trait WriteLimit: std::fmt::Debug + Send + Sync {
 pub(crate) struct AllocateSettings {
     pub(crate) paths: QueuePaths,
     pub(crate) write_limit: Arc<dyn WriteLimit>,
+    pub(crate) starter: Arc<Starter>,
     pub(crate) reserve_ahead_bytes: u64,
+    /// How much stays reserved when the store is closed.
+    pub(crate) kept_bytes: u64,
     /// Whether every append may be synced at once. If so, the service populates little memory,
     /// because populated pages are dirty and the next sync writes them.
     pub(crate) synced_often: bool,
@@ -207,16 +213,20 @@ impl AllocateMappedFileService {
         self.shared.appended_to(position);
     }
 
-    /// Ends the service, and removes the next file if it was created but not used.
+    /// Ends the service, frees the space after the end of the log, and removes the next file if it
+    /// was created but not used. Nothing may be appended afterwards.
     pub(crate) fn shutdown(&self) -> Result<()> {
         self.thread.stop_and_join();
-        let unused = {
+        let (current, unused) = {
             let mut state = self.shared.state.lock();
             state.stopped = true;
-            state.current = None;
-            state.next.take()
+            (state.current.take(), state.next.take())
         };
         self.shared.changed.notify_all();
+        // After a failure, nothing is known about the end of the log.
+        if let Some(current) = current.filter(|_| self.shared.fence.cause().is_none()) {
+            self.shared.release_reserve(&current.file);
+        }
         let Some(unused) = unused else { return Ok(()) };
         let disk = self.shared.queue.disk();
         let path = unused.file.path();
@@ -254,7 +264,7 @@ impl Allocator {
     /// takes longer than [`ALLOCATION_TIMEOUT`].
     fn wait<T>(
         &self,
-        state: &mut parking_lot::MutexGuard<'_, NextFiles>,
+        state: &mut MutexGuard<'_, NextFiles>,
         mut ready: impl FnMut(&mut NextFiles) -> Option<T>,
     ) -> Result<T> {
         let mut time = RunningTime::begin();
@@ -287,7 +297,7 @@ impl Allocator {
     }
 
     fn run(&self, signal: &Signal) {
-        let mut check_at = Instant::now() + NAME_CHECK_INTERVAL;
+        let mut check_at = Instant::now() + START_INTERVAL;
         loop {
             let limit = self.state.lock().unlock_later.front().map_or(check_at, |(due, _)| *due);
             let limit = limit.min(check_at).saturating_duration_since(Instant::now());
@@ -299,7 +309,8 @@ impl Allocator {
             self.unlock_finished(now);
             if now >= check_at {
                 self.check_name();
-                check_at = now + NAME_CHECK_INTERVAL;
+                self.settings.starter.run();
+                check_at = now + START_INTERVAL;
             }
             if wake == Wake::TimedOut {
                 continue;
@@ -386,11 +397,12 @@ impl Allocator {
         wanted: Option<u64>,
         next_is_due: bool,
     ) -> Result<()> {
-        // Reserves at least as much as the file already uses. The larger a file is, the more a fast
-        // appender uses while the system is slow to reserve space or to create the next file.
+        // Reserves as much as the file already uses, within limits. The larger a file is, the more a
+        // fast appender uses while the system is slow to reserve space or to create the next file.
         let used = position.saturating_sub(file.start());
         let times = if next_is_due { RESERVED_BEFORE_A_FILE } else { 1 };
-        let mut step = at_once(self.settings.reserve_ahead_bytes.max(used * times));
+        let usual = self.settings.reserve_ahead_bytes;
+        let mut step = at_once((used * times).clamp(usual, MAX_RESERVED_TIMES * usual));
         let wanted_end = wanted.map_or(0, |wanted| wanted.next_multiple_of(PAGE_BYTES));
         let is_short = |step: u64| {
             let least = wanted_end.max(position + step / 2);
@@ -400,9 +412,7 @@ impl Allocator {
             step = self.limit_to_free_space(file.path(), step);
         }
         if is_short(step) {
-            // While the next file is due, this may run many times without an append in between.
-            let from = if next_is_due { position } else { position.max(file.reserved_end()) };
-            let target = (from + step).max(wanted_end);
+            let target = (position + step).max(wanted_end);
             self.settings.write_limit.raise(target.min(file.end()))?;
             let ahead = file.reserve(target);
             // A nearly full disk may still have room for what the appender needs now.
@@ -421,6 +431,15 @@ impl Allocator {
             self.wake_past(position, file.reserved_end().saturating_sub(step / 2));
         }
         Ok(())
+    }
+
+    /// Frees the space of the current file that the closed store does not keep.
+    fn release_reserve(&self, file: &MappedFile) {
+        let kept_end = self.queue.published() + self.settings.kept_bytes;
+        // A multiple of this is a whole number of pages on every machine.
+        if let Err(error) = file.release_from(kept_end.next_multiple_of(LEAST_KEPT_BYTES)) {
+            tracing::debug!(%error, "reserved space stays");
+        }
     }
 
     /// How much to reserve ahead at this path, if `wanted` bytes are wanted.

@@ -5,14 +5,15 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use super::region_writer::{FETCH_MOST_BYTES, published};
 use super::staging::StagingBuffer;
 use super::transient_pool::PoolBuffer;
+use crate::files::codec::atomic_batch::{MAGIC_PENDING, PENDING_AT, pending_head};
+use crate::files::codec::record::at;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Access, Disk, DiskFile, OsDisk};
 use crate::sys::region::{Region, fetch};
+use crate::sys::sync::Mutex;
 use crate::sys::sync::atomic::{AtomicU64, Ordering};
 use crate::sys::{SYNC_COVERS_MAPPINGS, errors};
 use crate::types::status::Status;
@@ -39,6 +40,8 @@ pub(crate) struct MappedFile {
     /// start. The bytes after a blank record are never written, because the file has zeros there
     /// already.
     buffered_end: AtomicU64,
+    /// One past the physical offset of the newest batch that was written to a buffer for this file.
+    after_buffered_batch: AtomicU64,
     /// The number of bytes, from the file's beginning, for which disk space is reserved.
     reserved: AtomicU64,
 }
@@ -103,6 +106,7 @@ impl MappedFile {
             handle: Mutex::new(handle),
             buffer: Mutex::new(None),
             buffered_end: AtomicU64::new(0),
+            after_buffered_batch: AtomicU64::new(0),
             reserved: AtomicU64::new(0),
         }
     }
@@ -123,11 +127,21 @@ impl MappedFile {
         self.region.stored_last(self.index(position)).map_or(0, u32::from_be_bytes)
     }
 
-    /// The bytes of a record whose size another process has stored. `None` if there is no size, or
-    /// if the file is too short for it.
+    /// Whether a write of several records begins at a physical offset, and is not complete.
+    #[inline]
+    pub(crate) fn is_pending_at(&self, position: u64) -> bool {
+        let magic = self.region.stored_last(self.index(position).saturating_add(at::MAGIC));
+        magic == Some(MAGIC_PENDING.to_be_bytes())
+    }
+
+    /// The bytes of a record whose size another process has stored. `None` if there is no size, if
+    /// the file is too short for it, or if the record is pending.
     #[inline]
     pub(crate) fn stored_at(&self, position: u64) -> Option<&[u8]> {
         let (start, size) = (self.index(position), self.size_stored_at(position) as usize);
+        if self.is_pending_at(position) {
+            return None;
+        }
         let bytes = published(&self.region, start..start.checked_add(size)?);
         Some(bytes).filter(|bytes| !bytes.is_empty())
     }
@@ -198,6 +212,16 @@ impl MappedFile {
         Ok(())
     }
 
+    /// Frees the disk space from the physical offset `start` on, where the file has only zeros.
+    /// Nothing may be written to the file afterwards.
+    pub(super) fn release_from(&self, start: u64) -> Result<()> {
+        let range = start - self.start..self.size_bytes();
+        if range.is_empty() {
+            return Ok(());
+        }
+        self.handle()?.release(range).or_fail("cannot free reserved space", &self.path)
+    }
+
     /// Treats everything below the physical offset `end` as reserved, because the file contains it
     /// already.
     pub(crate) fn assume_reserved(&self, end: u64) {
@@ -255,6 +279,11 @@ impl MappedFile {
         self.buffered_end.fetch_max(end as u64, Ordering::Release);
     }
 
+    /// Records that a batch begins at a physical offset in a buffer.
+    pub(crate) fn note_buffered_batch(&self, position: u64) {
+        self.after_buffered_batch.fetch_max(position + 1, Ordering::Release);
+    }
+
     /// Writes the buffered bytes of a range of physical offsets to the file. When the range reaches
     /// the end of the file, the file's buffer, if any, goes back to its pool.
     pub(crate) fn commit(&self, staging: Option<&StagingBuffer>, range: Range<u64>) -> Result<()> {
@@ -266,16 +295,31 @@ impl MappedFile {
             (buffer.as_ref().and_then(|b| b.region()), buffered.is_empty())
         {
             let indexes = self.index(buffered.start)..self.index(buffered.end);
-            self.write(buffered.start, published(region, indexes))?;
+            self.write_records([
+                (buffered.start, published(region, indexes)),
+                (buffered.end, &[]),
+            ])?;
         } else if let (Some(staging), false) = (staging, buffered.is_empty()) {
-            for (position, bytes) in staging.bytes(buffered) {
-                self.write(position, bytes)?;
-            }
+            self.write_records(staging.bytes(buffered))?;
         }
         if range.end >= self.end() {
             self.buffer.lock().take();
         }
         Ok(())
+    }
+
+    /// Writes two consecutive parts of the log, each at its physical offset. A kill can end a write
+    /// after any page. So if they contain a batch, their first record is pending until the end.
+    fn write_records(&self, [(start, first), (middle, second)]: [(u64, &[u8]); 2]) -> Result<()> {
+        let has_batch = self.after_buffered_batch.load(Ordering::Acquire) > start;
+        let Some((head, last)) = has_batch.then(|| pending_head(first)).flatten() else {
+            self.write(start, first)?;
+            return self.write(middle, second);
+        };
+        self.write(start, &head)?;
+        self.write(start + head.len() as u64, first.get(head.len()..).unwrap_or_default())?;
+        self.write(middle, second)?;
+        self.write(start + PENDING_AT as u64, &[last])
     }
 
     /// Writes `length` zeros at a physical offset.
@@ -332,7 +376,7 @@ fn map(file: &dyn DiskFile, path: &Path, size_bytes: u64, access: Access) -> Res
     usize::try_from(size_bytes)
         .map_err(|_| io::ErrorKind::OutOfMemory.into())
         .and_then(|size| file.map(size, access))
-        .map_err(|source| Error::cannot_map(source).at_path(path))
+        .map_err(|source| Error::cannot_map_log(source).at_path(path))
 }
 
 /// The distance between the bytes that are being read and the bytes to fetch.
@@ -407,6 +451,12 @@ impl Pin {
         let start = usize::try_from(position.checked_sub(self.file.start)?).ok()?;
         let range = start..self.range.end;
         self.range.contains(&start).then(|| Self { file: Arc::clone(&self.file), range })
+    }
+
+    /// The part of the pin before a physical offset. `None` if there is none.
+    pub(crate) fn before(mut self, end: u64) -> Option<Self> {
+        self.range.end = self.range.end.min(self.file.index(end));
+        (self.range.start < self.range.end).then_some(self)
     }
 
     /// Asks the processor to fetch bytes that the caller will soon read. For callers that read all

@@ -29,6 +29,6 @@ pub(crate) use queue::{
     FoundFile, MappedFileQueue, QueuePaths, WritesHeld, is_left_by_system, list_files, list_parts,
     open_files, start_of,
 };
-pub(crate) use region_writer::RegionWriter;
+pub(crate) use region_writer::{PendingMagic, RegionWriter};
 pub(crate) use staging::StagingBuffer;
 pub(crate) use transient_pool::{PoolBuffer, TransientStorePool};

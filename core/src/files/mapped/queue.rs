@@ -6,8 +6,6 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::{Mutex, MutexGuard, RwLock};
-
 use super::mapped_file::{MappedFile, Pin};
 use super::staging::StagingBuffer;
 use crate::collections::Sort;
@@ -18,6 +16,7 @@ use crate::sys::disk::{Access, Disk, Entry, IfExists};
 use crate::sys::is_unfinished_copy;
 use crate::sys::region::PAGE_BYTES;
 use crate::sys::sync::atomic::{AtomicU64, Ordering};
+use crate::sys::sync::{Mutex, MutexGuard, RwLock};
 use crate::types::status::Status;
 
 /// How many zeros are written ahead of the log's end in one piece. Commits wait while a piece is
@@ -212,7 +211,7 @@ pub(crate) struct MappedFileQueue {
     files: RwLock<Vec<Arc<MappedFile>>>,
     published: AtomicU64,
     committed: Arc<Watermark>,
-    durable: Watermark,
+    durable: Arc<Watermark>,
     /// Locked during a commit. Contains the error of the first failed commit, after which there are
     /// no more commits.
     commit_lock: Mutex<Option<Error>>,
@@ -229,7 +228,7 @@ impl MappedFileQueue {
             size_bytes: AtomicU64::new(size_bytes),
             published: AtomicU64::new(0),
             committed: Arc::default(),
-            durable: Watermark::default(),
+            durable: Arc::default(),
             commit_lock: Mutex::default(),
             staging: OnceLock::new(),
             syncs: AtomicU64::new(0),
@@ -311,7 +310,7 @@ impl MappedFileQueue {
     }
 
     /// Everything below this position survives a power failure.
-    pub(crate) fn durable(&self) -> &Watermark {
+    pub(crate) fn durable(&self) -> &Arc<Watermark> {
         &self.durable
     }
 
@@ -349,6 +348,11 @@ impl MappedFileQueue {
     /// is no record.
     pub(crate) fn size_stored_at(&self, position: u64) -> u32 {
         self.find(position).map_or(0, |file| file.size_stored_at(position))
+    }
+
+    /// Whether a write of several records begins at a physical offset, and is not complete.
+    pub(crate) fn is_pending_at(&self, position: u64) -> bool {
+        self.find(position).is_some_and(|file| file.is_pending_at(position))
     }
 
     /// The newest file that begins with a record. It avoids the mappings: on a full tmpfs, they
@@ -528,8 +532,9 @@ impl MappedFileQueue {
 
     /// Syncs committed bytes, oldest file first, if at least `least_pages` pages wait. If
     /// `least_pages` is 0, a single byte is enough. Returns whether the durable position moved.
-    /// Only the flush service calls this.
-    pub(crate) fn flush(&self, least_pages: u64) -> Result<bool> {
+    /// Calls `synced` with each new durable position, before any other thread can see it. Only the
+    /// flush service calls this.
+    pub(crate) fn flush(&self, least_pages: u64, synced: impl Fn(u64)) -> Result<bool> {
         // Read `committed` first, because of `set_end`.
         let (to, from) = (self.committed.get(), self.durable.get());
         debug_assert!(from <= self.published(), "only published bytes are durable");
@@ -547,6 +552,7 @@ impl MappedFileQueue {
                 // are already written.
                 Some(_) => file.sync(position..end)?,
             }
+            synced(end);
             self.durable.advance(end);
             if end == file.end() {
                 file.release_handle();
@@ -607,7 +613,7 @@ mod tests {
                     queue.set_end(end.fetch_add(4096, Ordering::Relaxed));
                 }
             });
-            let mut runs = (0..1_000_000).map(|_| queue.flush(0).and(queue.commit(0)));
+            let mut runs = (0..1_000_000).map(|_| queue.flush(0, |_| {}).and(queue.commit(0)));
             let failed = runs.find_map(Result::err);
             is_over.store(true, Ordering::Relaxed);
             assert!(failed.is_none(), "{failed:?}");

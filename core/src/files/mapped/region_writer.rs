@@ -1,10 +1,13 @@
 //! Writes records into a region, and gives out the bytes that are published.
 #![allow(unsafe_code, reason = "regions are reached through raw pointers")]
 
+use std::marker::PhantomData;
 use std::ops::Range;
+use std::ptr::NonNull;
 use std::sync::atomic::{Ordering, fence};
 
 use crate::files::codec::Sink;
+use crate::files::codec::atomic_batch::{PENDING_AT, PENDING_BYTE};
 use crate::sys::region::{Region, fetch};
 
 /// The distance between the end of a record that is about to be written and the memory to fetch.
@@ -50,6 +53,20 @@ impl<'r> RegionWriter<'r> {
         Some(Self { region, start, position: start, end, size: [0; 4] })
     }
 
+    /// Makes the magic of the record pending, so that neither the record nor any after it exists
+    /// for readers and recovery. Call this before [`RegionWriter::finish`]. `None` if the magic was
+    /// not written.
+    pub(crate) fn make_pending(&mut self) -> Option<PendingMagic<'r>> {
+        if self.position <= self.start + PENDING_AT {
+            return None;
+        }
+        // SAFETY: the byte is before `position`, and so inside the region.
+        let place = unsafe { self.region.base().add(self.start + PENDING_AT) };
+        // SAFETY: the byte was written, and is not published.
+        let right = unsafe { place.replace(PENDING_BYTE) };
+        Some(PendingMagic { place, right, region: PhantomData })
+    }
+
     /// Stores the size. Returns false, and stores nothing, if no size was set or if the record does
     /// not have exactly the length for which the writer was made.
     #[inline]
@@ -64,6 +81,25 @@ impl<'r> RegionWriter<'r> {
         // SAFETY: as above. The write is volatile, so that it stays after the copies.
         unsafe { target.cast::<[u8; 4]>().write_volatile(self.size) };
         true
+    }
+}
+
+/// The byte that keeps records from readers, from [`RegionWriter::make_pending`].
+#[must_use = "the records do not exist until this is completed"]
+pub(crate) struct PendingMagic<'r> {
+    place: NonNull<u8>,
+    right: u8,
+    region: PhantomData<&'r Region>,
+}
+
+impl PendingMagic<'_> {
+    /// Stores the right magic, after everything that was written so far. Call this before the
+    /// records are published.
+    pub(crate) fn complete(self) {
+        fence(Ordering::Release);
+        // SAFETY: the byte is inside a region that still exists, and is not published. The write is
+        // volatile, so that it stays after the copies.
+        unsafe { self.place.write_volatile(self.right) };
     }
 }
 
@@ -211,6 +247,21 @@ mod tests {
         writer.put(&[9, 10, 11, 12]);
         assert!(writer.finish());
         assert_eq!(published(&region, 8..20), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
+    }
+
+    #[test]
+    fn a_pending_magic_differs_in_one_byte() {
+        let region = Region::heap(16);
+        let mut writer = RegionWriter::new(&region, 4, 9).unwrap();
+        writer.put_size([1, 2, 3, 4]);
+        writer.put(&[5, 6, 7]);
+        assert!(writer.make_pending().is_none());
+        writer.put(&[8, 9]);
+        let pending = writer.make_pending().unwrap();
+        assert!(writer.finish());
+        assert_eq!(published(&region, 4..13), [1, 2, 3, 4, 5, 6, 7, PENDING_BYTE, 9]);
+        pending.complete();
+        assert_eq!(published(&region, 4..13), [1, 2, 3, 4, 5, 6, 7, 8, 9]);
     }
 
     #[test]

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use crate::runtime::error::{Error, Result};
 use crate::sys::region::Region;
+use crate::sys::sync::Mutex;
+
+const NEEDS_LESS: &str = "each buffer needs the address space of a log file: choose a smaller \
+                          transient_store_pool_size or segment_size_bytes";
 
 /// A fixed number of buffers. Their content is lost when the process ends.
 #[derive(Debug, Clone)]
@@ -20,7 +22,8 @@ impl TransientStorePool {
         let buffers = (0..count)
             .map(|_| Region::anonymous_locked(size_bytes))
             .collect::<std::io::Result<Vec<_>>>()
-            .map_err(|source| Error::io("cannot map the transient store pool", source))?;
+            .map_err(|source| Error::io("cannot map the transient store pool", source))
+            .map_err(|error| error.advise(NEEDS_LESS))?;
         Ok(Self { free: Arc::new(Mutex::new(buffers)) })
     }
 

@@ -25,14 +25,13 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use self::extra::Extras;
 pub(crate) use self::extra::{Counts, Return};
 use super::beside;
 use crate::collections::OrderedSet;
 use crate::sys::crc;
 use crate::sys::disk::{Access, Disk, IfExists};
+use crate::sys::sync::Mutex;
 use crate::sys::words::Words;
 
 const SUFFIX: &str = ".live";

@@ -23,12 +23,12 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use parking_lot::{Mutex, RwLock};
 use serde_json::{Map, Value};
 
 use crate::files::clock::{Clock, SystemClock};
 use crate::runtime::error::{Error, Result};
 use crate::sys::disk::Disk;
+use crate::sys::sync::{Mutex, RwLock};
 use crate::types::status::Status;
 
 pub use consumer_offsets::ConsumerOffsets;

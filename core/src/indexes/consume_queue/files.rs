@@ -8,14 +8,13 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::{Mutex, RwLock};
-
 use super::handles::HandleCache;
 use super::unit::{DecodedUnit, Unit, Units, partition_point};
 use crate::collections::OrderedSet;
 use crate::files::codec::QueueKind;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Access, Disk, DiskFile, IfExists};
+use crate::sys::sync::{Mutex, RwLock};
 
 /// The number of fillers to read at once when looking for the unit before them.
 const FILLERS_READ: u64 = 256;

@@ -7,12 +7,12 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
-
 use crate::collections::OrderedMap;
+use crate::sys::ProcessLocal;
 use crate::sys::descriptor_limit;
 use crate::sys::disk::{Access, Disk, DiskFile};
 use crate::sys::errors::is_descriptor_limit;
+use crate::sys::sync::Mutex;
 
 /// Identifies a queue file: the queue's serial number in this process, and the byte offset at which
 /// the file begins.
@@ -43,7 +43,7 @@ impl OpenFiles {
     }
 }
 
-static CACHES: Mutex<Vec<Weak<Mutex<OpenFiles>>>> = Mutex::new(Vec::new());
+static CACHES: ProcessLocal<Mutex<Vec<Weak<Mutex<OpenFiles>>>>> = ProcessLocal::new();
 
 /// The number of files that each cache may keep open if the process has this many caches.
 fn share(caches: usize) -> usize {
@@ -63,7 +63,7 @@ impl HandleCache {
     /// Creates a cache. The other caches of the process shrink to make room for it.
     pub(super) fn new(access: Access, max_open: usize) -> Self {
         let open = Arc::default();
-        let mut caches = CACHES.lock();
+        let mut caches = CACHES.get().lock();
         caches.push(Arc::downgrade(&open));
         let share = share(caches.len());
         for other in caches.iter().filter_map(Weak::upgrade) {
@@ -124,7 +124,7 @@ impl HandleCache {
         if open.is_closed {
             return;
         }
-        let max = self.max_open.min(share(CACHES.lock().len()));
+        let max = self.max_open.min(share(CACHES.get().lock().len()));
         if open.files.len() >= max {
             // Closes half of the files at once, so that this search is not needed for every file.
             open.shrink_to(max / 2);
@@ -136,7 +136,7 @@ impl HandleCache {
 
 impl Drop for HandleCache {
     fn drop(&mut self) {
-        CACHES.lock().retain(|cache| !std::ptr::eq(cache.as_ptr(), Arc::as_ptr(&self.open)));
+        CACHES.get().lock().retain(|cache| !std::ptr::eq(cache.as_ptr(), Arc::as_ptr(&self.open)));
     }
 }
 

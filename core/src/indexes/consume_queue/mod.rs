@@ -31,8 +31,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::{Mutex, RwLock};
-
 pub(crate) use elsewhere::refuse_dledger;
 use files::{QueueDirectory, QueueFilesContext};
 pub(crate) use follow::ReadableLog;
@@ -48,6 +46,7 @@ use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::watermark::Watermark;
 use crate::sys::SYNCS_IN_TWO_STEPS;
 use crate::sys::disk::{Access, Disk, Entry, IfExists};
+use crate::sys::sync::{Mutex, RwLock};
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 

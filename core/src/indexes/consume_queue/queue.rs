@@ -6,8 +6,6 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 pub(super) use follow::Followed;
 
 use super::FoundQueue;
@@ -16,6 +14,7 @@ use super::unit::{DecodedUnit, MAX_BATCH_MESSAGES, Unit, Units, partition_point,
 use crate::files::codec::{QueueKind, fnv_1a};
 use crate::runtime::error::Result;
 use crate::runtime::watermark::{Watermark, Woken};
+use crate::sys::sync::Mutex;
 use crate::sys::sync::atomic::{AtomicU64, Ordering};
 
 /// The queue of a topic. For every index it has the position of a message in the log.

@@ -5,8 +5,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::{Mutex, RwLock};
-
 use super::geometry::{self, GeometryMatch};
 use super::keys::Keyed;
 use super::layout::{ENTRY_BYTES, HEADER_BYTES, Header, IndexEntry, IndexSettings, SLOT_BYTES};
@@ -14,6 +12,7 @@ use super::table::SlotTable;
 use crate::files::codec::read_i32;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Access, Disk, DiskFile};
+use crate::sys::sync::{Mutex, RwLock};
 use crate::types::status::Status;
 
 /// The largest gap between two changed slots that are written in one call. Writing the unchanged

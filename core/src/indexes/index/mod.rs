@@ -33,12 +33,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::{Mutex, RwLock};
-
 use crate::collections::Sort;
 use crate::files::clock::{Clock, SystemClock};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Disk, Entry, IfExists};
+use crate::sys::sync::{Mutex, RwLock};
 use crate::types::status::Status;
 use file::{IndexFile, Scratch, Wanted};
 use keys::key_hash;

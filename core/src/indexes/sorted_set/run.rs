@@ -6,12 +6,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use super::{Change, Entry};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::crc;
 use crate::sys::disk::{Access, Disk, DiskFile, IfExists};
+use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
 const ENTRY_BYTES: usize = 25;

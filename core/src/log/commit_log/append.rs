@@ -11,10 +11,10 @@ use super::topics::{QueueState, RecentQueues, TopicTable};
 use crate::files::clock::{Clock, WallReading};
 use crate::files::codec::plain::{PlainBody, PlainRecord};
 use crate::files::codec::record::{BLANK_BYTES, LogRecord, NewRecord, Stamp, encode_blank};
-use crate::files::codec::{QueueKind, Sink};
+use crate::files::codec::{QueueKind, Sink, read_i32};
 use crate::files::mapped::allocate::{AllocateMappedFileService, AppendTarget};
 use crate::files::mapped::{
-    MappedFile, MappedFileQueue, PoolBuffer, RegionWriter, StagingBuffer, WritesHeld,
+    MappedFile, MappedFileQueue, PendingMagic, PoolBuffer, RegionWriter, StagingBuffer, WritesHeld,
 };
 use crate::options::{Role, StoreOptions};
 use crate::runtime::error::{Error, Result};
@@ -275,7 +275,8 @@ impl CommitLog {
         self.lock.lock().target = None;
     }
 
-    /// Stops the service that creates log files. Call this after [`CommitLog::close`].
+    /// Stops the service that creates log files, and frees the space that it has reserved. Call
+    /// this after [`CommitLog::close`] and the last sync.
     pub(crate) fn shutdown_allocation(&self) -> Result<()> {
         self.parts.allocate.shutdown()
     }
@@ -363,6 +364,7 @@ impl LockedLog<'_> {
 
     /// Writes the records one after the other into one log file. They count as `message_count`
     /// messages of their queue. On failure, nothing is in the log and no queue offset is used.
+    /// Readers, and recovery after a kill, find all of them or none.
     ///
     /// The first message of a topic decides the kind of its queues. Records of the other kind then
     /// fail.
@@ -427,14 +429,21 @@ impl LockedLog<'_> {
             true => WriteTarget::Mapping(&target.file),
             false => WriteTarget::find(parts, target, first, size)?,
         };
+        let mut pending = None;
         for record in records {
             let mut writer =
                 write_target.writer(parts, stamp.physical_offset, record.size_bytes())?;
             record.encode(stamp, &mut writer);
+            if records.len() > 1 && stamp.physical_offset == first {
+                pending = write_target.begin_batch(&mut writer, first);
+            }
             parts.check(&write_target, stamp.physical_offset, record.size_bytes())?;
             parts.finish(writer, stamp.physical_offset)?;
             stamp.physical_offset += u64::from(record.size_bytes());
             stamp.queue_offset += u64::from(takes_offset);
+        }
+        if let Some(pending) = pending {
+            pending.complete();
         }
         state.last_timestamp_ms = store_timestamp_ms;
         state.position = stamp.physical_offset;
@@ -498,8 +507,13 @@ impl LockedLog<'_> {
             writer.put_size(*size);
             writer.put(rest);
         }
+        let is_several = read_i32(bytes, 0).is_some_and(|size| size.cast_unsigned() < length);
+        let pending = is_several.then(|| write_target.begin_batch(&mut writer, first)).flatten();
         parts.check(&write_target, first, length)?;
         parts.finish(writer, first)?;
+        if let Some(pending) = pending {
+            pending.complete();
+        }
         state.position = end;
         state.last_timestamp_ms = state.last_timestamp_ms.max(newest_ms);
         parts.publish(end, write_target.is_mapped());
@@ -666,6 +680,23 @@ impl<'p> WriteTarget<'p> {
     /// Whether the bytes are committed as soon as they are published.
     fn is_mapped(&self) -> bool {
         matches!(self, Self::Mapping(_) | Self::MappingAlone(..))
+    }
+
+    /// Keeps the record of `writer`, and those after it, from readers until all are in the file.
+    /// In the mapping, the caller must complete the result after the last record. For a buffer, the
+    /// commit does both.
+    fn begin_batch<'w>(
+        &self,
+        writer: &mut RegionWriter<'w>,
+        position: u64,
+    ) -> Option<PendingMagic<'w>> {
+        match *self {
+            Self::Mapping(_) | Self::MappingAlone(..) => writer.make_pending(),
+            Self::Pool(file, _) | Self::Staging(file, ..) => {
+                file.note_buffered_batch(position);
+                None
+            }
+        }
     }
 
     /// Fails if a write to the mapping was lost. A write to a buffer is never lost.

@@ -13,8 +13,8 @@ use crate::files::codec::record::{
 };
 use crate::files::codec::{RecordView, is_name};
 use crate::indexes::consume_queue::MAX_BATCH_MESSAGES;
-use crate::options::StoreOptions;
 use crate::options::delay_levels::{DelayLevels, has_own_delay};
+use crate::options::{Role, StoreOptions};
 use crate::runtime::error::{Error, Result};
 use crate::sys::crc;
 use crate::types::message::{EncodedBatch, Message, milliseconds};
@@ -43,6 +43,10 @@ pub(crate) struct RecordBuilder {
     file_size_bytes: u64,
     store_host: EncodedHost,
     record_crc: bool,
+    /// The option `append_batch_mark`.
+    must_mark_batches: bool,
+    /// Whether the store is a master, or can become one.
+    is_replicated: bool,
     /// The longest body of a plain record. 0 if this store writes none.
     max_plain_bytes: usize,
     /// The highest delay level.
@@ -71,6 +75,8 @@ impl RecordBuilder {
         };
         Ok(Self {
             are_new: true,
+            must_mark_batches: options.append_batch_mark,
+            is_replicated: options.role != Role::None,
             max_message_size_bytes: options.max_message_size_bytes,
             file_size_bytes,
             store_host: EncodedHost::new(options.store_host),
@@ -336,7 +342,22 @@ impl RecordBuilder {
             records.push(self.checked(fields)?);
         }
         self.check_fits(records.iter().map(|record| u64::from(record.size_bytes())).sum())?;
+        if self.marks_batch(shared)?
+            && let Some((_, all_but_last)) = records.split_last_mut()
+        {
+            all_but_last.iter_mut().for_each(NewRecord::set_batch_mark);
+        }
         Ok(records)
+    }
+
+    /// Whether the records of a batch get the batch mark.
+    fn marks_batch(&self, shared: &Message<'_>) -> Result<bool> {
+        let has_room = shared.prepared_transaction_offset == 0;
+        if self.must_mark_batches && !has_room {
+            let what = "with append_batch_mark, a batch can have no prepared_transaction_offset";
+            return Err(Error::new(Status::BatchIllegal, what));
+        }
+        Ok(has_room && (self.must_mark_batches || self.is_replicated))
     }
 
     /// Checks an inner batch and counts its messages.

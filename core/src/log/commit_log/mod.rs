@@ -28,6 +28,6 @@ pub(crate) use presence::{absolute_paths, paths_of};
 pub use reader::{Entries, LogEntry, LogFile, LogReader};
 pub(crate) use reader::{check_locations, open_listed, open_log, open_read_only};
 pub use scan::{Batch, Scan};
-pub(crate) use scan::{FollowLog, find_at, open_scan, read_at, read_log, visit_log};
+pub(crate) use scan::{FollowLog, find_at, open_scan, open_tail, read_at, read_log, visit_log};
 pub(crate) use topics::{QueueState, TopicTable};
 pub(crate) use walk::{LogItem, Walk, check_pages, defect_at, find_record};

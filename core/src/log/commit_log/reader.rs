@@ -276,6 +276,7 @@ impl LogReader {
             walk: Walk::new(&self.queue, from.get(), CrcCheck::Verify),
             ended: false,
             newest_ms: None,
+            complete_to: 0,
         }
     }
 }
@@ -288,6 +289,8 @@ pub struct Entries<'a> {
     ended: bool,
     /// The newest store time of a message that was returned.
     newest_ms: Option<i64>,
+    /// The batches before this physical offset are known to be complete.
+    complete_to: u64,
 }
 
 impl Entries<'_> {
@@ -323,11 +326,42 @@ impl Entries<'_> {
         Some(Err(error))
     }
 
+    /// Whether a writer can be at work at a physical offset, or a crash can have stopped one there.
+    fn may_be_unfinished_at(&self, position: u64) -> bool {
+        position >= self.log.known.notes.map_or(0, |notes| notes.durable_offset)
+            && AbortMarker::exists(&OsDisk, &self.log.store_path).unwrap_or(true)
+    }
+
+    /// Skips the batch that begins with this record, if a crash has cut it short.
+    fn skip_incomplete_batch(&mut self, first: &MessageView) -> bool {
+        let start = first.physical_offset().get();
+        if self.log.clean_stop || start < self.complete_to || !first.record().has_batch_mark() {
+            return false;
+        }
+        let mut ahead = Walk::new(&self.log.queue, start, CrcCheck::Verify);
+        let is_complete = loop {
+            match ahead.visit(|record| record.has_batch_mark()) {
+                LogItem::Record(true) => {}
+                LogItem::Record(false) | LogItem::Blank(..) => break true,
+                LogItem::Free | LogItem::Damaged(_) => break false,
+            }
+        };
+        self.complete_to = ahead.position();
+        let skips = !is_complete && self.may_be_unfinished_at(start);
+        if skips {
+            self.walk = ahead;
+        }
+        skips
+    }
+
     /// Continues with the next good record after damage or free space, or ends.
     fn resume(&mut self, damage: Option<Error>) -> Option<Result<LogEntry>> {
         let queue = &self.log.queue;
         let at = self.walk.position();
         self.ended = true;
+        if queue.is_pending_at(at) && self.may_be_unfinished_at(at) {
+            return None;
+        }
         let used = match used_range(queue, at, self.log.known.notes) {
             Ok(used) => used,
             Err(error) => return Some(Err(error)),
@@ -377,19 +411,14 @@ impl Iterator for Entries<'_> {
         let position = self.walk.position();
         // If a writer appends between two reads at the end of the log, a record seems to be missing
         // there. So damage after the durable end counts only if it persists.
-        let durable = self.log.known.notes.map_or(0, |notes| notes.durable_offset);
         for _ in 0..LOOKS {
             let entry = self.step();
-            let can_change = || {
-                position >= durable
-                    && AbortMarker::exists(&OsDisk, &self.log.store_path).unwrap_or(true)
-            };
-            if !matches!(entry, Some(Err(_))) || !can_change() {
+            if !matches!(entry, Some(Err(_))) || !self.may_be_unfinished_at(position) {
                 return entry;
             }
             thread::sleep(PAUSE);
             self.walk = Walk::new(&self.log.queue, position, CrcCheck::Verify);
-            self.ended = false;
+            (self.ended, self.complete_to) = (false, position);
         }
         self.step()
     }
@@ -403,6 +432,7 @@ impl Entries<'_> {
         let entry = match self.walk.step() {
             LogItem::Free => self.resume(None),
             LogItem::Damaged(error) => self.resume(Some(error)),
+            LogItem::Record(message) if self.skip_incomplete_batch(&message) => return self.step(),
             LogItem::Record(message) if self.may_be_torn(&message) => {
                 self.end_if_torn(&message).or(Some(Ok(LogEntry::Message(message))))
             }

@@ -7,6 +7,9 @@
 //!
 //! - A crash cut the last record short (a *torn tail*). Recovery copies its bytes to `lost+found/`
 //!   and zeroes them in the log.
+//! - A crash cut a batch short. Its first record is then pending, or its last good record has the
+//!   batch mark ([`atomic_batch`](crate::files::codec::atomic_batch)). Recovery cuts the log before
+//!   the batch, as for a torn tail.
 //! - A record is damaged, and good records follow it. The store then does not open, unless
 //!   `damage_policy` allows recovery to cut the log there.
 //! - A power failure left holes. This can happen only after the part of the log that was known to
@@ -26,6 +29,7 @@ use super::last_shutdown::LastShutdown;
 use super::topics::TopicTable;
 use super::walk::{damage_at, data_ranges, find_record, used_range};
 use super::walk_files::{WalkStart, Walked, useful_threads, walk_files};
+use crate::files::codec::atomic_batch::SIZE_AND_MAGIC_BYTES;
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::options::{DamagePolicy, StoreOptions};
@@ -135,7 +139,7 @@ pub(crate) fn plan_with(
     let started = Instant::now();
     let crc = if options.check_crc_on_recover { CrcCheck::Verify } else { CrcCheck::Skip };
     reporter.begin(RecoveryPhase::Log, bytes_to_walk(queue, start.position));
-    let Walked { records, last_timestamp_ms, end, damage } =
+    let Walked { records, last_timestamp_ms, end, damage, incomplete_batch } =
         walk_files(queue, before, start, crc, threads, topics, reporter)?;
     reporter.end(end - start.position);
     let tail = used_range(queue, end, before.notes)?;
@@ -145,8 +149,11 @@ pub(crate) fn plan_with(
         (None, Some(durable)) => Some(durable_is_missing(queue, end, durable)),
         (None, None) => None,
     };
+    let is_pending =
+        (before.may_be_torn_at(end) || before.is_copy_of_open()) && queue.is_pending_at(end);
     if let Some(error) = &damage
         && options.damage_policy == DamagePolicy::Refuse
+        && !is_pending
         && !before.may_have_holes_at(end)
     {
         let tail_end = tail.as_ref().map_or(end, |tail| tail.end);
@@ -161,6 +168,13 @@ pub(crate) fn plan_with(
             return Err(error.clone().advise(advice));
         }
     }
+    let (end, tail, damage) = match incomplete_batch.or(is_pending.then_some(end)) {
+        Some(start) => {
+            let error = damage_in_log(queue, start, "a batch was written in part");
+            (start, Some(start..tail.map_or(end, |tail| tail.end)), Some(error))
+        }
+        None => (end, tail, damage),
+    };
     let damage = damage.map(|error| match missing.filter(|_| before.is_copy_of_open()) {
         Some(durable) => copy_lacks_end(end, durable),
         None => error.to_string(),
@@ -253,7 +267,12 @@ pub(crate) fn apply(
         let range = plan.end..tail.end;
         plan.report.set_aside = Some(set_aside(queue, store_path, range.clone())?);
         let used = data_ranges(queue, range.start)?;
-        zero(queue, used.iter().map(|data| data.start..data.end.min(range.end)))?;
+        // A pending magic goes last. Without it, the records after it would look like damage to the
+        // next recovery.
+        let pending = if queue.is_pending_at(plan.end) { SIZE_AND_MAGIC_BYTES as u64 } else { 0 };
+        let rest = plan.end + pending..range.end;
+        zero(queue, used.iter().map(|data| data.start.max(rest.start)..data.end.min(rest.end)))?;
+        zero(queue, std::iter::once(plan.end..rest.start))?;
     } else if !plan.report.clean_stop && before.cache_may_differ() {
         // An earlier recovery may have zeroed these bytes, but only in the page cache. So zero them
         // again.

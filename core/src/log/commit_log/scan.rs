@@ -85,10 +85,15 @@ fn not_a_record(pin: &Pin, offset: PhysicalOffset) -> Error {
         .at_offset(offset.get())
 }
 
-/// Finds new records in a log that another process writes.
+/// Decides where the log ends for a scan, if that is not simply the committed position of this
+/// process.
 pub(crate) trait FollowLog: std::fmt::Debug + Send + Sync {
     /// Looks for new records, and moves the readable end of the log after them.
     fn look(&self);
+    /// A physical offset at which the scan must stop, although more may be readable.
+    fn limit(&self) -> u64 {
+        u64::MAX
+    }
     /// Waits until the readable end is after `position`. Returns false if the deadline passes or
     /// the reader is closed first.
     fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool;
@@ -113,6 +118,9 @@ impl std::fmt::Debug for Wanted {
 /// Damage is an error, and the scan stays there. If retention removes the next file, the scan fails
 /// with [`Status::OffsetOutOfRange`], and the error names the new beginning of the log. Begin a new
 /// scan there. The messages of the file that the scan is reading stay readable.
+///
+/// The iterator of [`ReadableStore::follow`](crate::ReadableStore::follow) is a tail, and does not
+/// fail after retention.
 #[derive(Debug)]
 pub struct Scan {
     queue: Arc<MappedFileQueue>,
@@ -120,8 +128,9 @@ pub struct Scan {
     /// Whether a record or a blank was found where the scan began. If not, the scan perhaps began
     /// inside a record, and this is not damage.
     on_boundary: bool,
-    /// Finds new records if another process writes the log.
     follower: Option<Arc<dyn FollowLog>>,
+    /// Whether the scan continues at the beginning of the log if retention removes the next file.
+    is_tail: bool,
     /// Decides which records are returned. `None` for all.
     wanted: Option<Wanted>,
 }
@@ -133,14 +142,31 @@ pub(crate) fn open_scan(
     crc: CrcCheck,
 ) -> Result<Scan> {
     check_range(queue, from)?;
-    let (queue, cursor) = (Arc::clone(queue), Cursor::new(from.get(), crc));
-    Ok(Scan { queue, cursor, on_boundary: false, follower: None, wanted: None })
+    Ok(Scan::new(queue, from, crc))
+}
+
+/// Begins a scan that skips what retention has removed, or removes later.
+pub(crate) fn open_tail(
+    queue: &Arc<MappedFileQueue>,
+    from: PhysicalOffset,
+    crc: CrcCheck,
+) -> Result<Scan> {
+    if from.get() > queue.committed().get() {
+        check_range(queue, from)?;
+    }
+    let from = from.max(PhysicalOffset::new(queue.min_offset()));
+    Ok(Scan { is_tail: true, ..Scan::new(queue, from, crc) })
 }
 
 impl Scan {
-    /// Makes the scan find new records of another process.
-    pub(crate) fn following(mut self, follower: Arc<dyn FollowLog>) -> Self {
-        self.follower = Some(follower);
+    fn new(queue: &Arc<MappedFileQueue>, from: PhysicalOffset, crc: CrcCheck) -> Self {
+        let (queue, cursor) = (Arc::clone(queue), Cursor::new(from.get(), crc));
+        Self { queue, cursor, on_boundary: false, follower: None, is_tail: false, wanted: None }
+    }
+
+    /// Lets `follower` decide where the log ends.
+    pub(crate) fn following(mut self, follower: Option<Arc<dyn FollowLog>>) -> Self {
+        self.follower = follower;
         self
     }
 
@@ -219,11 +245,9 @@ impl Scan {
     fn step_with<R>(&mut self, mut take: impl FnMut(&Pin, RecordLayout) -> R) -> Option<Result<R>> {
         loop {
             let Self { queue, follower, .. } = self;
-            let pin = |at| {
-                queue.pin(at).or_else(|| {
-                    follower.as_ref()?.look();
-                    queue.pin(at)
-                })
+            let pin = |at| match follower {
+                None => queue.pin(at),
+                Some(follower) => pin_followed(queue, &**follower, at),
             };
             let (pin, reason) = match self.cursor.read(pin, &mut take) {
                 Some(Ok(message)) => {
@@ -231,7 +255,11 @@ impl Scan {
                     return Some(Ok(message));
                 }
                 Some(Err(other)) => *other,
-                None => return self.why_ended().map(Err),
+                None => match self.at_end() {
+                    Ok(true) => return None,
+                    Ok(false) => continue,
+                    Err(error) => return Some(Err(error)),
+                },
             };
             let at = self.offset();
             return Some(Err(match reason {
@@ -249,12 +277,30 @@ impl Scan {
         }
     }
 
-    /// The error if the end of the log is not the reason why there are no more messages.
-    fn why_ended(&self) -> Option<Error> {
-        let followed = self.follower.as_ref().map_or(Ok(()), |follower| follower.check());
+    /// Finds out why nothing can be read at the position. Returns true at the end of the log, and
+    /// false after it has moved a tail past what retention has removed.
+    fn at_end(&mut self) -> Result<bool> {
+        self.follower.as_ref().map_or(Ok(()), |follower| follower.check())?;
         let at = self.cursor.position;
-        followed.err().or_else(|| Some(was_removed(at, self.queue.removed_up_to(at)?)))
+        match self.queue.removed_up_to(at) {
+            None => Ok(true),
+            Some(first) if self.is_tail => {
+                (self.cursor.position, self.on_boundary) = (first, true);
+                Ok(false)
+            }
+            Some(first) => Err(was_removed(at, first)),
+        }
     }
+}
+
+/// Pins the log from a physical offset to the end that `follower` finds and allows.
+fn pin_followed(queue: &MappedFileQueue, follower: &dyn FollowLog, at: u64) -> Option<Pin> {
+    let pin = queue.pin(at).or_else(|| {
+        follower.look();
+        queue.pin(at)
+    });
+    // The limit is read second, because a writer sets it before its first append.
+    pin?.before(follower.limit())
 }
 
 fn was_removed(at: u64, first: u64) -> Error {

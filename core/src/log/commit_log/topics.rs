@@ -4,13 +4,12 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::{Mutex, RwLock};
-
 use crate::collections::Sort;
 use crate::files::codec::QueueKind;
 use crate::files::codec::plain::PlainEnd;
 use crate::indexes::consume_queue::same_directory;
 use crate::runtime::error::{Error, Result};
+use crate::sys::sync::{Mutex, RwLock};
 use crate::types::stats::{LockedCounter, TopicStats};
 use crate::types::status::Status;
 

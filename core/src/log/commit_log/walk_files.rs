@@ -9,9 +9,8 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use super::last_shutdown::{LastShutdown, is_torn};
+use super::message_view::MessageView;
 use super::topics::TopicTable;
 use super::walk::{LogItem, Walk, damage_at};
 use crate::collections::OrderedMap;
@@ -22,7 +21,7 @@ use crate::indexes::consume_queue::MAX_INDEX;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::progress::Reporter;
 use crate::runtime::service::catch_panic;
-use crate::sys::sync::Condvar;
+use crate::sys::sync::{Condvar, Mutex};
 use crate::sys::without_signals;
 use crate::types::status::Status;
 
@@ -43,7 +42,7 @@ pub(crate) struct WalkStart {
 /// The result of reading the log or a part of it.
 #[derive(Debug)]
 pub(super) struct Walked {
-    /// The number of records before `end`.
+    /// The number of records before `end`, without those of an incomplete batch.
     pub(super) records: u64,
     /// The store time of the newest record.
     pub(super) last_timestamp_ms: i64,
@@ -51,6 +50,15 @@ pub(super) struct Walked {
     pub(super) end: u64,
     /// The damage at `end`, if there is any.
     pub(super) damage: Option<Error>,
+    /// Where the batch begins, if the records before `end` are a part of one that a crash has cut
+    /// short.
+    pub(super) incomplete_batch: Option<u64>,
+}
+
+impl Walked {
+    fn nothing(end: u64, last_timestamp_ms: i64) -> Self {
+        Self { records: 0, last_timestamp_ms, end, damage: None, incomplete_batch: None }
+    }
 }
 
 pub(super) fn useful_threads() -> usize {
@@ -72,12 +80,7 @@ pub(super) fn walk_files(
     let files = queue.files();
     let files = files.iter().filter(|file| file.end() > start.position);
     let files: Vec<_> = files.map(|file| behind(file.start()..file.end())).collect();
-    let walked = Walked {
-        records: 0,
-        last_timestamp_ms: start.timestamp_ms,
-        end: start.position,
-        damage: None,
-    };
+    let walked = Walked::nothing(start.position, start.timestamp_ms);
     let threads = threads.clamp(1, files.len().max(1));
     let walks = FileWalks {
         queue,
@@ -116,6 +119,22 @@ pub(super) fn walk_files(
 struct Part {
     walked: Walked,
     topics: TopicTable,
+}
+
+impl Part {
+    /// Counts a record that stays in the log.
+    #[inline]
+    fn keep(&mut self, message: &MessageView) {
+        let (record, walked) = (message.record(), &mut self.walked);
+        walked.records += 1;
+        walked.last_timestamp_ms = record.store_timestamp_ms().max(walked.last_timestamp_ms);
+        count_in_queue(&record, &self.topics);
+    }
+
+    /// Counts the records of a batch, and takes them out of the list.
+    fn keep_all(&mut self, batch: &mut Vec<MessageView>) {
+        batch.drain(..).for_each(|message| self.keep(&message));
+    }
 }
 
 #[derive(Debug)]
@@ -194,9 +213,12 @@ impl FileWalks<'_> {
     /// Reads one file to its last record.
     fn walk_file(&self, number: usize, look: &mut dyn FnMut(u64)) -> Result<Part> {
         let file = self.files.get(number).cloned().unwrap_or_default();
-        let topics = TopicTable::default();
+        let mut part =
+            Part { walked: Walked::nothing(file.start, i64::MIN), topics: TopicTable::default() };
         let mut walk = Walk::new(self.queue, file.start, self.crc);
-        let (mut records, mut last_timestamp_ms) = (0, i64::MIN);
+        // The records of a batch whose end a crash may have taken. They count when anything
+        // follows them, also if that is not their end: RocketMQ continues after a part of a batch.
+        let mut open_batch = Vec::new();
         let mut looked = file.start;
         let (mut damage, mut torn_at) = (None, None);
         while walk.position() < file.end {
@@ -210,11 +232,16 @@ impl FileWalks<'_> {
                             Some(damage_at(message.file(), at, "the record was written in part"));
                         break;
                     }
-                    records += 1;
-                    last_timestamp_ms = record.store_timestamp_ms().max(last_timestamp_ms);
-                    count_in_queue(&record, &topics);
+                    if self.before.may_be_torn_at(at) && record.has_batch_mark() {
+                        open_batch.push(message);
+                    } else {
+                        if !open_batch.is_empty() {
+                            part.keep_all(&mut open_batch);
+                        }
+                        part.keep(&message);
+                    }
                 }
-                LogItem::Blank(..) => {}
+                LogItem::Blank(..) => part.keep_all(&mut open_batch),
                 LogItem::Free => break,
                 // Bytes that cannot be read are not damage, because nothing is known about them.
                 LogItem::Damaged(error) if error.status() != Status::Corruption => {
@@ -234,14 +261,16 @@ impl FileWalks<'_> {
                 }
             }
         }
-        let end = torn_at.unwrap_or(walk.position());
-        Ok(Part { walked: Walked { records, last_timestamp_ms, end, damage }, topics })
+        (part.walked.end, part.walked.damage) = (torn_at.unwrap_or(walk.position()), damage);
+        part.walked.incomplete_batch = open_batch.first().map(|it| it.physical_offset().get());
+        Ok(part)
     }
 
     /// Adds the result of a file, and merges all results that are next in order.
     fn put(&self, number: usize, part: Result<Part>) {
         let end = self.files.get(number).map(|file| file.end);
-        let whole = part.as_ref().is_ok_and(|part| Some(part.walked.end) == end);
+        let is_whole = |it: &Walked| Some(it.end) == end && it.incomplete_batch.is_none();
+        let whole = part.as_ref().is_ok_and(|part| is_whole(&part.walked));
         if !whole {
             self.cut.fetch_min(number, Ordering::Relaxed);
         }
@@ -259,6 +288,7 @@ impl FileWalks<'_> {
                     walked.last_timestamp_ms =
                         walked.last_timestamp_ms.max(part.walked.last_timestamp_ms);
                     (walked.end, walked.damage) = (part.walked.end, part.walked.damage);
+                    walked.incomplete_batch = part.walked.incomplete_batch;
                 }
                 (Err(error), walked) => *walked = Err(error),
                 (Ok(_), Err(_)) => {}

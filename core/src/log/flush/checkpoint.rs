@@ -7,7 +7,8 @@ use std::time::Duration;
 use crate::files::mapped::MappedFileQueue;
 use crate::log::checkpoint::CheckpointFile;
 use crate::runtime::error::Result;
-use crate::runtime::service::{ServiceThread, Signal};
+use crate::runtime::periodic::{Period, PeriodicService, Starter};
+use crate::runtime::service::Signal;
 
 /// Starts the service. It updates the checkpoint about `interval` after `signal` was woken.
 ///
@@ -17,9 +18,11 @@ pub(crate) fn start_checkpoint_service(
     checkpoint: Arc<CheckpointFile>,
     interval: Duration,
     signal: Arc<Signal>,
-) -> Result<ServiceThread> {
+    starter: &Starter,
+) -> Result<PeriodicService> {
     let failure = "the checkpoint cannot be written";
-    ServiceThread::start_periodic("cairn-notes", signal, interval, failure, move |_| {
+    let period = Period { name: "cairn-notes", signal, interval, failure };
+    PeriodicService::start(period, starter, move |_| {
         checkpoint.note_durable(log.durable().get()).map(|()| false)
     })
 }

@@ -1,19 +1,18 @@
-//! Delivers the results of `append_async` in groups, on its own thread. So callbacks do not run on
-//! a flush thread or inside an append. Only while the store is being closed, other threads may
-//! deliver results.
+//! Delivers the results of `append_async` in groups, on a thread that the first such call starts.
+//! So callbacks do not run on a flush thread or inside an append. Only while the store is being
+//! closed, other threads may deliver results.
 
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
 use super::acknowledged::Acknowledged;
 use super::group_commit::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
-use crate::runtime::service::{ServiceThread, Signal, Wake, catch_panic};
+use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake, catch_panic};
+use crate::sys::sync::Mutex;
 use crate::types::offset::AppendResult;
 
 /// The result of an append that went to a [`CompletionSink`].
@@ -68,7 +67,7 @@ struct WaitingList {
 /// The appends whose results are not delivered yet.
 pub(crate) struct Completions {
     waiting: Mutex<WaitingList>,
-    signal: Arc<Signal>,
+    thread: OnDemandThread,
     acknowledged: Acknowledged,
     fence: Arc<Fence>,
 }
@@ -79,36 +78,34 @@ impl fmt::Debug for Completions {
     }
 }
 
-#[derive(Debug)]
-pub(crate) struct CompletionService {
-    pub(crate) completions: Arc<Completions>,
-    thread: ServiceThread,
-}
+impl Completions {
+    pub(crate) fn new(acknowledged: Acknowledged, fence: Arc<Fence>) -> Self {
+        Self { waiting: Mutex::default(), thread: OnDemandThread::default(), acknowledged, fence }
+    }
 
-impl CompletionService {
-    pub(crate) fn start(acknowledged: Acknowledged, fence: Arc<Fence>) -> Result<Self> {
-        let (waiting, signal) = (Mutex::default(), Arc::<Signal>::default());
-        let shared = Arc::clone(&signal);
-        let completions = Arc::new(Completions { waiting, signal, acknowledged, fence });
-        let (worker, panicked) = (Arc::clone(&completions), Arc::clone(&completions));
-        let thread = ServiceThread::start(
-            "cairn-complete",
-            shared,
-            move |signal| worker.run(signal),
-            move |message| panicked.fence.close_after_panic("CompletionService", &message),
-        )?;
-        Ok(Self { completions, thread })
+    #[inline(always)]
+    pub(crate) fn has_thread(&self) -> bool {
+        self.thread.is_started()
+    }
+
+    /// Starts the thread, unless it runs or the service has ended.
+    pub(crate) fn start_thread(self: &Arc<Self>) -> Result<()> {
+        self.thread.start(|signal| {
+            let (worker, fence) = (Arc::clone(self), Arc::clone(&self.fence));
+            let body = move |signal: &Signal| worker.run(signal);
+            ServiceThread::start("cairn-complete", signal, body, move |message| {
+                fence.close_after_panic("CompletionService", &message);
+            })
+        })
     }
 
     /// Delivers the results of all waiting appends, as they are known now, and ends the service.
     pub(crate) fn shutdown(&self) {
         self.thread.stop_and_join();
-        self.completions.waiting.lock().ended = true;
-        self.completions.deliver_all();
+        self.waiting.lock().ended = true;
+        self.deliver_all();
     }
-}
 
-impl Completions {
     /// Adds an append. Its result is delivered exactly once.
     pub(crate) fn submit(&self, waiting: PendingCompletion) {
         let due = waiting.end <= self.acknowledged.get();
@@ -129,7 +126,7 @@ impl Completions {
         // The service sleeps until the deadline of the first entry, so a new first entry must wake
         // it.
         if due || first {
-            self.signal.wakeup();
+            self.thread.signal().wakeup();
         }
     }
 
@@ -141,7 +138,7 @@ impl Completions {
     /// Call this when the acknowledged position has moved, or when it can never move again.
     pub(crate) fn wakeup(&self) {
         if self.are_awaited() {
-            self.signal.wakeup();
+            self.thread.signal().wakeup();
         }
     }
 

@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::group::FlushGroup;
 use super::{FlushContext, FlushRequests, FlushService};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Wake, catch_panic};
+use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
 /// The longest sync that an appender runs itself if it finds the service idle. Passing a sync to
@@ -194,7 +193,7 @@ mod tests {
     use super::*;
     use crate::files::mapped::MappedFileQueue;
     use crate::log::flush::{
-        Acknowledged, Completion, CompletionService, CompletionSink, PendingCompletion,
+        Acknowledged, Completion, CompletionSink, Completions, PendingCompletion,
     };
     use crate::runtime::fence::Fence;
     use crate::runtime::metrics::Recorder;
@@ -243,8 +242,7 @@ mod tests {
         let fence = Arc::new(Fence::default());
         let (log, copies) = (Arc::clone(&queue), Arc::default());
         let acknowledged = Acknowledged { log, waits_for_sync: true, copies };
-        let service = CompletionService::start(acknowledged, Arc::clone(&fence)).unwrap();
-        let completions = Arc::clone(&service.completions);
+        let completions = Arc::new(Completions::new(acknowledged, Arc::clone(&fence)));
         let context = FlushContext {
             queue,
             fence,
@@ -253,6 +251,7 @@ mod tests {
             metrics: Arc::new(Recorder::new(&OsDisk, Path::new("/nowhere")).unwrap()),
             copies: Arc::default(),
             synced_messages: AtomicU64::default(),
+            limits_tails: false,
         };
         let longest = Duration::from_secs(60);
         let delay = GroupDelay { in_flight_bytes: 100, longest, runs_at_once: 0 };
@@ -281,7 +280,6 @@ mod tests {
         });
         assert_eq!(fence.cause().map(Error::status), Some(Status::Internal));
         assert!(begin.elapsed() < longest, "it did not see what was published");
-        service.shutdown();
     }
 
     #[test]

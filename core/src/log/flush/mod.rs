@@ -22,7 +22,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub(crate) use acknowledged::{Acknowledged, sync_too_late};
 pub(crate) use checkpoint::start_checkpoint_service;
 use commit_real_time::start_commit_real_time;
-use completion::CompletionService;
 pub use completion::{Completion, CompletionSink};
 pub(crate) use completion::{Completions, PendingCompletion};
 use flush_real_time::FlushRealTimeService;
@@ -64,7 +63,6 @@ pub(crate) struct FlushServices {
     /// Only in pool mode.
     pub(crate) commit: Option<ServiceThread>,
     pub(crate) completions: Arc<Completions>,
-    completion_service: CompletionService,
     /// Woken each time the durable position has moved.
     pub(crate) moved: Arc<Signal>,
 }
@@ -77,8 +75,7 @@ impl FlushServices {
         options: &StoreOptions,
     ) -> Result<Self> {
         let queue = &acknowledged.log;
-        let completion_service = CompletionService::start(acknowledged.clone(), Arc::clone(fence))?;
-        let completions = Arc::clone(&completion_service.completions);
+        let completions = Arc::new(Completions::new(acknowledged.clone(), Arc::clone(fence)));
         let moved = Arc::new(Signal::default());
         let context = Arc::new(FlushContext {
             queue: Arc::clone(queue),
@@ -88,7 +85,9 @@ impl FlushServices {
             metrics: Arc::clone(metrics),
             copies: Arc::clone(&acknowledged.copies),
             synced_messages: AtomicU64::new(0),
+            limits_tails: options.reads_only_durable(),
         });
+        context.limit_tails(queue.durable().get());
         let sync: Arc<dyn FlushService> = match options.flush_mode {
             FlushMode::Sync => Arc::new(GroupCommitService::start(Arc::clone(&context))?),
             FlushMode::Async => {
@@ -99,7 +98,7 @@ impl FlushServices {
             true => Some(start_commit_real_time(context, Arc::clone(&sync), options)?),
             false => None,
         };
-        Ok(Self { sync, commit, completions, completion_service, moved })
+        Ok(Self { sync, commit, completions, moved })
     }
 
     /// Commits and syncs everything that was appended, delivers the results of all appends, and
@@ -109,7 +108,7 @@ impl FlushServices {
             commit.stop_and_join();
         }
         self.sync.shutdown();
-        self.completion_service.shutdown();
+        self.completions.shutdown();
     }
 }
 
@@ -126,9 +125,18 @@ struct FlushContext {
     copies: Arc<ReplicaAcks>,
     /// How many messages were appended before the last sync.
     synced_messages: AtomicU64,
+    /// Whether tails read only durable messages.
+    limits_tails: bool,
 }
 
 impl FlushContext {
+    /// Shows the durable position to tails in other processes, if they must stop there.
+    fn limit_tails(&self, durable: u64) {
+        if self.limits_tails {
+            self.metrics.limit_tails(durable);
+        }
+    }
+
     /// Commits if at least `least_pages` pages are waiting, or any byte if that is 0. True if the
     /// committed position moved.
     fn commit(&self, least_pages: u64) -> Result<bool> {
@@ -139,7 +147,7 @@ impl FlushContext {
     /// if the durable position moved.
     fn flush(&self, least_pages: u64) -> Result<bool> {
         let (begin, messages) = (Moment::now(), self.metrics.messages());
-        let moved = self.guarded(|| self.queue.flush(least_pages))?;
+        let moved = self.guarded(|| self.queue.flush(least_pages, |end| self.limit_tails(end)))?;
         if moved {
             self.metrics.measured(Measured::Sync, begin.elapsed_ns(), 1);
             let before = self.synced_messages.swap(messages, Ordering::Relaxed);

@@ -36,7 +36,6 @@ use std::sync::{Arc, OnceLock, Weak};
 
 pub(crate) use level_queues::{Levels, level_of};
 pub(crate) use outboxes::{OutboxNote, RelayedRow};
-use parking_lot::Mutex;
 pub(crate) use record::{
     CLOCK_NOTE, FILE_NOTE, Identity, JobProperties, KEYS_NOTE, OUTBOX_NOTE, REVOCATION_NOTE, Rule,
     SECOND_MARKER,
@@ -54,6 +53,7 @@ use crate::indexes::sorted_set::{RunId, SortedSet};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::watermark::Watermark;
 use crate::sys::disk::Access;
+use crate::sys::sync::Mutex;
 use crate::types::names::{JOB_TABLE_DIRECTORY, TIMER_TOPIC};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;

@@ -27,8 +27,8 @@ mod special;
 mod unique_key;
 
 use std::slice;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 pub(crate) use deduplicator::{Deduplicator, repeated};
@@ -58,7 +58,7 @@ use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::metrics::Recorder;
 use crate::runtime::service::Signal;
-use crate::sys::{ForkWatch, Moment};
+use crate::sys::{Moment, Origin};
 use crate::types::message::{EncodedBatch, Message};
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::offset::AppendResult;
@@ -69,7 +69,7 @@ use crate::types::status::Status;
 pub(crate) struct Writer {
     pub(crate) options: StoreOptions,
     pub(crate) has_quick_way: bool,
-    pub(crate) fork: ForkWatch,
+    pub(crate) origin: Origin,
     pub(crate) closed: AtomicBool,
     pub(crate) fence: Arc<Fence>,
     pub(crate) disk_limit: DiskLimit,
@@ -83,12 +83,20 @@ pub(crate) struct Writer {
     pub(crate) keys: KeyGenerator,
     /// `None` in a store without queues.
     pub(crate) jobs: Option<Arc<Jobs>>,
+    /// Set if the store delivers delayed messages.
+    pub(crate) schedule: OnceLock<Weak<dyn Schedule>>,
     /// `None` in a store without queues.
     pub(crate) registry: Option<Registry>,
     pub(crate) counters: Counters,
     pub(crate) metrics: Arc<Recorder>,
     pub(crate) flush: FlushServices,
     pub(crate) acknowledged: Acknowledged,
+}
+
+/// The service that delivers delayed messages.
+pub(crate) trait Schedule: Send + Sync {
+    /// Starts its thread, unless that runs.
+    fn start_thread(self: Arc<Self>) -> Result<()>;
 }
 
 /// The file `config/topics.json`. RocketMQ serves only the topics in it.
@@ -153,6 +161,7 @@ impl Writer {
         sink: &Arc<dyn CompletionSink>,
         token: u64,
     ) -> Result<AppendResult> {
+        self.start_completions()?;
         let write = || self.write_message(&self.builder, message);
         let placed = self.quickly_or(message, None, |placed| placed, write)?;
         self.submit(placed, message, sink, token)
@@ -194,7 +203,7 @@ impl Writer {
     /// Fails if the store was closed, or belongs to the parent process.
     #[inline(always)]
     pub(crate) fn check_readable(&self) -> Result<()> {
-        if self.fork.is_child() {
+        if self.origin.is_parent() {
             let what = "a forked child cannot use the store of its parent";
             return Err(Error::new(Status::Forked, what));
         }
@@ -229,7 +238,7 @@ impl Writer {
     /// log checks, too. This is quicker, because it makes no error.
     #[inline(always)]
     fn may_refuse(&self) -> bool {
-        self.fork.is_child()
+        self.origin.is_parent()
             || self.is_closed()
             || self.disk_limit.refusing_percent.load(Ordering::Relaxed) != 0
             || self.acknowledged.copies.are_needed()
@@ -354,7 +363,7 @@ impl Writer {
 
     /// Writes the record of a delayed message to the queue where it waits. The message already
     /// counts as one of its real topic: a topic with inner batches refuses it, and a new topic
-    /// takes no inner batches after it.
+    /// takes no inner batches after it. Fails if no thread can be started to deliver it.
     fn write_waiting(
         &self,
         new_record: &NewRecord<'_>,
@@ -362,6 +371,7 @@ impl Writer {
         topic: &str,
         real_queue_id: i32,
     ) -> Result<AppendResult> {
+        self.schedule.get().and_then(Weak::upgrade).map_or(Ok(()), Schedule::start_thread)?;
         let real = self.topics.queue(topic, real_queue_id);
         let mut locked = self.log.lock()?;
         real.topic.check_kind(QueueKind::Simple)?;
@@ -533,6 +543,16 @@ impl Writer {
         if copies.are_needed() && !waits_for_sync && self.log.commit().is_ok() {
             copies.hurry();
         }
+    }
+
+    /// Starts the thread that [`Writer::submit`] needs. Call this before the message is written.
+    #[inline(always)]
+    pub(crate) fn start_completions(&self) -> Result<()> {
+        if self.flush.completions.has_thread() {
+            return Ok(());
+        }
+        self.check_readable()?;
+        self.flush.completions.start_thread()
     }
 
     /// Lets the completion service report the acknowledgement of an append to `sink`.

@@ -4,14 +4,13 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use parking_lot::RwLock;
-
 use super::{Registry, Writer};
 use crate::files::codec::java_hash;
 use crate::files::state::{RetryQueue, Topics};
 use crate::log::commit_log::{check_queue_id, check_topic};
 use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
+use crate::sys::sync::RwLock;
 use crate::types::message::Message;
 use crate::types::status::Status;
 

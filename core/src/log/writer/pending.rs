@@ -6,8 +6,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::Writer;
 use crate::log::flush::{
     Acknowledged, Completion, CompletionSink, FlushGroup, store_closed, sync_too_late,
@@ -15,7 +13,7 @@ use crate::log::flush::{
 use crate::runtime::error::Result;
 use crate::runtime::replica_acks::ReplicaAcks;
 use crate::runtime::watermark::Registration;
-use crate::sys::sync::Condvar;
+use crate::sys::sync::{Condvar, Mutex};
 use crate::types::offset::AppendResult;
 
 /// The sync of an append or a flush, which may still be running. Dropping this value does not undo

@@ -9,7 +9,7 @@ use super::histogram::{BUCKETS, Histogram, bucket_of};
 use crate::runtime::error::{Error, Result};
 use crate::sys::disk::{Access, Disk, IfExists};
 use crate::sys::region::{PAGE_BYTES, Region};
-use crate::sys::words::{SharedSignal, Words};
+use crate::sys::words::{SharedSignal, Words, load_shared};
 use crate::sys::{Moment, coarse_monotonic_ms};
 use crate::types::status::Status;
 
@@ -33,6 +33,8 @@ mod at {
     pub(super) const MEASURED_MESSAGES: usize = 5;
     /// The code of the status that has closed the fence, or zero.
     pub(super) const FENCED: usize = 6;
+    /// One more than the physical offset up to which tails may read. Zero for no limit.
+    pub(super) const TAIL_LIMIT: usize = 7;
     /// The histograms. Each has its highest value, and then its counts.
     pub(super) const HISTOGRAMS: usize = 16;
 }
@@ -159,6 +161,11 @@ impl Recorder {
         self.words[at::FENCED].store(cause.code().cast_unsigned().into(), Ordering::Relaxed);
     }
 
+    /// Lets tails in other processes read only up to this physical offset.
+    pub(crate) fn limit_tails(&self, end: u64) {
+        self.words[at::TAIL_LIMIT].store(end + 1, Ordering::Release);
+    }
+
     /// Wakes the readers in other processes. Call this after new messages are in their queues.
     pub(crate) fn wake_remote_readers(&self) {
         if self.words.signal(at::SIGNAL) {
@@ -195,6 +202,11 @@ impl RemoteWriter {
         let is_whole = file.length().is_ok_and(|length| length == Some(FILE_BYTES));
         let region = is_whole.then(|| file.map(FILE_BYTES as usize, Access::Read));
         region?.ok().map(Self)
+    }
+
+    /// The physical offset up to which tails may read. `None` if the writer sets no limit.
+    pub(crate) fn tail_limit(&self) -> Option<u64> {
+        load_shared(&self.0, at::TAIL_LIMIT)?.checked_sub(1)
     }
 
     /// How many signals the writer has sent.

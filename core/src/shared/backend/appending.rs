@@ -246,6 +246,12 @@ impl Appending for Shared {
         };
         let limit = self.limit_of(appends);
         let waits_here = limit.is_some() && caller == Caller::WaitsHere;
+        if limit.is_some()
+            && !waits_here
+            && let Err(error) = self.syncs.start_thread()
+        {
+            return (Pending::done(), Err(error));
+        }
         let when = if waits_here { AnswerWhen::Durable } else { AnswerWhen::Stored };
         let (is_durable, stored) = self.store(rest, (when, limit.unwrap_or(Limit::NONE)), results);
         let last = AppendResult::latest(results.iter().skip(before));
@@ -269,6 +275,7 @@ impl Appending for Shared {
         self.check_open()?;
         let _appending = self.appending.read();
         self.check_open()?;
+        self.syncs.start_thread()?;
         let (appends, mut results) = (Appends::one(message), Vec::new());
         let limit = self.limit_of(appends);
         self.store(appends, (AnswerWhen::Stored, limit.unwrap_or(Limit::NONE)), &mut results).1?;
@@ -276,7 +283,7 @@ impl Appending for Shared {
         self.view.note_unsynced(appended);
         let end = limit.map_or(0, |_| appended.end_offset().get());
         let sink = Arc::clone(sink);
-        self.syncs.submit(PendingCompletion { end, deadline: None, appended, token, sink })?;
+        self.syncs.submit(PendingCompletion { end, deadline: None, appended, token, sink });
         Ok(appended)
     }
 

@@ -16,8 +16,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use parking_lot::{Mutex, RecursiveRwLock};
-
 use super::client::attachment::Attachment;
 use super::client::checker::ClientChecker;
 use super::client::consumer::ConsumerContext;
@@ -41,6 +39,7 @@ use crate::readable::{ReadableStore, StoreReader};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::metrics::{self, Metrics};
 use crate::runtime::service::ServiceThread;
+use crate::sys::sync::{Mutex, RecursiveRwLock};
 use crate::sys::{FileLock, HeldDirectory, has_socket, network_file_system};
 use crate::types::stats::StoreStats;
 use crate::types::status::Status;

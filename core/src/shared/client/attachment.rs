@@ -5,14 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
 use crate::runtime::error::Result;
 use crate::runtime::watermark::Watermark;
 use crate::shared::election::Election;
 use crate::shared::leader::calls::{ATTACH, Call, NOTICE, Outcome};
 use crate::shared::settings;
 use crate::shared::transport::{CHECK_EVERY, Frame, Limit, Link, WITH_TEMPORARY_SETTINGS, Wire};
+use crate::sys::sync::Mutex;
 
 #[derive(Debug, Default)]
 pub(crate) struct Attachment {

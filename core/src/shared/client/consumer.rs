@@ -7,8 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, RecursiveRwLock};
-
 use super::attachment::Attachment;
 use super::held::{Held, MessageKey, Messages, key_of};
 use super::log_view::LogView;
@@ -29,6 +27,7 @@ use crate::shared::leader::members::{Found, Joining, MemberEpoch, Polling};
 use crate::shared::offer::{OfferWord, Ticket};
 use crate::shared::transport::{CHECK_EVERY, Frame, Limit, milliseconds, new_id};
 use crate::sys::FileLock;
+use crate::sys::sync::{Mutex, RecursiveRwLock};
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 

@@ -4,12 +4,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::consumer::{ClientConsumer, ConsumerContext};
 use crate::delivery::group::ConsumerOptions;
 use crate::runtime::error::Result;
 use crate::shared::transport::Limit;
+use crate::sys::sync::Mutex;
 
 #[derive(Debug)]
 pub(crate) struct ClientConsumers {

@@ -4,8 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use crate::backend::{Backend, Positions, Waiting};
 use crate::delivery::read::{LeaderLog, QueueBatch, ReadRequest, WaitFuture};
 use crate::files::codec::RecordView;
@@ -16,6 +14,7 @@ use crate::runtime::error::{Error, Result};
 use crate::shared::election::Election;
 use crate::shared::leader::calls::Calls;
 use crate::shared::transport::Limit;
+use crate::sys::sync::Mutex;
 use crate::types::offset::{AppendResult, PhysicalOffset};
 use crate::types::status::Status;
 

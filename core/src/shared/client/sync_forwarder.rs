@@ -3,14 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::log_view::LogView;
 use crate::log::flush::{Completion, FlushGroups, PendingCompletion, store_closed, sync_too_late};
 use crate::log::writer::Pending;
 use crate::runtime::error::Result;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake};
 use crate::shared::transport::Limit;
+use crate::sys::sync::Mutex;
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
@@ -45,17 +44,20 @@ impl SyncForwarder {
         checked.extend(appended);
         let group = self.requests.groups.join();
         drop(checked);
-        self.wakeup().map(|()| Pending::of_group(group, deadline, appended))
+        self.thread.signal().wakeup();
+        self.start_thread().map(|()| Pending::of_group(group, deadline, appended))
     }
 
-    /// Reports the result of an append when the log is durable, or at once if its `end` is 0.
-    pub(crate) fn submit(&self, waiting: PendingCompletion) -> Result<()> {
+    /// Reports the result of an append when the log is durable, or at once if its `end` is 0. Call
+    /// [`SyncForwarder::start_thread`] before the append.
+    pub(crate) fn submit(&self, waiting: PendingCompletion) {
         self.requests.completions.lock().push(waiting);
-        self.wakeup()
+        self.thread.signal().wakeup();
     }
 
-    fn wakeup(&self) -> Result<()> {
-        self.thread.wakeup(|signal| {
+    /// Starts the thread, unless it runs or was stopped.
+    pub(crate) fn start_thread(&self) -> Result<()> {
+        self.thread.start(|signal| {
             let requests = Arc::clone(&self.requests);
             let on_panic = |message: String| tracing::error!(message, "waiting for syncs panicked");
             let body = move |signal: &Signal| requests.serve(signal);

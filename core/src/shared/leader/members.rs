@@ -16,8 +16,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::offers::{Offers, Prefetcher};
 use crate::backend::Backend;
 use crate::delivery::group::{
@@ -30,6 +28,7 @@ use crate::runtime::watermark::Watermark;
 use crate::shared::offer::Offer;
 use crate::shared::transport::{Fields, Frame, Wire, structs};
 use crate::sys::SharedMemory;
+use crate::sys::sync::Mutex;
 use crate::types::offset::QueueOffset;
 
 /// How long the consumers of the last leader have time to join. Usually they need some

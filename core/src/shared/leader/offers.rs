@@ -4,13 +4,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
 use crate::delivery::group::{LocalConsumer, Member, Receipt};
 use crate::files::clock::Clock;
-use crate::runtime::service::{OnDemandThread, ServiceThread};
+use crate::runtime::periodic::Period;
+use crate::runtime::service::OnDemandThread;
 use crate::shared::offer::{LIFETIME, Offer, OfferWord};
 use crate::sys::SharedMemory;
+use crate::sys::sync::Mutex;
 
 /// The offers of one leader.
 #[derive(Debug)]
@@ -97,7 +97,8 @@ impl Offers {
             let offers = Arc::downgrade(self);
             let work = move |_: &_| Ok(offers.upgrade().is_some_and(|it| it.settle_old()));
             let failure = "offers cannot be settled";
-            ServiceThread::start_periodic("cairn-prefetch", signal, LIFETIME / 2, failure, work)
+            Period { name: "cairn-prefetch", signal, interval: LIFETIME / 2, failure }
+                .start_thread(work)
         };
         self.thread.wakeup(start).is_ok()
     }

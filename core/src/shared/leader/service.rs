@@ -5,8 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use super::members::ClientMembers;
 use super::offers::Pause;
 use crate::backend::{
@@ -23,6 +21,7 @@ use crate::shared::temporary;
 use crate::shared::transport::{
     AnswerWhen, Appended, GathererWaker, MessageBytes, Sender, milliseconds,
 };
+use crate::sys::sync::Mutex;
 use crate::types::jobs::GroupBacklog;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;

@@ -22,7 +22,7 @@ use crate::types::status::Status;
 /// One term of a process as the leader.
 pub(crate) struct Leader {
     pub(crate) service: Arc<Service>,
-    server: parking_lot::Mutex<Option<Server>>,
+    server: crate::sys::sync::Mutex<Option<Server>>,
 }
 
 /// Why a process did not become the leader.

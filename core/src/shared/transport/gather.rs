@@ -12,8 +12,6 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
-
 use super::appends::Appended;
 use super::link::{Inbox, Link};
 use super::ring::{Ring, Slot};
@@ -21,6 +19,7 @@ use super::wire::{Fields, Frame, malformed};
 use crate::log::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
+use crate::sys::sync::Mutex;
 use crate::sys::{Connection, Own, readable, socket_pair};
 
 /// Stores the messages of several clients.

@@ -7,8 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use super::connection::{GATHER, Line, MAILBOX};
 use super::gather::{Gather, Gatherer, GathererWaker, panicked};
 use super::greeting::Greeting;
@@ -17,6 +15,7 @@ use super::mailbox::{Mailbox, Side};
 use super::wire::{Fields, Frame};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
+use crate::sys::sync::Mutex;
 use crate::sys::words::Words;
 use crate::sys::{SharedMemory, StoreSocket};
 

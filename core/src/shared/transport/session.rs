@@ -4,8 +4,6 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::SystemTime;
 
-use parking_lot::Mutex;
-
 use super::appends::Sender;
 use super::connection::{Connection, Line};
 use super::greeting::{Greeting, protocol_of};
@@ -16,6 +14,7 @@ use crate::files::lock::LockWait;
 use crate::log::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::progress::Callback;
+use crate::sys::sync::Mutex;
 use crate::sys::{HeldDirectory, Origin, SharedMemory};
 use crate::types::status::Status;
 

@@ -1,17 +1,13 @@
-//! A condition variable that a child made by `fork` can use.
-//!
-//! That of `parking_lot` keeps a list of all waiting threads of the process. In a child these
-//! threads do not exist, and new threads get their memory, so the list would be damaged.
+//! The condition variable for a [`Mutex`](super::Mutex).
 
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::MutexGuard;
-
+use super::MutexGuard;
 use crate::sys::Waiters;
 
-/// A condition variable with the interface of `parking_lot`. Change what threads wait for under the
-/// lock that they hold, and then notify them.
+/// A condition variable. Change what threads wait for under the lock that they hold, and then
+/// notify them.
 #[derive(Debug, Default)]
 pub(crate) struct Condvar {
     /// Counts the notifications.
@@ -95,9 +91,9 @@ impl Condvar {
 
 #[cfg(test)]
 mod tests {
-    use parking_lot::Mutex;
 
     use super::*;
+    use crate::sys::sync::Mutex;
 
     #[test]
     fn no_notification_is_missed() {

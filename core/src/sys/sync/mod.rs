@@ -1,10 +1,17 @@
-//! The locks, atomics and threads of the parts that a model checker tests. In these tests
-//! (`tests/loom`), it replaces them with its own.
+//! The locks of the engine, and the atomics and threads of the parts that a model checker tests. In
+//! these tests (`tests/loom`), it replaces them with its own.
+//!
+//! No two locks share any state, so a child made by `fork` can use new ones. The locks of
+//! `parking_lot` keep a list of all waiting threads of the process. In a child these threads do not
+//! exist, and new threads get their memory, so the list would be damaged.
 
 mod condvar;
+mod mutex;
+mod rw_lock;
 
 pub(crate) use condvar::Condvar;
-pub(crate) use parking_lot::{Mutex, MutexGuard};
+pub(crate) use mutex::{Mutex, MutexGuard};
+pub(crate) use rw_lock::{RecursiveRwLock, RwLock};
 
 pub(crate) mod atomic {
     #[cfg(cairnlog_thread_sanitizer)]

@@ -5,12 +5,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use super::at::open_directory;
 use super::own::Own;
 use super::{Kernel, Os};
 use crate::sys::disk::{Disk, Held, HeldDisk};
+use crate::sys::sync::Mutex;
 
 /// A directory, which is found by its name until it is held.
 #[derive(Debug)]

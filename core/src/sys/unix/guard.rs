@@ -23,10 +23,11 @@ use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicUsize, Ordering, compiler_f
 use std::sync::{Once, OnceLock};
 
 use libc::{c_int, c_void, siginfo_t};
-use parking_lot::Mutex;
 
+use super::process::ProcessLocal;
 use crate::sys::Access;
 use crate::sys::slot::Slot;
+use crate::sys::sync::Mutex;
 
 const SLOTS_PER_BLOCK: usize = 64;
 
@@ -63,15 +64,18 @@ impl Block {
 }
 
 static FIRST_BLOCK: Block = Block::free();
-/// Slots without a mapping. `None` until the slots of the first block are added.
-static FREE_SLOTS: Mutex<Option<Vec<&'static Slot>>> = Mutex::new(None);
+static FIRST_BLOCK_IS_USED: AtomicBool = AtomicBool::new(false);
+/// Slots without a mapping. A forked child does not use those of its parent.
+static FREE_SLOTS: ProcessLocal<Mutex<Vec<&'static Slot>>> = ProcessLocal::new();
 static PAGE_BYTES: AtomicUsize = AtomicUsize::new(0);
 /// The handler for signals that do not come from our mappings.
 static PREVIOUS: OnceLock<libc::sigaction> = OnceLock::new();
 
 fn take_slot() -> &'static Slot {
-    let mut free = FREE_SLOTS.lock();
-    let free = free.get_or_insert_with(|| FIRST_BLOCK.slots.iter().collect());
+    let mut free = FREE_SLOTS.get().lock();
+    if !FIRST_BLOCK_IS_USED.swap(true, Ordering::Relaxed) {
+        free.extend(&FIRST_BLOCK.slots);
+    }
     if let Some(slot) = free.pop() {
         return slot;
     }
@@ -113,9 +117,7 @@ impl Guard {
 impl Drop for Guard {
     fn drop(&mut self) {
         self.slot.set(0..0, false);
-        if let Some(free) = &mut *FREE_SLOTS.lock() {
-            free.push(self.slot);
-        }
+        FREE_SLOTS.get().lock().push(self.slot);
     }
 }
 
@@ -305,7 +307,7 @@ mod tests {
         assert!(!known(first));
         let again = Guard::new(base(first), 50, Access::Write);
         assert_eq!(again.slot.holds(first + 1), Some(Access::Write));
-        assert!(FREE_SLOTS.lock().as_ref().unwrap().len() >= 2 * SLOTS_PER_BLOCK);
+        assert!(FREE_SLOTS.get().lock().len() >= 2 * SLOTS_PER_BLOCK);
     }
 
     #[test]

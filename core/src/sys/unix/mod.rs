@@ -42,8 +42,8 @@ pub(crate) use os_file::sync_file;
 pub(crate) use own::{Own, Socket, apart_from_streams};
 pub use process::Origin;
 pub(crate) use process::{
-    ForkWatch, boot_id, boot_time_s, coarse_monotonic_ms, forked_while_open, is_alive, is_stopped,
-    steady_ms, usable_cores, wall_time,
+    ProcessLocal, boot_id, boot_time_s, coarse_monotonic_ms, is_alive, is_stopped, steady_ms,
+    usable_cores, wall_time,
 };
 pub(crate) use signals::{ProgramSignals, without_signals};
 pub(crate) use socket::{

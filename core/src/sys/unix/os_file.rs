@@ -40,6 +40,10 @@ impl DiskFile for File {
         self.write_zeros(offset, length)
     }
 
+    fn release(&self, range: Range<u64>) -> io::Result<()> {
+        Os::punch_hole(self, range)
+    }
+
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
         check_file_limit(offset + bytes.len() as u64)?;
         FileExt::write_at(self, bytes, offset)

@@ -2,7 +2,7 @@
 #![allow(unsafe_code, reason = "fork handlers and a coarse clock are C calls")]
 
 use std::sync::Once;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicPtr, AtomicU64, Ordering};
 
 use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
@@ -10,14 +10,9 @@ use rustix::process::{Pid, test_kill_process};
 use super::{Kernel, Os};
 
 static FORKS: AtomicU64 = AtomicU64::new(0);
-static WATCHES: AtomicUsize = AtomicUsize::new(0);
-static FORKED_WHILE_WATCHED: AtomicBool = AtomicBool::new(false);
 
 extern "C" fn count_fork() {
     FORKS.fetch_add(1, Ordering::Relaxed);
-    if WATCHES.load(Ordering::Relaxed) > 0 {
-        FORKED_WHILE_WATCHED.store(true, Ordering::Relaxed);
-    }
 }
 
 /// The process in which something was created. In a child made by `fork`, its threads do not exist,
@@ -47,44 +42,30 @@ impl Origin {
     }
 }
 
-/// Whether this process was forked while an exclusive store was open in its parent.
-pub(crate) fn forked_while_open() -> bool {
-    FORKED_WHILE_WATCHED.load(Ordering::Relaxed)
-}
-
-/// Detects whether the process is a child that was forked after the watch was created. A store
-/// keeps one while it is open.
+/// A value of which each process has its own, for a `static` with a lock. A child made by `fork`
+/// begins with a new one, because a thread of its parent may have held the lock.
 #[derive(Debug)]
-pub(crate) struct ForkWatch {
-    origin: Origin,
-    ended: AtomicBool,
-}
+pub(crate) struct ProcessLocal<T>(AtomicPtr<(Origin, T)>);
 
-impl ForkWatch {
-    /// Only an exclusive store counts for [`forked_while_open`].
-    pub(crate) fn new(is_exclusive: bool) -> Self {
-        let origin = Origin::here();
-        WATCHES.fetch_add(is_exclusive.into(), Ordering::Relaxed);
-        Self { origin, ended: AtomicBool::new(!is_exclusive) }
+impl<T: Default + Send + Sync + 'static> ProcessLocal<T> {
+    pub(crate) const fn new() -> Self {
+        Self(AtomicPtr::new(std::ptr::null_mut()))
     }
 
-    /// Ends the watch. Call this when the store is closed and its threads have ended. Children
-    /// forked later may open stores of their own.
-    pub(crate) fn end(&self) {
-        if !self.ended.swap(true, Ordering::Relaxed) {
-            WATCHES.fetch_sub(1, Ordering::Relaxed);
+    pub(crate) fn get(&self) -> &'static T {
+        loop {
+            let known = self.0.load(Ordering::Acquire);
+            // SAFETY: the pointer is null, or points to a value that is never freed.
+            match unsafe { known.as_ref() } {
+                Some((origin, value)) if !origin.is_parent() => return value,
+                _ => {}
+            }
+            let new = Box::into_raw(Box::new((Origin::here(), T::default())));
+            if self.0.compare_exchange(known, new, Ordering::AcqRel, Ordering::Relaxed).is_err() {
+                // SAFETY: another thread was quicker, so no other has seen this pointer.
+                drop(unsafe { Box::from_raw(new) });
+            }
         }
-    }
-
-    /// Whether this process is a child of the one that created the watch.
-    pub(crate) fn is_child(&self) -> bool {
-        self.origin.is_parent()
-    }
-}
-
-impl Drop for ForkWatch {
-    fn drop(&mut self) {
-        self.end();
     }
 }
 

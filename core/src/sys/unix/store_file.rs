@@ -36,6 +36,10 @@ impl DiskFile for StoreFile {
         self.get()?.allocate(offset, length)
     }
 
+    fn release(&self, range: Range<u64>) -> io::Result<()> {
+        self.get()?.release(range)
+    }
+
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
         DiskFile::write_at(self.get()?, bytes, offset)
     }

@@ -21,11 +21,10 @@ use std::io::Write;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::fault_disk::{Call, Hits};
 use super::scene::Random;
 use crate::runtime::service::catch_panic;
+use crate::sys::sync::Mutex;
 use operations::{OPERATIONS, Operation};
 use run::Run;
 

@@ -69,6 +69,9 @@ pub(super) fn check(
         owed.records
     );
     hold!(found.min <= owed.most_min, "it begins at {}, not {}", found.min, owed.most_min);
+    let last = history.records[..found.records].last();
+    let is_in_batch = last.is_some_and(|last| last.is_continued);
+    hold!(!(options.append_batch_mark && is_in_batch), "the log ends with a part of a batch");
     look_behind(&disk, &store)?;
     if let Some(bytes) = &history.set_aside {
         let kept = disk.contents("lost+found");
@@ -282,5 +285,6 @@ fn append(store: &Store, records: &[Record], found: Found) -> Result<Record, Str
         body,
         count: 1,
         key: Some(key),
+        is_continued: false,
     })
 }

@@ -9,12 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
-use parking_lot::Mutex;
-
 use super::journal::{Change, Image, ImageFile, Journal, NameChange, Node, PAGE, Page};
 use crate::sys::disk::{Access, Disk, DiskFile, DiskUsage, Entry};
 use crate::sys::memory::Memory;
 use crate::sys::region::Region;
+use crate::sys::sync::Mutex;
 
 /// Called before each operation. Adds promises that hold at this moment.
 type Probe = Box<dyn Fn(&mut Journal) + Send>;

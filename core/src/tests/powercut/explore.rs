@@ -6,11 +6,10 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
-use parking_lot::Mutex;
-
 use super::check::{Depth, check};
 use super::session::Recorded;
 use super::survival::{Pending, Survival};
+use crate::sys::sync::Mutex;
 
 /// The cases that are tried after every operation.
 const EXTREMES: [Survival; 4] =

@@ -42,6 +42,8 @@ pub(super) struct Record {
     pub(super) count: u64,
     /// A key that no other record has.
     pub(super) key: Option<String>,
+    /// Whether another record of its batch follows.
+    pub(super) is_continued: bool,
 }
 
 /// The key of the record with this number. All keys have the same length.
@@ -212,6 +214,7 @@ impl Session {
             body,
             count: u64::from(placed.message_count),
             key,
+            is_continued: false,
         });
     }
 
@@ -315,6 +318,7 @@ impl Session {
                 body,
                 count: 1,
                 key: None,
+                is_continued: at + 1 < count as u64,
             });
         }
         self.acknowledged(&placed);

@@ -14,7 +14,7 @@ pub(super) struct Workload {
 }
 
 /// All scripts.
-pub(super) const WORKLOADS: [Workload; 17] = [
+pub(super) const WORKLOADS: [Workload; 19] = [
     Workload { name: "sync-single", options: synced, script: single },
     Workload { name: "sync-group", options: synced, script: group },
     Workload { name: "async", options: unsynced, script: flushed },
@@ -30,6 +30,8 @@ pub(super) const WORKLOADS: [Workload; 17] = [
     Workload { name: "no-queues", options: without_queues, script: reopened },
     Workload { name: "batches", options: synced, script: batches },
     Workload { name: "batches-async", options: small_queue_files, script: batches },
+    Workload { name: "marked-batches", options: marked_synced, script: large_batches },
+    Workload { name: "marked-batches-async", options: marked, script: large_batches },
     Workload { name: "config", options: synced, script: config },
     Workload { name: "copied", options: synced, script: copied },
 ];
@@ -48,6 +50,14 @@ fn pooled() -> StoreOptions {
 
 fn pooled_synced() -> StoreOptions {
     StoreOptions { transient_store_pool_enable: true, ..synced() }
+}
+
+fn marked() -> StoreOptions {
+    StoreOptions { append_batch_mark: true, ..unsynced() }
+}
+
+fn marked_synced() -> StoreOptions {
+    StoreOptions { append_batch_mark: true, ..synced() }
 }
 
 fn without_queues() -> StoreOptions {
@@ -217,6 +227,20 @@ fn batches(session: &mut Session) {
     }
     session.flush_queues();
     session.append_inner_batch(2, 10_000);
+    session.close();
+}
+
+/// Batches of several pages, which follow each other into a second file.
+fn large_batches(session: &mut Session) {
+    session.open().unwrap();
+    for round in 0..7 {
+        session.append_batch(6 + round, 1100);
+        match round {
+            1 | 5 => session.flush(),
+            3 => session.flush_queues(),
+            _ => {}
+        }
+    }
     session.close();
 }
 

@@ -3,10 +3,9 @@
 use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::disk::CrashDisk;
 use crate::files::clock::Clock;
+use crate::sys::sync::Mutex;
 
 /// The time that passes when a call stalls.
 const STALL_MS: i64 = 1500;

@@ -11,12 +11,11 @@ use std::sync::Arc;
 use std::thread::{self, ThreadId};
 use std::time::SystemTime;
 
-use parking_lot::{Mutex, MutexGuard};
-
 use super::image::{Content, Image, random_for};
 use super::space::Space;
 use crate::sys::disk::{Access, Disk, DiskFile, DiskUsage, Entry, OsDisk};
 use crate::sys::region::Region;
+use crate::sys::sync::{Mutex, MutexGuard};
 
 /// What is synced.
 #[derive(Debug, Clone, Default)]

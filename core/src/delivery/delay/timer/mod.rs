@@ -18,7 +18,6 @@ use std::time::Duration;
 pub(crate) use cancel::{SeriesBy, cancel};
 use export::{Export, Format};
 pub(super) use keep::{add_live, keep_before};
-use parking_lot::Mutex;
 pub(crate) use series::every;
 pub(crate) use timer_export::{take_timer_state, timer_state};
 
@@ -37,6 +36,7 @@ use crate::log::writer::Writer;
 use crate::options::RetentionRule;
 use crate::options::delay_levels::timer_interval;
 use crate::runtime::error::{Error, Result};
+use crate::sys::sync::Mutex;
 use crate::types::names::SCHEDULE_TOPIC;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
-use memmap2::{Advice, MmapRaw, UncheckedAdvice};
+use memmap2::{Advice, MmapMut, MmapRaw, RemapOptions, UncheckedAdvice};
 use rustix::fs::{
     AtFlags, CWD, FallocateFlags, MemfdFlags, OFlags, SealFlags, SeekFrom, StatxFlags, fallocate,
     fcntl_add_seals, linkat, makedev, memfd_create, seek, statx,
@@ -147,6 +147,23 @@ impl Kernel for Linux {
         procfs::network_file_system(path)
     }
 
+    /// After `mlockall` with `MCL_FUTURE`, a new mapping would be read into memory as a whole, or
+    /// fail at the limit for locked memory. A mapping that grows keeps its own state (mremap(2)).
+    fn map_unlocked(
+        length: usize,
+        map: &dyn Fn(usize) -> io::Result<MmapRaw>,
+    ) -> io::Result<MmapRaw> {
+        if !locks_new_mappings() {
+            return map(length);
+        }
+        let mut mapping = map(1)?;
+        mapping.unlock()?;
+        // SAFETY: nothing points into the mapping yet. It gets the length that the caller would
+        // have mapped.
+        unsafe { mapping.remap(length, RemapOptions::new().may_move(true)) }?;
+        Ok(mapping)
+    }
+
     fn lock_on_fault(mapping: &MmapRaw) -> io::Result<()> {
         let (address, on_fault) = (mapping.as_mut_ptr().cast(), rustix::mm::MlockFlags::ONFAULT);
         // SAFETY: the range is the mapping.
@@ -251,6 +268,16 @@ impl Kernel for Linux {
     fn peer_process(socket: &UnixStream) -> Option<u32> {
         procfs::peer_process(socket)
     }
+}
+
+/// Whether the program has called `mlockall` with `MCL_FUTURE`. No call tells that, but the kernel
+/// refuses to discard a locked page.
+fn locks_new_mappings() -> bool {
+    MmapMut::map_anon(1).is_ok_and(|page| {
+        // SAFETY: nothing uses the content of the page.
+        let discarded = unsafe { page.unchecked_advise(UncheckedAdvice::DontNeed) };
+        discarded.is_err_and(|error| error.kind() == io::ErrorKind::InvalidInput)
+    })
 }
 
 /// The threads that wait for a word of this process. The kernel knows them (a futex).

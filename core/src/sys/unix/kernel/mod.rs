@@ -85,6 +85,14 @@ pub(in crate::sys) trait Kernel {
 
     // Memory.
 
+    /// Makes a mapping of a file with `map`, which takes its length. It is not locked in memory,
+    /// even if the program has asked to lock all future mappings.
+    fn map_unlocked(
+        length: usize,
+        map: &dyn Fn(usize) -> io::Result<MmapRaw>,
+    ) -> io::Result<MmapRaw> {
+        map(length)
+    }
     /// Locks each page of a mapping when it is first touched.
     fn lock_on_fault(_mapping: &MmapRaw) -> io::Result<()> {
         Ok(())

@@ -244,8 +244,7 @@ public final class MessageView {
    * messages.
    */
   public long preparedTransactionOffset() {
-    int body = Records.bodyIndex(records, at);
-    return Records.longAt(records, body + Records.PREPARED_TRANSACTION_OFFSET);
+    return Records.preparedTransactionOffset(records, at);
   }
 
   /**

@@ -126,12 +126,15 @@ public abstract class ReadableStore extends NativeHandle {
    * Returns an iterator over a topic with all its queues. The messages come in the order in which
    * they got to their queues.
    *
+   * <p>Like the tail of a queue, it returns only durable messages if the writer has {@link
+   * FlushMode#SYNC}, unless {@code readUncommitted} is set. If retention has removed the next
+   * messages, it continues with the first one that is there.
+   *
    * @param physicalOffset where to begin: {@link MessageTail#offset} of an earlier iterator, {@link
    *     #maxOffset()} for new messages only, or 0 for the oldest message
    * @return the iterator, for one thread, which must close it
-   * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the offset is negative, after
-   *     the end of the log, or in a file that retention has removed; another status if the name of
-   *     the topic is not allowed
+   * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the offset is negative or after
+   *     the end of the log; another status if the name of the topic is not allowed
    */
   public final MessageTail follow(String topic, long physicalOffset, Filter filter) {
     return openTail(topic, Message.ANY_QUEUE, physicalOffset, filter);

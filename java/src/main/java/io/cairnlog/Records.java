@@ -34,7 +34,7 @@ final class Records {
 
   // How far fields are before the body.
   static final int RECONSUME_TIMES = -16;
-  static final int PREPARED_TRANSACTION_OFFSET = -12;
+  private static final int PREPARED_TRANSACTION_OFFSET = -12;
   private static final int BODY_SIZE = -4;
 
   // Bits of the system flags.
@@ -43,6 +43,7 @@ final class Records {
   static final int STORE_HOST_V6 = 0x20;
 
   private static final int MAGIC_V2 = 0xDAA320AB;
+  private static final long BATCH_MARK = 0x4342L << 48;
   private static final byte[] RECORD_CRC = "__CRC32#\u0001".getBytes(UTF_8);
   private static final int RECORD_CRC_DIGITS = 10;
 
@@ -63,6 +64,12 @@ final class Records {
 
   static long queueOffset(byte[] records, int at) {
     return Math.max(longAt(records, at + QUEUE_OFFSET), 0);
+  }
+
+  /** Returns 0 if the field has the mark that says that another record of a batch follows. */
+  static long preparedTransactionOffset(byte[] records, int at) {
+    long stored = longAt(records, bodyIndex(records, at) + PREPARED_TRANSACTION_OFFSET);
+    return stored == BATCH_MARK + physicalOffset(records, at) ? 0 : stored;
   }
 
   static long physicalOffset(byte[] records, int at) {

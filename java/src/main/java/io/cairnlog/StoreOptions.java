@@ -369,9 +369,9 @@ public final class StoreOptions {
     }
 
     /**
-     * How much disk space the store reserves for the next messages, so that appends do not wait. If
-     * a log file has more data, the store reserves as much as that. It prepares up to this much
-     * memory, too. 1 MiB to 1 GiB; default 32 MiB.
+     * How much disk space the store reserves for the next messages, so that appends do not wait. As
+     * a log file fills, the store reserves more, up to four times as much. It prepares up to this
+     * much memory, too. 1 MiB to 1 GiB; default 32 MiB.
      */
     public Builder reserveAheadBytes(long value) {
       return set("reserve_ahead_bytes", value);
@@ -393,6 +393,15 @@ public final class StoreOptions {
      */
     public Builder appendRecordCrc(boolean value) {
       return set("append_record_crc", value);
+    }
+
+    /**
+     * Marks the records of {@code append_batch}, so that a power failure leaves all of a batch or
+     * none. After a crash of the process, this is so in any case. A master always marks its
+     * batches, so that a slave has none in part. A shared store keeps it. Default false.
+     */
+    public Builder appendBatchMark(boolean value) {
+      return set("append_batch_mark", value);
     }
 
     /**
@@ -500,7 +509,7 @@ public final class StoreOptions {
     }
 
     /**
-     * With sync flush: lets consumers see messages before they are durable. In this name,
+     * With sync flush: lets consumers and tails see messages before they are durable. In this name,
      * "uncommitted" means "not yet durable". Default false.
      */
     public Builder readUncommitted(boolean value) {

@@ -1,0 +1,179 @@
+//! Compares all ways to read, in the writer, a client and a reader: what is visible when, and what
+//! happens after retention.
+
+use std::sync::Arc;
+use std::task::{Context, Waker};
+use std::time::Duration;
+
+use super::PATIENCE;
+use super::fault_disk::{Call, Hits};
+use super::scene::{SEGMENT, Scene, eventually, fill, wait_for_queues};
+use crate::opening::Environment;
+use crate::{
+    AppendResult, Filter, FlushMode, Message, PhysicalOffset, QueueOffset, ReadRequest,
+    ReadableStore, Status, Store, StoreOptions, StoreReader, TimeBoundary,
+};
+
+const START: PhysicalOffset = PhysicalOffset::new(0);
+/// The ways that return each message that is in the log. A cursor of Java is a scan or a tail.
+const OF_THE_LOG: [&str; 4] = ["scan", "read_log", "read_at", "message id"];
+/// The ways that return only durable messages if the writer has synchronous flush.
+const OF_CONSUMERS: [&str; 5] = ["tail of the topic", "tail of the queue", "read", "key", "time"];
+
+/// A writer, and the other processes that read its store.
+struct Processes {
+    client: Option<Store>,
+    reader: StoreReader,
+    writer: Store,
+}
+
+impl Processes {
+    fn open(scene: &Scene, shared: bool) -> Self {
+        let options = StoreOptions { shared, ..scene.options.clone() };
+        let open = |options: &StoreOptions| {
+            let disk = Arc::new(scene.disk.clone());
+            let environment = Environment { disk, ..Environment::of_this_machine() };
+            let open = if shared { open_shared } else { Store::open_in };
+            open(scene.path(), options, &environment).unwrap()
+        };
+        let writer = open(&options);
+        // What is visible depends on the options of the writer alone.
+        let others = StoreOptions { flush_mode: FlushMode::Async, ..options };
+        let client = shared.then(|| open(&others));
+        Self { client, reader: Store::open_reader(scene.path(), &others).unwrap(), writer }
+    }
+
+    fn all(&self) -> Vec<(&'static str, &ReadableStore)> {
+        let client = self.client.as_ref().map(|client| ("client", &**client));
+        [("writer", &*self.writer), ("reader", &*self.reader)].into_iter().chain(client).collect()
+    }
+}
+
+fn open_shared(
+    path: &std::path::Path,
+    options: &StoreOptions,
+    environment: &Environment,
+) -> crate::Result<Store> {
+    Store::open_shared(path, options, environment.clone())
+}
+
+/// The ways that find the first message of the topic "t", which has the key "k".
+fn ways_that_find(store: &ReadableStore, placed: &AppendResult) -> Vec<&'static str> {
+    let is_it = |found: Option<crate::MessageView>| {
+        found.is_some_and(|found| found.physical_offset() == placed.physical_offset)
+    };
+    let first = |messages: Vec<_>| is_it(messages.into_iter().next());
+    let (from, index) = (placed.physical_offset, QueueOffset::new(0));
+    let at_time = store.offset_at_time("t", 0, 0, TimeBoundary::Lower).unwrap();
+    let found = [
+        store.scan(from).is_ok_and(|mut scan| is_it(scan.next().and_then(Result::ok))),
+        store.read_log(from, 1, 1).is_ok_and(|batch| first(batch.into_messages())),
+        is_it(store.read_at(from).ok()),
+        is_it(store.find_by_message_id("t", &placed.offset_message_id()).unwrap()),
+        is_it(store.follow("t", START, Filter::all()).unwrap().next().transpose().unwrap()),
+        is_it(store.tail("t", 0, index, Filter::all()).unwrap().next().transpose().unwrap()),
+        first(store.read(&ReadRequest::new("t", 0, 0)).unwrap().into_messages()),
+        first(store.query_key("t", "k", 0, i64::MAX, 1).unwrap()),
+        at_time == Some(index),
+    ];
+    let ways = OF_THE_LOG.into_iter().chain(OF_CONSUMERS).zip(found);
+    ways.filter_map(|(way, found)| found.then_some(way)).collect()
+}
+
+#[test]
+fn all_ways_agree_before_the_sync_after_it_and_after_retention() {
+    let every_way = [&OF_THE_LOG[..], &OF_CONSUMERS].concat();
+    let modes = [(FlushMode::Sync, false), (FlushMode::Sync, true), (FlushMode::Async, false)];
+    for ((mode, read_uncommitted), shared) in
+        modes.into_iter().flat_map(|it| [(it, false), (it, true)])
+    {
+        let case = format!("{mode:?}, read_uncommitted {read_uncommitted}, shared {shared}");
+        let mut scene = Scene::new(mode);
+        scene.options.read_uncommitted = read_uncommitted;
+        let processes = Processes::open(&scene, shared);
+        let writer = &processes.writer;
+        writer.append(&Message::new("other", b"first")).unwrap();
+        writer.flush().unwrap();
+
+        let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
+        let message = Message::new("t", b"x").keys(&["k"]).wait_store_ok(false);
+        let placed = writer.append(&message).unwrap();
+        let waits_for_sync = mode == FlushMode::Sync && !read_uncommitted;
+        if !waits_for_sync {
+            wait_for_queues(writer);
+        }
+        for (process, store) in processes.all() {
+            let expected = if waits_for_sync { &OF_THE_LOG } else { &every_way[..] };
+            assert_eq!(ways_that_find(store, &placed), expected, "{case}: {process}");
+        }
+        gate.open();
+        writer.flush().unwrap();
+        wait_for_queues(writer);
+        for (process, store) in processes.all() {
+            assert_eq!(ways_that_find(store, &placed), every_way, "{case}: {process}");
+        }
+
+        let iterators = processes.all().into_iter().map(|(process, store)| {
+            let of_topic = store.follow("t", START, Filter::all()).unwrap();
+            let of_queue = store.tail("t", 0, QueueOffset::new(0), Filter::all()).unwrap();
+            (process, store, store.scan(START).unwrap(), of_topic, of_queue)
+        });
+        let iterators: Vec<_> = iterators.collect();
+        let kept = fill(writer, 2, SEGMENT as usize * 2 / 3)[1];
+        writer.flush().unwrap();
+        wait_for_queues(writer);
+        assert_eq!(writer.remove_before(kept).unwrap().files, 1);
+        for (process, store, mut scan, mut of_topic, mut of_queue) in iterators {
+            eventually("the file is seen to be gone", || store.min_offset() == kept);
+            assert_eq!(ways_that_find(store, &placed), [""; 0], "{case}: {process}");
+            assert_eq!(scan.next().unwrap().unwrap_err().status(), Status::OffsetOutOfRange);
+            let mut resumed = store.follow("t", placed.end_offset(), Filter::all()).unwrap();
+            let found = [of_topic.next(), resumed.next(), of_queue.next()];
+            assert_eq!(found.map(|it| it.unwrap().unwrap().physical_offset()), [kept; 3], "{case}");
+        }
+    }
+}
+
+#[test]
+fn the_tail_of_a_topic_waits_for_the_sync_also_without_queues() {
+    let mut scene = Scene::new(FlushMode::Sync);
+    scene.options.consume_queue_enable = false;
+    let processes = Processes::open(&scene, false);
+    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
+    processes.writer.append(&Message::new("t", b"x").wait_store_ok(false)).unwrap();
+    std::thread::scope(|scope| {
+        for (_, store) in processes.all() {
+            let mut tail = store.follow("t", START, Filter::all()).unwrap();
+            assert!(tail.next_timeout(Duration::from_millis(5)).unwrap().is_none());
+            assert!(!store.wait_for_tail(START, Duration::ZERO).unwrap());
+            let mut wait = Box::pin(store.wait_for_tail_async(START).unwrap());
+            let mut is_over =
+                move || wait.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
+            assert!(!is_over());
+            scope.spawn(move || {
+                assert_eq!(tail.next_timeout(PATIENCE).unwrap().unwrap().body(), b"x");
+                eventually("the task is woken", &mut is_over);
+            });
+        }
+        gate.open();
+    });
+    let mut tail = processes.writer.follow("absent", START, Filter::all()).unwrap();
+    std::thread::scope(|scope| {
+        scope.spawn(|| processes.writer.close().unwrap());
+        assert!(tail.next_timeout(Duration::MAX).unwrap().is_none());
+    });
+}
+
+/// The file `metrics` is never synced, so after a power failure it can be older than the log.
+#[test]
+fn a_limit_from_before_a_reboot_does_not_stop_a_tail() {
+    let scene = Scene::new(FlushMode::Sync);
+    assert_ne!(crate::sys::boot_id(), Some(scene.boot_id));
+    let (store, metrics) = (scene.open().unwrap(), scene.path().join("metrics"));
+    let old = std::fs::read(&metrics).unwrap();
+    store.append(&Message::new("t", b"x")).unwrap();
+    store.close().unwrap();
+    std::fs::write(&metrics, old).unwrap();
+    let reader = Store::open_reader(scene.path(), &scene.options).unwrap();
+    assert_eq!(reader.follow("t", START, Filter::all()).unwrap().count(), 1);
+}
