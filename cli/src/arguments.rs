@@ -202,8 +202,9 @@ pub(crate) struct Append {
     /// "sys_flag", "born_timestamp", "born_host", "reconsume_times", "prepared_transaction_offset"
     /// and "wait_store_ok". The other fields that cat prints in JSON are ignored.
     ///
-    /// Such a line has at most six times max_message_size_bytes and 1 MiB. The scheduled messages
-    /// of an input have at most 2 GiB together.
+    /// Such a line has at most six times max_message_size_bytes and 1 MiB. Each field except
+    /// the body has at most 256 KiB. The scheduled messages of an input have at most 2 GiB
+    /// together.
     #[arg(long, default_value = "lines", ignore_case = true)]
     pub(crate) format: Format,
     /// Write a line to this file for each acknowledged message

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::SyncSender;
 
-use super::text::{Ahead, LineEnd, Text};
+use super::text::{Ahead, LineEnd, READ_BYTES, Text};
 use super::waiting::{HeldRecords, MAX_HELD_BYTES};
 use crate::arguments::Format;
 use crate::failure::{Failure, Outcome};
@@ -192,6 +192,7 @@ impl<'a> Reader<'a> {
                 // The line ends of a pipe are known only now.
                 if has_only_returns() {
                     self.line_end = LineEnd::CarriageReturn;
+                    return Ok(self.send_in_parts(&bytes)? && self.send_waiting());
                 }
                 return Ok(self.send(bytes, kept)? && self.send_waiting());
             }
@@ -226,6 +227,22 @@ impl<'a> Reader<'a> {
             format!("line {} is too long", self.number + 1),
             format!("expected at most {} bytes{advice}", self.max_line_bytes),
         )
+    }
+
+    /// Sends a whole input like [`Self::send`], but in several chunks. One list of all its lines
+    /// could take many times the memory of the input.
+    fn send_in_parts(&mut self, mut bytes: &[u8]) -> Result<bool, Failure> {
+        while !bytes.is_empty() {
+            let after = bytes.get(READ_BYTES..).unwrap_or_default();
+            let line_end = memchr::memchr(self.line_end.byte(), after);
+            let (part, rest) =
+                bytes.split_at(line_end.map_or(bytes.len(), |at| READ_BYTES + at + 1));
+            if !self.send(part.to_vec(), part.len())? {
+                return Ok(false);
+            }
+            bytes = rest;
+        }
+        Ok(true)
     }
 
     /// Splits the bytes before `end` into lines and sends them. Returns false if the appending

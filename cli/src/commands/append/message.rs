@@ -10,9 +10,10 @@ use base64::engine::general_purpose::STANDARD;
 use cairnlog::{ANY_QUEUE, Due, Message};
 use serde::de::{Error as _, IgnoredAny};
 use serde::{Deserialize, Deserializer};
+use serde_json::Value;
 use serde_json::error::Category;
-use serde_json::{Value, json};
 
+use super::fields::{self, Field, MAX_FIELD_BYTES, Oversized};
 use crate::arguments::{Append, Format, Unique, parse_delay, parse_deliver_at, parse_expires};
 
 /// The values that all messages of a command share.
@@ -188,8 +189,10 @@ impl JsonMessage<'_> {
     pub(crate) fn parse(line: &[u8]) -> Result<JsonMessage<'_>, String> {
         // If files were joined, a line in the middle can begin with a byte-order mark.
         let line = line.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(line);
-        let message: JsonMessage<'_> = serde_json::from_slice(line)
-            .map_err(|error| format!("this is not a message object: {}", cause(line, &error)))?;
+        let refused = |why| format!("this is not a message object: {why}");
+        fields::check_sizes(line).map_err(|why| refused(cause_of_size(line, &why)))?;
+        let message: JsonMessage<'_> =
+            serde_json::from_slice(line).map_err(|error| refused(cause(line, &error)))?;
         let has_level = message.delay_level.is_some_and(|level| level > 0);
         let delays = [has_level, message.delay.is_some(), message.deliver_at.is_some()];
         if delays.into_iter().filter(|is_given| *is_given).count() > 1 {
@@ -301,18 +304,37 @@ fn typed<'a, D: Deserializer<'a>, T>(
     parse(&text).map(Some).map_err(D::Error::custom)
 }
 
+const ARRAY: &str =
+    "it begins an array, but each line must be one object (jq -c '.[]' writes them so)";
+
+fn is_array(line: &[u8]) -> bool {
+    line.trim_ascii_start().starts_with(b"[")
+}
+
+/// Why a long line is refused before it is parsed.
+fn cause_of_size(line: &[u8], why: &Oversized<'_>) -> String {
+    let limit = |found| format!("expected at most {MAX_FIELD_BYTES} bytes, found {found}");
+    match why {
+        Oversized::Malformed(error) => cause(line, error),
+        Oversized::NoObject if is_array(line) => ARRAY.to_owned(),
+        Oversized::NoObject => "it is a single value, but each line must be one object".to_owned(),
+        Oversized::Name(bytes) => format!("the name of a field is too long: {}", limit(*bytes)),
+        // The parser refuses an unknown name before it reads the value.
+        Oversized::Value(field) => match error_of(field, 0) {
+            Some(text) if text.starts_with("unknown field") => text,
+            _ => format!("the field {:?} is too long: {}", field.name(), limit(field.value.len())),
+        },
+    }
+}
+
 /// Why a line is not a message object. The error itself always names line 1, so only its column is
 /// used.
 fn cause(line: &[u8], error: &serde_json::Error) -> String {
     if std::str::from_utf8(line).is_err() {
         return "it is not UTF-8: save the file as UTF-8".to_owned();
     }
-    let is_array = line.trim_ascii_start().starts_with(b"[");
     match error.classify() {
-        _ if is_array => {
-            "it begins an array, but each line must be one object (jq -c '.[]' writes them so)"
-                .to_owned()
-        }
+        _ if is_array(line) => ARRAY.to_owned(),
         Category::Eof => {
             "it does not end here, but each line must be one object (jq -c . writes them so)"
                 .to_owned()
@@ -364,19 +386,35 @@ fn in_plain_words(error: &serde_json::Error) -> String {
             text = format!("{start}expected {words}");
         }
     }
-    text
+    shortened(text)
+}
+
+/// Leaves out the middle of a text that quotes a long value. Its end says what was expected.
+fn shortened(text: String) -> String {
+    const BEGIN_CHARS: usize = 100;
+    const END_CHARS: usize = 500;
+    let begin = text.char_indices().nth(BEGIN_CHARS);
+    match (begin, text.char_indices().nth_back(END_CHARS)) {
+        (Some((begin, _)), Some((end, _))) if begin < end => {
+            format!("{}...{}", &text[..begin], &text[end..])
+        }
+        _ => text,
+    }
 }
 
 /// The field of an object whose value alone gives the same error, unless the error names it.
 fn wrong_field(line: &[u8], text: &str) -> Option<String> {
-    let fields: BTreeMap<String, Value> = serde_json::from_slice(line).ok()?;
-    let is_wrong = |(name, value): &(String, Value)| {
-        let alone = json!({ name: value }).to_string();
-        let error = serde_json::from_str::<JsonMessage<'_>>(&alone).err();
-        error.is_some_and(|error| in_plain_words(&error) == text)
-    };
-    let (name, _) = fields.into_iter().find(is_wrong)?;
-    (!text.contains(&format!("`{name}`"))).then_some(name)
+    let is_wrong = |field: &Field<'_>| error_of(field, MAX_FIELD_BYTES).as_deref() == Some(text);
+    let mut fields = fields::of(line).filter(|field| field.name_bytes() <= MAX_FIELD_BYTES);
+    let name = fields.find(is_wrong)?.name();
+    let is_named = text.starts_with("unknown field") || text.contains(&format!("`{name}`"));
+    (!is_named).then_some(name)
+}
+
+/// The error of an object that has only this field. Reads at most so many bytes of the value.
+fn error_of(field: &Field<'_>, max_value_bytes: usize) -> Option<String> {
+    let error = serde_json::from_slice::<JsonMessage<'_>>(&field.alone(max_value_bytes)).err()?;
+    error.is_data().then(|| in_plain_words(&error))
 }
 
 #[cfg(test)]

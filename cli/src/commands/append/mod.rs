@@ -8,6 +8,7 @@
 mod acknowledgement;
 mod check;
 mod copy;
+mod fields;
 mod input;
 mod message;
 mod text;

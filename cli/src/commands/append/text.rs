@@ -7,7 +7,7 @@ use std::io::{self, Read, Seek};
 use crate::sys::files::FileExt;
 
 /// The most bytes that one read returns.
-const READ_BYTES: usize = 64 * 1024;
+pub(super) const READ_BYTES: usize = 64 * 1024;
 
 /// The first bytes of files that are not plain UTF-8. If one mark begins with another one, the
 /// longer mark comes first.

@@ -16,6 +16,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use sha2::{Digest, Sha256};
 
+use super::fields;
 use crate::rocketmq::{SCHEDULE_TOPIC, TIMER_TOPIC};
 
 /// The topic of half messages.
@@ -138,6 +139,9 @@ impl HeldRecords {
             return true;
         }
         // The appending thread reports the error in this line.
+        if fields::check_sizes(line).is_err() {
+            return true;
+        }
         let Ok(record) = serde_json::from_slice::<Record<'_>>(line) else {
             return true;
         };
@@ -202,7 +206,10 @@ impl HeldRecords {
         if record.properties.get(PROPERTY_NOTE).is_some_and(|kind| kind == "withdrawal")
             && let Ok((topic, before, ids, ..)) = serde_json::from_str::<Note>(&record.body)
         {
-            self.revoked.extend(ids.into_iter().map(|id| (self.store.0, id)));
+            // `extend` would reserve memory for each id, also if all are the same.
+            for id in ids {
+                self.revoked.insert((self.store.0, id));
+            }
             self.purged.extend((before > 0).then_some(((self.store.0, topic), before)));
         }
     }
@@ -224,7 +231,9 @@ impl HeldRecords {
             is_copy,
             name: record.name().filter(|_| record.topic == TIMER_TOPIC),
         };
-        self.delayed.entry(record.fingerprint()).or_default().push(delayed);
+        // Most lists keep one element, and the first `push` would reserve four.
+        let same = self.delayed.entry(record.fingerprint());
+        same.or_insert_with(|| Vec::with_capacity(1)).push(delayed);
     }
 
     /// Drops a delayed message, because `record` has taken its place.
