@@ -41,6 +41,11 @@ impl Failure {
         Self::failed(what, error)
     }
 
+    /// The system has refused to start a thread.
+    pub(crate) fn no_thread(error: &io::Error) -> Self {
+        Self::failed("cannot start a thread", error)
+    }
+
     /// Turns a closed pipe into success.
     pub(crate) fn quiet_when_pipe_closed(self) -> Outcome {
         match self {
@@ -64,6 +69,7 @@ impl From<Unfinished> for Failure {
     fn from(why: Unfinished) -> Self {
         match why {
             Unfinished::Interrupted => Self::Interrupted,
+            Unfinished::NoThread(error) => Self::no_thread(&error),
             Unfinished::Panicked => Self::Failed("a thread of the command has failed".to_owned()),
         }
     }

@@ -5,6 +5,7 @@
 //! Exit status: 0 done, 1 the operation failed or found damage, 2 wrong usage, 130 interrupted.
 //! Errors are one line on stderr, `cairnlog: what: why`.
 #![deny(unsafe_code)]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "a test may panic"))]
 
 mod arguments;
 mod broker;
@@ -24,6 +25,7 @@ mod record_json;
 mod rocketmq;
 mod sys;
 mod template;
+mod threads;
 mod warnings;
 
 use std::path::Path;
@@ -81,8 +83,7 @@ fn run(arguments: &Arguments) -> Outcome {
     if is_only_for_output(&arguments.command) {
         closed::check_stdout()?;
     }
-    interrupt::install(interruption)
-        .map_err(|error| Failure::failed("cannot handle Ctrl-C", error))?;
+    interrupt::install(interruption).map_err(|error| Failure::no_thread(&error))?;
     let reports_missed = matches!(arguments.command, Command::Retain(_));
     warnings::show(reports_missed.then_some("cairnlog::retention::missed"));
     let options = |store: &Path| conf::options(arguments.conf.as_deref(), store);

@@ -33,6 +33,8 @@ pub(crate) enum Interruption {
 pub(crate) enum Unfinished {
     /// Ctrl-C.
     Interrupted,
+    /// The system has refused a thread for the work.
+    NoThread(io::Error),
     /// The thread of the work has panicked.
     Panicked,
 }
@@ -48,15 +50,20 @@ pub(crate) fn install(interruption: Interruption) -> io::Result<()> {
             if INTERRUPTED.swap(true, Ordering::SeqCst) {
                 std::process::exit(i32::from(INTERRUPTED_STATUS));
             }
-            if interruption == Interruption::End {
-                thread::spawn(|| {
-                    thread::sleep(GRACE);
-                    std::process::exit(i32::from(INTERRUPTED_STATUS));
-                });
+            // Without another thread, a second Ctrl-C cannot shorten the time.
+            if interruption == Interruption::End
+                && thread::Builder::new().spawn(end_after_grace).is_err()
+            {
+                end_after_grace();
             }
         }
     };
     thread::Builder::new().name("ctrl-c".to_owned()).spawn(wait).map(|_| ())
+}
+
+fn end_after_grace() {
+    thread::sleep(GRACE);
+    std::process::exit(i32::from(INTERRUPTED_STATUS));
 }
 
 /// Lets the signals wait until a thread asks for them, and returns their set. Leaves out `SIGHUP`
@@ -97,7 +104,9 @@ pub(crate) fn unless_interrupted<R: Send + 'static>(
     let mut deadline = None;
     let (sender, results) = mpsc::channel();
     // The receiver is gone only after Ctrl-C.
-    thread::spawn(move || drop(sender.send(work())));
+    thread::Builder::new()
+        .spawn(move || drop(sender.send(work())))
+        .map_err(Unfinished::NoThread)?;
     loop {
         match results.recv_timeout(LOOK) {
             Ok(result) => return Ok(result),

@@ -10,6 +10,7 @@
 //!
 //! A table also says which damage `verify` must find.
 #![allow(missing_docs, clippy::expect_used, clippy::panic, clippy::unwrap_used, reason = "tests")]
+#![allow(clippy::disallowed_methods, reason = "a test may panic if it gets no thread")]
 #![allow(clippy::print_stdout, reason = "says how many cases there were")]
 
 #[path = "../common/mod.rs"]

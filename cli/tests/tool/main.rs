@@ -1,5 +1,6 @@
 //! What the tool promises. These tests are one program, because each program takes seconds to link.
 #![allow(missing_docs, clippy::expect_used, clippy::panic, clippy::unwrap_used, reason = "tests")]
+#![allow(clippy::disallowed_methods, reason = "a test may panic if it gets no thread")]
 
 mod append;
 mod backup;
@@ -30,6 +31,7 @@ mod sharing;
 mod state_files;
 mod stats;
 mod steering;
+mod threads;
 mod typing;
 mod verify;
 mod web;

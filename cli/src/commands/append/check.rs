@@ -16,6 +16,7 @@ use super::text::Ahead;
 use crate::arguments::{Append, Format};
 use crate::failure::{Failure, Outcome};
 use crate::sys::interrupt;
+use crate::threads;
 
 /// Fails if the store would refuse a line. Skips inputs that can be read only once. `options` are
 /// those in effect.
@@ -73,11 +74,11 @@ fn check_lines(
     let progress = InputProgress::default();
     let (sender, chunks) = sync_channel(CHUNKS_AHEAD);
     thread::scope(|scope| {
-        let reader = scope.spawn(|| {
+        let reader = threads::start_in(scope, || {
             let mut reader = Reader::new(sender, max_line_bytes, &progress);
             reader.find_line_end(file, name)?;
             reader.read_source(&mut ahead, name).map(|_| ())
-        });
+        })?;
         for chunk in chunks {
             interrupt::check()?;
             for (line, bytes) in chunk.lines() {

@@ -21,7 +21,6 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel, sync_channel};
 use std::sync::{Arc, Mutex};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use cairnlog::{FlushMode, Store, StoreOptions};
@@ -36,7 +35,7 @@ use crate::arguments::{Append, Flush, Format};
 use crate::failure::{Failure, Outcome, report};
 use crate::latency::human;
 use crate::sys::{closed, interrupt};
-use crate::{open, progress};
+use crate::{open, progress, threads};
 
 /// The most chunks that are read ahead.
 const CHUNKS_AHEAD: usize = 16;
@@ -216,24 +215,26 @@ fn append_all(
         stop: Arc::clone(&stop),
         events: event_sender.clone(),
     };
+    // The reader starts last. So if a thread cannot start, the others end without any input.
     let mut running = 0;
     for _ in 0..command.threads {
         let (worker, finished) = (worker.clone(), finished_sender.clone());
-        thread::spawn(move || finished.send(worker.run()));
+        threads::start(move || finished.send(worker.run()))?;
         running += 1;
     }
     let acknowledged = {
         let (sender, acknowledged) = channel();
         let (stop, acknowledgements) = (Arc::clone(&stop), Arc::clone(acknowledgements));
-        thread::spawn(move || sender.send(worker::acknowledge(&events, &acknowledgements, &stop)));
+        let acknowledge = move || worker::acknowledge(&events, &acknowledgements, &stop);
+        threads::start(move || sender.send(acknowledge()))?;
         acknowledged
     };
     drop(worker);
     let read = Arc::clone(progress);
     let (files, format) = (command.files.clone(), command.format);
-    thread::spawn(move || {
+    threads::start(move || {
         finished_sender.send(Reader::new(chunk_sender, max_line_bytes, &read).run(&files, format))
-    });
+    })?;
     running += 1;
     // The bar must not overwrite lines that a user types or reads.
     let is_in_use =

@@ -14,6 +14,7 @@ use super::{Rate, Turn};
 use crate::arguments::{Bench, Flush};
 use crate::failure::Failure;
 use crate::sys::files::{FileExt, reserve};
+use crate::threads;
 
 /// The size of the mapped file for all threads together. It is larger than the processor's caches.
 const MAPPED_BYTES: usize = 256 << 20;
@@ -44,7 +45,7 @@ impl Floor {
     /// Measures until the turn is over.
     pub(crate) fn turn(&mut self, turn: Turn) -> Result<Rate, Failure> {
         match self {
-            Self::Mapped(floor) => Ok(floor.turn(turn)),
+            Self::Mapped(floor) => floor.turn(turn),
             Self::Synced(floor) => floor.turn(turn).map_err(|error| cannot(&floor.path, &error)),
         }
     }
@@ -86,21 +87,23 @@ impl MappedFloor {
         })
     }
 
-    fn turn(&mut self, turn: Turn) -> Rate {
+    fn turn(&mut self, turn: Turn) -> Result<Rate, Failure> {
         let started = Instant::now();
         let lanes = self.mapping.chunks_exact_mut(self.lane_bytes).zip(&mut self.next);
         let (record, body_bytes) = (self.record.as_slice(), self.body_bytes);
         let messages = thread::scope(|scope| {
             let mut lanes: Vec<_> = lanes.collect();
             let own = lanes.pop();
-            let threads: Vec<_> = lanes
-                .into_iter()
-                .map(|(memory, at)| scope.spawn(move || copy(memory, at, record, body_bytes, turn)))
-                .collect();
+            let mut others = Vec::new();
+            for (memory, at) in lanes {
+                let copy = move || copy(memory, at, record, body_bytes, turn);
+                others.push(threads::start_in(scope, copy)?);
+            }
             let own = own.map_or(0, |(memory, at)| copy(memory, at, record, body_bytes, turn));
-            threads.into_iter().map(|thread| thread.join().unwrap_or_default()).sum::<u64>() + own
-        });
-        Rate { messages, elapsed: started.elapsed() }
+            let copied = others.into_iter().map(|thread| thread.join().unwrap_or_default());
+            Ok::<_, Failure>(copied.sum::<u64>() + own)
+        })?;
+        Ok(Rate { messages, elapsed: started.elapsed() })
     }
 }
 

@@ -11,6 +11,7 @@ use super::{Rate, Turn};
 use crate::arguments::Bench;
 use crate::failure::Failure;
 use crate::latency::Latencies;
+use crate::threads;
 
 /// The topic of every message.
 const TOPIC: &str = "bench";
@@ -58,12 +59,12 @@ impl Load {
         let results: Vec<Result<Latencies, Failure>> = match self.lanes.as_slice() {
             [lane] => vec![lane.turn(turn)],
             lanes => thread::scope(|scope| {
-                let threads: Vec<_> =
-                    lanes.iter().map(|lane| scope.spawn(move || lane.turn(turn))).collect();
+                let start = |lane| threads::start_in(scope, move || Lane::turn(lane, turn));
+                let threads: Vec<_> = lanes.iter().map(start).collect();
                 threads
                     .into_iter()
                     .map(|thread| {
-                        thread.join().unwrap_or_else(|_| {
+                        thread?.join().unwrap_or_else(|_| {
                             Err(Failure::failed("cannot measure", "a thread failed"))
                         })
                     })

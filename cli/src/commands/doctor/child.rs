@@ -5,7 +5,6 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use cairnlog::{
@@ -17,6 +16,7 @@ use super::protocol::{Access, Answer, Kind, Opened, Progress, Request, Usage};
 use super::scratch::PREFIX;
 use crate::failure::{Failure, Outcome};
 use crate::sys::machine::{self, MappedFile};
+use crate::threads;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -39,10 +39,10 @@ pub(super) fn run(directory: &Path) -> Outcome {
     }
     let (sender, requests) = mpsc::channel();
     // If the parent is killed, this thread ends the process, even while a request hangs.
-    thread::spawn(move || {
+    threads::start(move || {
         io::stdin().lines().map_while(io::Result::ok).for_each(|line| drop(sender.send(line)));
         std::process::exit(0);
-    });
+    })?;
     let mut state =
         State { directory: directory.to_owned(), consumer: None, store: None, mapped: None };
     for line in requests {

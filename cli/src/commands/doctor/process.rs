@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Duration;
 
@@ -36,8 +36,13 @@ impl Process {
         command.args(["doctor", "--child"]).arg(directory);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn()?;
-        let (answers, errors) = (lines_of(child.stdout.take()), lines_of(child.stderr.take()));
-        Ok(Self { child, answers, errors, time_limit, is_killed: false })
+        let (output, error_output) = (child.stdout.take(), child.stderr.take());
+        let ((answer_sender, answers), (error_sender, errors)) = (mpsc::channel(), mpsc::channel());
+        // If a thread cannot start, dropping this ends the child.
+        let process = Self { child, answers, errors, time_limit, is_killed: false };
+        send_lines(output, answer_sender)?;
+        send_lines(error_output, error_sender)?;
+        Ok(process)
     }
 
     /// Sends a request, and returns the value of its answer.
@@ -130,12 +135,13 @@ fn parse<T: DeserializeOwned>(line: &str) -> Result<T, String> {
     serde_json::from_value(answer?).map_err(unexpected)
 }
 
-/// Reads the lines of a pipe on a thread. If the thread cannot start, there are no lines.
-fn lines_of(pipe: Option<impl Read + Send + 'static>) -> Receiver<String> {
-    let (sender, lines) = mpsc::channel();
-    if let Some(pipe) = pipe {
-        let lines = BufReader::new(pipe).lines().map_while(Result::ok);
-        let _ = thread::Builder::new().spawn(move || lines.for_each(|it| drop(sender.send(it))));
+/// Reads the lines of a pipe on a thread.
+fn send_lines(pipe: Option<impl Read + Send + 'static>, sender: Sender<String>) -> io::Result<()> {
+    let Some(pipe) = pipe else { return Ok(()) };
+    let lines = BufReader::new(pipe).lines().map_while(Result::ok);
+    let send = move || lines.for_each(|line| drop(sender.send(line)));
+    match thread::Builder::new().spawn(send) {
+        Ok(_) => Ok(()),
+        Err(error) => Err(io::Error::other(format!("cannot start a thread: {error}"))),
     }
-    lines
 }

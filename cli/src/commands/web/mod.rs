@@ -68,8 +68,11 @@ pub(crate) fn run(command: &Web, options: StoreOptions) -> Outcome {
         .with_global_timeout(PATIENCE)
         .with_max_concurrent_connections(MAX_CONNECTIONS)
         .spawn()
-        .map_err(cannot_listen)?;
-    watch::start(&site);
+        .map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock => Failure::no_thread(&error),
+            _ => cannot_listen(error),
+        })?;
+    watch::start(&site)?;
     if !address.ip().is_loopback() {
         report(&format!(
             "other machines can connect to {address}. They need the token in the address. Nothing \

@@ -21,6 +21,7 @@ use crate::failure::Outcome;
 use crate::open;
 use crate::queues::Queues;
 use crate::rocketmq::DEAD_LETTER_TOPIC_PREFIX;
+use crate::threads;
 
 /// How far back the lines go.
 const HISTORY_SECONDS: usize = 300;
@@ -32,19 +33,19 @@ const PIECES: u64 = 256;
 const MAX_TOPICS: usize = 10;
 const MAX_DAMAGE: usize = 5;
 
-pub(super) fn start(site: &Arc<Site>) {
+pub(super) fn start(site: &Arc<Site>) -> Outcome {
     let mut before = None;
-    repeat(site, "the speed", 1, move |site| second(site, &mut before));
+    repeat(site, "the speed", 1, move |site| second(site, &mut before))?;
     let (mut read, mut ranges) = (Instant::now(), Ranges::default());
-    repeat(site, "the groups", 1, move |site| all_groups(site, &mut read, &mut ranges));
+    repeat(site, "the groups", 1, move |site| all_groups(site, &mut read, &mut ranges))?;
     repeat(site, "the retries", 1, |site| {
         let log = open::log(&site.dir, &site.options)?;
         let retries = log.as_ref().map(LogReader::waiting_retries).transpose()?;
         site.seen().retries = retries.unwrap_or_default();
         Ok(())
-    });
-    repeat(site, "the counts of jobs", 1, Site::count_jobs);
-    repeat(site, "the log", 5, survey);
+    })?;
+    repeat(site, "the counts of jobs", 1, Site::count_jobs)?;
+    repeat(site, "the log", 5, survey)
 }
 
 fn repeat(
@@ -52,9 +53,9 @@ fn repeat(
     what: &'static str,
     seconds: u64,
     mut work: impl FnMut(&Site) -> Outcome + Send + 'static,
-) {
+) -> Outcome {
     let site = Arc::clone(site);
-    thread::spawn(move || {
+    threads::start(move || {
         let mut took = Duration::ZERO;
         loop {
             let begun = Instant::now();
@@ -66,7 +67,8 @@ fn repeat(
             let before = std::mem::replace(&mut took, begun.elapsed());
             thread::sleep(Duration::from_secs(seconds).max(took.min(before) * REST));
         }
-    });
+    })?;
+    Ok(())
 }
 
 /// What the last look at the speed has found.

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     fn error_of(output: impl Into<Vec<u8>>) -> (String, String) {
-        ErrorOutput { forwarder: &Forwarder::start(), end: output.into() }.describe("why")
+        ErrorOutput { forwarder: &Forwarder::start().unwrap(), end: output.into() }.describe("why")
     }
 
     #[test]

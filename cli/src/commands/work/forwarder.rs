@@ -8,7 +8,8 @@ use std::sync::mpsc::{Sender, channel};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use crate::failure::line_of;
+use crate::failure::{Failure, line_of};
+use crate::threads;
 
 /// Beyond this many unwritten bytes, a command must wait.
 const MAX_BYTES: usize = 1 << 20;
@@ -25,19 +26,19 @@ pub(super) struct Forwarder {
 }
 
 impl Forwarder {
-    pub(super) fn start() -> Self {
+    pub(super) fn start() -> Result<Self, Failure> {
         let ((parts, received), written_bytes) =
             (channel::<Vec<u8>>(), Arc::<AtomicUsize>::default());
         let written = Arc::clone(&written_bytes);
-        let thread = thread::spawn(move || {
+        let thread = threads::start(move || {
             for part in received {
                 // A closed output is no failure of a job.
                 let _ = io::stderr().write_all(&part);
                 written.fetch_add(part.len(), Ordering::SeqCst);
             }
-        });
+        })?;
         let (thread, stalled_at) = (Some(thread), usize::MAX.into());
-        Self { parts, thread, sent_bytes: 0.into(), written_bytes, stalled_at }
+        Ok(Self { parts, thread, sent_bytes: 0.into(), written_bytes, stalled_at })
     }
 
     pub(super) fn send(&self, bytes: &[u8]) {

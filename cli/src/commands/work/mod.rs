@@ -58,7 +58,7 @@ fn work(command: &Work, store: &Store, options: ConsumerOptions) -> Outcome {
         grace: command.grace,
         is_limited: options.max_per_second + options.group_max_in_flight > 0
             || options.group_rate.is_some(),
-        output: Forwarder::start(),
+        output: Forwarder::start()?,
         guards: Mutex::default(),
         last_job: Mutex::new(Instant::now()),
         stopped: OnceLock::new(),
