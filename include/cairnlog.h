@@ -1,17 +1,20 @@
 // cairnlog: a durable message log that runs inside your program, in Apache RocketMQ's file format.
 //
-// Most programs need these functions, with which the list of functions below begins:
+// To append, flush, and replay after a crash, you need these functions. The list of functions
+// below begins with them:
 //
-//     cairn_store_open             opens a store, or creates one
-//     cairn_store_append           appends a message, and waits until it is safe
-//     cairn_store_append_many      appends several messages, and waits once
-//     cairn_store_append_async     appends a message, and tells a function when it is safe
-//     cairn_store_scan             passes all messages to a function
-//     cairn_store_read             reads messages of a queue
-//     cairn_tail_open              follows a queue
-//     cairn_consumer_open          shares messages with other workers, which ask for them
-//     cairn_push_consumer_start    does the same, and calls a function for them
+//     cairn_store_open_with        opens a store or creates one, and recovers it after a crash
+//     cairn_store_open             does the same, with the options in an object
+//     cairn_store_append           appends a message
+//     cairn_store_append_batch     appends several messages: all of them or none
+//     cairn_store_flush            makes the appended messages durable
+//     cairn_store_scan             passes the messages from an offset on to a function
+//     cairn_store_remove_before    deletes the log files before an offset
 //     cairn_store_close            makes everything durable, and closes the store
+//     cairn_store_free             frees the store
+//
+// To follow a queue, begin with cairn_tail_open. To work on jobs, begin with cairn_consumer_open or
+// cairn_push_consumer_start.
 //
 // These rules hold for all functions. The comment of a function adds only what is special.
 // docs/c.md has the common tasks, and docs/reference/c.md tells how to build a program.
@@ -29,7 +32,16 @@
 //   empty text, unless its comment says otherwise.
 // * After CAIRN_STATUS_INTERNAL, a bug of cairnlog, your process lives, but the store refuses
 //   writes until you open it again.
-// * The library never prints. To get its log, call cairn_set_log_callback.
+// * The library prints nothing, unless it aborts as described next. To get its log, call
+//   cairn_set_log_callback.
+//
+// When memory runs out
+//
+// * If an allocation on the heap fails, the library writes a line to stderr and aborts the process
+//   with SIGABRT. No function returns NULL or a status for it. For the store this is a crash, from
+//   which the next opening recovers.
+// * If the system refuses to map a file, to lock memory or to start a thread, the call gives
+//   CAIRN_STATUS_OUT_OF_MEMORY, and the process continues.
 //
 // Ownership
 //
@@ -57,8 +69,9 @@
 // * Free an object last: no other call may use it during or after the call that frees it. Objects
 //   that you got from a store can be freed after the store.
 // * After fork(), the child can still use a store that was opened with shared=true, but needs
-//   consumers and a transaction checker of its own. With other stores it gets CAIRN_STATUS_FORKED,
-//   also when it opens one for writing. It can open every store for reading.
+//   consumers and a transaction checker of its own. With other stores that its parent has open, it
+//   gets CAIRN_STATUS_FORKED, also when it opens one for writing. It can open any other store, and
+//   every store for reading.
 // * A callback gets the user_data that you passed with it. Its other arguments are valid only
 //   until it returns. It must return normally: not by a C++ exception or longjmp.
 // * No function is a cancellation point. After pthread_cancel, a call runs to its end, and the
@@ -1458,7 +1471,19 @@ typedef void (*cairn_log_callback)(int32_t level,
 extern "C" {
 #endif // __cplusplus
 
-// ---- What most programs need ----
+// ---- Append, flush and replay ----
+
+// Opens a store like `cairn_store_open`, with its options in a text, such as `"flush_mode=sync"`.
+// Each line of the text has one option: its name in docs/reference/options.md, `=`, and the
+// value. As in a configuration file, a line that begins with `#` or `!` is a comment. Blanks can
+// come before that sign. A `#` later in a line belongs to the value.
+//
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an unknown name or an impossible value.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_open_with(struct cairn_str path,
+                                   struct cairn_str options,
+                                   struct cairn_store **out_store,
+                                   struct cairn_error **out_error);
 
 // Opens a store for reading and writing. Creates it if there is none. `path` can also be the
 // address of a cluster, such as `rocketmq://nameserver:9876`; see `docs/rocketmq.md`.
@@ -1489,31 +1514,22 @@ cairn_status cairn_store_append(struct cairn_store *store,
                                 struct cairn_append_result *out_result,
                                 struct cairn_error **out_error);
 
-// Appends several messages in their order, and waits once for all of them. Stops at the first
-// message that it refuses. The messages before it stay in the log.
+// Appends an encoded batch as consecutive records: all of them or none.
 //
-// `*out_appended` is their number, also after a failure. As many elements of `out_results` are
-// set; it can be NULL. All elements of an array must have the same `struct_size`.
-//
-// Both arrays have `count` elements.
+// `items` comes from `cairn_batch_items_bytes` or a RocketMQ client. `shared` has what all
+// messages have in common: topic, queue, system flags, addresses, tag, keys and properties. Its
+// body and flag are ignored. `out_result` can be NULL.
 CAIRN_MUST_CHECK
-cairn_status cairn_store_append_many(struct cairn_store *store,
-                                     const struct cairn_message *messages,
-                                     size_t count,
-                                     struct cairn_append_result *out_results,
-                                     size_t *out_appended,
-                                     struct cairn_error **out_error);
-
-// Appends a message and returns at once. `callback` gets the result.
-//
-// If this succeeds, the callback is called exactly once: at the latest during `cairn_store_close`,
-// and possibly before this function returns. You can free the message when this function returns.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_append_async(struct cairn_store *store,
-                                      const struct cairn_message *message,
-                                      cairn_append_callback callback,
-                                      void *user_data,
+cairn_status cairn_store_append_batch(struct cairn_store *store,
+                                      const struct cairn_message *shared,
+                                      struct cairn_bytes items,
+                                      struct cairn_append_result *out_result,
                                       struct cairn_error **out_error);
+
+// Makes all messages durable that were appended before the call.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_flush(struct cairn_store *store,
+                               struct cairn_error **out_error);
 
 // Calls `callback` on this thread for each message of a topic, from all its queues, in the order
 // in which they got there. At the end it waits for more. It returns when none arrives for
@@ -1539,80 +1555,19 @@ cairn_status cairn_store_scan(const struct cairn_store *store,
                               void *user_data,
                               struct cairn_error **out_error);
 
-// Reads messages of a queue from a queue offset on. Does not wait. If it finds nothing, the batch
-// is empty: `cairn_batch_outcome` gives the reason, and `cairn_batch_next_offset` where to
-// continue.
+// Deletes the log files that end at or before a physical offset. Otherwise like
+// `cairn_store_remove_expired`.
 //
-// Fewer messages than `max_messages` do not mean the end of the queue. One call looks at no more
-// than 800 messages, or `max_messages` if that is more, and at one file of the queue.
+// This call also deletes unfinished jobs, whatever the retention rule is.
 //
-// A store finds every message whose append has returned. With `CAIRN_FLUSH_MODE_SYNC` it must also
-// be durable, unless `read_uncommitted` is set.
-//
-// Gives `CAIRN_STATUS_INVALID_ARGUMENT` in a store without queues, and `CAIRN_STATUS_CORRUPTION`
-// if the queue points to something that is not its message.
+// `offset` is a physical offset. `*out_files` is the number of deleted log files. `*out_bytes` is
+// the size of the deleted log files, in bytes. The pointers can be NULL. Gives
+// `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if the offset is after the end of the log.
 CAIRN_MUST_CHECK
-cairn_status cairn_store_read(const struct cairn_store *store,
-                              const struct cairn_read_request *request,
-                              struct cairn_batch **out_batch,
-                              struct cairn_error **out_error);
-
-// Makes a tail that begins at a queue offset. The queue need not exist yet. `filter` can be NULL
-// for all messages.
-//
-// The tail skips messages that retention has deleted.
-//
-// If the queue ends before `from_offset`, as after a power failure or in a restored backup, the
-// tail begins at the end, and the store logs a warning.
-CAIRN_MUST_CHECK
-cairn_status cairn_tail_open(const struct cairn_store *store,
-                             struct cairn_str topic,
-                             int32_t queue_id,
-                             int64_t from_offset,
-                             const struct cairn_filter *filter,
-                             struct cairn_tail **out_tail,
-                             struct cairn_error **out_error);
-
-// Joins a group as a new member. The members share the queues of their topics. The queues are
-// divided again whenever a member joins or leaves.
-//
-// In a shared store, a group can have members in several processes. Gives
-// `CAIRN_STATUS_GROUP_ILLEGAL` or `CAIRN_STATUS_TOPIC_ILLEGAL` for a wrong name, and
-// `CAIRN_STATUS_INVALID_ARGUMENT` if the options have no topic or the store has no queues.
-//
-// A consumer is stalled if it has done nothing for its visibility timeout, and all its
-// unacknowledged messages have timed out. It then loses its queues to the other consumers with the
-// same filter, until its next poll or seek.
-//
-// Close or free the consumer, or close its store, before your program ends. Otherwise its
-// unacknowledged messages count a crash (`max_crashes`).
-CAIRN_MUST_CHECK
-cairn_status cairn_consumer_open(const struct cairn_store *store,
-                                 struct cairn_str group,
-                                 const struct cairn_consumer_options *options,
-                                 struct cairn_consumer **out_consumer,
-                                 struct cairn_error **out_error);
-
-// Joins a group like `cairn_consumer_open`, and calls `callback` for its messages.
-//
-// `threads` is the number of threads, at most 1024; 0 for 4. `max_batch` is the largest number of
-// messages in a call; 0 for 1. With `CAIRN_CONSUME_ORDER_ORDERLY`, there is only one call at a
-// time for each queue. Each thread has a stack of the size that `ulimit -s` says, at least 2 MiB.
-//
-// It fails like `cairn_consumer_open`, or with `CAIRN_STATUS_OUT_OF_MEMORY` if a thread cannot be
-// started.
-//
-// A call that outlasts its visibility timeout is a failed attempt, and a warning names its job.
-// The next attempt of this job waits for the first call, and can time out, too.
-CAIRN_MUST_CHECK
-cairn_status cairn_push_consumer_start(const struct cairn_store *store,
-                                       struct cairn_str group,
-                                       const struct cairn_consumer_options *options,
-                                       cairn_consume_callback callback,
-                                       void *user_data,
-                                       size_t threads,
-                                       size_t max_batch,
-                                       struct cairn_push_consumer **out_push,
+cairn_status cairn_store_remove_before(struct cairn_store *store,
+                                       int64_t offset,
+                                       uint64_t *out_files,
+                                       uint64_t *out_bytes,
                                        struct cairn_error **out_error);
 
 // Closes a store: makes everything durable, runs all callbacks that are due, and releases the
@@ -1628,18 +1583,11 @@ CAIRN_MUST_CHECK
 cairn_status cairn_store_close(struct cairn_store *store,
                                struct cairn_error **out_error);
 
-// ---- Opening and closing ----
+// Frees a store. Closes it first if necessary; only the log callback then learns of a failure. Do
+// not call it from a callback. Objects that you got from the store stay valid until you free them.
+void cairn_store_free(struct cairn_store *store);
 
-// Opens a store like `cairn_store_open`, with its options in a text, such as `"flush_mode=sync"`.
-// Each line of the text has one option: its name in docs/reference/options.md, `=`, and the
-// value.
-//
-// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an unknown name or an impossible value.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_open_with(struct cairn_str path,
-                                   struct cairn_str options,
-                                   struct cairn_store **out_store,
-                                   struct cairn_error **out_error);
+// ---- Opening and closing ----
 
 // Opens a store for reading only, also while this or another process writes to it. Needs only
 // permission to read the directory, takes no lock and changes nothing.
@@ -1695,19 +1643,10 @@ cairn_status cairn_store_wait_durable(const struct cairn_store *store,
                                       uint64_t timeout_ms,
                                       struct cairn_error **out_error);
 
-// Makes all messages durable that were appended before the call.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_flush(struct cairn_store *store,
-                               struct cairn_error **out_error);
-
 // Returns whether the store is closed. NULL gives true.
 bool cairn_store_is_closed(const struct cairn_store *store);
 
-// Frees a store. Closes it first if necessary; only the log callback then learns of a failure. Do
-// not call it from a callback. Objects that you got from the store stay valid until you free them.
-void cairn_store_free(struct cairn_store *store);
-
-// Makes options with all defaults. Returns NULL only if memory runs out.
+// Makes options with all defaults.
 struct cairn_options *cairn_options_new(void);
 
 // Makes options from the text of RocketMQ's `broker.conf`, which it reads as a broker does.
@@ -1885,16 +1824,30 @@ cairn_status cairn_store_every(struct cairn_store *store,
                                struct cairn_append_result *out_result,
                                struct cairn_error **out_error);
 
-// Appends an encoded batch as consecutive records: all of them or none.
+// Appends several messages in their order, and waits once for all of them. Stops at the first
+// message that it refuses. The messages before it stay in the log.
 //
-// `items` comes from `cairn_batch_items_bytes` or a RocketMQ client. `shared` has what all
-// messages have in common: topic, queue, system flags, addresses, tag, keys and properties. Its
-// body and flag are ignored. `out_result` can be NULL.
+// `*out_appended` is their number, also after a failure. As many elements of `out_results` are
+// set; it can be NULL. All elements of an array must have the same `struct_size`.
+//
+// Both arrays have `count` elements.
 CAIRN_MUST_CHECK
-cairn_status cairn_store_append_batch(struct cairn_store *store,
-                                      const struct cairn_message *shared,
-                                      struct cairn_bytes items,
-                                      struct cairn_append_result *out_result,
+cairn_status cairn_store_append_many(struct cairn_store *store,
+                                     const struct cairn_message *messages,
+                                     size_t count,
+                                     struct cairn_append_result *out_results,
+                                     size_t *out_appended,
+                                     struct cairn_error **out_error);
+
+// Appends a message and returns at once. `callback` gets the result.
+//
+// If this succeeds, the callback is called exactly once: at the latest during `cairn_store_close`,
+// and possibly before this function returns. You can free the message when this function returns.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_append_async(struct cairn_store *store,
+                                      const struct cairn_message *message,
+                                      cairn_append_callback callback,
+                                      void *user_data,
                                       struct cairn_error **out_error);
 
 // Appends an encoded batch as one record that contains all messages (RocketMQ's inner batch). The
@@ -1946,7 +1899,7 @@ cairn_status cairn_queue_append_async(struct cairn_queue *queue,
 // Frees a prepared queue. The messages stay in the store.
 void cairn_queue_free(struct cairn_queue *queue);
 
-// Makes an empty batch. Returns NULL only if memory runs out.
+// Makes an empty batch.
 struct cairn_batch_items *cairn_batch_items_new(void);
 
 // Adds a message, with a copy of its body and properties. `properties` has the stored form: name,
@@ -2116,6 +2069,24 @@ bool cairn_filter_matches(const struct cairn_filter *filter, const struct cairn_
 // Frees a filter.
 void cairn_filter_free(struct cairn_filter *filter);
 
+// Reads messages of a queue from a queue offset on. Does not wait. If it finds nothing, the batch
+// is empty: `cairn_batch_outcome` gives the reason, and `cairn_batch_next_offset` where to
+// continue.
+//
+// Fewer messages than `max_messages` do not mean the end of the queue. One call looks at no more
+// than 800 messages, or `max_messages` if that is more, and at one file of the queue.
+//
+// A store finds every message whose append has returned. With `CAIRN_FLUSH_MODE_SYNC` it must also
+// be durable, unless `read_uncommitted` is set.
+//
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` in a store without queues, and `CAIRN_STATUS_CORRUPTION`
+// if the queue points to something that is not its message.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_read(const struct cairn_store *store,
+                              const struct cairn_read_request *request,
+                              struct cairn_batch **out_batch,
+                              struct cairn_error **out_error);
+
 // Finds the newest messages of a topic with a key, at most `max_messages`, in the order of the
 // log. The key is one of the message's keys, or the unique key that a RocketMQ client gave it.
 //
@@ -2225,6 +2196,22 @@ int32_t cairn_queue_ids_get(const struct cairn_queue_ids *queue_ids, size_t inde
 // Frees a list of queues.
 void cairn_queue_ids_free(struct cairn_queue_ids *queue_ids);
 
+// Makes a tail that begins at a queue offset. The queue need not exist yet. `filter` can be NULL
+// for all messages.
+//
+// The tail skips messages that retention has deleted.
+//
+// If the queue ends before `from_offset`, as after a power failure or in a restored backup, the
+// tail begins at the end, and the store logs a warning.
+CAIRN_MUST_CHECK
+cairn_status cairn_tail_open(const struct cairn_store *store,
+                             struct cairn_str topic,
+                             int32_t queue_id,
+                             int64_t from_offset,
+                             const struct cairn_filter *filter,
+                             struct cairn_tail **out_tail,
+                             struct cairn_error **out_error);
+
 // Makes a tail that follows all queues of a topic, in the order in which messages got there. All
 // its offsets are physical offsets. `from_offset` 0 is the oldest message.
 CAIRN_MUST_CHECK
@@ -2288,7 +2275,7 @@ void cairn_delays_free(struct cairn_delays *delays);
 
 // ---- Consumer groups ----
 
-// Makes options with all defaults and without a topic. Returns NULL only if memory runs out.
+// Makes options with all defaults and without a topic.
 struct cairn_consumer_options *cairn_consumer_options_new(void);
 
 // Adds a topic, or sets another filter for it. At least one topic is required. `filter` can be
@@ -2384,6 +2371,26 @@ cairn_status cairn_consumer_options_set_suspend_queue_ms(struct cairn_consumer_o
 
 // Frees options.
 void cairn_consumer_options_free(struct cairn_consumer_options *options);
+
+// Joins a group as a new member. The members share the queues of their topics. The queues are
+// divided again whenever a member joins or leaves.
+//
+// In a shared store, a group can have members in several processes. Gives
+// `CAIRN_STATUS_GROUP_ILLEGAL` or `CAIRN_STATUS_TOPIC_ILLEGAL` for a wrong name, and
+// `CAIRN_STATUS_INVALID_ARGUMENT` if the options have no topic or the store has no queues.
+//
+// A consumer is stalled if it has done nothing for its visibility timeout, and all its
+// unacknowledged messages have timed out. It then loses its queues to the other consumers with the
+// same filter, until its next poll or seek.
+//
+// Close or free the consumer, or close its store, before your program ends. Otherwise its
+// unacknowledged messages count a crash (`max_crashes`).
+CAIRN_MUST_CHECK
+cairn_status cairn_consumer_open(const struct cairn_store *store,
+                                 struct cairn_str group,
+                                 const struct cairn_consumer_options *options,
+                                 struct cairn_consumer **out_consumer,
+                                 struct cairn_error **out_error);
 
 // Gives the next messages of one of the consumer's queues, at most `max_messages`. If there is
 // none yet, waits for the first one only. The messages are then unacknowledged: call
@@ -2592,6 +2599,28 @@ bool cairn_consumer_is_closed(const struct cairn_consumer *consumer);
 
 // Frees a consumer. Closes it first if necessary. Its batches stay valid.
 void cairn_consumer_free(struct cairn_consumer *consumer);
+
+// Joins a group like `cairn_consumer_open`, and calls `callback` for its messages.
+//
+// `threads` is the number of threads, at most 1024; 0 for 4. `max_batch` is the largest number of
+// messages in a call; 0 for 1. With `CAIRN_CONSUME_ORDER_ORDERLY`, there is only one call at a
+// time for each queue. Each thread has a stack of the size that `ulimit -s` says, at least 2 MiB.
+//
+// It fails like `cairn_consumer_open`, or with `CAIRN_STATUS_OUT_OF_MEMORY` if a thread cannot be
+// started.
+//
+// A call that outlasts its visibility timeout is a failed attempt, and a warning names its job.
+// The next attempt of this job waits for the first call, and can time out, too.
+CAIRN_MUST_CHECK
+cairn_status cairn_push_consumer_start(const struct cairn_store *store,
+                                       struct cairn_str group,
+                                       const struct cairn_consumer_options *options,
+                                       cairn_consume_callback callback,
+                                       void *user_data,
+                                       size_t threads,
+                                       size_t max_batch,
+                                       struct cairn_push_consumer **out_push,
+                                       struct cairn_error **out_error);
 
 // Waits for calls of the callback that are running, ends the threads, and leaves the group. The
 // callback is not called again. You must still call `cairn_push_consumer_free`.
@@ -3093,21 +3122,6 @@ cairn_status cairn_store_remove_consumed(struct cairn_store *store,
                                          uint64_t *out_files,
                                          uint64_t *out_bytes,
                                          struct cairn_error **out_error);
-
-// Deletes the log files that end at or before a physical offset. Otherwise like
-// `cairn_store_remove_expired`.
-//
-// This call also deletes unfinished jobs, whatever the retention rule is.
-//
-// `offset` is a physical offset. `*out_files` is the number of deleted log files. `*out_bytes` is
-// the size of the deleted log files, in bytes. The pointers can be NULL. Gives
-// `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if the offset is after the end of the log.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_remove_before(struct cairn_store *store,
-                                       int64_t offset,
-                                       uint64_t *out_files,
-                                       uint64_t *out_bytes,
-                                       struct cairn_error **out_error);
 
 // Tells why new messages do not get into the queues or the key index. No message is lost: the
 // store tries again every second.

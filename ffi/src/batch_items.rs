@@ -12,7 +12,7 @@ pub struct cairn_batch_items {
     bytes: Vec<u8>,
 }
 
-/// Makes an empty batch. Returns NULL only if memory runs out.
+/// Makes an empty batch.
 #[unsafe(no_mangle)]
 pub extern "C" fn cairn_batch_items_new() -> *mut cairn_batch_items {
     value!(std::ptr::null_mut(), {

@@ -11,6 +11,7 @@ use engine::{Completion, CompletionSink, Result};
 use crate::arguments::{invalid, null_argument};
 use crate::error::cairn_error;
 use crate::message::cairn_append_result;
+use crate::sanitizer::{self, Order};
 use crate::status::cairn_status;
 
 /// Frees the `user_data` of a callback that is not called again. It runs exactly once, on any
@@ -31,7 +32,7 @@ impl CompletionSink for CallbackSink {
     fn complete(&self, group: Vec<Completion>) {
         for completion in group {
             let user_data = ptr::with_exposed_provenance_mut(completion.token as usize);
-            match completion.result {
+            sanitizer::call_back(user_data, || match completion.result {
                 Ok(placed) => {
                     let result = cairn_append_result::from(placed);
                     // SAFETY: the caller of the append guaranteed that the function may be called
@@ -48,7 +49,7 @@ impl CompletionSink for CallbackSink {
                     // returns.
                     unsafe { (self.0)(status, result, &error, user_data) };
                 }
-            }
+            });
         }
     }
 }
@@ -78,8 +79,9 @@ pub(crate) fn required(callback: Option<AppendCallback>) -> Result<AppendCallbac
     callback.ok_or_else(|| null_argument("callback"))
 }
 
-/// The token that carries `user_data` through the engine.
+/// Hands `user_data` over to the callback. Returns the token that carries it through the engine.
 pub(crate) fn token(user_data: *mut c_void) -> u64 {
+    Order::Callback(user_data).release();
     user_data.expose_provenance() as u64
 }
 

@@ -4,7 +4,7 @@ use std::ffi::c_int;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{Consumer, Delivery, Error, Result, Status};
+use engine::{ConsumeOrder, Consumer, Delivery, Error, Result, Status};
 
 use crate::arguments::{invalid, queue_offset, wait_limit};
 use crate::boundary;
@@ -21,6 +21,7 @@ use crate::text::cairn_str;
 pub struct cairn_consumer {
     consumer: Arc<Consumer>,
     fence: Fence,
+    order: ConsumeOrder,
     /// The process that opened the consumer.
     process: u32,
 }
@@ -31,6 +32,7 @@ impl cairn_consumer {
         if !batch.is_of(&self.consumer) {
             return Err(invalid("the batch does not come from this consumer"));
         }
+        batch.hand_over(index);
         batch
             .delivered(index)
             .map(|given| &given.delivery)
@@ -40,6 +42,7 @@ impl cairn_consumer {
 
 /// A message of a batch that any consumer has delivered, and the fence of its store.
 fn delivery_of(batch: &cairn_batch, index: usize) -> Result<(&Delivery, &Fence)> {
+    batch.hand_over(index);
     match (batch.delivered(index), batch.recipient()) {
         (Some(given), Some(recipient)) => Ok((&given.delivery, &recipient.fence)),
         _ => Err(invalid(format!("no consumer got message {index}"))),
@@ -108,10 +111,13 @@ pub unsafe extern "C" fn cairn_consumer_open(
         let options = require!(options);
         let group = text!(group, GroupIllegal);
         let _inside = store.fence.enter();
-        let consumer = store.writer()?.consumer(group, options.engine_options())?;
+        let options = options.engine_options();
+        let order = options.order;
+        let consumer = store.writer()?.consumer(group, options)?;
         out_consumer.give(cairn_consumer {
             consumer: Arc::new(consumer),
             fence: store.fence.clone(),
+            order,
             process: std::process::id(),
         });
         Ok(())
@@ -151,6 +157,7 @@ pub unsafe extern "C" fn cairn_consumer_poll(
         let recipient = Recipient {
             consumer: Some(Arc::downgrade(&consumer.consumer)),
             fence: consumer.fence.clone(),
+            order: consumer.order,
         };
         out_batch.give(cairn_batch::of_deliveries(deliveries, recipient));
         Ok(())

@@ -59,7 +59,7 @@ fn milliseconds(time_ms: u64) -> u64 {
     u64::try_from(wait_limit(time_ms).as_millis()).unwrap_or(time_ms)
 }
 
-/// Makes options with all defaults and without a topic. Returns NULL only if memory runs out.
+/// Makes options with all defaults and without a topic.
 #[unsafe(no_mangle)]
 pub extern "C" fn cairn_consumer_options_new() -> *mut cairn_consumer_options {
     value!(std::ptr::null_mut(), {

@@ -120,6 +120,8 @@ mod arguments;
 mod cancellation;
 mod fence;
 mod open_struct;
+/// cbindgen:ignore
+mod sanitizer;
 
 #[cfg(test)]
 mod tests;

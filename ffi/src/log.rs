@@ -11,6 +11,7 @@ use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber};
 
 use crate::arguments::invalid;
+use crate::sanitizer::{self, Order};
 use crate::status::cairn_status;
 use crate::text::cairn_str;
 
@@ -86,8 +87,11 @@ pub unsafe extern "C" fn cairn_set_log_callback(
             return Err(invalid("a log callback cannot replace itself"));
         }
         install();
+        sanitizer::prepare();
+        Order::Callback(user_data).release();
         let destination = callback.map(|function| Destination { function, user_data, max_level });
         *DESTINATION.write().unwrap_or_else(PoisonError::into_inner) = destination;
+        Order::CallbacksEnded.acquire();
         Ok(())
     })
 }
@@ -147,7 +151,8 @@ impl Subscriber for Forwarder {
         INSIDE.set(true);
         // SAFETY: the caller of `cairn_set_log_callback` guaranteed that the function may be called
         // like this. This thread holds the lock, so the function has not been replaced.
-        unsafe { (to.function)(level, target, message, to.user_data) };
+        let call = || unsafe { (to.function)(level, target, message, to.user_data) };
+        sanitizer::call_back(to.user_data, call);
         INSIDE.set(false);
     }
 

@@ -6,6 +6,7 @@ use engine::{AppendResult, Due, Message, Result, Status};
 
 use crate::arguments::invalid;
 use crate::open_struct::{self, Lent, OpenStruct};
+use crate::sanitizer::Order;
 use crate::status::cairn_status;
 use crate::text::{array, cairn_bytes, cairn_host, cairn_property, cairn_str};
 
@@ -345,6 +346,7 @@ impl<'a> MessageParts<'a> {
         use_topic: UseTopic,
         take: impl FnOnce(&Message<'a>) -> Result<T>,
     ) -> Result<T> {
+        Order::Messages.release();
         let source = &*self.source;
         let topic = match use_topic {
             // SAFETY: the caller guarantees that this is readable for its length.

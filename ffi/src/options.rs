@@ -71,10 +71,12 @@ impl cairn_options {
         options.map(|own| own.options.clone()).unwrap_or_default()
     }
 
-    /// The engine's options from lines with `name=value`.
+    /// The engine's options from lines with `name=value`, empty lines and comments.
     pub(crate) fn parse(text: &str) -> Result<StoreOptions> {
         let mut options = StoreOptions::default();
-        for line in text.lines().filter(|line| !line.trim().is_empty()) {
+        let is_option =
+            |line: &&str| !line.trim().is_empty() && !line.trim().starts_with(['#', '!']);
+        for line in text.lines().filter(is_option) {
             let (name, value) = line.split_once('=').ok_or_else(|| {
                 invalid("options has a line without =").expected("name=value", line)
             })?;
@@ -132,7 +134,7 @@ fn boolean(value: i32) -> Result<bool> {
     }
 }
 
-/// Makes options with all defaults. Returns NULL only if memory runs out.
+/// Makes options with all defaults.
 #[unsafe(no_mangle)]
 pub extern "C" fn cairn_options_new() -> *mut cairn_options {
     value!(std::ptr::null_mut(), {

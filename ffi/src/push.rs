@@ -5,7 +5,8 @@ use std::ffi::c_void;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use engine::{
-    ConsumeStatus, Delivery, Error, MessageListener, PushConsumer, PushOptions, Result, Status,
+    ConsumeOrder, ConsumeStatus, Delivery, Error, MessageListener, PushConsumer, PushOptions,
+    Result, Status,
 };
 
 use crate::arguments::{invalid, null_argument, wait_limit};
@@ -16,6 +17,7 @@ use crate::error::cairn_error;
 use crate::fence::Fence;
 use crate::read::{Recipient, cairn_batch};
 use crate::results::cairn_listener_state;
+use crate::sanitizer::{self, Order};
 use crate::status::cairn_status;
 use crate::store::cairn_store;
 use crate::text::cairn_str;
@@ -58,6 +60,7 @@ struct Callback {
     function: ConsumeFunction,
     user_data: *mut c_void,
     fence: Fence,
+    order: ConsumeOrder,
 }
 
 // SAFETY: the caller of `cairn_push_consumer_start` guarantees that the function may be called with
@@ -71,13 +74,15 @@ impl MessageListener for Callback {
         if deliveries.is_empty() {
             return ConsumeStatus::Success;
         }
-        let recipient = Recipient { consumer: None, fence: self.fence.clone() };
+        let recipient = Recipient { consumer: None, fence: self.fence.clone(), order: self.order };
         let batch = cairn_batch::of_deliveries(deliveries.to_vec(), recipient);
         INSIDE.set(true);
         // SAFETY: the caller of `cairn_push_consumer_start` guaranteed that the function may be
         // called like this. The batch lives until the function returns.
-        let status = unsafe { (self.function)(&batch, self.user_data) };
+        let call = || unsafe { (self.function)(&batch, self.user_data) };
+        let status = sanitizer::call_back(self.user_data, call);
         INSIDE.set(false);
+        (0..deliveries.len()).for_each(|index| batch.hand_over(index));
         match status {
             status if status == cairn_consume_status::Success as i32 => ConsumeStatus::Success,
             status if status == cairn_consume_status::GiveBack as i32 => ConsumeStatus::GiveBack,
@@ -117,6 +122,7 @@ impl Drop for cairn_push_consumer {
         }
         // The program frees its `user_data` next, so this waits also after a close with a limit.
         self.push.iter().for_each(PushConsumer::close);
+        Order::CallbacksEnded.acquire();
     }
 }
 
@@ -157,10 +163,12 @@ pub unsafe extern "C" fn cairn_push_consumer_start(
         if max_batch > 0 {
             push.max_batch = max_batch;
         }
-        let listener = Arc::new(Callback { function, user_data, fence: store.fence.clone() });
+        let options = options.engine_options();
+        let (fence, order) = (store.fence.clone(), options.order);
+        let listener = Arc::new(Callback { function, user_data, fence, order });
+        Order::Callback(user_data).release();
         let _inside = store.fence.enter();
-        let push =
-            store.writer()?.push_consumer(group, options.engine_options(), push, listener)?;
+        let push = store.writer()?.push_consumer(group, options, push, listener)?;
         out_push.give(cairn_push_consumer {
             push: Some(push),
             fence: store.fence.clone(),
@@ -188,6 +196,7 @@ pub unsafe extern "C" fn cairn_push_consumer_close(
         let _inside = push.fence.enter();
         let _closing = push.closing.lock().unwrap_or_else(PoisonError::into_inner);
         consumer.close();
+        Order::CallbacksEnded.acquire();
         Ok(())
     })
 }
@@ -207,7 +216,9 @@ pub unsafe extern "C" fn cairn_push_consumer_close_within(
         let push = require!(push);
         let consumer = push.to_close()?;
         let _inside = push.fence.enter();
-        match consumer.close_within(wait_limit(timeout_ms)) {
+        let has_ended = consumer.close_within(wait_limit(timeout_ms));
+        Order::CallbacksEnded.acquire();
+        match has_ended {
             true => Ok(()),
             false => Err(Error::new(Status::WaitTimeout, "calls of the callback still run")),
         }

@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use engine::{
-    Batch, Consumer, Delivery, MessageView, PROPERTY_KEYS, PROPERTY_TAGS, PhysicalOffset, Result,
-    StoreHandle,
+    Batch, ConsumeOrder, Consumer, Delivery, MessageView, PROPERTY_KEYS, PROPERTY_TAGS,
+    PhysicalOffset, Result, StoreHandle,
 };
 
 use crate::arguments::{invalid, physical_offset, wait_limit};
@@ -14,6 +14,7 @@ use crate::boundary;
 use crate::error::cairn_error;
 use crate::fence::Fence;
 use crate::open_struct::{self, OpenStruct};
+use crate::sanitizer::{self, Order};
 use crate::status::{cairn_read_outcome, cairn_status};
 use crate::store::cairn_store;
 use crate::text::{cairn_bytes, cairn_host, cairn_property, cairn_str, write_text};
@@ -49,6 +50,7 @@ pub(crate) struct Recipient {
     pub(crate) consumer: Option<Weak<Consumer>>,
     /// The fence of its store.
     pub(crate) fence: Fence,
+    pub(crate) order: ConsumeOrder,
 }
 
 /// A message that a consumer received, with the texts that C gets as pointers.
@@ -67,6 +69,14 @@ impl Delivered {
     /// The id that each attempt of the message has. It is made when a program first asks for it.
     pub(crate) fn id(&self) -> &str {
         self.id.get_or_init(|| self.delivery.id())
+    }
+
+    /// What orders the work on this message with the work before and after it.
+    fn order(&self, recipient: &Recipient) -> Order<'_> {
+        if recipient.order == ConsumeOrder::Orderly {
+            return Order::Queue(&self.topic, self.delivery.message().record().queue_id());
+        }
+        Order::Job(self.id())
     }
 }
 
@@ -94,12 +104,24 @@ impl cairn_batch {
         let found = !deliveries.is_empty();
         let outcome =
             if found { cairn_read_outcome::Found } else { cairn_read_outcome::OffsetOverflowOne };
-        let deliveries = deliveries.into_iter().map(Delivered::new).collect();
+        let deliveries: Vec<_> = deliveries.into_iter().map(Delivered::new).collect();
+        if sanitizer::may_be_present() {
+            deliveries.iter().for_each(|given| given.order(&recipient).acquire());
+        }
         Self {
             messages: Messages::Delivered(deliveries, recipient),
             outcome: outcome as i32,
             next_offset: NONE,
             range: (NONE, NONE),
+        }
+    }
+
+    /// Tells ThreadSanitizer that another thread may continue the work on a delivered message.
+    pub(crate) fn hand_over(&self, index: usize) {
+        if sanitizer::may_be_present()
+            && let (Some(given), Some(recipient)) = (self.delivered(index), self.recipient())
+        {
+            given.order(recipient).release();
         }
     }
 
@@ -221,6 +243,7 @@ unsafe impl OpenStruct for cairn_message_view {
 
 impl From<&MessageView> for cairn_message_view {
     fn from(message: &MessageView) -> Self {
+        Order::Messages.acquire();
         let record = message.record();
         let text = |bytes: Option<&[u8]>| bytes.map_or(cairn_str::ABSENT, cairn_str::of);
         Self {

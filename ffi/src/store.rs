@@ -13,6 +13,7 @@ use crate::fence::Fence;
 use crate::open_struct::OpenStruct;
 use crate::options::cairn_options;
 use crate::recovery::cairn_recovery;
+use crate::sanitizer::{self, Order};
 use crate::status::cairn_status;
 use crate::text::cairn_str;
 
@@ -29,6 +30,7 @@ pub struct cairn_store {
 
 impl cairn_store {
     fn open(path: &Path, options: &StoreOptions) -> Result<Self> {
+        sanitizer::prepare();
         let store = Store::open(path, options)?;
         Ok(Self {
             recovery: Some(cairn_recovery::from(store.recovery_report().clone())),
@@ -50,6 +52,7 @@ impl Drop for cairn_store {
     fn drop(&mut self) {
         // If closing fails, the engine logs the error when the last reference is dropped.
         let _ = self.opened.close();
+        Order::CallbacksEnded.acquire();
     }
 }
 
@@ -108,7 +111,8 @@ pub unsafe extern "C" fn cairn_store_open(
 
 /// Opens a store like `cairn_store_open`, with its options in a text, such as `"flush_mode=sync"`.
 /// Each line of the text has one option: its name in docs/reference/options.md, `=`, and the
-/// value.
+/// value. As in a configuration file, a line that begins with `#` or `!` is a comment. Blanks can
+/// come before that sign. A `#` later in a line belongs to the value.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an unknown name or an impossible value.
 #[unsafe(no_mangle)]
@@ -299,7 +303,9 @@ pub unsafe extern "C" fn cairn_store_close(
         let store = require!(store);
         refuse_inside_checker()?;
         let _inside = store.fence.enter();
-        store.opened.close()
+        let closed = store.opened.close();
+        Order::CallbacksEnded.acquire();
+        closed
     })
 }
 

@@ -10,6 +10,7 @@ use crate::arguments::null_argument;
 use crate::callbacks::{cairn_release_callback, in_checker};
 use crate::error::cairn_error;
 use crate::read::cairn_batch;
+use crate::sanitizer::{self, Order};
 use crate::status::cairn_status;
 use crate::store::cairn_store;
 use crate::text::cairn_str;
@@ -82,9 +83,10 @@ unsafe impl Sync for Checker {}
 impl Drop for Checker {
     fn drop(&mut self) {
         if let Some(release) = self.release.filter(|_| *self.taken.get_mut()) {
+            Order::CallbacksEnded.acquire();
             // SAFETY: the caller of `cairn_store_set_transaction_checker` guaranteed that the
             // function may be called like this. The checker is not called after this.
-            unsafe { release(self.user_data) };
+            sanitizer::call_back(self.user_data, || unsafe { release(self.user_data) });
         }
     }
 }
@@ -103,9 +105,11 @@ impl TransactionChecker for Checker {
             queue_id: check.queue_id(),
             reserved: 0,
         };
+        Order::Messages.acquire();
         // SAFETY: the caller of `cairn_store_set_transaction_checker` guaranteed that the function
         // may be called like this. Its argument lives until it returns.
-        match in_checker(|| unsafe { (self.function)(&given, self.user_data) }) {
+        let call = || unsafe { (self.function)(&given, self.user_data) };
+        match in_checker(|| sanitizer::call_back(self.user_data, call)) {
             answer if answer == cairn_transaction_answer::Commit as i32 => {
                 TransactionAnswer::Commit
             }
@@ -161,6 +165,7 @@ pub unsafe extern "C" fn cairn_store_set_transaction_checker(
         // This function keeps a reference until it knows whether the store has accepted the
         // checker.
         let given = Arc::clone(&checker);
+        Order::Callback(user_data).release();
         store.writer()?.set_transaction_checker(given)?;
         checker.taken.store(true, Ordering::Release);
         Ok(())

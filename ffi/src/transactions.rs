@@ -4,6 +4,7 @@ use crate::arguments::physical_offset;
 use crate::boundary;
 use crate::error::cairn_error;
 use crate::message::{MessageParts, UseTopic, cairn_append_result, cairn_message};
+use crate::sanitizer::Order;
 use crate::status::cairn_status;
 use crate::store::cairn_store;
 
@@ -67,6 +68,7 @@ pub unsafe extern "C" fn cairn_store_commit_transaction(
         let out_result = optional!(struct out_result);
         let half = physical_offset(half_offset, "half_offset")?;
         let _inside = store.fence.enter_write()?;
+        Order::Messages.release();
         let placed = store.writer()?.commit_transaction(half)?;
         if let Some(out_result) = out_result {
             out_result.write(placed.into());

@@ -1,4 +1,6 @@
 // Options set as text: sizes, times, and the messages of errors.
+#include <unistd.h>
+
 #include "check.h"
 
 #define OK(call) CHECK_STATUS(CAIRN_STATUS_OK, call)
@@ -41,6 +43,25 @@ static void options_in_a_text(const char *directory) {
     }
 }
 
+static void comments_in_a_text(const char *directory) {
+    cairn_error *error = NULL;
+    cairn_store *store = NULL;
+    char path[4096], log[4096], options[8192];
+    snprintf(path, sizeof path, "%s/comments", directory);
+    snprintf(log, sizeof log, "%s/log #1", directory);
+    snprintf(options, sizeof options,
+             "# small files\nsegment_size_bytes=64K\r\n \t#segment_size_bytes=1M\n! no option\n"
+             "commit_log_paths=%s\n#",
+             log);
+    CHECK_OK(cairn_store_open_with(cairn_str_from(path), cairn_str_from(options), &store, &error));
+    CHECK(cairn_store_segment_size_bytes(store) == 65536);
+    append_number(store, "t", 0, 1);
+    close_store(store);
+    CHECK(access(log, F_OK) == 0);
+    INVALID(cairn_store_open_with(cairn_str_from(path), CAIRN_STR("flush_mode=sync # safe"), &store,
+                                  &error));
+}
+
 int main(int argc, char **argv) {
     const char *directory = directory_argument(argc, argv);
     cairn_error *error = NULL;
@@ -76,5 +97,6 @@ int main(int argc, char **argv) {
     close_store(store);
     cairn_options_free(options);
     options_in_a_text(directory);
+    comments_in_a_text(directory);
     return 0;
 }

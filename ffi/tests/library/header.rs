@@ -94,7 +94,7 @@ fn with_chapters(header: &str) -> String {
             let (name, _) = code.unwrap().split_once('(').unwrap();
             let name = name.rsplit("cairn_").next().unwrap();
             if let Some(place) = first.iter().position(|one| *one == name) {
-                return (place, "What most programs need", function);
+                return (place, "Append, flush and replay", function);
             }
             let defined = format!(" fn cairn_{name}(");
             let (title, _) = chapters.iter().find(|(_, code)| code.contains(&defined)).unwrap();
@@ -179,6 +179,18 @@ fn each_prototype_that_returns_a_status_must_be_checked() {
         assert_eq!(prototype.contains("CAIRN_MUST_CHECK"), returns_status, "{prototype}");
     }
     assert!(with_status > 30, "found {with_status}");
+}
+
+#[test]
+fn the_first_functions_append_flush_and_replay() {
+    let header = header();
+    let (_, functions) = header.split_once("// ---- ").unwrap();
+    let prototypes = prototypes(functions.split_once('\n').unwrap().1);
+    let first = ["open_with", "open", "append", "append_batch", "flush", "scan"];
+    for (index, name) in first.into_iter().enumerate() {
+        let prototype = &prototypes[index];
+        assert!(prototype.contains(&format!(" cairn_store_{name}(")), "{name}: {prototype}");
+    }
 }
 
 #[test]
