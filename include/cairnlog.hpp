@@ -32,6 +32,14 @@
 
 #include "cairnlog.h"
 
+#if defined(__SANITIZE_THREAD__)
+#define CAIRNLOG_THREAD_SANITIZER
+#elif defined(__has_feature)
+#if __has_feature(thread_sanitizer)
+#define CAIRNLOG_THREAD_SANITIZER
+#endif
+#endif
+
 namespace cairnlog {
 
 // The failure of a call. what() says what happened.
@@ -49,6 +57,10 @@ public:
         : Error(status, error) {
         appended_ = std::make_shared<const Results>(std::move(appended));
     }
+
+    // A failure that the classes find before they call the library.
+    Error(cairn_status status, const std::string &text)
+        : std::runtime_error(text), status_(status) {}
 
     cairn_status status() const noexcept { return status_; }
 
@@ -168,6 +180,15 @@ inline std::int64_t since_epoch(std::chrono::system_clock::time_point time) {
     return std::chrono::ceil<milliseconds>(time.time_since_epoch()).count();
 }
 
+// Any time of the system's clock, rounded down to milliseconds like the store time of a message.
+struct StoreTime {
+    template <typename Duration>
+    StoreTime(std::chrono::time_point<std::chrono::system_clock, Duration> time)
+        : time_ms(std::chrono::floor<std::chrono::milliseconds>(time.time_since_epoch()).count()) {}
+
+    std::int64_t time_ms;
+};
+
 using OwnedOptions = std::unique_ptr<cairn_options, void (*)(cairn_options *)>;
 
 template <typename Pairs> OwnedOptions store_options(const Pairs &options) {
@@ -255,10 +276,124 @@ struct GivenMessage {
     cairn_message given = CAIRN_MESSAGE_INIT;
 };
 
+// Adds a property in the stored form. An empty value adds nothing.
+inline void add_property(std::string &stored, std::string_view name, std::string_view value) {
+    const auto has_separator = [](std::string_view part) {
+        return part.find_first_of("\x01\x02") != std::string_view::npos;
+    };
+    if (name.empty() || has_separator(name) || has_separator(value)) {
+        throw Error(CAIRN_STATUS_PROPERTIES_ILLEGAL,
+                    "a property has no name, or a tag, key or property has the byte 0x01 or 0x02");
+    }
+    if (!value.empty()) {
+        stored.append(name).append(1, '\x01').append(value).append(1, '\x02');
+    }
+}
+
+// The tag, the keys and the properties of a message in the stored form.
+inline std::string stored_properties(const Message &message) {
+    std::string keys;
+    for (const auto key : message.keys) {
+        if (key.empty() || key.find(' ') != std::string_view::npos) {
+            throw Error(CAIRN_STATUS_PROPERTIES_ILLEGAL, "a key is empty, or has a space");
+        }
+        keys.append(keys.empty() ? "" : " ").append(key);
+    }
+    std::string stored;
+    add_property(stored, "TAGS", message.tag);
+    add_property(stored, "KEYS", keys);
+    for (const auto &[name, value] : message.properties) {
+        add_property(stored, name, value);
+    }
+    return stored;
+}
+
+// Collects messages for cairn_store_append_batch. It copies them.
+class GivenBatch {
+public:
+    void add(const Message &message) {
+        if (is_job(message)) {
+            throw Error(CAIRN_STATUS_BATCH_ILLEGAL, "a message of a batch can have no delay, TTL, "
+                                                    "priority, unique key or debounce key");
+        }
+        if (bytes().length == 0) {
+            topic_ = message.topic;
+            queue_id_ = message.queue_id;
+        } else if (message.topic != topic_ || message.queue_id != queue_id_) {
+            throw Error(CAIRN_STATUS_BATCH_ILLEGAL,
+                        "the messages of a batch must have the same topic and queue");
+        }
+        wait_ = wait_ || message.wait;
+        const std::string properties = stored_properties(message);
+        run(cairn_batch_items_add, items_.get(), 0, bytes_of(message.body), bytes_of(properties));
+    }
+
+    cairn_append_result append_to(cairn_store *store) const {
+        if (bytes().length == 0) {
+            throw Error(CAIRN_STATUS_BATCH_ILLEGAL, "the batch has no message");
+        }
+        cairn_message shared = CAIRN_MESSAGE_INIT;
+        shared.topic = text(topic_);
+        shared.queue_id = queue_id_;
+        shared.wait_mode = wait_ ? CAIRN_WAIT_MODE_STORE_OK : CAIRN_WAIT_MODE_NONE;
+        cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
+        run(cairn_store_append_batch, store, &shared, bytes(), &result);
+        return result;
+    }
+
+private:
+    static bool is_job(const Message &message) {
+        const bool is_delayed =
+            message.delay_level != 0 || message.delay.count() != 0 || message.deliver_at;
+        const bool has_job_key = !message.unique_key.empty() || !message.debounce_key.empty();
+        return is_delayed || has_job_key || message.expires.count() != 0 || message.priority != 0;
+    }
+
+    static cairn_bytes bytes_of(std::string_view text) {
+        return {reinterpret_cast<const std::uint8_t *>(text.data()), text.size()};
+    }
+
+    cairn_bytes bytes() const { return cairn_batch_items_bytes(items_.get()); }
+
+    std::unique_ptr<cairn_batch_items, void (*)(cairn_batch_items *)> items_{
+        cairn_batch_items_new(), cairn_batch_items_free};
+    std::string topic_;
+    std::int32_t queue_id_ = CAIRN_ANY_QUEUE;
+    bool wait_ = false;
+};
+
+using OwnedFilter = std::unique_ptr<cairn_filter, void (*)(cairn_filter *)>;
+
+inline OwnedFilter filter(std::string_view expression) {
+    return {ask<cairn_filter *>(cairn_filter_from_tags, text(expression)), cairn_filter_free};
+}
+
+#ifdef CAIRNLOG_THREAD_SANITIZER
+extern "C" void AnnotateIgnoreWritesBegin(const char *file, int line);
+extern "C" void AnnotateIgnoreWritesEnd(const char *file, int line);
+#endif
+
+// Gives a promise an error, and destroys the promise.
+inline void fail(std::unique_ptr<std::promise<cairn_append_result>> promise, cairn_status status,
+                 const cairn_error *error) {
+    std::exception_ptr exception = std::make_exception_ptr(Error(status, error));
+    promise->set_exception(exception);
+    // The standard library counts the owners of an exception where ThreadSanitizer cannot see it.
+    // If this thread is the last owner, the sanitizer would report a race with the `catch`.
+#ifdef CAIRNLOG_THREAD_SANITIZER
+    AnnotateIgnoreWritesBegin(__FILE__, __LINE__);
+#endif
+    exception = nullptr;
+    promise.reset();
+#ifdef CAIRNLOG_THREAD_SANITIZER
+    AnnotateIgnoreWritesEnd(__FILE__, __LINE__);
+#endif
+}
+
 // The callback of Store::append_async. It owns the promise.
 inline void complete(cairn_status status, const cairn_append_result *result,
                      const cairn_error *error, void *user_data) noexcept {
-    const std::unique_ptr<std::promise<cairn_append_result>> promise(
+    std::unique_ptr<std::promise<cairn_append_result>> promise(
         static_cast<std::promise<cairn_append_result> *>(user_data));
     if (status == CAIRN_STATUS_OK) {
         // The library can have a shorter or a longer struct than this program.
@@ -267,7 +402,7 @@ inline void complete(cairn_status status, const cairn_append_result *result,
         own.struct_size = sizeof own;
         promise->set_value(own);
     } else {
-        promise->set_exception(std::make_exception_ptr(Error(status, error)));
+        fail(std::move(promise), status, error);
     }
 }
 
@@ -320,6 +455,9 @@ public:
         const bool found = cairn_message_view_property(&view_, detail::text(name), &value);
         return found ? std::optional(detail::view(value)) : std::nullopt;
     }
+
+    // The store's clock at the append.
+    Time store_time() const { return detail::time(view_.store_timestamp_ms); }
 
     // All other fields.
     const cairn_message_view &get() const { return view_; }
@@ -445,6 +583,16 @@ public:
         return detail::first(
             messages_of(detail::ask<cairn_batch *>(cairn_tail_next, get(), 1u, limit)));
     }
+
+    // Returns up to `most` messages, and waits only for the first one. None if the time runs out.
+    std::vector<MessageView> next_many(std::size_t most, std::chrono::milliseconds timeout) {
+        const auto limit = detail::milliseconds(timeout);
+        return messages_of(detail::ask<cairn_batch *>(cairn_tail_next, get(), most, limit));
+    }
+
+    // Where the next call continues. Save it to resume after a restart. It is a queue offset after
+    // Store::tail, and a physical offset after Store::follow.
+    std::int64_t offset() const { return cairn_tail_offset(get()); }
 
     cairn_tail *get() const { return tail_.get(); }
 
@@ -716,6 +864,21 @@ public:
     // Takes over a store from the C functions, and frees it in the end.
     explicit Store(cairn_store *store) : store_(store, cairn_store_free) {}
 
+    // Opens a store for reading only, also while this or another process writes to it. Methods that
+    // write or that use groups throw an Error with CAIRN_STATUS_READ_ONLY.
+    static Store open_reader(const std::string &path, Options options = {}) {
+        return open_reader<Options>(path, options);
+    }
+
+    template <typename Pairs, typename = detail::if_pairs<Pairs>>
+    static Store open_reader(const std::string &path, const Pairs &options) {
+        return Store(detail::ask<cairn_store *>(cairn_store_open_reader, detail::text(path),
+                                                detail::store_options(options).get()));
+    }
+
+    // Whether the store is open for reading only.
+    bool is_reader() const { return cairn_store_is_reader(get()); }
+
     // Appends a message, and returns its position. With flush_mode=sync it is then on disk.
     cairn_append_result append(const Message &message) {
         return give(message, [&](const cairn_message &given, auto *result, auto **error) {
@@ -760,6 +923,31 @@ public:
         return results;
     }
 
+    // Appends the messages of a container as a batch: all of them or none. The result begins at the
+    // first message, and ends after the last one.
+    //
+    // The messages must have the same topic and queue_id. Each has its own body, tag, keys and
+    // properties, but keys do not choose the queue. None can have a delay, a TTL, a priority, a
+    // unique key or a debounce key. The call waits for the sync if one of them has `wait`.
+    template <typename Range = std::initializer_list<Message>>
+    cairn_append_result append_batch(const Range &messages) {
+        detail::GivenBatch batch;
+        for (const Message &message : messages) {
+            batch.add(message);
+        }
+        return batch.append_to(get());
+    }
+
+    // Appends a batch with one message for each body in a container.
+    template <typename Texts = std::initializer_list<std::string_view>>
+    cairn_append_result append_batch(std::string_view topic, const Texts &bodies) {
+        detail::GivenBatch batch;
+        for (const auto &body : bodies) {
+            batch.add(Message{topic, body});
+        }
+        return batch.append_to(get());
+    }
+
     // Appends a message, and does not wait for its sync. The future has its position when it is as
     // safe as after append, or an Error. If the store refuses the message, this call throws.
     std::future<cairn_append_result> append_async(const Message &message) {
@@ -797,6 +985,121 @@ public:
 
     // All messages, from the oldest one on.
     Messages messages() const { return {get(), positions().min_offset}; }
+
+    // The messages from a physical offset on, such as the `end_offset` of the last one that you
+    // had. 0 is the oldest message. For another offset that retention has deleted, the loop throws
+    // an Error with CAIRN_STATUS_OFFSET_OUT_OF_RANGE.
+    Messages messages_from(std::int64_t offset) const {
+        return offset == 0 ? messages() : Messages(get(), offset);
+    }
+
+    // Reads the message whose record begins at a physical offset.
+    MessageView read_at(std::int64_t offset) const {
+        return messages_of(detail::ask<cairn_batch *>(cairn_store_read_at, get(), offset)).at(0);
+    }
+
+    // The result of read.
+    struct QueueMessages {
+        // The messages. Fewer than you asked for do not mean the end of the queue.
+        std::vector<MessageView> messages;
+        // The queue offset at which to continue.
+        std::int64_t next_offset;
+        // What the read found, or why it found nothing.
+        cairn_read_outcome outcome;
+    };
+
+    // Reads up to `most` messages of a queue from a queue offset on; 0 means 32. Does not wait.
+    // `filter` has tags, as in "new || paid", or a condition, as in "price > 5". Empty means all.
+    QueueMessages read(std::string_view topic, std::int32_t queue_id, std::int64_t from,
+                       std::size_t most = 32, std::string_view filter = {}) const {
+        const auto selected = detail::filter(filter);
+        cairn_read_request request = CAIRN_READ_REQUEST_INIT;
+        request.topic = detail::text(topic);
+        request.queue_id = queue_id;
+        request.offset = from;
+        request.max_messages = most;
+        request.filter = selected.get();
+        auto *batch = detail::ask<cairn_batch *>(cairn_store_read, get(), &request);
+        const auto next_offset = cairn_batch_next_offset(batch);
+        const auto outcome = static_cast<cairn_read_outcome>(cairn_batch_outcome(batch));
+        return {messages_of(batch), next_offset, outcome};
+    }
+
+    // Follows one queue from a queue offset on. The queue need not exist yet. `filter` is as for
+    // read.
+    Tail tail(std::string_view topic, std::int32_t queue_id = 0, std::int64_t from = 0,
+              std::string_view filter = {}) const {
+        return Tail(detail::ask<cairn_tail *>(cairn_tail_open, get(), detail::text(topic), queue_id,
+                                              from, detail::filter(filter).get()));
+    }
+
+    // Finds the newest messages of a topic with a key, at most `most`, in the order of the log.
+    // They were stored from `begin` to `end`, both included.
+    std::vector<MessageView> query_key(std::string_view topic, std::string_view key,
+                                       std::size_t most = 32, detail::StoreTime begin = Time(),
+                                       detail::StoreTime end = (Time::max)()) const {
+        return messages_of(detail::ask<cairn_batch *>(cairn_store_query_key, get(),
+                                                      detail::text(topic), detail::text(key),
+                                                      begin.time_ms, end.time_ms, most));
+    }
+
+    // Finds a message of a topic by the id from id_of, or by the unique key of a RocketMQ client.
+    std::optional<MessageView> find_by_message_id(std::string_view topic,
+                                                  std::string_view id) const {
+        return detail::first(messages_of(detail::ask<cairn_batch *>(
+            cairn_store_find_by_message_id, get(), detail::text(topic), detail::text(id))));
+    }
+
+    // The queue offset of the first message that was stored at or after a time, or the end of the
+    // queue. With CAIRN_TIME_BOUNDARY_UPPER, that of the last one at or before the time, or of the
+    // first message. Nothing if the queue has never had a message.
+    std::optional<std::int64_t>
+    offset_at_time(std::string_view topic, std::int32_t queue_id, detail::StoreTime time,
+                   cairn_time_boundary boundary = CAIRN_TIME_BOUNDARY_LOWER) const {
+        const auto offset =
+            detail::ask<std::int64_t>(cairn_store_offset_at_time, get(), detail::text(topic),
+                                      queue_id, time.time_ms, boundary);
+        return detail::unless(offset < 0, offset);
+    }
+
+    // The result of queue_range. Both offsets are 0 if the queue has never had a message.
+    struct QueueRange {
+        // The queue offset of the first message.
+        std::int64_t first;
+        // The queue offset after the last message.
+        std::int64_t next;
+    };
+
+    // The beginning and the end of a queue.
+    QueueRange queue_range(std::string_view topic, std::int32_t queue_id) const {
+        QueueRange range = {};
+        detail::run(cairn_store_queue_range, get(), detail::text(topic), queue_id, &range.first,
+                    &range.next);
+        return range;
+    }
+
+    // The topics that have had messages, sorted by name.
+    std::vector<std::string> topics() const {
+        const std::unique_ptr<cairn_topics, void (*)(cairn_topics *)> list(
+            detail::ask<cairn_topics *>(cairn_store_topics, get()), cairn_topics_free);
+        std::vector<std::string> names;
+        for (std::size_t index = 0; index < cairn_topics_len(list.get()); index++) {
+            names.push_back(detail::copy(cairn_topics_get(list.get(), index)));
+        }
+        return names;
+    }
+
+    // The queues of a topic that have had messages, in ascending order.
+    std::vector<std::int32_t> queues_of(std::string_view topic) const {
+        const std::unique_ptr<cairn_queue_ids, void (*)(cairn_queue_ids *)> list(
+            detail::ask<cairn_queue_ids *>(cairn_store_queues_of, get(), detail::text(topic)),
+            cairn_queue_ids_free);
+        std::vector<std::int32_t> ids;
+        for (std::size_t index = 0; index < cairn_queue_ids_len(list.get()); index++) {
+            ids.push_back(cairn_queue_ids_get(list.get(), index));
+        }
+        return ids;
+    }
 
     // Follows all queues of a topic, from the oldest message on, or from a physical offset.
     Tail follow(std::string_view topic, std::int64_t from = 0) const {

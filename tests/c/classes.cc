@@ -1,33 +1,7 @@
 // The classes of cairnlog.hpp: append, read, follow, consume, flush, back up, and errors.
-#include <cstdio>
-#include <cstdlib>
-#include <iostream>
 #include <map>
 
-#include "cairnlog.hpp"
-
-using namespace std::chrono_literals;
-
-// The limit of each wait that must end. It only guards against a hang.
-constexpr auto LONG = 60s;
-
-static void check(bool holds, const char *text, int line) {
-    if (!holds) {
-        std::cerr << "classes.cc:" << line << ": does not hold: " << text << '\n';
-        std::exit(1);
-    }
-}
-#define CHECK(condition) check((condition), #condition, __LINE__)
-
-// The status of the error that a call throws.
-template <typename Call> static cairn_status status_of(Call call) {
-    try {
-        call();
-    } catch (const cairnlog::Error &error) {
-        return error.status();
-    }
-    return CAIRN_STATUS_OK;
-}
+#include "check_classes.h"
 
 static void append_in_every_way(const std::string &directory) {
     const std::map<std::string, std::string> options = {{"segment_size_bytes", "64K"},

@@ -1,0 +1,51 @@
+// Uses a log in C++: appends a batch, replays it, and reads beside the writer.
+//
+//     log_steps DIRECTORY
+#include <iostream>
+
+#include "cairnlog.hpp"
+
+using namespace std::chrono_literals;
+
+static void read_beside_the_writer(const std::string &directory) {
+    const auto reader = cairnlog::Store::open_reader(directory);
+    auto tail = reader.tail("orders", 0, 1); // queue 0, from queue offset 1 on
+    if (const auto message = tail.next(60s)) {
+        std::cout << message->body() << ", resume at " << tail.offset() << '\n';
+    }
+    const auto with_key = reader.query_key("orders", "ada");
+    const auto recent = reader.offset_at_time("orders", 0, std::chrono::system_clock::now() - 1h);
+    std::cout << with_key.size() << " for ada, the last hour begins at " << recent.value() << '\n';
+}
+
+static void write_and_replay(const std::string &directory) {
+    cairnlog::Store store(directory, {{"segment_size_bytes", "64M"}});
+    const auto first = store.append({"orders", "20 pears", "new", {"ada"}}); // with tag and key
+    store.append_batch("orders", {"3 plums", "1 fig"});                      // both or none
+    store.flush();
+    for (const auto &message : store.messages_from(first.end_offset)) {
+        std::cout << message.body() << '\n';
+    }
+    read_beside_the_writer(directory);
+    store.close();
+}
+
+int main(int argc, char **argv) {
+    if (argc != 2) {
+        std::cerr << "usage: " << argv[0] << " DIRECTORY\n";
+        return 2;
+    }
+    try {
+        write_and_replay(argv[1]);
+    } catch (const cairnlog::Error &error) {
+        std::cerr << error.what() << '\n';
+        return 1;
+    }
+    return 0;
+}
+
+// Output:
+// 3 plums
+// 1 fig
+// 3 plums, resume at 2
+// 1 for ada, the last hour begins at 0

@@ -1,0 +1,144 @@
+// The classes of cairnlog.hpp for a log: batches, readers, tails of queues, and look-ups.
+#include <map>
+
+#include "check_classes.h"
+
+using cairnlog::Message;
+using cairnlog::Store;
+
+static Store open_small(const std::string &path) {
+    return Store(path, {{"segment_size_bytes", "64K"}});
+}
+
+// The bodies, each followed by a space.
+template <typename Range> static std::string bodies_of(const Range &messages) {
+    std::string bodies;
+    for (const auto &message : messages) {
+        bodies.append(message.body()).append(" ");
+    }
+    return bodies;
+}
+
+static void batches(const std::string &path) {
+    Store store = open_small(path);
+    const auto first = store.append_batch("changes", {"a", "b"});
+    CHECK(first.physical_offset == 0 && first.end_offset == store.positions().max_offset);
+    CHECK(store.append_batch("changes", std::vector<std::string>{"c"}).queue_offset == 2);
+    const auto own =
+        store.append_batch({{"changes", "d", "new", {"k1", "k2"}, {{"colour", "red"}}, 3},
+                            {"changes", "e", {}, {}, {}, 3}});
+    CHECK(own.queue_id == 3 && own.queue_offset == 0);
+    const auto both = store.read("changes", 3, 0).messages;
+    CHECK(both.at(0).tag() == "new" && both[0].keys() == "k1 k2");
+    CHECK(both[0].property("colour") == "red");
+    CHECK(both.at(1).tag().empty() && !both[1].property("colour"));
+    CHECK(bodies_of(store.query_key("changes", "k2")) == "d ");
+
+    const auto refusal = [&](const Message &second) {
+        return status_of([&] {
+            store.append_batch(std::vector<Message>{{"changes", "x"}, second});
+        });
+    };
+    CHECK(refusal({"others", "y"}) == CAIRN_STATUS_BATCH_ILLEGAL);
+    CHECK(refusal({"changes", "y", {}, {}, {}, 1}) == CAIRN_STATUS_BATCH_ILLEGAL);
+    CHECK(refusal({"changes", ""}) == CAIRN_STATUS_BATCH_ILLEGAL);
+    CHECK(refusal({"changes", "y", "a\x02"}) == CAIRN_STATUS_PROPERTIES_ILLEGAL);
+    CHECK(refusal({"changes", "y", {}, {"two words"}}) == CAIRN_STATUS_PROPERTIES_ILLEGAL);
+    Message job{"changes", "y"};
+    job.delay = 1s;
+    CHECK(refusal(job) == CAIRN_STATUS_BATCH_ILLEGAL);
+    const auto empty = [&] { store.append_batch(std::vector<Message>()); };
+    CHECK(status_of(empty) == CAIRN_STATUS_BATCH_ILLEGAL);
+    CHECK(bodies_of(store.messages()) == "a b c d e ");
+    CHECK(bodies_of(store.messages_from(first.end_offset)) == "c d e ");
+    CHECK(bodies_of(store.messages_from(own.end_offset)).empty());
+}
+
+static void a_batch_waits_for_its_sync(const std::string &path) {
+    Store store(path, {{"segment_size_bytes", "64K"},
+                       {"flush_mode", "sync"},
+                       {"sync_flush_timeout_ms", "60s"}});
+    const auto end = store.append_batch("changes", {"a", "b"}).end_offset;
+    CHECK(store.positions().durable_offset == end);
+}
+
+static void replay_after_retention(const std::string &path) {
+    Store store = open_small(path);
+    const std::string large(40000, 'x');
+    const auto first = store.append("changes", large);
+    store.append("changes", large);
+    const auto last = store.append("changes", large);
+    CHECK(cairn_store_wait_dispatched(store.get(), last.end_offset, 60000, nullptr) == 0);
+    CHECK(store.remove_before(last.physical_offset).files == 2);
+    CHECK(bodies_of(store.messages_from(0)) == large + " ");
+    const auto lost = [&] { bodies_of(store.messages_from(first.end_offset)); };
+    CHECK(status_of(lost) == CAIRN_STATUS_OFFSET_OUT_OF_RANGE);
+}
+
+static void readers_and_tails(const std::string &path) {
+    CHECK(status_of([&] { Store::open_reader(path); }) == CAIRN_STATUS_STORE_NOT_FOUND);
+    Store store = open_small(path);
+    store.append({"orders", "pears", "new", {}, {}, 1});
+    const std::map<std::string, std::string> options = {{"check_crc_on_read", "true"}};
+    Store reader = Store::open_reader(path, options);
+    CHECK(reader.is_reader() && !store.is_reader());
+    CHECK(Store::open_reader(path, {{"check_crc_on_read", "true"}}).is_reader());
+    CHECK(status_of([&] { reader.append("orders", "figs"); }) == CAIRN_STATUS_READ_ONLY);
+
+    auto tail = reader.tail("orders", 1);
+    CHECK(tail.offset() == 0 && tail.next(LONG).value().body() == "pears" && tail.offset() == 1);
+    CHECK(tail.next_many(9, 0ms).empty());
+    store.append({"orders", "plums", "paid", {}, {}, 1});
+    store.append({"orders", "kiwis", "new", {}, {{"price", "7"}}, 1});
+    CHECK(store.tail("orders", 1, 1, "new").next(LONG).value().body() == "kiwis");
+    CHECK(reader.tail("orders", 1, 0, "price > 5").next(LONG).value().body() == "kiwis");
+    CHECK(bodies_of(store.tail("orders", 1, tail.offset()).next_many(9, LONG)) == "plums kiwis ");
+    CHECK(tail.next(LONG).value().body() == "plums");
+    CHECK(!store.tail("orders").next(0ms));
+    CHECK(status_of([&] { store.tail("orders", 1, 0, "||"); }) == CAIRN_STATUS_FILTER_ILLEGAL);
+
+    const auto two = reader.read("orders", 1, 0, 2);
+    CHECK(bodies_of(two.messages) == "pears plums " && two.next_offset == 2);
+    CHECK(two.outcome == CAIRN_READ_OUTCOME_FOUND);
+    CHECK(bodies_of(reader.read("orders", 1, 0, 9, "paid").messages) == "plums ");
+    CHECK(reader.read("orders", 1, 3).outcome == CAIRN_READ_OUTCOME_OFFSET_OVERFLOW_ONE);
+    const auto range = reader.queue_range("orders", 1);
+    CHECK(range.first == 0 && range.next == 3);
+    CHECK(reader.topics() == std::vector<std::string>{"orders"});
+    CHECK(reader.queues_of("orders") == std::vector<std::int32_t>{1});
+}
+
+static void look_ups(const std::string &path) {
+    Store store = open_small(path);
+    const auto first = store.append({"orders", "pears", {}, {"ada"}, {}, 0});
+    store.append({"orders", "plums", {}, {"bob"}, {}, 0});
+    const auto last = store.append({"orders", "kiwis", {}, {"ada"}, {}, 0});
+    const auto begin = store.read_at(first.physical_offset).store_time();
+    const auto end = store.read_at(last.physical_offset).store_time();
+    CHECK(begin.time_since_epoch().count() == first.store_timestamp_ms);
+
+    CHECK(bodies_of(store.query_key("orders", "ada")) == "pears kiwis ");
+    CHECK(bodies_of(store.query_key("orders", "ada", 1)) == "kiwis ");
+    CHECK(store.query_key("orders", "ada", 9, begin, end).size() == 2);
+    CHECK(store.query_key("orders", "ada", 9, end + 1ms).empty());
+    CHECK(store.query_key("orders", "ada", 9, begin - 1h, begin - 1ns).empty());
+    CHECK(store.query_key("orders", "eve").empty());
+    CHECK(store.find_by_message_id("orders", cairnlog::id_of(last)).value().body() == "kiwis");
+    CHECK(!store.find_by_message_id("returns", cairnlog::id_of(last)));
+
+    CHECK(store.offset_at_time("orders", 0, begin + 999us) == 0);
+    CHECK(store.offset_at_time("orders", 0, std::chrono::system_clock::now() + 1h) == 3);
+    CHECK(store.offset_at_time("orders", 0, end, CAIRN_TIME_BOUNDARY_UPPER) == 2);
+    CHECK(!store.offset_at_time("orders", 1, begin));
+}
+
+int main(int argc, char **argv) {
+    CHECK(argc == 2);
+    const std::string directory = argv[1];
+    batches(directory + "/batches");
+    a_batch_waits_for_its_sync(directory + "/sync");
+    replay_after_retention(directory + "/retention");
+    readers_and_tails(directory + "/readers");
+    look_ups(directory + "/look-ups");
+    return 0;
+}
