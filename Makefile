@@ -100,9 +100,10 @@ rust: programs
 	$(if $(NAME),,$(CARGO) test $(all) --doc)
 
 # Runs the tests and examples of the C ABI in C and C++. ALL=1 also runs them as C17 under
-# AddressSanitizer, and tries the static library and clang.
+# AddressSanitizer, and tries the static library and clang. The example of a key-value store is
+# killed KILLS=20 times, and with ALL=1 1000 times.
 c: programs
-	BUILD_DIR=$(debug) tests/c/run.sh
+	KILLS=$(or $(KILLS),$(if $(ALL),1000,20)) BUILD_DIR=$(debug) tests/c/run.sh
 	$(if $(ALL),BUILD_DIR=$(debug) tests/c/run.sh variants)
 
 python: python-package

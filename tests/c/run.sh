@@ -10,6 +10,9 @@
 # behaviour sanitizers. The quick start also runs with the static library, and clang checks the
 # headers.
 #
+# Without it, the example key_value.c is killed KILLS=20 times, and some programs run under
+# ThreadSanitizer with the library as it is.
+#
 # BUILD_DIR holds the shared and the static library. The default is target/release, or target/debug
 # if there is no release build.
 #
@@ -173,6 +176,49 @@ calls_every_function() {
     [ ! -s "$work/missing" ]
 }
 
+# Runs a program with ThreadSanitizer as docs/c.md says. The sanitizer of older compilers fails if
+# the kernel chooses addresses at random.
+with_thread_sanitizer() {
+    limited setarch "$(uname -m)" -R \
+        env TSAN_OPTIONS="suppressions=$root/tests/c/races/suppressions.txt" "$@"
+}
+
+# Succeeds if the sanitizer reports a race on the variable `unguarded` of this program.
+finds_race() {
+    status=0
+    with_thread_sanitizer "$@" 2>"$work/logs/race" || status=$?
+    cat "$work/logs/race"
+    [ "$status" -eq 66 ] && grep -q "Location is global 'unguarded'" "$work/logs/race"
+}
+
+# Correct programs have no report from ThreadSanitizer, and wrong ones have one.
+# The options must be split into words.
+# shellcheck disable=SC2086
+races() {
+    flags="-g -fsanitize=thread $warnings $include"
+    if ! uses_linux || ! {
+        echo 'int main(void) { return 0; }' | cc -xc -fsanitize=thread -o "$work/empty" - &&
+            with_thread_sanitizer "$work/empty"
+    } >"$work/logs/empty.log" 2>&1; then
+        echo "LEFT OUT: C and C++ under ThreadSanitizer: it needs Linux, setarch and its runtime"
+        return
+    fi
+    step compile-races-callbacks cc -std=c11 $posix $flags tests/c/races/callbacks.c $shared \
+        -o "$work/races-callbacks"
+    step compile-races-classes c++ -std=c++17 $flags tests/c/races/classes.cc $shared \
+        -o "$work/races-classes"
+    store=$work/stores/races
+    mkdir -p "$store"
+    for case in callbacks-append callbacks-push callbacks-checker callbacks-log \
+        classes-futures classes-failures classes-tails classes-consumers; do
+        step "no-race-$case" with_thread_sanitizer "$work/races-${case%-*}" "$store" "${case#*-}"
+    done
+    for case in callbacks-wrong_append classes-wrong_writers classes-wrong_workers; do
+        step "race-$case" finds_race "$work/races-${case%-*}" "$store" "${case#*-}"
+    done
+    rm -rf "$store"
+}
+
 # The options must be split into words.
 # shellcheck disable=SC2086
 plain() {
@@ -187,6 +233,9 @@ plain() {
     step status-must-be-checked sh -c "! cc -std=c11 $warnings $include -c tests/c/must_check.c \
         -o $work/must_check.o && grep -q unused-result '$work/logs/status-must-be-checked.log'"
     step every-function-is-called calls_every_function
+    races
+    step kill-key_value "$python" tests/c/kill_key_value.py "$work/key_value-c11" \
+        "$work/stores/kills" "${KILLS:-20}"
 }
 
 # The options must be split into words.
