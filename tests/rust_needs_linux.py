@@ -70,13 +70,16 @@ _TESTS_BY_FEATURE = {
     ),
     "syncfs": _in("tests::many_queues", "a_backup_of_many_queues_syncs_the_file_system_once"),
     "LD_PRELOAD": tuple(
-        f"cli/tool/doctor::faults::{name}"
+        f"cli/tool/{name}"
         for name in (
-            "a_failing_sync_is_reported_without_the_path",
-            "a_failing_write_is_reported",
-            "a_hang_is_a_failure",
-            "a_hanging_child_ends_when_the_command_is_killed",
-            "ctrl_c_leaves_nothing_although_a_child_hangs",
+            "doctor::faults::a_failing_sync_is_reported_without_the_path",
+            "doctor::faults::a_failing_write_is_reported",
+            "doctor::faults::a_hang_is_a_failure",
+            "doctor::faults::a_hanging_child_ends_when_the_command_is_killed",
+            "doctor::faults::ctrl_c_leaves_nothing_although_a_child_hangs",
+            "threads::commands_fail_with_a_message",
+            "threads::the_children_of_the_doctor_name_the_cause",
+            "threads::the_web_page_starts_with_all_its_threads_or_not_at_all",
         )
     ),
     "/dev/full": ("cli/tool/consume::an_output_that_is_closed_or_full_consumes_nothing",),
@@ -85,6 +88,7 @@ _TESTS_BY_FEATURE = {
         "ffi/library/abi::the_header_declares_what_the_library_exports",
         "ffi/library/abi::the_library_exports_the_listed_symbols_and_no_others",
         "ffi/library/abi::the_shared_library_has_its_soname",
+        "ffi/library/install::the_flag_of_the_manual_hides_the_static_library_in_a_plugin",
         "ffi/library/install::the_links_of_the_shared_library_lead_to_it",
     ),
     "a static C library": ("ffi/library/install::pkg_config_compiles_links_and_runs",),

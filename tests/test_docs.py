@@ -48,11 +48,13 @@ PUBLIC_NAMES = {
     "docs/rust.md": ("core/src/store/", "core/src/types/", "core/src/delivery/", "core/src/read"),
 }
 NAMES_OF_OTHERS = {
+    "daemon",
     "ofMinutes",
     "ofSeconds",
     "mapToLong",
     "orElse",
     "post_fork",
+    "target_link_options",
     "web_application",
     "web_application_async",
 }

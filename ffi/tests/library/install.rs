@@ -111,6 +111,35 @@ fn pkg_config_compiles_links_and_runs() {
     expect_greeting(&whole, None);
 }
 
+/// The flag that hides the symbols of the static library.
+const HIDING_FLAG: &str = "-Wl,--exclude-libs,libcairnlog.a";
+
+#[test]
+fn the_flag_of_the_manual_hides_the_static_library_in_a_plugin() {
+    let manual = std::fs::read_to_string(crate_directory().join("../docs/c.md")).unwrap();
+    assert!(manual.contains(HIDING_FLAG));
+    let installation = Installation::new();
+    let plugin = installation.file("plugin.so");
+    run(Command::new("cc")
+        .args(["-shared", "-fPIC", "-Dmain=greet", HIDING_FLAG, "-o"])
+        .args([&plugin, &installation.file("program.c")])
+        .args(installation.pkg_config(&["--cflags"]))
+        .arg(installation.prefix().join("lib/libcairnlog.a"))
+        .args(["-lpthread", "-lm", "-ldl"]));
+    let symbols = run(Command::new("nm").args(["-D", "--defined-only"]).arg(&plugin)).stdout;
+    let symbols = String::from_utf8(symbols).unwrap();
+    // Some linkers add symbols of their own.
+    let of_linker = ["_init", "_fini", "_edata", "_end", "__bss_start"];
+    let names = symbols.lines().filter_map(|line| line.rsplit(' ').next());
+    let exported: Vec<_> = names.filter(|name| !of_linker.contains(name)).take(10).collect();
+    assert_eq!(exported, ["greet"]);
+
+    let (source, host) = (installation.file("host.c"), installation.file("host"));
+    std::fs::write(&source, "int greet(void);\nint main(void) { return greet(); }\n").unwrap();
+    run(Command::new("cc").arg("-o").args([&host, &source, &plugin]));
+    expect_greeting(&host, None);
+}
+
 #[test]
 fn find_package_compiles_links_and_runs() {
     let installation = Installation::new();
