@@ -1516,6 +1516,9 @@ cairn_status cairn_store_append(struct cairn_store *store,
 
 // Appends an encoded batch as consecutive records: all of them or none.
 //
+// This also holds for readers in other processes, and after a crash of this one. After a power
+// failure, it holds with the option `append_batch_mark`.
+//
 // `items` comes from `cairn_batch_items_bytes` or a RocketMQ client. `shared` has what all
 // messages have in common: topic, queue, system flags, addresses, tag, keys and properties. Its
 // body and flag are ignored. `out_result` can be NULL.
@@ -2219,6 +2222,9 @@ cairn_status cairn_tail_open(const struct cairn_store *store,
 // Like the tail of a queue, it returns only durable messages if the writer has synchronous flush,
 // unless `read_uncommitted` is set. If retention has removed the next messages, it continues with
 // the first one that is there.
+//
+// Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if `from_offset` is not 0, and the queues show that
+// retention has already removed messages of the topic after it.
 CAIRN_MUST_CHECK
 cairn_status cairn_tail_open_topic(const struct cairn_store *store,
                                    struct cairn_str topic,

@@ -70,9 +70,7 @@ _TESTS_BY_FEATURE = {
         *_in("tests::index::geometry", "a_search_ends_where_it_has_read_enough"),
         "cli/tool/missing_parts::an_index_file_that_was_cut_short_is_noticed",
     ),
-    "fallocate": _in(
-        "tests::disk_full", "a_file_that_is_used_to_an_eighth_is_reserved_to_its_half"
-    ),
+    "fallocate": _in("tests::disk_full", "the_reserve_grows_before_the_next_file_is_created"),
     "syncfs": _in("tests::many_queues", "a_backup_of_many_queues_syncs_the_file_system_once"),
     "LD_PRELOAD": tuple(
         f"cli/tool/{name}"

@@ -147,6 +147,9 @@ pub unsafe extern "C" fn cairn_tail_open(
 /// Like the tail of a queue, it returns only durable messages if the writer has synchronous flush,
 /// unless `read_uncommitted` is set. If retention has removed the next messages, it continues with
 /// the first one that is there.
+///
+/// Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if `from_offset` is not 0, and the queues show that
+/// retention has already removed messages of the topic after it.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_tail_open_topic(

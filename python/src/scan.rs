@@ -116,7 +116,7 @@ impl Scan {
         let from = PhysicalOffset::new(from);
         let open = || match at_end {
             AtEnd::Stop => opened.scan_from(from),
-            AtEnd::Follow(_) => opened.tail_log(from),
+            AtEnd::Follow(_) => opened.tail_log(topic, from),
         };
         let mut scan = blocking::run(py, open).or_raise(py)?;
         if topic.is_some() || filter.is_some() {

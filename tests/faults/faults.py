@@ -363,7 +363,8 @@ def main() -> int:
     with scratch() as work:
         if why := why_no_mount(work / "mount"):
             print(f"*** LEFT OUT: full and read-only file systems: {why} ***", file=sys.stderr)
-            chosen = (case for case in chosen if case[0] not in (full, filled_while_closed, read_only))
+            mounting = (full, filled_while_closed, read_only)
+            chosen = (case for case in chosen if case[0] not in mounting)
         # Most of a case is waiting for the program.
         with ThreadPoolExecutor(4 * (os.cpu_count() or 1)) as pool:
             results = [

@@ -7,13 +7,14 @@ use super::{ReadableStore, WrittenBy};
 use crate::delivery::filter::Filter;
 use crate::delivery::read::{DurableHere, DurableThere, WaitFuture};
 use crate::log::commit_log::{FollowLog, Scan, check_topic, open_tail};
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
 
 impl ReadableStore {
     /// Returns the tail of a topic: an iterator over all its queues, in the order of the log, which
-    /// can wait for new messages. It begins at a physical offset, such as the [`Scan::offset`] of an
-    /// earlier one, or 0. It needs no consume queues.
+    /// can wait for new messages. It begins at a physical offset, such as the [`Scan::offset`] of
+    /// an earlier one, or 0. It needs no consume queues.
     ///
     /// It has the two rules of the tail of a queue. If the writer has
     /// [`FlushMode::Sync`](crate::FlushMode::Sync), it returns only durable messages, unless
@@ -24,25 +25,40 @@ impl ReadableStore {
     ///
     /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`]: there can be
     ///   no such topic.
-    /// - [`Status::OffsetOutOfRange`]: the physical offset is after the end of the log.
-    ///
-    /// [`Status::TopicEmpty`]: crate::Status::TopicEmpty
-    /// [`Status::TopicTooLong`]: crate::Status::TopicTooLong
-    /// [`Status::TopicIllegal`]: crate::Status::TopicIllegal
-    /// [`Status::OffsetOutOfRange`]: crate::Status::OffsetOutOfRange
+    /// - [`Status::OffsetOutOfRange`]: the physical offset is after the end of the log. Or it is
+    ///   not 0, and the queues show that retention has already removed messages of the topic after
+    ///   it.
     pub fn follow(&self, topic: &str, from: PhysicalOffset, filter: Filter) -> Result<Scan> {
         check_topic(topic)?;
-        Ok(self.tail_log(from)?.select(Some(topic), filter))
+        self.tail_log(Some(topic), from).map(|tail| tail.select(Some(topic), filter))
     }
 
-    /// Like [`Self::follow`], for all records of the log.
+    /// Like [`Self::follow`], but returns all records of the log. The caller selects those of the
+    /// `topic`. Without one, each removed record is a missed one.
     #[doc(hidden)]
-    pub fn tail_log(&self, from: PhysicalOffset) -> Result<Scan> {
+    pub fn tail_log(&self, topic: Option<&str>, from: PhysicalOffset) -> Result<Scan> {
         self.check_has_log("scan")?;
-        if let WrittenBy::OtherProcess(follower) = &self.written_by {
-            follower.look_at_files();
+        let (log, first) = (self.log_now()?, self.min_offset());
+        let is_removed = from.get() > 0 && from < first;
+        if is_removed && topic.map_or(Ok(true), |topic| self.has_lost_since(topic, from))? {
+            let what = "retention has removed messages that the tail would return";
+            return Err(Error::new(Status::OffsetOutOfRange, what)
+                .at_offset(from.get())
+                .advise("begin at 0 to get the messages that are left"));
         }
-        Ok(open_tail(self.log_now()?, from, self.crc)?.following(self.end_for_tails()))
+        Ok(open_tail(log, from, self.crc)?.following(self.end_for_tails()))
+    }
+
+    /// Whether the queues show that retention has removed a message of a topic at or after a
+    /// physical offset.
+    fn has_lost_since(&self, topic: &str, from: PhysicalOffset) -> Result<bool> {
+        let Some(reading) = &self.reading else { return Ok(false) };
+        for queue in reading.queues_of(topic)? {
+            if queue.last_removed_offset()?.is_some_and(|last| last >= from.get()) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Like [`Self::wait_readable`], until a tail can read the byte.

@@ -134,7 +134,8 @@ impl Incoming {
     }
 
     /// The length of the complete records at the beginning. Stops before a file's end, and before a
-    /// record that ends after `limit` unless it is the first. Leaves out a batch that lacks its end.
+    /// record that ends after `limit` unless it is the first. Leaves out a batch that lacks its
+    /// end.
     fn whole_records(&mut self, limit: u64) -> Result<usize> {
         let (mut whole, mut length) = (0, std::mem::take(&mut self.open_batch_bytes));
         while whole < MAX_TOGETHER_BYTES {

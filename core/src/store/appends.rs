@@ -106,8 +106,9 @@ impl Store {
     }
 
     /// Appends the messages of an encoded batch as consecutive records in one log file: all of them
-    /// or none. This also holds for readers in other processes, and after a crash of this one. After
-    /// a power failure, it holds with [`append_batch_mark`](crate::StoreOptions::append_batch_mark).
+    /// or none. This also holds for readers in other processes, and after a crash of this one.
+    /// After a power failure, it holds with
+    /// [`append_batch_mark`](crate::StoreOptions::append_batch_mark).
     ///
     /// # Errors
     ///

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
-use super::scene::{SEGMENT, Scene, eventually, fill, wait_for_queues};
+use super::scene::{SEGMENT, Scene, eventually, wait_for_queues};
 use crate::opening::Environment;
 use crate::{
     AppendResult, Filter, FlushMode, Message, PhysicalOffset, QueueOffset, ReadRequest,
@@ -94,6 +94,9 @@ fn all_ways_agree_before_the_sync_after_it_and_after_retention() {
         let writer = &processes.writer;
         writer.append(&Message::new("other", b"first")).unwrap();
         writer.flush().unwrap();
+        for (_, store) in processes.all() {
+            eventually("the first log file is found", || store.max_offset() > START);
+        }
 
         let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
         let message = Message::new("t", b"x").keys(&["k"]).wait_store_ok(false);
@@ -119,7 +122,9 @@ fn all_ways_agree_before_the_sync_after_it_and_after_retention() {
             (process, store, store.scan(START).unwrap(), of_topic, of_queue)
         });
         let iterators: Vec<_> = iterators.collect();
-        let kept = fill(writer, 2, SEGMENT as usize * 2 / 3)[1];
+        let large = [b'x'; SEGMENT as usize * 2 / 3];
+        let missed = writer.append(&Message::new("other", &large)).unwrap().physical_offset;
+        let kept = writer.append(&Message::new("t", &large)).unwrap().physical_offset;
         writer.flush().unwrap();
         wait_for_queues(writer);
         assert_eq!(writer.remove_before(kept).unwrap().files, 1);
@@ -127,6 +132,8 @@ fn all_ways_agree_before_the_sync_after_it_and_after_retention() {
             eventually("the file is seen to be gone", || store.min_offset() == kept);
             assert_eq!(ways_that_find(store, &placed), [""; 0], "{case}: {process}");
             assert_eq!(scan.next().unwrap().unwrap_err().status(), Status::OffsetOutOfRange);
+            let error = store.follow("other", missed, Filter::all()).unwrap_err();
+            assert_eq!(error.status(), Status::OffsetOutOfRange, "{case}: {process}");
             let mut resumed = store.follow("t", placed.end_offset(), Filter::all()).unwrap();
             let found = [of_topic.next(), resumed.next(), of_queue.next()];
             assert_eq!(found.map(|it| it.unwrap().unwrap().physical_offset()), [kept; 3], "{case}");

@@ -2,13 +2,13 @@
 //!
 //! The bytes after the end of the log are zero, and a writer stores the size of a record last. So
 //! the word at the end shows in memory whether there is a new record. The records of a batch become
-//! readable together ([`atomic_batch`](crate::files::codec::atomic_batch)). A waiting thread looks at it
-//! at intervals that double while the log does not grow. Through the file `metrics`, the writer
-//! wakes it earlier. Directories are listed when the end reaches the end of the last known file,
-//! and about once per second. If the log was removed or replaced for three seconds, all calls fail.
-//! A copy of the same log, such as a restored backup, is followed. After a crash of the writer,
-//! everything that was read stays. Only if the next writer cuts the log (`damage_policy`), the
-//! reader may find damage, and must be opened again.
+//! readable together ([`atomic_batch`](crate::files::codec::atomic_batch)). A waiting thread looks
+//! at it at intervals that double while the log does not grow. Through the file `metrics`, the
+//! writer wakes it earlier. Directories are listed when the end reaches the end of the last known
+//! file, and about once per second. If the log was removed or replaced for three seconds, all calls
+//! fail. A copy of the same log, such as a restored backup, is followed. After a crash of the
+//! writer, everything that was read stays. Only if the next writer cuts the log (`damage_policy`),
+//! the reader may find damage, and must be opened again.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -2,8 +2,9 @@
 //!
 //! - **The pending magic** is for a kill, and for readers in other processes. The first record has
 //!   it until the last record is written. Then one byte turns it into the right magic.
-//! - **The batch mark** is for a power failure and for slaves, which can get any part of a write.
-//!   Each record but the last has it for ever, and it says that another record of its batch follows.
+//! - **The [batch mark](super::record::batch_mark)** is for a power failure and for slaves, which
+//!   can get any part of a write. Each record but the last has it for ever, and it says that
+//!   another record of its batch follows.
 
 use super::record::{MAGIC_V1, MAGIC_V2};
 
@@ -23,14 +24,4 @@ pub(crate) fn pending_head(bytes: &[u8]) -> Option<([u8; SIZE_AND_MAGIC_BYTES], 
     let magic = u32::from_be_bytes(*head.last_chunk()?);
     let last = std::mem::replace(&mut head[PENDING_AT], PENDING_BYTE);
     [MAGIC_V1, MAGIC_V2].contains(&magic).then_some((head, last))
-}
-
-/// The batch mark of the record at a physical offset. It takes the place of the prepared
-/// transaction offset, because RocketMQ and earlier versions set that field anew in each copy of a
-/// message. They would copy a bit of the system flag. With the physical offset in it, the value is
-/// no mark in any other record.
-#[inline(always)]
-pub(crate) fn batch_mark(physical_offset: u64) -> i64 {
-    const LETTERS: i64 = i64::from_be_bytes(*b"CB\0\0\0\0\0\0");
-    LETTERS.wrapping_add_unsigned(physical_offset)
 }

@@ -1,6 +1,5 @@
 //! Encodes a record, and parses and checks a stored one.
 
-use super::atomic_batch::batch_mark;
 use super::pop::is_pop_retry;
 use super::properties::{
     MAX_PROPERTIES_BYTES, PROPERTY_SEPARATOR, PropertySource, RECORD_CRC_BYTES,
@@ -56,6 +55,16 @@ pub(crate) fn queue_kind(sys_flag: i32) -> QueueKind {
         0 => QueueKind::Simple,
         _ => QueueKind::Batch,
     }
+}
+
+/// The batch mark of the record at a physical offset. It takes the place of the prepared
+/// transaction offset, because RocketMQ and earlier versions set that field anew in each copy of a
+/// message. They would copy a bit of the system flag. With the physical offset in it, the value is
+/// no mark in any other record.
+#[inline(always)]
+pub(crate) fn batch_mark(physical_offset: u64) -> i64 {
+    const LETTERS: i64 = i64::from_be_bytes(*b"CB\0\0\0\0\0\0");
+    LETTERS.wrapping_add_unsigned(physical_offset)
 }
 
 /// The size of the shortest record: V1, IPv4 hosts, no body, topic or properties.

@@ -4,13 +4,14 @@ use std::borrow::Cow;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use super::atomic_batch::batch_mark;
 use super::content::content;
 use super::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_TAGS,
     PROPERTY_UNIQUE_KEY, PropertyIter, without_record_crc,
 };
-use super::record::{CrcCheck, Parsed, RecordLayout, at, host_bytes, parse, queue_kind, sys_flag};
+use super::record::{
+    CrcCheck, Parsed, RecordLayout, at, batch_mark, host_bytes, parse, queue_kind, sys_flag,
+};
 use super::{read_i32, read_i64};
 use crate::files::codec::QueueKind;
 use crate::runtime::error::Result;

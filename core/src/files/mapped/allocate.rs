@@ -397,8 +397,9 @@ impl Allocator {
         wanted: Option<u64>,
         next_is_due: bool,
     ) -> Result<()> {
-        // Reserves as much as the file already uses, within limits. The larger a file is, the more a
-        // fast appender uses while the system is slow to reserve space or to create the next file.
+        // Reserves as much as the file already uses, within limits. The larger a file is, the more
+        // a fast appender uses while the system is slow to reserve space or to create the next
+        // file.
         let used = position.saturating_sub(file.start());
         let times = if next_is_due { RESERVED_BEFORE_A_FILE } else { 1 };
         let usual = self.settings.reserve_ahead_bytes;

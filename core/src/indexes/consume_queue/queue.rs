@@ -344,6 +344,13 @@ impl ConsumeQueue {
         self.files.unit(number)
     }
 
+    /// The physical offset of the newest message that retention has removed. `None` if there is
+    /// none, or if its unit is gone, too.
+    pub(crate) fn last_removed_offset(&self) -> Result<Option<u64>> {
+        let first = self.numbers_of(self.range())?.start;
+        Ok(self.files.unit_before(first)?.map(|unit| unit.physical_offset))
+    }
+
     /// The last unit. `None` also if it is a filler.
     pub(super) fn last_unit(&self) -> Result<Option<Unit>> {
         let last = self.end.load(Ordering::Acquire).checked_sub(1);
