@@ -53,7 +53,9 @@ impl ReadableStore {
     /// physical offset.
     fn has_lost_since(&self, topic: &str, from: PhysicalOffset) -> Result<bool> {
         let Some(reading) = &self.reading else { return Ok(false) };
-        for queue in reading.queues_of(topic)? {
+        for known in reading.queues_of(topic)? {
+            // In another process, this finds where the queue begins now.
+            let queue = reading.queue(topic, known.queue_id())?.unwrap_or(known);
             if queue.last_removed_offset()?.is_some_and(|last| last >= from.get()) {
                 return Ok(true);
             }

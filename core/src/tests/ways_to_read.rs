@@ -32,9 +32,13 @@ impl Processes {
         let options = StoreOptions { shared, ..scene.options.clone() };
         let open = |options: &StoreOptions| {
             let disk = Arc::new(scene.disk.clone());
-            let environment = Environment { disk, ..Environment::of_this_machine() };
-            let open = if shared { open_shared } else { Store::open_in };
-            open(scene.path(), options, &environment).unwrap()
+            // Only in a manual environment does the leader use this disk.
+            let environment =
+                Environment { disk, is_manual: shared, ..Environment::of_this_machine() };
+            match shared {
+                true => Store::open_shared(scene.path(), options, environment).unwrap(),
+                false => Store::open_in(scene.path(), options, &environment).unwrap(),
+            }
         };
         let writer = open(&options);
         // What is visible depends on the options of the writer alone.
@@ -47,14 +51,6 @@ impl Processes {
         let client = self.client.as_ref().map(|client| ("client", &**client));
         [("writer", &*self.writer), ("reader", &*self.reader)].into_iter().chain(client).collect()
     }
-}
-
-fn open_shared(
-    path: &std::path::Path,
-    options: &StoreOptions,
-    environment: &Environment,
-) -> crate::Result<Store> {
-    Store::open_shared(path, options, environment.clone())
 }
 
 /// The ways that find the first message of the topic "t", which has the key "k".
@@ -101,6 +97,9 @@ fn all_ways_agree_before_the_sync_after_it_and_after_retention() {
         let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
         let message = Message::new("t", b"x").keys(&["k"]).wait_store_ok(false);
         let placed = writer.append(&message).unwrap();
+        if mode == FlushMode::Sync {
+            gate.wait_for_call();
+        }
         let waits_for_sync = mode == FlushMode::Sync && !read_uncommitted;
         if !waits_for_sync {
             wait_for_queues(writer);

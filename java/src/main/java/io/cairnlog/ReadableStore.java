@@ -134,8 +134,9 @@ public abstract class ReadableStore extends NativeHandle {
    *     #maxOffset()} for new messages only, or 0 for the oldest message
    * @return the iterator, for one thread, which must close it
    * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the offset is negative or after
-   *     the end of the log, or if it is not 0 and the queues show that retention has already removed
-   *     messages of the topic after it; another status if the name of the topic is not allowed
+   *     the end of the log, or if it is not 0 and the queues show that retention has already
+   *     removed messages of the topic after it; another status if the name of the topic is not
+   *     allowed
    */
   public final MessageTail follow(String topic, long physicalOffset, Filter filter) {
     return openTail(topic, Message.ANY_QUEUE, physicalOffset, filter);

@@ -179,6 +179,21 @@ class RoundTripTest extends StoreTestCase {
   }
 
   @Test
+  void theMarkOfABatchIsNotShown() {
+    List<Message> items = List.of(message("a"), message("b"), message("c"));
+    StoreOptions options = StoreOptions.builder().appendBatchMark(true).build();
+    try (CairnStore store = CairnStore.open(directory, options)) {
+      store.appendBatch(EncodedBatch.of(Message.builder(TOPIC).build(), items));
+      try (MessageBatch read = store.readLog(0, 10, 1 << 20)) {
+        assertEquals(3, read.size());
+        for (MessageView message : read) {
+          assertEquals(0, message.preparedTransactionOffset());
+        }
+      }
+    }
+  }
+
+  @Test
   void batchesBecomeRecordsOrOneRecord() {
     Message shared = Message.builder(TOPIC).queueId(1).property("shared", "yes").build();
     List<Message> items =
