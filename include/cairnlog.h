@@ -69,9 +69,9 @@
 // * Free an object last: no other call may use it during or after the call that frees it. Objects
 //   that you got from a store can be freed after the store.
 // * After fork(), the child can still use a store that was opened with shared=true, but needs
-//   consumers and a transaction checker of its own. With other stores that its parent has open, it
-//   gets CAIRN_STATUS_FORKED, also when it opens one for writing. It can open any other store, and
-//   every store for reading.
+//   consumers and a transaction checker of its own. Other inherited stores give
+//   CAIRN_STATUS_FORKED. The child can open any store that its parent does not have open, and every
+//   store for reading.
 // * A callback gets the user_data that you passed with it. Its other arguments are valid only
 //   until it returns. It must return normally: not by a C++ exception or longjmp.
 // * No function is a cancellation point. After pthread_cancel, a call runs to its end, and the

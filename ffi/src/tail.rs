@@ -167,7 +167,7 @@ pub unsafe extern "C" fn cairn_tail_open_topic(
         let from = physical_offset(from_offset, "from_offset")?;
         let filter = cairn_filter::engine_filter(optional!(filter));
         let _inside = store.fence.enter();
-        let tail = Following::Topic(store.opened.follow(topic, from, filter)?);
+        let tail = store.opened.follow(topic, from, filter)?;
         out_tail.give(cairn_tail::new(store, None, tail));
         Ok(())
     })

@@ -88,7 +88,7 @@ impl Error {
             )),
             None => error.advise(
                 "each log file needs address space of its size: raise the limit of the process \
-                 (ulimit -v), or create the store with a smaller segment_size_bytes",
+                 (ulimit -v), or create a new store with a smaller segment_size_bytes",
             ),
         }
     }

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use super::Store;
 use crate::delivery::delay::{DelayQuery, DelayedMessages};
+use crate::delivery::filter::Filter;
 use crate::delivery::read::Tail;
 use crate::log::commit_log::{MessageView, Scan};
 use crate::readable::{ReadableStore, StoreReader};
 use crate::replication::ReplicationStatus;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
+use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
 /// A store that is open for appending and reading, or for reading only.
@@ -88,6 +90,15 @@ impl Following {
 }
 
 impl StoreHandle {
+    /// Like [`ReadableStore::follow`].
+    ///
+    /// # Errors
+    ///
+    /// Those of [`ReadableStore::follow`].
+    pub fn follow(&self, topic: &str, from: PhysicalOffset, filter: Filter) -> Result<Following> {
+        ReadableStore::follow(self, topic, from, filter).map(Following::Topic)
+    }
+
     /// The store, for a call that only a writer has.
     ///
     /// # Errors

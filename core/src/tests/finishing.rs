@@ -7,7 +7,7 @@ use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, wait_for_queues};
 use crate::{
     Backlog, Consumer, ConsumerOptions, Delivery, EncodedBatch, FlushMode, Message,
-    PROPERTY_FINISHES, PROPERTY_RESULT, StartFrom, Status, Store, encode_batch_item,
+    PROPERTY_FINISHES, PROPERTY_RESULT, RetentionRule, StartFrom, Status, Store, encode_batch_item,
 };
 
 const JOB: Message<'_> = Message::new("t", b"job");
@@ -55,6 +55,21 @@ fn the_reserve_of_the_disk_takes_what_finishes_a_job() {
     let refused = store.append_many(&[result, result, JOB, result], &mut results).unwrap_err();
     assert_eq!((refused.status(), results.len()), (Status::DiskUsageHigh, 2));
     assert!(store.delete_topic("t").unwrap());
+}
+
+#[test]
+fn a_job_can_be_retried_on_a_disk_that_has_filled_while_the_store_was_closed() {
+    let mut scene = Scene::new(FlushMode::Async);
+    (scene.options.retention_enable, scene.options.retention_rule) = (true, RetentionRule::Jobs);
+    scene.options.segment_size_bytes = 16 << 20;
+    let store = scene.open().unwrap();
+    store.append(&JOB).unwrap();
+    store.close().unwrap();
+    scene.disk.fill_to("", 100);
+    let store = scene.open().unwrap();
+    let consumer = store.consumer("g", options()).unwrap();
+    consumer.retry_all_later(&[next(&consumer)]).unwrap();
+    assert_eq!(counts(&store), [0, 1, 0]);
 }
 
 #[test]

@@ -183,3 +183,29 @@ fn a_limit_from_before_a_reboot_does_not_stop_a_tail() {
     let reader = Store::open_reader(scene.path(), &scene.options).unwrap();
     assert_eq!(reader.follow("t", START, Filter::all()).unwrap().count(), 1);
 }
+
+#[test]
+fn a_tail_can_begin_at_an_end_that_is_still_in_a_buffer() {
+    let scene = Scene::with_pool(FlushMode::Async, 2);
+    let store = scene.open().unwrap();
+    let end = store.append(&Message::new("t", b"old")).unwrap().end_offset();
+    let mut tail = store.follow("t", end, Filter::all()).unwrap();
+    store.append(&Message::new("t", b"new")).unwrap();
+    assert!(tail.next().is_none());
+    store.flush().unwrap();
+    assert_eq!(tail.next().unwrap().unwrap().body(), b"new");
+}
+
+#[test]
+fn a_tail_continues_after_the_file_with_its_limit_was_deleted() {
+    let scene = Scene::new(FlushMode::Sync);
+    let Processes { reader, writer, .. } = Processes::open(&scene, false);
+    let mut tail = reader.follow("t", START, Filter::all()).unwrap();
+    writer.append(&Message::new("t", b"first")).unwrap();
+    assert!(tail.next_timeout(PATIENCE).unwrap().is_some());
+    writer.close().unwrap();
+    std::fs::remove_file(scene.path().join("metrics")).unwrap();
+    let next = Processes::open(&scene, false);
+    next.writer.append(&Message::new("t", b"second")).unwrap();
+    assert_eq!(tail.next_timeout(PATIENCE).unwrap().unwrap().body(), b"second");
+}

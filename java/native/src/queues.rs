@@ -161,9 +161,7 @@ pub(crate) fn tail_open<'local>(
     reader.finish()?;
     let store = store.get()?;
     let tail = match queue_id {
-        jint::MIN => {
-            Following::Topic(store.follow(topic, PhysicalOffset::new(from.get()), filter)?)
-        }
+        jint::MIN => store.follow(topic, PhysicalOffset::new(from.get()), filter)?,
         queue_id => Following::Queue(store.tail(topic, queue_id, from, filter)?),
     };
     Ok(Handle::give(Mutex::new(Tail { following: tail, next: None })))

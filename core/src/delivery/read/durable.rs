@@ -83,6 +83,8 @@ impl Follower {
         let (checked, left_over) = &mut *self.left_over.0.lock();
         if *left_over != Some(limit) && checked.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL) {
             *checked = Some(Instant::now());
+            // The file may have been deleted, and the next writer then has another one.
+            self.writer.lock().take();
             let read = checkpoint::read(self.log.disk(), &self.store_path);
             if let Ok(Some(checkpoint)) = read
                 && !checkpoint.notes.is_some_and(is_of_this_boot)

@@ -167,8 +167,12 @@ impl AllocateMappedFileService {
         Ok(Self { shared, thread })
     }
 
-    /// Makes `target` the current file, in which the service reserves space.
+    /// Makes the last file of a log that was just opened the current one, in which the service
+    /// reserves space.
     pub(crate) fn set_current(&self, target: AppendTarget) {
+        if let Err(error) = self.shared.take_kept(&target.file) {
+            tracing::debug!(%error, "no space is reserved from the last opening");
+        }
         self.shared.state.lock().adopt(target, self.shared.queue.published());
         self.shared.signal.wakeup();
     }
@@ -434,11 +438,30 @@ impl Allocator {
         Ok(())
     }
 
+    /// Counts the space as reserved that the closed store has kept. On a full disk, nothing else
+    /// would find out that it is there.
+    fn take_kept(&self, file: &MappedFile) -> Result<()> {
+        let found = self.queue.disk().find(file.path()).or_fail("cannot look for", file.path())?;
+        let allocated = found.map_or(0, |found| found.allocated_bytes);
+        // The file system may count blocks of its own.
+        let allocated_end = file.start() + allocated / LEAST_KEPT_BYTES * LEAST_KEPT_BYTES;
+        let end = allocated_end.min(self.kept_end()).min(file.end());
+        if end <= file.reserved_end() {
+            return Ok(());
+        }
+        self.settings.write_limit.raise(end)?;
+        file.reserve(end)
+    }
+
+    /// The physical offset up to which a closed store keeps its space. This is the beginning of a
+    /// page on every machine.
+    fn kept_end(&self) -> u64 {
+        (self.queue.published() + self.settings.kept_bytes).next_multiple_of(LEAST_KEPT_BYTES)
+    }
+
     /// Frees the space of the current file that the closed store does not keep.
     fn release_reserve(&self, file: &MappedFile) {
-        let kept_end = self.queue.published() + self.settings.kept_bytes;
-        // A multiple of this is a whole number of pages on every machine.
-        if let Err(error) = file.release_from(kept_end.next_multiple_of(LEAST_KEPT_BYTES)) {
+        if let Err(error) = file.release_from(self.kept_end()) {
             tracing::debug!(%error, "reserved space stays");
         }
     }
@@ -588,7 +611,7 @@ impl Allocator {
         if !is_too_large || self.queue.last().is_some() {
             return error;
         }
-        error.advise("free space, or create the store with a smaller segment_size_bytes")
+        error.advise("free space, or create a new store with a smaller segment_size_bytes")
     }
 
     /// Creates the file that starts at `start`, unless it was already created.

@@ -139,7 +139,7 @@ impl MappedFile {
     #[inline]
     pub(crate) fn stored_at(&self, position: u64) -> Option<&[u8]> {
         let (start, size) = (self.index(position), self.size_stored_at(position) as usize);
-        if self.is_pending_at(position) {
+        if size == 0 || self.is_pending_at(position) {
             return None;
         }
         let bytes = published(&self.region, start..start.checked_add(size)?);
@@ -215,7 +215,7 @@ impl MappedFile {
     /// Frees the disk space from the physical offset `start` on, where the file has only zeros.
     /// Nothing may be written to the file afterwards.
     pub(super) fn release_from(&self, start: u64) -> Result<()> {
-        let range = start - self.start..self.size_bytes();
+        let range = start.saturating_sub(self.start)..self.size_bytes();
         if range.is_empty() {
             return Ok(());
         }

@@ -332,10 +332,11 @@ impl Entries<'_> {
             && AbortMarker::exists(&OsDisk, &self.log.store_path).unwrap_or(true)
     }
 
-    /// Skips the batch that begins with this record, if a crash has cut it short.
+    /// Skips the batch that begins with this marked record, if a crash has cut it short.
+    #[cold]
     fn skip_incomplete_batch(&mut self, first: &MessageView) -> bool {
         let start = first.physical_offset().get();
-        if self.log.clean_stop || start < self.complete_to || !first.record().has_batch_mark() {
+        if self.log.clean_stop || start < self.complete_to {
             return false;
         }
         let mut ahead = Walk::new(&self.log.queue, start, CrcCheck::Verify);
@@ -432,7 +433,11 @@ impl Entries<'_> {
         let entry = match self.walk.step() {
             LogItem::Free => self.resume(None),
             LogItem::Damaged(error) => self.resume(Some(error)),
-            LogItem::Record(message) if self.skip_incomplete_batch(&message) => return self.step(),
+            LogItem::Record(message)
+                if message.record().has_batch_mark() && self.skip_incomplete_batch(&message) =>
+            {
+                return self.step();
+            }
             LogItem::Record(message) if self.may_be_torn(&message) => {
                 self.end_if_torn(&message).or(Some(Ok(LogEntry::Message(message))))
             }

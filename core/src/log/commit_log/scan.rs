@@ -151,7 +151,8 @@ pub(crate) fn open_tail(
     from: PhysicalOffset,
     crc: CrcCheck,
 ) -> Result<Scan> {
-    if from.get() > queue.committed().get() {
+    // The end of the log can be in a buffer. The tail then waits there for the commit.
+    if from.get() > queue.published() {
         check_range(queue, from)?;
     }
     let from = from.max(PhysicalOffset::new(queue.min_offset()));
