@@ -126,6 +126,42 @@ with cairnlog.Store.open("store", **options) as store:
     print(store.backlog("g", "mails").dead == sum(number % 10 < 6 for number in range(count)))
 """
 
+FILLED_WHILE_CLOSED = """
+import contextlib, os, time
+import cairnlog
+
+def ballast_bytes():
+    with contextlib.suppress(FileNotFoundError):
+        return os.path.getsize("store/retention.ballast")
+    return 0
+
+def wait_until(is_so):
+    end = time.monotonic() + 120
+    while not is_so() and time.monotonic() < end:
+        time.sleep(0.1)
+    return is_so()
+
+options = dict(preset="jobs", segment_size_bytes="4M", max_message_size_bytes="32K")
+with cairnlog.Store.open("store", clean_resource_interval_ms=100, **options) as store:
+    store.consumer("g", "mails").close()
+    for number in range(3000):
+        store.append("mails", bytes([number % 10]) * 1000)
+    print(wait_until(lambda: ballast_bytes() > 1 << 20))
+with open("other", "wb", buffering=0) as other, contextlib.suppress(OSError):
+    while True:
+        other.write(bytes(4096))
+done = set()
+
+def work(job):
+    if job.message.body[0] == 0 and job.reconsume_times == 0:
+        raise KeyError
+    done.add(job.id)
+
+with cairnlog.Store.open("store") as store:
+    with store.subscribe("g", "mails", work, retry_delays=[1]):
+        print(wait_until(lambda: len(done) == 3000))
+"""
+
 KILLED_ON_A_FULL_DISK = """
 import contextlib, subprocess, sys
 import cairnlog
@@ -198,6 +234,13 @@ def test_a_job_queue_closes_on_a_disk_that_is_completely_full(tmp_path: Path) ->
 @pytest.mark.needs_linux("a mount in a namespace")
 def test_a_backlog_that_mostly_fails_drains_on_a_full_disk(tmp_path: Path) -> None:
     assert on_a_small_disk(tmp_path, MOSTLY_FAILING) == ["True"]
+
+
+@pytest.mark.needs_linux("a mount in a namespace")
+def test_jobs_are_retried_on_a_disk_that_has_filled_while_the_store_was_closed(
+    tmp_path: Path,
+) -> None:
+    assert on_a_small_disk(tmp_path, FILLED_WHILE_CLOSED) == ["True", "True"]
 
 
 @pytest.mark.needs_linux("a mount in a namespace")

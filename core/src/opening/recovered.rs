@@ -26,6 +26,12 @@ use crate::sys::boot_id;
 use crate::sys::disk::{Disk, HeldDisk};
 use crate::types::status::Status;
 
+/// A store reserves at most this many times `reserve_ahead_bytes` in its current log file.
+const MAX_RESERVED_TIMES: u64 = 4;
+/// A job queue may reserve this much in any case, and keeps it when it is closed. On a full disk,
+/// retries need this space until retention can delete a file. It is a log file of the preset.
+const RESERVED_FOR_JOBS: u64 = 16 << 20;
+
 /// The size of the staging buffer, which only synchronous flush uses. It has room for more than is
 /// appended between two syncs.
 const STAGING_BYTES: u64 = 4 << 20;
@@ -84,15 +90,18 @@ impl Recovered {
         if let Some(staging) = buffers.staging {
             log.set_staging(staging);
         }
+        let max = MAX_RESERVED_TIMES * options.reserve_ahead_bytes;
+        let (max_reserved_bytes, kept_bytes) = match options.retention_rule {
+            RetentionRule::Age => (max, LEAST_KEPT_BYTES),
+            RetentionRule::Jobs => (max.max(RESERVED_FOR_JOBS), RESERVED_FOR_JOBS),
+        };
         let settings = AllocateSettings {
             paths: paths.clone(),
             write_limit: Arc::clone(&self.checkpoint) as _,
             starter: Arc::clone(&self.starter),
             reserve_ahead_bytes: options.reserve_ahead_bytes,
-            kept_bytes: match options.retention_rule {
-                RetentionRule::Age => LEAST_KEPT_BYTES,
-                RetentionRule::Jobs => options.reserve_ahead_bytes,
-            },
+            max_reserved_bytes,
+            kept_bytes,
             synced_often: options.flush_mode == FlushMode::Sync,
             warm: options.warm_mapped_file_enable,
             pool: buffers.pool,

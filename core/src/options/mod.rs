@@ -344,8 +344,9 @@ options! {
     /// As a log file fills, the store reserves more, up to four times as much. It prepares up to
     /// this much memory, too.
     ///
-    /// Closing the store frees the space. With the retention rule `jobs`, this much stays reserved,
-    /// so that workers can finish their jobs on a disk that has filled in the meantime.
+    /// Closing the store frees the space. With the retention rule `jobs`, the reserve can grow to
+    /// 16 MiB in any case, and up to that much stays. So workers can finish their jobs on a disk
+    /// that has filled in the meantime.
     reserve_ahead_bytes: u64 = 32 * 1024 * 1024,
         "", value::positive, from 1_048_576 to 1_073_741_824;
     /// Installs a handler for `SIGBUS`, so that a call fails, and the process lives, if another
@@ -481,12 +482,12 @@ options! {
     /// orderly, and those of a group that commits offsets and has had no consumer for the topic.
     /// The last is a message that leaves no room for the properties of a copy.
     ///
-    /// With `jobs`, the file `retention.ballast` holds 256 KiB of the disk back, and with three or
-    /// more log files also the size of one, at most 16 MiB. The store frees this space when the
-    /// disk is full; another program can then take it. Appends that finish jobs leave retention
-    /// room to copy two log files, and fail with `DISK_FULL` until it has freed more. Meanwhile it
-    /// also copies files that are more than half needed. A new group, a reset or a deletion fails
-    /// if its copies of moved jobs do not fit.
+    /// With `jobs`, the file `retention.ballast` holds 256 KiB of the disk back, and also half the
+    /// size of the log. With three or more log files, this is the size of one instead. Both are at
+    /// most 16 MiB. The store frees this space when the disk is full; another program can then take
+    /// it. Appends that finish jobs leave retention room to copy two log files, and fail with
+    /// `DISK_FULL` until it has freed more. Meanwhile it also copies files that are more than half
+    /// needed. A new group, a reset or a deletion fails if its copies of moved jobs do not fit.
     retention_rule: RetentionRule = RetentionRule::Age, "", value::retention_rule;
     /// With the rule `jobs`: how long the store keeps the messages of a topic that has no group.
     keep_unconsumed_hours: u64 = 720, "", value::hours, from 0 to 8_760_000;

@@ -16,6 +16,8 @@ pub(super) const AMPLE_BYTES: u64 = 1 << 30;
 const MAX_COPY_BYTES: u64 = 16 << 20;
 /// A log with fewer files has little to free.
 const LEAST_FILES: u64 = 3;
+/// The ballast of such a log has half its size, and changes in these steps.
+const BALLAST_STEP: u64 = 1 << 20;
 /// At most one of so many parts of a disk is kept for copies. That is half of the usual reserve.
 const PARTS_OF_DISK: u64 = 20;
 
@@ -27,10 +29,14 @@ impl<'w> Reserve<'w> {
         Ballast(self.0.log.queue().disk(), &self.0.disk_limit.store_path)
     }
 
+    fn log_bytes(self) -> u64 {
+        let log = self.0.log.queue();
+        log.published().saturating_sub(log.min_offset())
+    }
+
     /// The number of log files after so many more bytes.
     fn files_with(self, bytes: u64) -> u64 {
-        let log = self.0.log.queue();
-        (log.published().saturating_sub(log.min_offset()) + bytes).div_ceil(log.file_size_bytes())
+        (self.log_bytes() + bytes).div_ceil(self.0.log.queue().file_size_bytes())
     }
 
     fn copy_bytes(self) -> u64 {
@@ -40,9 +46,14 @@ impl<'w> Reserve<'w> {
     /// Lets the ballast grow and shrink with the log.
     pub(super) fn keep_ballast(self) {
         let (ballast, files) = (self.ballast(), self.files_with(0));
-        let is_large = files >= LEAST_FILES || files > 1 && ballast.bytes() > STATE_BYTES;
-        let mut resized = ballast.resize(STATE_BYTES + u64::from(is_large) * self.copy_bytes());
-        if is_large && ballast.bytes() == 0 {
+        let was_large = ballast.bytes() >= STATE_BYTES + self.copy_bytes();
+        let more_bytes = match files >= LEAST_FILES || files > 1 && was_large {
+            true => self.copy_bytes(),
+            // Nothing is copied, but retries take space in the log, the queues and the index.
+            false => (self.log_bytes() / 2 / BALLAST_STEP * BALLAST_STEP).min(self.copy_bytes()),
+        };
+        let mut resized = ballast.resize(STATE_BYTES + more_bytes);
+        if more_bytes > 0 && ballast.bytes() == 0 {
             resized = ballast.resize(STATE_BYTES);
         }
         if let Err(error) = resized {

@@ -7,7 +7,7 @@ use std::path::Path;
 use cairnlog::{Message, RetentionRule, Store};
 
 use crate::alone::ran_in_own_process;
-use crate::common::patient_options;
+use crate::common::{patient_options, wait_until};
 
 const MIB: u64 = 1 << 20;
 
@@ -36,7 +36,7 @@ fn a_closed_store_takes_little_more_space_than_its_messages() {
 
 #[test]
 fn the_reserve_has_a_limit_and_stays_only_for_jobs() {
-    for (retention_rule, kept) in [(RetentionRule::Age, 0), (RetentionRule::Jobs, MIB)] {
+    for (retention_rule, max, kept) in [(RetentionRule::Age, 4, 0), (RetentionRule::Jobs, 16, 16)] {
         let directory = tempfile::tempdir().unwrap();
         let mut options = patient_options();
         (options.segment_size_bytes, options.reserve_ahead_bytes) = (64 * MIB, MIB);
@@ -45,11 +45,12 @@ fn the_reserve_has_a_limit_and_stays_only_for_jobs() {
         let reserved = || allocated(&directory.path().join("commitlog")) - store.max_offset().get();
         for _ in 0..200 {
             store.append(&Message::new("t", &[1; 100_000])).unwrap();
-            // Four times the option in the current file, and once in the next one.
-            assert!(reserved() < 6 * MIB, "{}", reserved());
+            // The next file has its first MiB, too.
+            assert!(reserved() < (max + 2) * MIB, "{}", reserved());
         }
+        wait_until(|| reserved() > max * MIB / 3);
         store.close().unwrap();
-        assert!((kept / 2..kept + MIB / 2).contains(&reserved()), "{}", reserved());
+        assert!((kept * MIB / 4..kept * MIB + MIB / 2).contains(&reserved()), "{}", reserved());
     }
 }
 
@@ -86,7 +87,7 @@ mod without_address_space {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
     use super::*;
-    use crate::common::{LONG, wait_until};
+    use crate::common::LONG;
 
     /// Calls `body` while the process has no room for a large mapping, such as a thread's stack.
     fn limited<T>(body: impl FnOnce() -> T) -> T {
@@ -139,8 +140,8 @@ mod without_address_space {
             assert!(!is_saved());
         });
         wait_until(is_saved);
-        store.append(&Message { topic: "later", ..soon }).unwrap();
         let consumer = store.consumer("g", ConsumerOptions::of_topic("later")).unwrap();
+        store.append(&Message { topic: "later", ..soon }).unwrap();
         assert_eq!(consumer.poll(1, LONG).unwrap().len(), 1);
     }
 }

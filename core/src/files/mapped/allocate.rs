@@ -34,9 +34,7 @@ const UNLOCK_DELAY: Duration = Duration::from_secs(6);
 /// Before it creates the next file, the service reserves this many times the space that the current
 /// file already uses.
 const RESERVED_BEFORE_A_FILE: u64 = 4;
-/// The service reserves at most this many times `reserve_ahead_bytes` ahead of the appends.
-const MAX_RESERVED_TIMES: u64 = 4;
-/// This much stays reserved after the end of a closed log. Readers look there, and on a full tmpfs
+/// At least this much stays reserved after the end of a closed log. Readers look there, and on a full tmpfs
 /// they could not read a page without space.
 pub(crate) const LEAST_KEPT_BYTES: u64 = 64 << 10;
 /// While the number of unsynced bytes is in this range, the service writes no zeros ahead. They
@@ -72,7 +70,9 @@ pub(crate) struct AllocateSettings {
     pub(crate) write_limit: Arc<dyn WriteLimit>,
     pub(crate) starter: Arc<Starter>,
     pub(crate) reserve_ahead_bytes: u64,
-    /// How much stays reserved when the store is closed.
+    /// The most that is reserved ahead in the current file. Not less than `reserve_ahead_bytes`.
+    pub(crate) max_reserved_bytes: u64,
+    /// How much of that stays reserved when the store is closed.
     pub(crate) kept_bytes: u64,
     /// Whether every append may be synced at once. If so, the service populates little memory,
     /// because populated pages are dirty and the next sync writes them.
@@ -406,8 +406,8 @@ impl Allocator {
         // file.
         let used = position.saturating_sub(file.start());
         let times = if next_is_due { RESERVED_BEFORE_A_FILE } else { 1 };
-        let usual = self.settings.reserve_ahead_bytes;
-        let mut step = at_once((used * times).clamp(usual, MAX_RESERVED_TIMES * usual));
+        let AllocateSettings { reserve_ahead_bytes, max_reserved_bytes, .. } = self.settings;
+        let mut step = at_once((used * times).clamp(reserve_ahead_bytes, max_reserved_bytes));
         let wanted_end = wanted.map_or(0, |wanted| wanted.next_multiple_of(PAGE_BYTES));
         let is_short = |step: u64| {
             let least = wanted_end.max(position + step / 2);
