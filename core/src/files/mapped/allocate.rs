@@ -34,8 +34,8 @@ const UNLOCK_DELAY: Duration = Duration::from_secs(6);
 /// Before it creates the next file, the service reserves this many times the space that the current
 /// file already uses.
 const RESERVED_BEFORE_A_FILE: u64 = 4;
-/// At least this much stays reserved after the end of a closed log. Readers look there, and on a full tmpfs
-/// they could not read a page without space.
+/// At least this much stays reserved after the end of a closed log. Readers look there, and on a
+/// full tmpfs they could not read a page without space.
 pub(crate) const LEAST_KEPT_BYTES: u64 = 64 << 10;
 /// While the number of unsynced bytes is in this range, the service writes no zeros ahead. They
 /// save each sync a journal entry of the file system, but here they cost the device more than that.
