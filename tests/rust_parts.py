@@ -30,6 +30,7 @@ HEAVY = (
     f"{_ENGINE}tests::faults::*",
     f"{_ENGINE}tests::index::*",
     f"{_ENGINE}tests::many_queues::*",
+    "cli/tool/limits::wrong_input_is_refused_within_a_few_times_its_size",
 )
 
 # `make quick` runs the engine's unit tests, without the slow ones, the heavy ones and these.

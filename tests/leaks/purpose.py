@@ -24,6 +24,8 @@ ON_PURPOSE: dict[str, tuple[str, str]] = {
 NOT_SANITIZED = (
     # In the child, LeakSanitizer takes new threads for those of the parent, and waits for ever.
     "core/store/fork::a_forked_child_goes_on_with_a_shared_store",
+    "core/store/fork::a_forked_child_is_refused_and_the_parent_goes_on",
+    "core/store/fork::the_child_of_a_busy_parent_can_keep_its_own_store_busy",
     # These start thousands of threads, at which it fails an internal check.
     "core/cairnlog/tests::faults::whatever_call_fails_nothing_acknowledged_is_lost"
     "_and_nothing_hangs",
