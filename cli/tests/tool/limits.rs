@@ -53,7 +53,9 @@ fn append_measured(store: &str, input: &Path, is_piped: bool) -> (Output, usize)
 fn wrong_input_is_refused_within_a_few_times_its_size() {
     let many = |part: &str| part.repeat(WRONG_BYTES / part.len());
     let names: String = (0..WRONG_BYTES / 12).map(|name| format!(r#""{name}":"v","#)).collect();
-    let (numbers, texts, unprintable) = (many("0,"), many(r#""","#), many("\x7f"));
+    let numbers = many("0,");
+    let texts = many(r#""","#);
+    let unprintable = many("\x7f");
     let cases = [
         (format!(r#"{{"body":[{numbers}0]}}"#), "in the field \"body\""),
         (format!(r#"{{"body":"x","delay":[{numbers}0]}}"#), "\"delay\" is too long"),
@@ -96,7 +98,8 @@ fn an_error_quotes_only_a_part_of_a_long_value() {
 #[test]
 fn the_largest_fields_of_a_message_fit_in_json() {
     let (_directory, store) = new_store();
-    let (body, value) = ("b".repeat(1 << 20), "\\u0076".repeat(32_000));
+    let body = "b".repeat(1 << 20);
+    let value = "\\u0076".repeat(32_000);
     let line = format!(r#"{{"body":"{body}","properties":{{"p":"{value}"}}}}"#);
     let append = ["append", &store, "-t=t", "--segment-size=2M", "--format=jsonl"];
     stdout_of(&run_with_input(&append, line.as_bytes()));

@@ -69,7 +69,8 @@ fn assert_no_panic(output: &Output, threads: usize) {
 fn commands_fail_with_a_message() {
     let (limit, (directory, store)) = (FewThreads::new(), new_store());
     let conf = conf_with(&directory, "segment_size_bytes=64K\n");
-    let (input, acks) = (text(&limit.file("input")), text(&limit.file("acks")));
+    let input = text(&limit.file("input"));
+    let acks = text(&limit.file("acks"));
     fs::write(&input, "one\n").unwrap();
     let append = ["append", &store, "-t=t", "--threads=2", "--acks", &acks, &input];
     limit.refuse_each_thread(&[&append[..], &["--conf", &conf]].concat());

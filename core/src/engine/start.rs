@@ -42,7 +42,8 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
         copies: Arc::new(ReplicaAcks::new(options.needed_slaves(options.role))),
     };
     let flush = FlushServices::start(&acknowledged, fence, metrics, options)?;
-    let (mut queues, mut checkpoint_service) = (None, None);
+    let mut queues = None;
+    let mut checkpoint_service = None;
     if let Some(groups) = state.groups {
         let parts = QueueServices::start(&recovered, found, groups, &flush.sync, &mut reporter)?;
         queues = Some(parts);

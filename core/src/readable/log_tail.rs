@@ -38,7 +38,8 @@ impl ReadableStore {
     #[doc(hidden)]
     pub fn tail_log(&self, topic: Option<&str>, from: PhysicalOffset) -> Result<Scan> {
         self.check_has_log("scan")?;
-        let (log, first) = (self.log_now()?, self.min_offset());
+        let log = self.log_now()?;
+        let first = self.min_offset();
         let is_removed = from.get() > 0 && from < first;
         if is_removed && topic.map_or(Ok(true), |topic| self.has_lost_since(topic, from))? {
             let what = "retention has removed messages that the tail would return";

@@ -137,7 +137,8 @@ impl Incoming {
     /// record that ends after `limit` unless it is the first. Leaves out a batch that lacks its
     /// end.
     fn whole_records(&mut self, limit: u64) -> Result<usize> {
-        let (mut whole, mut length) = (0, std::mem::take(&mut self.open_batch_bytes));
+        let mut whole = 0;
+        let mut length = std::mem::take(&mut self.open_batch_bytes);
         while whole < MAX_TOGETHER_BYTES {
             let at = self.start + length as u64;
             let rest = self.rest().get(length..).unwrap_or_default();

@@ -71,7 +71,8 @@ pub(super) fn check_sizes(line: &[u8]) -> Result<(), Oversized<'_>> {
 
 /// The fields of an object, in their order, up to the first one that is malformed.
 pub(super) fn of(line: &[u8]) -> impl Iterator<Item = Field<'_>> {
-    let (mut rest, mut separator) = (line, b"{");
+    let mut rest = line;
+    let mut separator = b"{";
     std::iter::from_fn(move || {
         let (name, after_name) = value_after(separator, rest)?;
         let (value, after_value) = value_after(b":", after_name)?;

@@ -36,8 +36,10 @@ impl Process {
         command.args(["doctor", "--child"]).arg(directory);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn()?;
-        let (output, error_output) = (child.stdout.take(), child.stderr.take());
-        let ((answer_sender, answers), (error_sender, errors)) = (mpsc::channel(), mpsc::channel());
+        let output = child.stdout.take();
+        let error_output = child.stderr.take();
+        let (answer_sender, answers) = mpsc::channel();
+        let (error_sender, errors) = mpsc::channel();
         // If a thread cannot start, dropping this ends the child.
         let process = Self { child, answers, errors, time_limit, is_killed: false };
         send_lines(output, answer_sender)?;

@@ -84,7 +84,8 @@ impl ScheduleMessageService {
     }
 
     fn spawn(self: &Arc<Self>, signal: Arc<Signal>) -> Result<ServiceThread> {
-        let (service, fence) = (Arc::clone(self), Arc::clone(&self.writer.fence));
+        let service = Arc::clone(self);
+        let fence = Arc::clone(&self.writer.fence);
         let body = move |signal: &Signal| service.serve(signal);
         ServiceThread::start("cairn-schedule", signal, body, move |text| {
             fence.close_after_panic("ScheduleMessageService", &text);

@@ -253,7 +253,8 @@ impl Follower {
                 end = end.max(self.log.committed().get());
             }
             let Some(file) = self.log.find(end) else { break };
-            let (before, mut position) = (end, end);
+            let before = end;
+            let mut position = end;
             while let Some((next, is_continued)) = self.behind(&file, position) {
                 position = next;
                 if !is_continued || next <= kept {

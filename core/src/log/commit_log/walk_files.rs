@@ -125,7 +125,8 @@ impl Part {
     /// Counts a record that stays in the log.
     #[inline]
     fn keep(&mut self, message: &MessageView) {
-        let (record, walked) = (message.record(), &mut self.walked);
+        let record = message.record();
+        let walked = &mut self.walked;
         walked.records += 1;
         walked.last_timestamp_ms = record.store_timestamp_ms().max(walked.last_timestamp_ms);
         count_in_queue(&record, &self.topics);
