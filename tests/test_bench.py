@@ -197,12 +197,9 @@ def test_only_the_measuring_thread_is_pinned() -> None:
     assert "no thread with the name measuring" in failed.value.stderr
 
 
-def test_syncs_of_a_floor_are_taken_off() -> None:
-    both = {"mode": "sync", "messages": 100, "floor_messages": 80}
-    assert syncs.per_record([both | syncs.counted(both, 130)] * 2) == 0.5
-    # The baseline of asynchronous appends makes no syncs.
-    both["mode"] = "async"
-    assert syncs.counted(both, 3) == {"counted_syncs": 3, "counted_records": 100}
+def test_syncs_are_counted_for_each_record() -> None:
+    result = {"mode": "sync", "messages": 100}
+    assert syncs.per_record([result | syncs.counted(result, 50)] * 2) == 0.5
     # The messages of the warm-up count, too.
     warm = {"mode": "sync", "messages": 100, "appended": 150}
     assert syncs.per_record([warm | syncs.counted(warm, 150)]) == 1

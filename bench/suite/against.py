@@ -22,6 +22,7 @@ class OtherBuild:
             binaries=checkout / "target" / "release",
             package=checkout / "python",
             peer_words=frozenset(),
+            is_own_build=False,
         )
         # The programs in C and Java are compiled against the sources of this checkout.
         self.parts = [part for part in parts if part is not languages]

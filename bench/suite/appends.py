@@ -6,16 +6,18 @@ from __future__ import annotations
 import dataclasses
 import functools
 import re
+import subprocess
 import sys
 import tempfile
 
 from . import figures, peers, syncs
 from .cases import PROGRAMS, ROOT, Case, Context, Results
+from .languages import compiled
 from .peers import Peer
 from .syncs import Result
 
 ASYNC_FLOOR = "copy the record and compute its CRC, into a mapped, touched file"
-SYNC_FLOOR = "pwrite and fdatasync, one by one"
+SYNC_FLOOR = "a bare group commit over zeros"
 # The longest time for which another store appends in a round, in seconds.
 PEER_SECONDS = 1.0
 
@@ -49,6 +51,9 @@ ASYNC = [Work("async", 1024, 1), Work("async", 100, 1)]
 WORKS = [*WAITERS, *INFLIGHT, *ASYNC, Work("async", 1024, 2)]
 # What is measured with syncs of another length.
 GROUPED = [Work("sync", 1024, 64), *INFLIGHT]
+# What is also measured in other languages, and their programs.
+IN_BINDINGS = Work("sync", 1024, 64)
+BINDINGS = {f"{IN_BINDINGS} in C": "durable.c", f"{IN_BINDINGS} in Java": "Durable.java"}
 
 # The other stores, and the work that each can do.
 PEERS = {
@@ -73,20 +78,37 @@ def peers_for(context: Context, work: Work) -> list[Peer]:
     return [peer for peer in peers.present(context, PEERS) if work in PEERS[peer]]
 
 
-def run(context: Context, work: Work, words: list[str], thread: str, seconds: float) -> Result:
-    """Runs a program for one round. Returns the object that it prints, with counted syncs. If only
-    one thread appends, it is pinned. `thread` is its name."""
+def command(context: Context, work: Work, words: list[str], thread: str) -> syncs.Command:
+    """The command that runs a program for some seconds. If only one thread appends, it is pinned.
+    `thread` is its name."""
     if work.threads == 1 and context.processor is not None:
         pin = [sys.executable, str(PROGRAMS / "pinning.py"), str(context.processor), thread]
         words = [*pin, *words]
     words = [*words, *work.arguments(), "--seconds"]
-    return syncs.measured(context.counter, lambda seconds: [*words, str(seconds)], seconds)
+    return lambda seconds: [*words, str(seconds)]
 
 
 def measure(work: Work, context: Context) -> Result:
     """Measures one round of cairnlog. A single appender is the main thread."""
-    words = [str(context.binaries / "cairnlog"), "bench", str(context.directory), "--floor"]
-    return run(context, work, words, "cairnlog", context.seconds)
+    words = [str(context.binaries / "cairnlog"), "bench", str(context.directory)]
+    with_floor = command(context, work, [*words, "--floor"], "cairnlog")
+    if work.mode == "async":
+        return syncs.measured(context.counter, with_floor, context.seconds)
+    result = syncs.printed(with_floor(context.seconds))
+    if context.counter is None:
+        return result
+    # The baseline syncs, too, so the syncs are counted in a run without it.
+    alone = command(context, work, words, "cairnlog")
+    return result | syncs.counted(*context.counter.run(alone(syncs.BRIEF_SECONDS)))
+
+
+def measure_binding(source: str, context: Context) -> Result:
+    """Measures one round of `IN_BINDINGS` with a program of `bench/languages`."""
+    with tempfile.TemporaryDirectory(dir=context.directory) as directory:
+        words = [directory, str(IN_BINDINGS.threads), str(context.seconds)]
+        program = [*compiled(context.binaries, source), *words]
+        done = subprocess.run(program, capture_output=True, text=True, check=True)
+    return {"messages_per_second": float(done.stdout)}
 
 
 def measure_peer(peer: Peer, work: Work, context: Context) -> Result:
@@ -99,7 +121,8 @@ def measure_peer(peer: Peer, work: Work, context: Context) -> Result:
     # If a program is killed, it leaves its files behind.
     with tempfile.TemporaryDirectory(prefix="peer-", dir=context.directory) as directory:
         words += [directory, "--peer", peer.word]
-        return run(context, work, words, "measuring", min(PEER_SECONDS, context.seconds))
+        program = command(context, work, words, "measuring")
+        return syncs.measured(context.counter, program, min(PEER_SECONDS, context.seconds))
 
 
 def cases(context: Context) -> list[Case]:
@@ -114,6 +137,11 @@ def cases(context: Context) -> list[Case]:
         memory = work.mode == "async" or work.inflight > 1
         for case in (own, *peers.only_the_fastest(others)):
             made.append(dataclasses.replace(case, memory=memory))
+        if work == IN_BINDINGS and context.is_own_build:
+            made += [
+                Case(name, functools.partial(measure_binding, source), str(work))
+                for name, source in BINDINGS.items()
+            ]
     return made
 
 
@@ -138,6 +166,14 @@ def row(context: Context, work: Work, results: Results) -> figures.Row:
     return made | details(rounds)
 
 
+def binding_row(name: str, results: Results) -> figures.Row:
+    """The row for another language. It has the baseline of Rust in the same rounds."""
+    rates = [result["messages_per_second"] for result in results[name]]
+    floors = [result["floor_messages_per_second"] for result in results[str(IN_BINDINGS)]]
+    return figures.row(name, "records/s", rates, SYNC_FLOOR, floors)
+
+
 def rows(context: Context, results: Results) -> list[figures.Row]:
-    """One row for each work."""
-    return [row(context, work, results) for work in works(context)]
+    """One row for each work, and for each other language."""
+    made = [row(context, work, results) for work in works(context)]
+    return made + [binding_row(name, results) for name in BINDINGS if name in results]

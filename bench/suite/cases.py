@@ -50,6 +50,8 @@ class Context:
     work: str = ""
     # Whether each sync is made longer, as on another disk.
     has_slow_syncs: bool = False
+    # False for the build of another checkout. The programs in C and Java use only this one.
+    is_own_build: bool = True
 
 
 @dataclasses.dataclass(frozen=True)

@@ -148,11 +148,9 @@ def measured(way: Counter | None, command: Command, seconds: float) -> Result:
 
 
 def counted(result: Result, syncs: int) -> Result:
-    """The syncs and records of the store in one run. With synchronous flush, the baseline makes one
-    sync for each of its records. These syncs are subtracted."""
-    floors = (result.get("floor_messages") or 0) if result["mode"] == "sync" else 0
+    """The syncs and records of the store in one run."""
     records = result.get("appended", result["messages"])
-    return {"counted_syncs": syncs - floors, "counted_records": records}
+    return {"counted_syncs": syncs, "counted_records": records}
 
 
 def per_record(rounds: list[Result]) -> float | None:

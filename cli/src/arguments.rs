@@ -543,8 +543,8 @@ pub(crate) struct Bench {
     pub(crate) seconds: f64,
     /// Measure a baseline of the machine, too, in turns with the appends
     ///
-    /// The baseline does the least work with the same result: for a durable append one write and
-    /// one sync, for others one copy and one CRC of the body.
+    /// The baseline does the least work with the same result. Durable appends that wait at the same
+    /// time share one write and one sync. Other appends take one copy and one CRC of the body.
     #[arg(long)]
     pub(crate) floor: bool,
     /// Print the result as a JSON object

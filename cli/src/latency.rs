@@ -27,10 +27,11 @@ impl Latencies {
         self.histogram.saturating_record(nanoseconds);
     }
 
-    /// Adds all of another collection.
-    pub(crate) fn add(&mut self, other: &Self) {
+    /// Moves all latencies of another collection to this one.
+    pub(crate) fn append(&mut self, other: &mut Self) {
         // This fails only if the bounds differ, but all histograms have the same.
         let _ = self.histogram.add(&other.histogram);
+        other.histogram.reset();
     }
 
     /// The number of latencies.

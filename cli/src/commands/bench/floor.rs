@@ -2,7 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::hint::black_box;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Instant;
@@ -10,17 +10,15 @@ use std::time::Instant;
 use memmap2::MmapMut;
 
 use super::load::body;
+use super::synced_floor::SyncedFloor;
 use super::{Rate, Turn};
 use crate::arguments::{Bench, Flush};
 use crate::failure::Failure;
-use crate::sys::files::{FileExt, reserve};
+use crate::sys::files::reserve;
 use crate::threads;
 
 /// The size of the mapped file for all threads together. It is larger than the processor's caches.
 const MAPPED_BYTES: usize = 256 << 20;
-/// The size of the file that is written and synced. After its end, writes start again at its
-/// beginning.
-const SYNCED_BYTES: u64 = 64 << 20;
 /// The number of copies between two readings of the clock.
 const COPIES_PER_LOOK: u64 = 64;
 
@@ -28,8 +26,8 @@ const COPIES_PER_LOOK: u64 = 64;
 pub(crate) enum Floor {
     /// Copies records and their CRC into a mapped file whose pages were all touched.
     Mapped(MappedFloor),
-    /// Writes records one by one over zeros, each followed by a sync.
-    Synced(SyncedFloor),
+    /// Writes and syncs groups of records, in the file with this path.
+    Synced(SyncedFloor, PathBuf),
 }
 
 impl Floor {
@@ -37,7 +35,9 @@ impl Floor {
         let record = body(record_bytes);
         let made = match command.mode {
             Flush::Async => MappedFloor::new(path, record, command).map(Self::Mapped),
-            Flush::Sync => SyncedFloor::new(path, record).map(Self::Synced),
+            Flush::Sync => new_file(path)
+                .and_then(|file| SyncedFloor::new(file, record, command.threads, command.inflight))
+                .map(|floor| Self::Synced(floor, path.to_path_buf())),
         };
         made.map_err(|error| cannot(path, &error))
     }
@@ -46,7 +46,7 @@ impl Floor {
     pub(crate) fn turn(&mut self, turn: Turn) -> Result<Rate, Failure> {
         match self {
             Self::Mapped(floor) => floor.turn(turn),
-            Self::Synced(floor) => floor.turn(turn).map_err(|error| cannot(&floor.path, &error)),
+            Self::Synced(floor, path) => floor.turn(turn).map_err(|error| cannot(path, &error)),
         }
     }
 }
@@ -140,44 +140,6 @@ fn map(file: &File) -> io::Result<MmapMut> {
     unsafe { MmapMut::map_mut(file) }
 }
 
-/// See [`Floor::Synced`].
-pub(crate) struct SyncedFloor {
-    path: PathBuf,
-    file: File,
-    record: Vec<u8>,
-    next: u64,
-}
-
-impl SyncedFloor {
-    fn new(path: &Path, record: Vec<u8>) -> io::Result<Self> {
-        let file = new_file(path)?;
-        let bytes = SYNCED_BYTES.max(record.len() as u64);
-        reserve(&file, bytes)?;
-        // The sync of a block that was never written must also change the file's list of blocks.
-        io::copy(&mut io::repeat(0).take(bytes), &mut &file)?;
-        file.sync_all()?;
-        Ok(Self { path: path.to_path_buf(), file, record, next: 0 })
-    }
-
-    fn turn(&mut self, turn: Turn) -> io::Result<Rate> {
-        let started = Instant::now();
-        let mut messages = 0;
-        while messages < turn.messages {
-            if self.next + self.record.len() as u64 > SYNCED_BYTES {
-                self.next = 0;
-            }
-            self.file.write_all_at(&self.record, self.next)?;
-            self.file.sync_data()?;
-            self.next += self.record.len() as u64;
-            messages += 1;
-            if Instant::now() >= turn.until {
-                break;
-            }
-        }
-        Ok(Rate { messages, elapsed: started.elapsed() })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -195,19 +157,5 @@ mod tests {
         assert_eq!(memory[..4], crc32fast::hash(&record[..90]).to_be_bytes());
         assert_eq!(memory[104..200], record[4..]);
         assert_eq!(memory[200..], [0; 50]);
-    }
-
-    #[test]
-    fn a_turn_writes_each_record() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("floor");
-        let record = body(700);
-        let mut floor = SyncedFloor::new(&path, record.clone()).unwrap();
-        let rate = floor.turn(Turn { messages: 3, ..turn() }).unwrap();
-        assert_eq!(rate.messages, 3);
-        let bytes = std::fs::read(&path).unwrap();
-        assert_eq!(bytes[..700], record);
-        assert_eq!(bytes[1400..2100], record);
-        assert_eq!(bytes[2100], 0);
     }
 }

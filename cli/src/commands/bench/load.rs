@@ -9,7 +9,7 @@ use cairnlog::{Completion, CompletionSink, Error, Message, QueueAppender, Store}
 
 use super::{Rate, Turn};
 use crate::arguments::Bench;
-use crate::failure::Failure;
+use crate::failure::{Failure, Outcome};
 use crate::latency::Latencies;
 use crate::threads;
 
@@ -22,15 +22,20 @@ struct Lane {
     body: Vec<u8>,
     /// Tracks the appends in flight. `None` if each append is acknowledged before the next one.
     pipeline: Option<Arc<Pipeline>>,
+    /// The latencies of the present turn. It is made once, because its memory takes as long to
+    /// get as many appends do.
+    latencies: Latencies,
 }
 
 /// Appending threads with their queues.
 pub(crate) struct Load {
     lanes: Vec<Lane>,
+    record_bytes: usize,
 }
 
 impl Load {
-    /// Creates one queue for each thread.
+    /// Creates one queue for each thread. Each gets a message, so that the store creates its file
+    /// before the measurement.
     pub(crate) fn new(store: &Store, command: &Bench) -> Result<Self, Failure> {
         let mut lanes = Vec::new();
         for thread in 0..command.threads {
@@ -39,28 +44,33 @@ impl Load {
                 1 => None,
                 inflight => Some(Arc::new(Pipeline::new(inflight as usize)?)),
             };
-            lanes.push(Lane { queue, body: body(command.size), pipeline });
+            lanes.push(Lane {
+                queue,
+                body: body(command.size),
+                pipeline,
+                latencies: Latencies::new()?,
+            });
         }
-        Ok(Self { lanes })
+        let first: Vec<_> = lanes.iter().map(|lane| message(&lane.queue, &lane.body)).collect();
+        let mut placed = Vec::new();
+        store.append_many(&first, &mut placed)?;
+        let record_bytes = placed.first().map_or(0, |placed| placed.size_bytes as usize);
+        Ok(Self { lanes, record_bytes })
     }
 
-    /// The size of a record in the log, in bytes. Appends a message to find it out.
-    pub(crate) fn record_bytes(&self) -> Result<usize, Failure> {
-        let Some(lane) = self.lanes.first() else {
-            return Ok(0);
-        };
-        let placed = lane.queue.append(&lane.message())?;
-        Ok(placed.size_bytes as usize)
+    /// The size of a record in the log, in bytes.
+    pub(crate) fn record_bytes(&self) -> usize {
+        self.record_bytes
     }
 
     /// Appends with every thread until the turn is over. Then waits for all acknowledgements.
     pub(crate) fn turn(&mut self, turn: Turn, latencies: &mut Latencies) -> Result<Rate, Failure> {
         let started = Instant::now();
-        let results: Vec<Result<Latencies, Failure>> = match self.lanes.as_slice() {
+        let results: Vec<Outcome> = match self.lanes.as_mut_slice() {
             [lane] => vec![lane.turn(turn)],
             lanes => thread::scope(|scope| {
                 let start = |lane| threads::start_in(scope, move || Lane::turn(lane, turn));
-                let threads: Vec<_> = lanes.iter().map(start).collect();
+                let threads: Vec<_> = lanes.iter_mut().map(start).collect();
                 threads
                     .into_iter()
                     .map(|thread| {
@@ -73,10 +83,10 @@ impl Load {
         };
         let elapsed = started.elapsed();
         let mut messages = 0;
-        for result in results {
-            let result = result?;
-            messages += result.count();
-            latencies.add(&result);
+        for (lane, result) in self.lanes.iter_mut().zip(results) {
+            result?;
+            messages += lane.latencies.count();
+            latencies.append(&mut lane.latencies);
         }
         Ok(Rate { messages, elapsed })
     }
@@ -95,39 +105,38 @@ pub(crate) fn body(size: usize) -> Vec<u8> {
         .collect()
 }
 
-impl Lane {
-    fn message(&self) -> Message<'_> {
-        Message::new(TOPIC, &self.body).queue_id(self.queue.queue_id())
-    }
+fn message<'b>(queue: &QueueAppender, body: &'b [u8]) -> Message<'b> {
+    Message::new(TOPIC, body).queue_id(queue.queue_id())
+}
 
-    fn turn(&self, turn: Turn) -> Result<Latencies, Failure> {
-        match &self.pipeline {
+impl Lane {
+    fn turn(&mut self, turn: Turn) -> Outcome {
+        match self.pipeline.clone() {
             None => self.one_by_one(turn),
-            Some(pipeline) => self.pipelined(turn, pipeline),
+            Some(pipeline) => self.pipelined(turn, &pipeline),
         }
     }
 
     /// Appends one message after the other. Reads the clock once per append, because the end of one
     /// append is the start of the next.
-    fn one_by_one(&self, turn: Turn) -> Result<Latencies, Failure> {
-        let mut latencies = Latencies::new()?;
-        let message = self.message();
+    fn one_by_one(&mut self, turn: Turn) -> Outcome {
+        let message = message(&self.queue, &self.body);
         let mut before = Instant::now();
         for _ in 0..turn.messages {
             self.queue.append(&message)?;
             let now = Instant::now();
-            latencies.record(now - before);
+            self.latencies.record(now - before);
             before = now;
             if now >= turn.until {
                 break;
             }
         }
-        Ok(latencies)
+        Ok(())
     }
 
-    fn pipelined(&self, turn: Turn, pipeline: &Arc<Pipeline>) -> Result<Latencies, Failure> {
+    fn pipelined(&mut self, turn: Turn, pipeline: &Arc<Pipeline>) -> Outcome {
         let sink: Arc<dyn CompletionSink> = Arc::<Pipeline>::clone(pipeline);
-        let message = self.message();
+        let message = message(&self.queue, &self.body);
         let mut free: Vec<u64> = Vec::new();
         for _ in 0..turn.messages {
             let token = match free.pop() {
@@ -148,11 +157,11 @@ impl Lane {
             pipeline.begin(token, now);
             if let Err(error) = self.queue.append_to_sink(&message, &sink, token) {
                 free.push(token);
-                pipeline.drain(free)?;
+                pipeline.drain(free, &mut self.latencies)?;
                 return Err(error.into());
             }
         }
-        pipeline.drain(free)
+        pipeline.drain(free, &mut self.latencies)
     }
 }
 
@@ -208,8 +217,9 @@ impl Pipeline {
         Ok(())
     }
 
-    /// Returns the unused tokens, waits for all appends in flight, and takes the latencies.
-    fn drain(&self, mut unused: Vec<u64>) -> Result<Latencies, Failure> {
+    /// Returns the unused tokens, waits for all appends in flight, and exchanges their latencies
+    /// for the empty `latencies`.
+    fn drain(&self, mut unused: Vec<u64>, latencies: &mut Latencies) -> Outcome {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.free.append(&mut unused);
         while state.free.len() < self.size {
@@ -218,7 +228,8 @@ impl Pipeline {
         if let Some(failure) = state.failure.take() {
             return Err(failure.into());
         }
-        Ok(std::mem::replace(&mut state.latencies, Latencies::new()?))
+        std::mem::swap(&mut state.latencies, latencies);
+        Ok(())
     }
 }
 
@@ -258,7 +269,7 @@ mod tests {
             token,
             result: Err(Error::new(cairnlog::Status::Io, "no")),
         }]);
-        assert!(pipeline.drain(free).is_err());
+        assert!(pipeline.drain(free, &mut Latencies::new().unwrap()).is_err());
         let mut free = Vec::new();
         pipeline.take_free(&mut free).unwrap();
         assert_eq!(free.len(), 2);

@@ -8,6 +8,7 @@
 
 mod floor;
 mod load;
+mod synced_floor;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -205,8 +206,7 @@ fn turns(
         interrupt::check()?;
         let (_, load) = stores.store()?;
         if command.floor && floor.is_none() {
-            let record_bytes = load.record_bytes()?;
-            floor = Some(Floor::new(command, record_bytes, &directory.join("floor"))?);
+            floor = Some(Floor::new(command, load.record_bytes(), &directory.join("floor"))?);
         }
         let each = u64::from(command.threads) * (command.size as u64 + 128);
         let turn = Turn {
@@ -234,7 +234,7 @@ struct Report {
     p9999_ns: u64,
     max_ns: u64,
     syncs: u64,
-    /// In sync mode, each of these messages has its own sync.
+    /// With one thread in sync mode, each of these messages has its own sync.
     floor_messages: Option<u64>,
     floor_messages_per_second: Option<f64>,
     ratio_to_floor: Option<f64>,

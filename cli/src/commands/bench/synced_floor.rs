@@ -1,0 +1,213 @@
+//! The baseline of durable appends: the least that a group commit must do.
+//!
+//! Each thread copies its records into a buffer, and sleeps until they are synced. Another thread
+//! writes the buffer over zeros, syncs it, and wakes all threads with one call. A single thread
+//! writes and syncs its records itself.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread;
+use std::time::Instant;
+
+use super::{Rate, Turn};
+use crate::sys::files::{FileExt, reserve};
+
+/// The size of the file. After its end, writes start again at its beginning.
+const FILE_BYTES: u64 = 64 << 20;
+
+/// Measures writes and syncs without a store.
+pub(super) struct SyncedFloor {
+    log: Log,
+    record: Vec<u8>,
+    threads: u32,
+    /// The number of records that a thread copies before it waits.
+    inflight: u32,
+}
+
+/// A file of zeros that is written in order.
+struct Log {
+    file: File,
+    next: u64,
+}
+
+/// The records of the next sync.
+#[derive(Default)]
+struct Group {
+    bytes: Vec<u8>,
+    /// Is set after the sync, to whether it succeeded.
+    synced: Arc<OnceLock<bool>>,
+    /// The number of threads that have not finished their turn.
+    running_threads: u32,
+}
+
+/// What the threads of a turn share.
+#[derive(Default)]
+struct Shared {
+    group: Mutex<Group>,
+    changed: Condvar,
+}
+
+impl SyncedFloor {
+    /// Fills the empty `file` with zeros.
+    pub(super) fn new(
+        file: File,
+        record: Vec<u8>,
+        threads: u32,
+        inflight: u32,
+    ) -> io::Result<Self> {
+        let bytes = FILE_BYTES.max(record.len() as u64);
+        reserve(&file, bytes)?;
+        // The sync of a block that was never written must also change the file's list of blocks.
+        io::copy(&mut io::repeat(0).take(bytes), &mut &file)?;
+        file.sync_all()?;
+        Ok(Self { log: Log { file, next: 0 }, record, threads, inflight })
+    }
+
+    pub(super) fn turn(&mut self, turn: Turn) -> io::Result<Rate> {
+        let started = Instant::now();
+        let at_once = u64::from(self.inflight).min(turn.messages);
+        let records = self.record.repeat(usize::try_from(at_once).unwrap_or(1));
+        let turn = Turn { messages: turn.messages / at_once, ..turn };
+        let writes = if self.threads == 1 {
+            self.write_alone(&records, turn)?
+        } else {
+            self.write_in_groups(&records, turn)?
+        };
+        Ok(Rate { messages: writes * at_once, elapsed: started.elapsed() })
+    }
+
+    /// Returns how often the records were written.
+    fn write_alone(&mut self, records: &[u8], turn: Turn) -> io::Result<u64> {
+        let mut writes = 0;
+        while writes < turn.messages {
+            self.log.write_and_sync(records)?;
+            writes += 1;
+            if Instant::now() >= turn.until {
+                break;
+            }
+        }
+        Ok(writes)
+    }
+
+    /// Returns how often the records were written, by all threads together.
+    fn write_in_groups(&mut self, records: &[u8], turn: Turn) -> io::Result<u64> {
+        let shared = Shared::default();
+        thread::scope(|scope| {
+            let start = |_| {
+                // The lock keeps the thread from ending before it is counted.
+                let mut group = shared.lock();
+                let append = || shared.append(records, turn);
+                let thread = thread::Builder::new().spawn_scoped(scope, append);
+                thread.inspect(|_| group.running_threads += 1).map_err(no_thread)
+            };
+            let threads: Vec<_> = (0..self.threads).map(start).collect();
+            shared.sync_groups(&mut self.log)?;
+            threads.into_iter().map(|thread| Ok(thread?.join().unwrap_or_default())).sum()
+        })
+    }
+}
+
+fn no_thread(error: io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("cannot start a thread: {error}"))
+}
+
+impl Log {
+    fn write_and_sync(&mut self, bytes: &[u8]) -> io::Result<()> {
+        if self.next + bytes.len() as u64 > FILE_BYTES {
+            self.next = 0;
+        }
+        self.file.write_all_at(bytes, self.next)?;
+        self.next += bytes.len() as u64;
+        self.file.sync_data()
+    }
+}
+
+impl Shared {
+    fn lock(&self) -> MutexGuard<'_, Group> {
+        self.group.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Appends the records until the turn is over or a sync fails. Returns how often.
+    fn append(&self, records: &[u8], turn: Turn) -> u64 {
+        let mut writes = 0;
+        while writes < turn.messages && *self.join_group(records).wait() {
+            writes += 1;
+            if Instant::now() >= turn.until {
+                break;
+            }
+        }
+        self.lock().running_threads -= 1;
+        self.changed.notify_one();
+        writes
+    }
+
+    fn join_group(&self, records: &[u8]) -> Arc<OnceLock<bool>> {
+        let mut group = self.lock();
+        let is_first = group.bytes.is_empty();
+        group.bytes.extend_from_slice(records);
+        let synced = Arc::clone(&group.synced);
+        drop(group);
+        if is_first {
+            self.changed.notify_one();
+        }
+        synced
+    }
+
+    /// Syncs one group after the other, until all threads have finished.
+    fn sync_groups(&self, log: &mut Log) -> io::Result<()> {
+        let is_idle = |group: &mut Group| group.bytes.is_empty() && group.running_threads > 0;
+        let mut bytes = Vec::new();
+        let mut outcome = Ok(());
+        loop {
+            let waited = self.changed.wait_while(self.lock(), is_idle);
+            let mut group = waited.unwrap_or_else(PoisonError::into_inner);
+            if group.bytes.is_empty() {
+                return outcome;
+            }
+            std::mem::swap(&mut bytes, &mut group.bytes);
+            let synced = std::mem::take(&mut group.synced);
+            drop(group);
+            outcome = outcome.and_then(|()| log.write_and_sync(&bytes));
+            synced.get_or_init(|| outcome.is_ok());
+            bytes.clear();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::super::load::body;
+    use super::*;
+
+    fn turn(messages: u64) -> Turn {
+        Turn { until: Instant::now() + Duration::from_secs(3600), messages }
+    }
+
+    #[test]
+    fn a_turn_writes_each_record_of_each_thread() {
+        for (threads, inflight) in [(1, 1), (1, 3), (5, 1), (5, 2)] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            let record = body(700);
+            let mut floor =
+                SyncedFloor::new(file.reopen().unwrap(), record.clone(), threads, inflight)
+                    .unwrap();
+            let messages = floor.turn(turn(6)).unwrap().messages;
+            assert_eq!(messages, 6 * u64::from(threads));
+            let expected = record.repeat(6 * threads as usize);
+            let bytes = std::fs::read(file.path()).unwrap();
+            assert!(bytes.starts_with(&expected), "{threads} threads, {inflight} in flight");
+            assert_eq!(bytes[expected.len()], 0);
+        }
+    }
+
+    #[test]
+    fn a_failed_write_ends_the_turn_of_all_threads() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let log = Log { file: File::open(file.path()).unwrap(), next: 0 };
+        let mut floor = SyncedFloor { log, record: body(700), threads: 5, inflight: 1 };
+        assert!(floor.turn(turn(u64::MAX)).is_err());
+    }
+}
