@@ -27,12 +27,14 @@ fn request(scratch: &[u8], length: jint) -> Result<&[u8]> {
         .ok_or_else(|| Error::new(Status::Internal, "a request exceeds its scratch memory"))
 }
 
+fn no_room() -> Error {
+    Error::new(Status::Internal, "results exceed the scratch memory")
+}
+
 /// Writes the results over the request, which is not needed any more.
 fn respond(scratch: &mut [u8], results: &[AppendResult]) -> Result<()> {
     let room = results.len() * APPEND_RESULT_BYTES;
-    let response = scratch
-        .get_mut(..room)
-        .ok_or_else(|| Error::new(Status::Internal, "results exceed the scratch memory"))?;
+    let response = scratch.get_mut(..room).ok_or_else(no_room)?;
     let (places, _) = response.as_chunks_mut::<APPEND_RESULT_BYTES>();
     for (place, result) in places.iter_mut().zip(results) {
         put_append_result(place, result);
@@ -339,7 +341,7 @@ pub(crate) fn queue_append<'local>(
     });
 }
 
-/// The request is the body.
+/// The request is the body. The response is only the physical offset.
 pub(crate) fn queue_append_body<'local>(
     env: EnvUnowned<'local>,
     _class: JClass<'local>,
@@ -351,7 +353,9 @@ pub(crate) fn queue_append_body<'local>(
     boundary::without_env(env, || {
         let scratch = scratch.bytes(capacity)?;
         let result = queue.get()?.append(&Message::new("", request(scratch, length)?))?;
-        Ok(respond(scratch, slice::from_ref(&result))?)
+        *scratch.first_chunk_mut().ok_or_else(no_room)? =
+            result.physical_offset.to_i64().to_le_bytes();
+        Ok(())
     });
 }
 
