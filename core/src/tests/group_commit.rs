@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, bodies};
-use crate::{FlushMode, Message, Status};
+use crate::{AppendResult, FlushMode, Message, Result, Status, Store};
 
 /// F8. RocketMQ's `GroupCommitService` checks its requests one by one. For each it tries up to 1000
 /// times to flush one file, and then sleeps. Requests that cross into a new file always wait for
@@ -112,5 +112,76 @@ fn what_waits_for_nothing_is_completed_while_a_sync_hangs() {
     assert!(store.durable_offset() < placed.end_offset());
     gate.open();
     waiting.wait().unwrap();
+    store.close().unwrap();
+}
+
+/// More threads than a sync wakes itself.
+const MANY_THREADS: usize = 40;
+
+/// Lets each of many threads append once, while `meanwhile` runs after all have written.
+fn append_on_many_threads(store: &Store, meanwhile: impl FnOnce()) -> Vec<Result<AppendResult>> {
+    let before = store.stats().messages;
+    std::thread::scope(|scope| {
+        let append = || store.append(&Message::new("t", b"many"));
+        let threads: Vec<_> = (0..MANY_THREADS).map(|_| scope.spawn(append)).collect();
+        while store.stats().messages < before + MANY_THREADS as u64 {
+            std::thread::yield_now();
+        }
+        meanwhile();
+        threads.into_iter().map(|thread| thread.join().unwrap()).collect()
+    })
+}
+
+/// The threads share one timer.
+#[test]
+fn each_of_many_threads_gives_up_on_a_sync_that_hangs() {
+    let mut scene = Scene::new(FlushMode::Sync);
+    scene.options.sync_flush_timeout_ms = 50;
+    let store = scene.open().unwrap();
+    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
+    let (_, _first) = store.begin_append(&Message::new("t", b"first")).unwrap();
+    gate.wait_for_call();
+    for outcome in append_on_many_threads(&store, || {}) {
+        assert_eq!(outcome.unwrap_err().status(), Status::FlushTimeout);
+    }
+    gate.open();
+    store.close().unwrap();
+    assert_eq!(bodies(&scene.open().unwrap()).len(), 1 + MANY_THREADS);
+}
+
+#[test]
+fn each_of_many_threads_gets_the_error_of_its_sync() {
+    let scene = Scene::new(FlushMode::Sync);
+    let store = scene.open().unwrap();
+    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
+    let (_, _first) = store.begin_append(&Message::new("t", b"first")).unwrap();
+    gate.wait_for_call();
+    let fail_next_write = || {
+        scene.disk.fail(Call::WriteAt, "commitlog", Hits::From(1), libc::ENOSPC);
+        gate.open();
+    };
+    for outcome in append_on_many_threads(&store, fail_next_write) {
+        assert_eq!(outcome.unwrap_err().status(), Status::DiskFull);
+    }
+}
+
+/// Each change of their number makes a sync wait for callers that do not come, or miss some.
+#[test]
+fn appends_are_durable_while_the_number_of_threads_changes() {
+    let scene = Scene::new(FlushMode::Sync);
+    let store = scene.open().unwrap();
+    let append = |count| {
+        for _ in 0..count {
+            let placed = store.append(&Message::new("t", b"changing")).unwrap();
+            assert!(placed.end_offset() <= store.durable_offset());
+        }
+    };
+    for threads in [4, 1, MANY_THREADS, 2] {
+        std::thread::scope(|scope| {
+            for number in 0..threads {
+                scope.spawn(move || append(20 + number));
+            }
+        });
+    }
     store.close().unwrap();
 }

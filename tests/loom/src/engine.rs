@@ -46,7 +46,7 @@ pub(crate) mod status {
 
 /// Replaces the engine's system calls.
 pub(crate) mod sys {
-    use std::time::Duration;
+    use std::time::Instant;
 
     pub(crate) use crate::sync;
     use crate::sync::{Condvar, Mutex};
@@ -97,11 +97,12 @@ pub(crate) mod sys {
         }
 
         /// Waits without a limit, because models have no time.
-        pub(crate) fn wait(&self, _limit: Option<Duration>) {
+        pub(crate) fn wait(&self, _deadline: Option<Instant>) -> bool {
             let mut is_open = self.is_open.lock();
-            if !*is_open {
+            while !*is_open {
                 self.opened.wait(&mut is_open);
             }
+            true
         }
 
         pub(crate) fn open(&self) {

@@ -24,14 +24,7 @@ pub(crate) struct FlushGroup {
 impl FlushGroup {
     /// Waits for the outcome. `None` if the deadline passes first.
     pub(crate) fn wait(&self, deadline: Option<Instant>) -> Option<Result<()>> {
-        while !self.done.is_open() {
-            let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
-            if left.is_some_and(|left| left.is_zero()) {
-                return None;
-            }
-            self.done.wait(left);
-        }
-        Some(self.outcome())
+        self.done.wait(deadline).then(|| self.outcome())
     }
 
     /// The outcome of a run that has ended. Takes no lock, because many threads wake up at once.
@@ -69,6 +62,8 @@ const MAX_SPARE: usize = 4;
 #[derive(Debug, Default)]
 struct Current {
     group: Option<Arc<FlushGroup>>,
+    /// The number of callers that have joined `group`.
+    callers: usize,
     /// Groups of past runs. A group without other references has no waiting callers.
     spare: Vec<Arc<FlushGroup>>,
     /// Set when there will be no more runs.
@@ -102,20 +97,41 @@ impl Current {
 #[derive(Debug, Default)]
 pub(crate) struct FlushGroups(sync::Mutex<Current>);
 
+/// The group that a caller has joined.
+#[derive(Debug)]
+pub(crate) struct Joined {
+    pub(crate) group: Arc<FlushGroup>,
+    /// The number of its callers so far, including this one.
+    pub(crate) callers: usize,
+}
+
 impl FlushGroups {
     /// Joins the group of the next run.
     pub(crate) fn join(&self) -> Arc<FlushGroup> {
+        self.join_and_count().group
+    }
+
+    /// Joins the group of the next run, and counts its callers.
+    pub(crate) fn join_and_count(&self) -> Joined {
         let mut current = self.0.lock();
+        current.callers += 1;
         let group = Arc::clone(current.group());
         if let Some(outcome) = &current.closed {
             group.complete(outcome);
         }
-        group
+        Joined { group, callers: current.callers }
+    }
+
+    /// The number of callers that wait for the next run.
+    pub(crate) fn callers(&self) -> usize {
+        self.0.lock().callers
     }
 
     /// Takes the group at the beginning of its run. Later callers join the next one.
     pub(crate) fn take(&self) -> TakenGroup<'_> {
-        TakenGroup { groups: self, group: self.0.lock().group.take() }
+        let mut current = self.0.lock();
+        let callers = std::mem::take(&mut current.callers);
+        TakenGroup { groups: self, group: current.group.take(), callers }
     }
 
     fn complete(&self, group: Option<Arc<FlushGroup>>, result: &Result<()>) {
@@ -141,12 +157,18 @@ impl FlushGroups {
 pub(crate) struct TakenGroup<'g> {
     groups: &'g FlushGroups,
     group: Option<Arc<FlushGroup>>,
+    callers: usize,
 }
 
 impl TakenGroup<'_> {
     /// Whether a caller waits for this run.
     pub(crate) fn is_wanted(&self) -> bool {
         self.group.is_some()
+    }
+
+    /// The number of callers that wait for this run.
+    pub(crate) fn callers(&self) -> usize {
+        self.callers
     }
 
     /// Reports the outcome of the run to the group.

@@ -2,14 +2,15 @@
 //! previous run, and syncs as many files as needed.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use super::group::FlushGroup;
+use super::expected_callers::{ExpectedCallers, FinishedSync, SYNCS_AT_ONCE};
+use super::group::{FlushGroup, Joined};
 use super::{FlushContext, FlushRequests, FlushService};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Wake, catch_panic};
-use crate::sys::sync::Mutex;
+use crate::sys::sync::{Mutex, MutexGuard};
 use crate::types::status::Status;
 
 /// The longest sync that an appender runs itself if it finds the service idle. Passing a sync to
@@ -18,9 +19,8 @@ use crate::types::status::Status;
 /// can leave at its deadline.
 const FAST_SYNC: Duration = Duration::from_millis(20);
 
-/// How many runs begin without a wait after one has waited for appends in vain.
-const RUNS_AT_ONCE: u32 = 16;
-/// The longest time that a run waits for more appends. Half of a sync, if that is less.
+/// The longest time that a run waits for more asynchronous appends. Half of a sync, if that is
+/// less.
 const LONGEST_DELAY: Duration = Duration::from_micros(50);
 
 /// Callers that ask during a sync form the next group.
@@ -35,9 +35,19 @@ struct GroupCommit {
     context: Arc<FlushContext>,
     requests: FlushRequests,
     /// Held during a run, so that there is only one at a time, on any thread.
-    running: Mutex<GroupDelay>,
+    running: Mutex<NextRun>,
     /// Whether the last run was short enough for an appender to run the next one.
     fast: AtomicBool,
+    /// Copies from [`NextRun::callers`], which callers read without the lock.
+    expected_callers: AtomicUsize,
+    has_many_callers: AtomicBool,
+}
+
+/// What the next run waits for before it begins.
+#[derive(Debug, Default)]
+struct NextRun {
+    callers: ExpectedCallers,
+    async_appends: GroupDelay,
 }
 
 /// Decides when a run begins if appends are in flight without a thread that waits for each.
@@ -64,7 +74,7 @@ impl GroupDelay {
         }
         while bytes() < self.in_flight_bytes {
             if waited() >= self.longest {
-                self.runs_at_once = RUNS_AT_ONCE;
+                self.runs_at_once = SYNCS_AT_ONCE;
                 return;
             }
             std::thread::yield_now();
@@ -79,12 +89,7 @@ impl GroupDelay {
 
 impl GroupCommitService {
     pub(super) fn start(context: Arc<FlushContext>) -> Result<Self> {
-        let shared = Arc::new(GroupCommit {
-            context,
-            requests: FlushRequests::default(),
-            running: Mutex::default(),
-            fast: AtomicBool::new(false),
-        });
+        let shared = Arc::new(GroupCommit::new(context));
         let (worker, panicked) = (Arc::clone(&shared), Arc::clone(&shared));
         let thread = ServiceThread::start(
             "cairn-group-commit",
@@ -103,35 +108,72 @@ impl GroupCommitService {
 }
 
 impl GroupCommit {
-    /// Commits and syncs everything published, and reports the outcome to the group.
+    fn new(context: Arc<FlushContext>) -> Self {
+        Self {
+            context,
+            requests: FlushRequests::default(),
+            running: Mutex::default(),
+            fast: AtomicBool::new(false),
+            expected_callers: AtomicUsize::new(0),
+            has_many_callers: AtomicBool::new(false),
+        }
+    }
+
+    /// Joins the group of the next run. The caller that completes the group may run it, if it
+    /// `waits_here`.
+    fn request(&self, waits_here: bool) -> Arc<FlushGroup> {
+        let Joined { group, callers } = self.requests.groups.join_and_count();
+        let expected = self.expected_callers.load(Ordering::Relaxed);
+        if waits_here && callers >= expected && self.run_if_idle() {
+            return group;
+        }
+        // After the first wakeup, the service runs in any case: at the latest when it has waited
+        // for the expected callers in vain.
+        if callers == 1 || callers == expected {
+            self.requests.signal.wakeup();
+        }
+        group
+    }
+
+    /// Commits and syncs everything published, and reports the outcome to the group. Only the
+    /// service's thread calls this.
     fn run(&self) {
-        let mut delay = self.running.lock();
+        let mut next = self.running.lock();
+        let FlushRequests { signal, groups } = &self.requests;
+        // The lock is free during this wait, so that the last caller can run the sync itself.
+        while let Some(left) = next.callers.time_left(groups.callers(), Instant::now()) {
+            if MutexGuard::unlocked(&mut next, || signal.wait(Some(left))) == Wake::Stopped {
+                break;
+            }
+        }
         let FlushContext { queue, completions, .. } = &*self.context;
         if completions.are_awaited() {
             let begin = Instant::now();
-            delay.wait(|| begin.elapsed(), || queue.unsynced_bytes());
+            next.async_appends.wait(|| begin.elapsed(), || queue.unsynced_bytes());
         }
-        self.run_locked(&mut delay);
+        self.run_locked(&mut next);
     }
 
     /// Runs on the calling thread if there is no other run and the sync will be short. True if it
-    /// did.
+    /// did. With many callers it does not, because the service would have to be woken for the run
+    /// after it.
     fn run_if_idle(&self) -> bool {
-        if !self.fast.load(Ordering::Relaxed) {
+        if !self.fast.load(Ordering::Relaxed) || self.has_many_callers.load(Ordering::Relaxed) {
             return false;
         }
-        let Some(mut delay) = self.running.try_lock() else {
+        let Some(mut next) = self.running.try_lock() else {
             return false;
         };
-        if let Err(message) = catch_panic(|| self.run_locked(&mut delay)) {
+        if let Err(message) = catch_panic(|| self.run_locked(&mut next)) {
             self.after_panic(&message);
         }
         true
     }
 
-    fn run_locked(&self, delay: &mut GroupDelay) {
+    fn run_locked(&self, next: &mut NextRun) {
         let queue = &self.context.queue;
-        let (begin, durable) = (Instant::now(), queue.durable().get());
+        let begin = Instant::now();
+        let durable = queue.durable().get();
         let group = self.requests.groups.take();
         let wanted = if cfg!(debug_assertions) { queue.published() } else { 0 };
         let result = self.context.force();
@@ -139,11 +181,23 @@ impl GroupCommit {
             result.is_err() || wanted <= queue.durable().get(),
             "a sync covers everything that was published before it"
         );
-        let took = begin.elapsed();
+        let end = Instant::now();
+        let took = end - begin;
         self.fast.store(took <= FAST_SYNC, Ordering::Relaxed);
-        delay.note(queue.published() - durable, took);
+        next.async_appends.note(queue.published() - durable, took);
+        // A run without callers, or without anything to sync, says nothing about the next one.
+        if group.is_wanted() && queue.durable().get() > durable {
+            let waiting = self.requests.groups.callers();
+            self.plan_callers(next, FinishedSync { served: group.callers(), waiting, took, end });
+        }
         group.complete(&result);
         self.context.completions.wakeup();
+    }
+
+    fn plan_callers(&self, next: &mut NextRun, sync: FinishedSync) {
+        next.callers.note(sync);
+        self.expected_callers.store(next.callers.count(), Ordering::Relaxed);
+        self.has_many_callers.store(next.callers.are_many(), Ordering::Relaxed);
     }
 
     fn after_panic(&self, message: &str) {
@@ -162,15 +216,11 @@ impl FlushService for GroupCommitService {
     }
 
     fn request_flush(&self) -> Arc<FlushGroup> {
-        self.shared.requests.request_flush()
+        self.shared.request(false)
     }
 
     fn request_flush_here(&self) -> Arc<FlushGroup> {
-        let group = self.shared.requests.groups.join();
-        if !self.shared.run_if_idle() {
-            self.shared.requests.signal.wakeup();
-        }
-        group
+        self.shared.request(true)
     }
 
     fn wait_until_idle(&self) {
@@ -235,9 +285,8 @@ mod tests {
         PendingCompletion { end: 100, deadline: None, appended, token: 0, sink: Arc::new(Deaf) }
     }
 
-    #[test]
-    fn a_run_waits_only_where_appends_are_in_flight() {
-        // There are no files, so a run with something to sync fails.
+    /// A group commit without a thread. There are no files, so a run with something to sync fails.
+    fn without_files() -> GroupCommit {
         let queue = Arc::new(MappedFileQueue::new(Arc::new(OsDisk), 4096, Vec::new()));
         let fence = Arc::new(Fence::default());
         let (log, copies) = (Arc::clone(&queue), Arc::default());
@@ -253,23 +302,65 @@ mod tests {
             synced_messages: AtomicU64::default(),
             limits_tails: false,
         };
+        GroupCommit::new(Arc::new(context))
+    }
+
+    /// A group commit whose next run waits for three callers, for an hour.
+    fn expecting_three_callers() -> GroupCommit {
+        let shared = without_files();
+        let end = Instant::now() + Duration::from_secs(3600);
+        let sync = FinishedSync { served: 2, waiting: 1, took: Duration::from_millis(1), end };
+        shared.plan_callers(&mut shared.running.lock(), sync);
+        shared.fast.store(true, Ordering::Relaxed);
+        shared
+    }
+
+    fn is_done_within(group: &FlushGroup, limit: Duration) -> bool {
+        group.wait(Some(Instant::now() + limit)).is_some()
+    }
+
+    #[test]
+    fn the_service_runs_when_the_last_caller_is_there_or_when_it_must_end() {
+        let last_caller = |shared: &GroupCommit| drop(shared.request(false));
+        let stop = |shared: &GroupCommit| shared.requests.signal.stop();
+        for end_wait in [last_caller, stop] {
+            let shared = Arc::new(expecting_three_callers());
+            let group = shared.request(true);
+            assert_eq!(shared.requests.signal.wait(Some(Duration::ZERO)), Wake::Notified);
+            let service = Arc::clone(&shared);
+            std::thread::spawn(move || service.run());
+            shared.request(true);
+            // A run that does not wait would end in this time.
+            assert!(!is_done_within(&group, Duration::from_millis(50)));
+            end_wait(&shared);
+            assert!(is_done_within(&group, Duration::from_secs(60)));
+        }
+    }
+
+    #[test]
+    fn the_last_caller_runs_the_sync_itself() {
+        let shared = expecting_three_callers();
+        let group = shared.request(true);
+        shared.request(true);
+        assert!(!is_done_within(&group, Duration::ZERO));
+        shared.request(true);
+        assert!(is_done_within(&group, Duration::ZERO));
+    }
+
+    #[test]
+    fn a_run_waits_only_where_appends_are_in_flight() {
         let longest = Duration::from_secs(60);
         let delay = GroupDelay { in_flight_bytes: 100, longest, runs_at_once: 0 };
-        let shared = GroupCommit {
-            context: Arc::new(context),
-            requests: FlushRequests::default(),
-            running: Mutex::default(),
-            fast: AtomicBool::default(),
-        };
+        let shared = without_files();
         let FlushContext { queue, fence, completions, .. } = &*shared.context;
         let begin = Instant::now();
         for _ in 0..2 {
-            *shared.running.lock() = delay.clone();
+            shared.running.lock().async_appends = delay.clone();
             shared.run();
         }
         assert!(begin.elapsed() < longest, "it waited for threads");
         completions.submit(in_flight());
-        *shared.running.lock() = delay;
+        shared.running.lock().async_appends = delay;
         std::thread::scope(|scope| {
             let run = scope.spawn(|| shared.run());
             // A run that does not wait would end in this time.
@@ -298,7 +389,7 @@ mod tests {
             delay.note(400, MICROSECOND * sync);
             for _ in 0..3 {
                 assert_eq!(looks(&mut delay, &[399]), longest);
-                for _ in 0..RUNS_AT_ONCE {
+                for _ in 0..SYNCS_AT_ONCE {
                     assert_eq!(looks(&mut delay, &[]), 0);
                 }
             }

@@ -11,6 +11,7 @@ mod acknowledged;
 mod checkpoint;
 mod commit_real_time;
 mod completion;
+mod expected_callers;
 mod flush_real_time;
 mod group;
 mod group_commit;
