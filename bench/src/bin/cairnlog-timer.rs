@@ -3,7 +3,8 @@
 //! 1. how late they come;
 //! 2. the appends, the memory and the opening of a store in which many wait, after a kill and after
 //!    a clean shutdown, and a program that makes one change to it;
-//! 3. how long it takes to deliver them if all are due in the same second, and how long an append
+//! 3. the cost of an append with a delay level;
+//! 4. how long it takes to deliver them if all are due in the same second, and how long an append
 //!    and a message to a consumer take meanwhile.
 #![deny(unsafe_code)]
 
@@ -22,6 +23,7 @@ use cairnlog::{Consumer, ConsumerOptions, Message, Store, StoreOptions};
 use clap::{Parser, ValueEnum};
 use hdrhistogram::Histogram;
 use memory::resident_bytes;
+use rustix::time::{ClockId, clock_gettime};
 
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
@@ -35,6 +37,16 @@ const LONGEST_DELAY: Duration = Duration::from_secs(2);
 const TO_FILL: Duration = Duration::from_secs(15);
 /// The pause between two messages that do not wait.
 const PAUSE: Duration = Duration::from_millis(1);
+/// The delay level of an hour, so that no such message is delivered during the measurement.
+const LEVEL: u32 = 17;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Part {
+    Lateness,
+    Waiting,
+    Levels,
+    Burst,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Step {
@@ -49,6 +61,9 @@ struct Arguments {
     /// How many messages wait
     #[arg(default_value_t = 1_000_000)]
     messages: u64,
+    /// Measures only this part
+    #[arg(long)]
+    only: Option<Part>,
     /// What a child of this program does
     #[arg(long, hide = true)]
     step: Option<Step>,
@@ -73,9 +88,14 @@ fn main() -> ExitCode {
 fn run(arguments: &Arguments) -> Result<()> {
     std::fs::create_dir(&arguments.directory)?;
     let store = |name: &str| arguments.directory.join(name);
-    lateness(&store("late"))?;
-    waiting(&store("waiting"), arguments.messages)?;
-    burst(&store("burst"), arguments.messages)?;
+    for part in arguments.only.as_ref().map_or(Part::value_variants(), std::slice::from_ref) {
+        match part {
+            Part::Lateness => lateness(&store("late"))?,
+            Part::Waiting => waiting(&store("waiting"), arguments.messages)?,
+            Part::Levels => levels(&store("levels"), arguments.messages)?,
+            Part::Burst => burst(&store("burst"), arguments.messages)?,
+        }
+    }
     Ok(std::fs::remove_dir_all(&arguments.directory)?)
 }
 
@@ -183,6 +203,31 @@ fn fill(store: &Store, messages: u64, from: SystemTime, seconds: u64) -> Result<
         true => Ok(()),
         false => Err("the queues were not written in time".into()),
     }
+}
+
+/// The processor time that a thread or the process has used, in microseconds.
+fn processor_us(clock: ClockId) -> f64 {
+    let time = clock_gettime(clock);
+    time.tv_sec as f64 * 1e6 + time.tv_nsec as f64 / 1e3
+}
+
+/// Appends messages with a delay level. The time of all threads includes closing the store, so that
+/// no work is left for later.
+fn levels(path: &Path, messages: u64) -> Result<()> {
+    let store = Store::open(path, &StoreOptions::default())?;
+    let process_before_us = processor_us(ClockId::ProcessCPUTime);
+    let caller_before_us = processor_us(ClockId::ThreadCPUTime);
+    let mut body = BODY;
+    for number in 0..messages {
+        // The job table finds such a message by a hash of its content, so the bodies must differ.
+        body[..8].copy_from_slice(&number.to_be_bytes());
+        store.append(&Message::new("waiting", &body).delay_level(LEVEL))?;
+    }
+    let caller_us = (processor_us(ClockId::ThreadCPUTime) - caller_before_us) / messages as f64;
+    store.close()?;
+    let all_us = (processor_us(ClockId::ProcessCPUTime) - process_before_us) / messages as f64;
+    let figure = format!("{all_us:.2} us in all threads, {caller_us:.2} us in the caller");
+    print("the processor time of an append with a delay level", &figure)
 }
 
 fn burst(path: &Path, messages: u64) -> Result<()> {
