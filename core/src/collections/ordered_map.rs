@@ -193,6 +193,24 @@ impl<K: Ord, V> OrderedMap<K, V> {
         Entry { found: self.find(&key), map: self, key }
     }
 
+    /// Like [`Self::insert`], but without a search if the key is after all others. Such keys also
+    /// fill their blocks completely.
+    pub(crate) fn insert_ascending(&mut self, key: K, value: V) -> Option<V> {
+        let is_before = |block: &&mut Vec<(K, V)>| block.last().is_some_and(|last| last.0 < key);
+        let Some(block) = self.blocks.last_mut().filter(is_before) else {
+            return self.insert(key, value);
+        };
+        if block.len() < MAX_BLOCK_ENTRIES {
+            block.push((key, value));
+        } else {
+            let mut next = Vec::with_capacity(MAX_BLOCK_ENTRIES);
+            next.push((key, value));
+            self.blocks.push(next);
+        }
+        self.len += 1;
+        None
+    }
+
     /// The entries whose key is `first` or a later one.
     pub(crate) fn iter_from<Q: Ord + ?Sized>(&self, first: &Q) -> Iter<'_, K, V>
     where
@@ -379,7 +397,12 @@ mod tests {
             let mut model = BTreeMap::new();
             for (value, (operation, key)) in (0u64..).zip(steps) {
                 match operation {
-                    0..20 => assert_eq!(map.insert(key, value), model.insert(key, value)),
+                    0..10 => assert_eq!(map.insert(key, value), model.insert(key, value)),
+                    10..20 => {
+                        let last = model.last_key_value().map_or(0, |(last, _)| *last);
+                        let key = (last + key % 4).saturating_sub(1);
+                        assert_eq!(map.insert_ascending(key, value), model.insert(key, value));
+                    }
                     20..26 => {
                         *map.entry(key).or_insert(value) += 1;
                         *model.entry(key).or_insert(value) += 1;

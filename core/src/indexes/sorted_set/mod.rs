@@ -7,16 +7,17 @@
 //! The set has no log of its own. Its owner notes the runs of a [`Snapshot`], and makes the later
 //! changes again after a crash. Other processes can open the same runs at any time.
 
+mod memtable;
 mod run;
 mod scan;
 
-use std::collections::{BTreeMap, btree_map};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use memtable::Memtable;
 pub(crate) use run::RunId;
-use run::{Run, RunWriter, path_of};
+use run::{Run, RunWriter, decode, encode, path_of};
 use scan::{Entries, Sums};
 
 use crate::files::mapped::start_of;
@@ -25,10 +26,15 @@ use crate::sys::disk::{Disk, IfExists};
 
 /// The memtable is full with this many changes, which take about 2 MB. Tests have a small one, so
 /// that a few entries cause merges.
-const MEMTABLE_CHANGES: usize = if cfg!(test) { 24 } else { 32_768 };
+const MEMTABLE_CHANGES: usize = if cfg!(test) { 24 } else { 65_536 };
 /// A merge handles this many entries for each full memtable. So it stays ahead of new runs, and no
 /// caller waits for a whole large merge.
-const MERGE_STEP: usize = 16 * MEMTABLE_CHANGES;
+const MERGE_STEP: usize = 8 * MEMTABLE_CHANGES;
+/// So many runs of the same size are merged into one. With more, an entry is written less often,
+/// but a look-up reads more runs.
+const RUNS_PER_MERGE: u64 = 4;
+/// A merge reads this many blocks of a run in one call.
+const MERGE_READ_BLOCKS: usize = if cfg!(test) { 3 } else { 16 };
 
 /// A kind and three numbers. Entries are sorted by them, in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,7 +70,7 @@ pub(crate) struct SortedSet {
 pub(crate) struct Snapshot {
     /// The oldest comes first.
     runs: Vec<Arc<Run>>,
-    memtable: BTreeMap<Entry, i8>,
+    memtable: Memtable,
 }
 
 /// A merge of `count` runs from number `first` on.
@@ -77,9 +83,17 @@ struct Merge {
 }
 
 impl Snapshot {
-    pub(crate) fn range(&self, range: RangeInclusive<Entry>) -> Entries<'_> {
-        let (runs, last) = (Some(Sums::new(&self.runs, &range)), *range.end());
-        Entries { runs, memtable: self.memtable.range(range).peekable(), last }
+    /// The entries in a range, which must begin and end in the same kind.
+    pub(crate) fn range(
+        &self,
+        range: RangeInclusive<Entry>,
+    ) -> impl Iterator<Item = Result<Entry>> {
+        debug_assert_eq!(range.start().0, range.end().0, "the range has several kinds");
+        Entries {
+            runs: Some(Sums::new(&self.runs, &range, 1)),
+            memtable: self.memtable.of_kind_from(*range.start()).peekable(),
+            last: *range.end(),
+        }
     }
 
     pub(crate) fn run_ids(&self) -> Vec<RunId> {
@@ -92,7 +106,7 @@ impl SortedSet {
     /// [`Corruption`](crate::Status::Corruption) if a run is missing or damaged.
     pub(crate) fn open(disk: &Arc<dyn Disk>, directory: PathBuf, ids: &[RunId]) -> Result<Self> {
         let runs = ids.iter().map(|id| Run::open(&**disk, &directory, *id).map(Arc::new));
-        let now = Snapshot { runs: runs.collect::<Result<_>>()?, memtable: BTreeMap::new() };
+        let now = Snapshot { runs: runs.collect::<Result<_>>()?, memtable: Memtable::default() };
         let synced = ids.iter().map(|id| id.number).collect();
         Ok(Self { disk: Arc::clone(disk), directory, now, next_number: None, merge: None, synced })
     }
@@ -103,20 +117,12 @@ impl SortedSet {
 
     /// Adds an entry, which must not be in the set.
     pub(crate) fn insert(&mut self, entry: Entry) {
-        self.change(entry, 1);
+        self.now.memtable.add(entry, 1);
     }
 
     /// Removes an entry, which must be in the set.
     pub(crate) fn remove(&mut self, entry: Entry) {
-        self.change(entry, -1);
-    }
-
-    fn change(&mut self, entry: Entry, sign: i8) {
-        match self.now.memtable.entry(entry) {
-            btree_map::Entry::Vacant(vacant) => *vacant.insert(0) = sign,
-            btree_map::Entry::Occupied(known) if *known.get() == -sign => drop(known.remove()),
-            btree_map::Entry::Occupied(_) => debug_assert!(false, "{entry:?} changes twice"),
-        }
+        self.now.memtable.add(entry, -1);
     }
 
     /// How many times the memtable is as large as it should be.
@@ -127,14 +133,13 @@ impl SortedSet {
     /// Writes the memtable as a run, and does a step of merging. After a failure, the set has the
     /// same entries as before. A merge of all runs drops the entries that are `garbage`.
     pub(crate) fn flush(&mut self, garbage: &impl Fn(Entry) -> bool) -> Result<()> {
-        if !self.now.memtable.is_empty() {
+        if self.now.memtable.len() > 0 {
             let mut writer = self.new_run()?;
             let number = writer.number();
-            let mut changes = self.now.memtable.iter().map(|(entry, sign)| (*entry, *sign));
-            let run = changes.try_for_each(|change| writer.push(change));
+            let run = self.now.memtable.all().try_for_each(|change| writer.push(&encode(change)));
             let run = run.and_then(|()| writer.finish()).inspect_err(|_| self.discard(number))?;
             self.now.runs.push(Arc::new(run));
-            self.now.memtable.clear();
+            self.now.memtable = Memtable::default();
         }
         self.merge(MERGE_STEP, garbage)
     }
@@ -160,14 +165,14 @@ impl SortedSet {
     fn begin_merge(&mut self) -> Result<Option<Merge>> {
         let (mut changes, mut removals, mut first) = (0, 0, None);
         for (at, run) in self.now.runs.iter().enumerate().rev() {
-            first = if changes >= 2 * run.id.changes { Some(at) } else { first };
+            first = if changes >= (RUNS_PER_MERGE - 1) * run.id.changes { Some(at) } else { first };
             changes += run.id.changes;
             removals += run.id.removals;
         }
         first = if self.now.runs.len() > 1 && removals * 3 >= changes { Some(0) } else { first };
         let Some(first) = first else { return Ok(None) };
         let runs = &self.now.runs[first..];
-        let (count, sums) = (runs.len(), Sums::new(runs, &Entry::ALL)?);
+        let (count, sums) = (runs.len(), Sums::new(runs, &Entry::ALL, MERGE_READ_BLOCKS)?);
         Ok(Some(Merge { first, count, sums, writer: self.new_run()? }))
     }
 
@@ -177,16 +182,25 @@ impl SortedSet {
         steps: &mut usize,
         garbage: &impl Fn(Entry) -> bool,
     ) -> Result<()> {
+        let is_kept = |entry| merge.first > 0 || !garbage(entry);
         while let Some(entry) = merge.sums.peek() {
             if *steps == 0 {
                 self.merge = Some(merge);
                 return Ok(());
             }
-            *steps -= 1;
-            let change = merge.sums.take(entry)?;
-            if change.1 != 0 && !(merge.first == 0 && garbage(entry)) {
-                merge.writer.push(change)?;
+            let changes = merge.sums.of_one_run();
+            let count = changes.len().min(*steps);
+            if count > 0 {
+                let mut kept = changes[..count].iter().filter(|stored| is_kept(decode(stored).0));
+                kept.try_for_each(|stored| merge.writer.push(stored))?;
+                merge.sums.advance(count)?;
+            } else {
+                let change = merge.sums.take(entry)?;
+                if change.1 != 0 && is_kept(entry) {
+                    merge.writer.push(&encode(change))?;
+                }
             }
+            *steps -= count.max(1);
         }
         let run = merge.writer.finish()?;
         let merged = merge.first..merge.first + merge.count;

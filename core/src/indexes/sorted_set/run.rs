@@ -3,6 +3,7 @@
 //! The file has blocks of changes, and then an index with the first entry and the CRC of each
 //! block. The index is kept in memory, so a look-up reads one block.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -32,7 +33,10 @@ pub(crate) struct RunId {
     pub(crate) index_crc: u32,
 }
 
-type Block = Arc<[Change]>;
+/// A change as it is in the file.
+pub(super) type StoredChange = [u8; CHANGE_BYTES];
+/// The changes of one block, or of several in a row.
+type Changes = Arc<Vec<StoredChange>>;
 
 #[derive(Debug)]
 pub(super) struct Run {
@@ -41,7 +45,7 @@ pub(super) struct Run {
     file: Box<dyn DiskFile>,
     index: Vec<(Entry, u32)>,
     /// Blocks with their numbers, the one that was used last first.
-    cache: Mutex<Vec<(usize, Block)>>,
+    cache: Mutex<Vec<(usize, Changes)>>,
 }
 
 pub(super) fn path_of(directory: &Path, number: u64) -> PathBuf {
@@ -52,12 +56,22 @@ fn damaged(path: &Path) -> Error {
     Error::new(Status::Corruption, "the file is missing or damaged").at_path(path)
 }
 
-fn put_entry(bytes: &mut Vec<u8>, Entry(kind, words): Entry) {
-    bytes.push(kind);
-    bytes.extend_from_slice(words.map(u64::to_be_bytes).as_flattened());
+#[inline]
+pub(super) fn encode((Entry(kind, words), sign): Change) -> StoredChange {
+    let mut stored = [kind; CHANGE_BYTES];
+    stored[1..ENTRY_BYTES].copy_from_slice(words.map(u64::to_be_bytes).as_flattened());
+    stored[ENTRY_BYTES] = sign.cast_unsigned();
+    stored
+}
+
+#[inline]
+pub(super) fn decode(stored: &StoredChange) -> Change {
+    let entry = take_entry(stored).map_or(Entry(0, [0; 3]), |(entry, _)| entry);
+    (entry, stored[ENTRY_BYTES].cast_signed())
 }
 
 /// Reads an entry, and returns the bytes after it, too.
+#[inline]
 fn take_entry(bytes: &[u8]) -> Option<(Entry, &[u8])> {
     let (kind, rest) = bytes.split_first()?;
     let ([first, second, third], rest) = rest.as_chunks() else { return None };
@@ -93,31 +107,34 @@ impl Run {
         self.file.sync_all().or_fail("cannot sync", &self.path)
     }
 
-    /// The changes of a block. Empty after the last one.
-    fn block(&self, number: usize) -> Result<Block> {
-        let Some((_, expected)) = self.index.get(number) else { return Ok(Block::default()) };
+    /// The changes of a block, from the cache if it is there. Empty after the last one.
+    fn block(&self, number: usize) -> Result<Changes> {
+        if number >= self.index.len() {
+            return Ok(Changes::default());
+        }
         let mut cache = self.cache.lock();
         if let Some(at) = cache.iter().position(|(cached, _)| *cached == number) {
             cache[..=at].rotate_right(1);
             return Ok(Arc::clone(&cache[0].1));
         }
-        let before = (number * BLOCK_CHANGES) as u64;
-        let count = (self.id.changes - before).min(BLOCK_CHANGES as u64) as usize;
-        let mut bytes = [0; BLOCK_CHANGES * CHANGE_BYTES];
-        let bytes = &mut bytes[..count * CHANGE_BYTES];
-        let read = self.file.read_full_at(bytes, before * CHANGE_BYTES as u64);
-        read.or_fail("cannot read", &self.path)?;
-        if crc::sum(bytes) != *expected {
-            return Err(damaged(&self.path));
-        }
-        let change = |bytes| match take_entry(bytes) {
-            Some((entry, [sign])) => (entry, sign.cast_signed()),
-            _ => (Entry(0, [0; 3]), 0),
-        };
-        let block: Block = bytes.chunks_exact(CHANGE_BYTES).map(change).collect();
+        let block = self.read(number..number + 1)?;
         cache.truncate(CACHED_BLOCKS - 1);
         cache.insert(0, (number, Arc::clone(&block)));
         Ok(block)
+    }
+
+    /// Reads the blocks with these numbers in one call, and checks their CRCs.
+    fn read(&self, numbers: Range<usize>) -> Result<Changes> {
+        let first = (numbers.start * BLOCK_CHANGES) as u64;
+        let count = (self.id.changes - first).min((numbers.len() * BLOCK_CHANGES) as u64);
+        let mut changes = vec![[0; CHANGE_BYTES]; count as usize];
+        let read = self.file.read_full_at(changes.as_flattened_mut(), first * CHANGE_BYTES as u64);
+        read.or_fail("cannot read", &self.path)?;
+        let mut blocks = changes.chunks(BLOCK_CHANGES).zip(&self.index[numbers]);
+        if blocks.any(|(block, (_, expected))| crc::sum(block.as_flattened()) != *expected) {
+            return Err(damaged(&self.path));
+        }
+        Ok(Arc::new(changes))
     }
 }
 
@@ -125,37 +142,58 @@ impl Run {
 #[derive(Debug)]
 pub(super) struct Cursor {
     run: Arc<Run>,
-    number: usize,
-    block: Block,
+    changes: Changes,
     at: usize,
+    /// The number of the block after `changes`.
+    next_block: usize,
+    blocks_per_read: usize,
 }
 
 impl Cursor {
-    /// A cursor at the first change of `from` or a later entry.
-    pub(super) fn new(run: &Arc<Run>, from: Entry) -> Result<Self> {
+    /// A cursor at the first change of `from` or a later entry. It uses the cache only if it reads
+    /// one block at a time.
+    pub(super) fn new(run: &Arc<Run>, from: Entry, blocks_per_read: usize) -> Result<Self> {
         let number = run.index.partition_point(|(first, _)| *first <= from).saturating_sub(1);
-        let block = run.block(number)?;
-        let at = block.partition_point(|(entry, _)| *entry < from);
-        let mut cursor = Self { run: Arc::clone(run), number, block, at };
-        cursor.enter_next_block()?;
+        let changes = run.block(number)?;
+        let at = changes.partition_point(|stored| decode(stored).0 < from);
+        let mut cursor =
+            Self { run: Arc::clone(run), changes, at, next_block: number + 1, blocks_per_read };
+        if at == cursor.changes.len() {
+            cursor.read_on()?;
+        }
         Ok(cursor)
     }
 
     /// `None` at the end.
+    #[inline]
     pub(super) fn peek(&self) -> Option<Change> {
-        self.block.get(self.at).copied()
+        self.changes.get(self.at).map(decode)
     }
 
-    pub(super) fn advance(&mut self) -> Result<()> {
-        self.at += 1;
-        self.enter_next_block()
+    /// The changes from here on, as far as they are in memory.
+    pub(super) fn ahead(&self) -> &[StoredChange] {
+        &self.changes[self.at..]
     }
 
-    fn enter_next_block(&mut self) -> Result<()> {
-        if self.at == self.block.len() && self.number + 1 < self.run.index.len() {
-            self.block = self.run.block(self.number + 1)?;
-            (self.number, self.at) = (self.number + 1, 0);
-        }
+    /// Passes some of the changes [ahead](Self::ahead).
+    #[inline]
+    pub(super) fn advance(&mut self, count: usize) -> Result<()> {
+        self.at += count;
+        if self.at == self.changes.len() { self.read_on() } else { Ok(()) }
+    }
+
+    /// Moves to the next blocks, if there are any.
+    #[cold]
+    fn read_on(&mut self) -> Result<()> {
+        let end = self.run.index.len().min(self.next_block + self.blocks_per_read);
+        let numbers = self.next_block..end;
+        self.changes = match numbers.len() {
+            0 => return Ok(()),
+            1 => self.run.block(numbers.start)?,
+            _ => self.run.read(numbers)?,
+        };
+        self.next_block = end;
+        self.at = 0;
         Ok(())
     }
 }
@@ -183,17 +221,23 @@ impl RunWriter {
     }
 
     /// Adds a change of a later entry than all before.
-    pub(super) fn push(&mut self, (entry, sign): Change) -> Result<()> {
+    #[inline]
+    pub(super) fn push(&mut self, stored: &StoredChange) -> Result<()> {
         if self.run.id.changes.is_multiple_of(BLOCK_CHANGES as u64) {
-            if self.buffer.len() >= WRITE_BYTES {
-                self.write_blocks()?;
-            }
-            self.run.index.push((entry, 0));
+            self.begin_block(decode(stored).0)?;
         }
-        put_entry(&mut self.buffer, entry);
-        self.buffer.push(sign.cast_unsigned());
+        self.buffer.extend_from_slice(stored);
         self.run.id.changes += 1;
-        self.run.id.removals += u64::from(sign < 0);
+        self.run.id.removals += u64::from(decode(stored).1 < 0);
+        Ok(())
+    }
+
+    #[cold]
+    fn begin_block(&mut self, first: Entry) -> Result<()> {
+        if self.buffer.len() >= WRITE_BYTES {
+            self.write_blocks()?;
+        }
+        self.run.index.push((first, 0));
         Ok(())
     }
 
@@ -217,7 +261,7 @@ impl RunWriter {
     pub(super) fn finish(mut self) -> Result<Run> {
         self.write_blocks()?;
         for (first, crc) in &self.run.index {
-            put_entry(&mut self.buffer, *first);
+            self.buffer.extend_from_slice(&encode((*first, 0))[..ENTRY_BYTES]);
             self.buffer.extend_from_slice(&crc.to_be_bytes());
         }
         self.run.id.index_crc = crc::sum(&self.buffer);

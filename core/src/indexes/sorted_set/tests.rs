@@ -15,7 +15,7 @@ fn entry(number: u64) -> Entry {
 }
 
 fn all(set: &SortedSet) -> Result<Vec<Entry>> {
-    set.content().range(Entry::ALL).collect()
+    (0..3).flat_map(|kind| set.content().range(Entry::with_prefix(kind, &[]))).collect()
 }
 
 proptest! {
@@ -60,7 +60,7 @@ fn removed_entries_and_garbage_give_their_space_back() {
     let garbage = |Entry(_, [_, number, _])| number >= 900;
     for (numbers, sign) in [(0..1000, 1), (0..900, -1)] {
         for number in numbers {
-            set.change(entry(number), sign);
+            set.now.memtable.add(entry(number), sign);
             if set.fill() > 0 {
                 set.flush(&garbage).unwrap();
             }
