@@ -57,8 +57,12 @@ impl DelayLevels {
     /// The delay of a record of the schedule topic. `None` if the record names no level.
     pub(crate) fn delay_of(&self, record: &RecordView<'_>) -> Option<Duration> {
         let level = record.property(PROPERTY_DELAY)?.parse().ok().filter(|level| *level > 0)?;
-        let own = split_own_delay(record).0;
-        Some(own.unwrap_or_else(|| self.delay(self.count().min(level))))
+        Some(self.delay_with(record, level))
+    }
+
+    /// Like [`Self::delay_of`], for a record that names this level.
+    pub(crate) fn delay_with(&self, record: &RecordView<'_>, level: usize) -> Duration {
+        split_own_delay(record).0.unwrap_or_else(|| self.delay(self.count().min(level)))
     }
 
     /// The encoded [`OWN_DELAY`] property of a new message of this level. Empty if it needs none.

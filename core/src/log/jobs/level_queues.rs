@@ -1,7 +1,10 @@
 //! The queues of the schedule topic, one for each delay level, and how far a broker has read them.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
+use super::record::JobProperties;
+use crate::collections::OrderedMap;
 use crate::files::codec::RecordView;
 use crate::files::mapped::MappedFileQueue;
 use crate::files::state::DelayOffsets;
@@ -12,6 +15,9 @@ use crate::runtime::error::Result;
 use crate::types::message::milliseconds;
 use crate::types::names::SCHEDULE_TOPIC;
 use crate::types::offset::QueueOffset;
+
+/// [`UnitsAhead`] reads this many units of a queue in one call.
+const UNITS_AHEAD: u64 = if cfg!(test) { 3 } else { 256 };
 
 /// The delay levels of a store, and their queues.
 #[derive(Debug, Clone)]
@@ -29,6 +35,11 @@ fn unit_at(queue: &ConsumeQueue, index: u64) -> Result<Option<Unit>> {
     queue.units(index..queue.range().end.min(index.saturating_add(1))).next().transpose()
 }
 
+/// By queue id, the units after the one that was used last. They spare a system call for each
+/// record if records are applied in their order.
+#[derive(Debug, Default)]
+pub(super) struct UnitsAhead(OrderedMap<i32, VecDeque<Unit>>);
+
 impl Levels {
     /// The queues that have ever had a message.
     pub(crate) fn used(&self) -> Vec<Arc<ConsumeQueue>> {
@@ -40,11 +51,47 @@ impl Levels {
     /// When a record is due, by the clock as it was when the record was appended. Its unit comes
     /// first, because a broker may have stored the record while the level had another delay.
     pub(crate) fn due_ms(&self, record: &RecordView<'_>) -> Result<i64> {
-        let Some(delay) = self.delays.delay_of(record) else { return Ok(begin_ms(record)) };
-        let queue = self.queues.find(SCHEDULE_TOPIC, record.queue_id());
-        let unit = queue.map_or(Ok(None), |queue| unit_at(&queue, record.queue_offset().get()))?;
-        let unit = unit.filter(|unit| unit.physical_offset == record.physical_offset().get());
-        Ok(unit.map_or(begin_ms(record).saturating_add(milliseconds(delay)), |it| it.tags_code))
+        let unit = self.units_from(record, 1)?.pop_front();
+        Ok(self.due_ms_by(unit, record, &JobProperties::of(record)))
+    }
+
+    /// Like [`Self::due_ms`], for a caller that asks about one record after the other.
+    pub(super) fn next_due_ms(
+        &self,
+        ahead: &mut UnitsAhead,
+        record: &RecordView<'_>,
+        properties: &JobProperties<'_>,
+    ) -> Result<i64> {
+        let units = ahead.0.entry(record.queue_id()).or_default();
+        if units.front().is_none_or(|unit| unit.index != record.queue_offset().get()) {
+            *units = self.units_from(record, UNITS_AHEAD)?;
+        }
+        Ok(self.due_ms_by(units.pop_front(), record, properties))
+    }
+
+    /// At most `max` units, from the queue offset of a record on.
+    fn units_from(&self, record: &RecordView<'_>, max: u64) -> Result<VecDeque<Unit>> {
+        let Some(queue) = self.queues.find(SCHEDULE_TOPIC, record.queue_id()) else {
+            return Ok(VecDeque::new());
+        };
+        let first = record.queue_offset().get();
+        queue.units(first..queue.range().end.min(first.saturating_add(max))).collect()
+    }
+
+    fn due_ms_by(
+        &self,
+        unit: Option<Unit>,
+        record: &RecordView<'_>,
+        properties: &JobProperties<'_>,
+    ) -> i64 {
+        let Some(level) = properties.level_number() else { return begin_ms(record) };
+        match unit {
+            Some(unit) if unit.physical_offset == record.physical_offset().get() => unit.tags_code,
+            _ => {
+                let delay = self.delays.delay_with(record, level);
+                begin_ms(record).saturating_add(milliseconds(delay))
+            }
+        }
     }
 
     /// Reads `delayOffset.json`, without what does not [fit](Self::fit) the log.

@@ -59,7 +59,8 @@ impl Table {
             // The job was revoked while its consumer appended this retry.
             self.summary.level_change = record.end_offset().get();
         } else {
-            self.insert(record, &properties, self.levels.due_ms(record)?, first.min(offset));
+            let due_ms = self.levels.next_due_ms(&mut self.units_ahead, record, &properties)?;
+            self.insert(record, &properties, due_ms, first.min(offset));
         }
         Ok(())
     }

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_DELAY, PROPERTY_DELIVER_MS, PROPERTY_DUE,
-    PROPERTY_EARLIER_BOOT, PROPERTY_ENDS, PROPERTY_EVERY, PROPERTY_JOB, PROPERTY_KEYS,
-    PROPERTY_MOVED, PROPERTY_NOTE, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_OUTBOX, PROPERTY_OUTBOX_ID,
-    PROPERTY_OWN_DELAY, PROPERTY_REAL_TOPIC, PROPERTY_RETRY_TOPIC, PROPERTY_ROLLED, PROPERTY_RULE,
-    PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY,
+    PROPERTY_EARLIER_BOOT, PROPERTY_ENDS, PROPERTY_EVERY, PROPERTY_EXPIRES, PROPERTY_JOB,
+    PROPERTY_KEYS, PROPERTY_MOVED, PROPERTY_NOTE, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_OUTBOX,
+    PROPERTY_OUTBOX_ID, PROPERTY_OWN_DELAY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
+    PROPERTY_RETRY_TOPIC, PROPERTY_ROLLED, PROPERTY_RULE, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY,
 };
 use crate::files::codec::{PropertyIter, RecordView};
 use crate::options::delay_levels::TIMER_PRECISION_MS;
@@ -98,8 +98,11 @@ impl<'a> Identity<'a> {
 pub(crate) struct JobProperties<'a> {
     /// The time by which RocketMQ sorts. The job is due in the second after it.
     pub(crate) out_ms: Option<i64>,
-    deliver_ms: Option<i64>,
+    deliver_ms: Option<&'a [u8]>,
     pub(crate) real_topic: Option<&'a [u8]>,
+    pub(crate) real_queue_id: Option<i32>,
+    /// When the TTL of the job ends.
+    pub(crate) expires_ms: Option<i64>,
     /// `UNIQ_KEY`, by which brokers know a job.
     pub(crate) broker_key: Option<&'a [u8]>,
     /// The `UNIQ_KEY` that the job gets back when it is delivered.
@@ -144,8 +147,10 @@ impl<'a> JobProperties<'a> {
             let is = |known: &str| name == known.as_bytes();
             match () {
                 () if is(PROPERTY_DUE) => found.out_ms = number(value),
-                () if is(PROPERTY_DELIVER_MS) => found.deliver_ms = number(value),
+                () if is(PROPERTY_DELIVER_MS) => found.deliver_ms = Some(value),
                 () if is(PROPERTY_REAL_TOPIC) => found.real_topic = Some(value),
+                () if is(PROPERTY_REAL_QUEUE_ID) => found.real_queue_id = number(value),
+                () if is(PROPERTY_EXPIRES) => found.expires_ms = number(value),
                 () if is(PROPERTY_UNIQUE_KEY) => found.broker_key = Some(value),
                 () if is(PROPERTY_CALLER_KEY) => found.caller_key = Some(value),
                 () if is(PROPERTY_KEYS) => found.keys = value,
@@ -222,7 +227,13 @@ impl<'a> JobProperties<'a> {
     pub(crate) fn due_ms(&self) -> Option<i64> {
         let out_ms = self.out_ms?;
         let end_ms = out_ms.saturating_add(TIMER_PRECISION_MS);
-        Some(self.deliver_ms.filter(|due| (out_ms..=end_ms).contains(due)).unwrap_or(end_ms))
+        let deliver_ms = self.deliver_ms.and_then(number);
+        Some(deliver_ms.filter(|due| (out_ms..=end_ms).contains(due)).unwrap_or(end_ms))
+    }
+
+    /// The delay level, counted from 1. `None` if the record names none.
+    pub(super) fn level_number(&self) -> Option<usize> {
+        self.level.and_then(number).filter(|level| *level > 0)
     }
 
     /// Whether the job has a delay or an interval. Only cron expressions have a space.

@@ -4,11 +4,12 @@
 //! entries in a sorted set, one for each order in which rows are looked for. Names are stored as
 //! hashes, so the caller compares them with the record.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
 use super::JobsParts;
-use super::level_queues::Levels;
+use super::level_queues::{Levels, UnitsAhead};
 use super::record::{JobProperties, Rule};
 use crate::collections::OrderedMap;
 use crate::files::clock::ClockStep;
@@ -284,10 +285,12 @@ pub(super) fn is_garbage(Entry(kind, [_, _, offset]): Entry, log_min: u64) -> bo
 pub(crate) struct Table {
     pub(super) log: Arc<MappedFileQueue>,
     pub(crate) levels: Levels,
+    pub(super) units_ahead: UnitsAhead,
     pub(super) set: SortedSet,
     pub(crate) summary: Summary,
-    /// No job is due earlier. A search from here on does not pass the removals of delivered jobs.
-    earliest_ms: i64,
+    /// A due time and a physical offset before which there is no job. A search from here on does
+    /// not pass the removals of delivered jobs, also if many were due in the same millisecond.
+    earliest: (i64, u64),
     /// Whether the table may write its files.
     pub(super) writes: bool,
     /// Whether reading the log has failed, so that the table lacks records.
@@ -296,8 +299,8 @@ pub(crate) struct Table {
     pub(super) limited_with: Option<Vec<ClockStep>>,
     /// After a failed flush: how full the memtable must be for the next attempt.
     flush_above: usize,
-    /// Rows that are being delivered, by physical offset. Their deliveries look them up next.
-    delivering: OrderedMap<u64, Job>,
+    /// Rows that are being delivered, in their order. The next delivery looks up the first one.
+    delivering: VecDeque<Job>,
 }
 
 impl Table {
@@ -305,14 +308,15 @@ impl Table {
         Self {
             log: Arc::clone(&parts.log),
             levels: parts.levels.clone(),
+            units_ahead: UnitsAhead::default(),
             set,
             summary,
-            earliest_ms: i64::MIN,
+            earliest: (i64::MIN, 0),
             writes: parts.access != Access::Read,
             is_incomplete: false,
             limited_with: None,
             flush_above: 0,
-            delivering: OrderedMap::new(),
+            delivering: VecDeque::new(),
         }
     }
 
@@ -341,7 +345,7 @@ impl Table {
 
     /// The job whose record is at a physical offset, if it waits.
     pub(crate) fn at(&self, offset: u64) -> Result<Option<Job>> {
-        if let Some(job) = self.delivering.get(&offset) {
+        if let Some(job) = self.delivering.front().filter(|job| job.offset == offset) {
             return Ok(Some(*job));
         }
         self.by_offset(offset..offset.saturating_add(1)).next().transpose()
@@ -351,7 +355,7 @@ impl Table {
     pub(crate) fn take_turn(&mut self, now_ms: i64, max: usize) -> Result<Vec<Job>> {
         let due = self.by_due().take_while(|job| !job.as_ref().is_ok_and(|it| it.due_ms > now_ms));
         let jobs: Vec<Job> = due.take(max).collect::<Result<_>>()?;
-        self.delivering = jobs.iter().map(|job| (job.offset, *job)).collect();
+        self.delivering = jobs.clone().into();
         Ok(jobs)
     }
 
@@ -366,7 +370,7 @@ impl Table {
 
     /// Like [`Self::by_due`], from a due time and a physical offset on.
     pub(crate) fn by_due_from(&self, from: (i64, u64)) -> impl Iterator<Item = Result<Job>> {
-        let (due_ms, offset) = from.max((self.earliest_ms, 0));
+        let (due_ms, offset) = from.max(self.earliest);
         let all = Entry(kind::DUE, [word_of(due_ms), offset, 0])..=Entry(kind::DUE, [!0; 3]);
         self.set.content().range(all).map(|entry| entry.map(Job::of))
     }
@@ -379,9 +383,9 @@ impl Table {
 
     /// When the next job is due.
     pub(crate) fn first_due_ms(&mut self) -> Result<Option<i64>> {
-        let first = self.by_due().next().transpose()?.map(|job| job.due_ms);
-        self.earliest_ms = first.unwrap_or(i64::MAX);
-        Ok(first)
+        let first = self.by_due().next().transpose()?;
+        self.earliest = first.map_or((i64::MAX, u64::MAX), |job| (job.due_ms, job.offset));
+        Ok(first.map(|job| job.due_ms))
     }
 
     /// The jobs of a topic, or of any, that have an entry of this kind for a hash.
@@ -471,14 +475,14 @@ impl Table {
         };
         let entries = job.entries().into_iter().chain(id_entries(job, first));
         entries.chain(name_entries(job, record, properties)).for_each(|it| self.set.insert(it));
-        self.earliest_ms = self.earliest_ms.min(due_ms);
+        self.earliest = self.earliest.min((due_ms, offset));
     }
 
     /// Removes a row, and returns the physical offset in the id of its job. If the record is gone,
     /// the entries of its names stay until they are [garbage](is_garbage).
     pub(super) fn remove(&mut self, job: Job) -> Result<u64> {
         let first = self.first_offset(&job)?;
-        self.delivering.remove(&job.offset);
+        self.stop_delivering(job);
         job.entries().into_iter().chain(id_entries(job, first)).for_each(|it| self.set.remove(it));
         if let Some(message) = find_at(&self.log, job.offset) {
             let record = message.record();
@@ -487,6 +491,12 @@ impl Table {
         }
         self.summary.topics.remove(job.topic);
         Ok(first)
+    }
+
+    fn stop_delivering(&mut self, job: Job) {
+        if let Some(at) = self.delivering.iter().position(|other| other.offset == job.offset) {
+            self.delivering.remove(at);
+        }
     }
 
     /// Removes the row of a job that can never be delivered. No record tells that.
@@ -498,10 +508,10 @@ impl Table {
     }
 
     pub(super) fn set_due(&mut self, job: Job, due_ms: i64) {
-        self.delivering.remove(&job.offset);
+        self.stop_delivering(job);
         job.entries().into_iter().for_each(|entry| self.set.remove(entry));
         Job { due_ms, ..job }.entries().into_iter().for_each(|entry| self.set.insert(entry));
-        self.earliest_ms = self.earliest_ms.min(due_ms);
+        self.earliest = self.earliest.min((due_ms, job.offset));
     }
 
     /// Writes the memtable to a file if it is full. On a full disk the table stays in memory.

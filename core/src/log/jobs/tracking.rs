@@ -72,11 +72,13 @@ impl Table {
         properties: &JobProperties<'_>,
     ) -> Option<u64> {
         let named = properties.level.map(|_| record.prepared_transaction_offset())?;
+        if named == 0 && record.topic_bytes() == SCHEDULE_TOPIC.as_bytes() {
+            // This is the first record of a wait.
+            return None;
+        }
         let offset = named.max(!named).cast_unsigned();
         let is_same = find_at(&self.log, offset).map_or(named != 0, |waited| {
-            let is_new = named == 0 && record.topic() == SCHEDULE_TOPIC;
-            !is_new
-                && waited.topic() == SCHEDULE_TOPIC
+            waited.topic() == SCHEDULE_TOPIC
                 && waited.born_timestamp_ms() == record.born_timestamp_ms()
                 && waited.body_crc() == record.body_crc()
         });
