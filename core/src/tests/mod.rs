@@ -26,6 +26,7 @@ mod groups;
 mod impossible;
 mod index;
 mod job_backlog;
+mod job_batches;
 mod job_control;
 mod job_counts;
 mod job_filters;

@@ -72,14 +72,17 @@ impl Scene {
         self.path().join(format!("commitlog/{start:020}"))
     }
 
-    pub(super) fn open(&self) -> Result<Store> {
-        let environment = Environment {
+    pub(super) fn environment(&self) -> Environment {
+        Environment {
             disk: Arc::new(self.disk.clone()),
             clock: self.clock.clone(),
             boot_id: Some(self.boot_id),
             is_manual: false,
-        };
-        Store::open_in(self.path(), &self.options, &environment)
+        }
+    }
+
+    pub(super) fn open(&self) -> Result<Store> {
+        Store::open_in(self.path(), &self.options, &self.environment())
     }
 
     /// Opens the store with the option `shared`, on the clock of the scene and on the real disk.

@@ -1,6 +1,8 @@
 //! What delays append to the log: messages that are due, and those that wait in a file that
 //! retention removes.
 
+use std::borrow::Cow;
+
 use crate::files::codec::RecordView;
 use crate::files::codec::batch::encode_batch_item;
 use crate::files::codec::properties::{
@@ -8,6 +10,7 @@ use crate::files::codec::properties::{
 };
 use crate::files::codec::record::{NewRecord, RecordFields};
 use crate::log::commit_log::{MessageView, check_queue_id, check_topic};
+use crate::log::jobs::JobProperties;
 use crate::log::writer::Writer;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{EncodedBatch, Message};
@@ -26,28 +29,37 @@ pub(crate) fn real_queue(message: &MessageView) -> Result<(String, i32)> {
     Ok((topic, queue_id))
 }
 
-/// Writes a copy of a message to its real queue, with these properties. The caller then calls
-/// [`Writer::after_async_append`].
-///
-/// A status below 100 means that the message can never be delivered.
-pub(super) fn deliver(
-    writer: &Writer,
-    message: &MessageView,
-    properties: &[u8],
-) -> Result<AppendResult> {
-    writer.check()?;
-    writer.check_reserve(0)?;
-    let (topic, queue_id) = real_queue(message)?;
+/// Like [`real_queue`], for a job. Fails if no job can be delivered to this topic.
+pub(super) fn destination<'r>(job: &JobProperties<'r>) -> Result<(Cow<'r, str>, i32)> {
+    let topic = job.topic();
+    check_topic(&topic)?;
+    let queue_id = job.real_queue_id.unwrap_or(-1);
+    check_queue_id(queue_id)?;
     if [SCHEDULE_TOPIC, HALF_TOPIC, TIMER_TOPIC].contains(&&*topic) {
         // RocketMQ skips these, too, because they would never reach a consumer.
         return Err(Error::new(Status::TopicIllegal, "a delayed message cannot go to its topic"));
     }
-    let record = message.record();
-    let new_record = writer.builder.due(&record, properties, &topic, queue_id)?;
+    Ok((topic, queue_id))
+}
+
+/// Writes a copy of a waiting job to its real queue, with these properties. The caller then calls
+/// [`Writer::after_async_append`].
+///
+/// A status below 100 means that the job can never be delivered.
+pub(super) fn deliver(
+    writer: &Writer,
+    record: &RecordView<'_>,
+    job: &JobProperties<'_>,
+    properties: &[u8],
+) -> Result<AppendResult> {
+    writer.check()?;
+    writer.check_reserve(0)?;
+    let (topic, queue_id) = destination(job)?;
+    let new_record = writer.builder.due(record, properties, &topic, queue_id)?;
     match writer.write_records(&[new_record], &topic, queue_id, 1) {
         // The topic got inner batches while the message waited.
         Err(error) if error.status() == Status::BatchIllegal => {
-            write_as_batch(writer, &record, properties, &topic, queue_id)
+            write_as_batch(writer, record, properties, &topic, queue_id)
         }
         placed => placed,
     }

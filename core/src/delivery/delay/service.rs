@@ -108,9 +108,12 @@ impl ScheduleMessageService {
 
     fn serve(&self, signal: &Signal) {
         loop {
-            match signal.wait(self.round().map(|sleep| sleep.min(MAX_SLEEP))) {
+            let sleep = self.round();
+            // While jobs are due, a rest after each turn would limit the rate of their delivery.
+            let gather = if sleep == Some(Duration::ZERO) { Duration::ZERO } else { GATHER };
+            match signal.wait(sleep.map(|sleep| sleep.min(MAX_SLEEP))) {
                 Wake::Stopped => return,
-                Wake::Notified if signal.rest(GATHER) => return,
+                Wake::Notified if signal.rest(gather) => return,
                 Wake::Notified | Wake::TimedOut => {}
             }
         }

@@ -181,6 +181,12 @@ impl Jobs {
         write().inspect(|placed| unread.add(placed))
     }
 
+    /// Like [`Self::note`], for a `write` that gives the result of each append to its argument.
+    pub(crate) fn note_each<T>(&self, write: impl FnOnce(&mut dyn FnMut(&AppendResult)) -> T) -> T {
+        let mut unread = self.unread.lock();
+        write(&mut |placed| unread.add(placed))
+    }
+
     /// Calls `write`, which appends a later record of a job, such as a retry. Unlike
     /// [`Self::note`], this is no reason to build a table.
     pub(crate) fn note_later(

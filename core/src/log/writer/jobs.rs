@@ -1,6 +1,8 @@
 //! The job table for those who append: with the right time, and with the records that only the
 //! store itself writes to the timer's topic.
 
+use std::slice;
+
 use super::Writer;
 use crate::files::clock::HeldClock;
 use crate::files::codec::handover::HANDOVER_NOTE;
@@ -9,8 +11,9 @@ use crate::files::codec::properties::{
     PROPERTY_NOTE, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_SENDER,
     PROPERTY_UNIQUE_KEY,
 };
+use crate::files::codec::record::{LogRecord, NewRecord};
 use crate::indexes::consume_queue::without_queues;
-use crate::log::commit_log::{MessageView, find_at};
+use crate::log::commit_log::{MessageView, Publish, find_at};
 use crate::log::jobs::{
     CLOCK_NOTE, FILE_NOTE, Job, JobProperties, Jobs, OUTBOX_NOTE, OutboxNote, REVOCATION_NOTE,
     Revocation, SECOND_MARKER, Table,
@@ -78,6 +81,30 @@ impl Writer {
             Some(jobs) => jobs.note_later(write),
             None => write(),
         }
+    }
+
+    /// Writes the deliveries of jobs, each to its topic, which the caller has checked. Takes the
+    /// append lock once, and publishes them together. Stops at the first failure, and adds the
+    /// number of those that are in the log to `written`. The caller then calls
+    /// [`Self::after_async_append`].
+    pub(crate) fn write_deliveries(
+        &self,
+        deliveries: &[(&str, NewRecord<'_>)],
+        written: &mut usize,
+    ) -> Result<()> {
+        self.check()?;
+        self.check_reserve(deliveries.iter().map(|(_, it)| u64::from(it.size_bytes())).sum())?;
+        self.jobs()?.note_each(|note| {
+            let mut locked = self.log.lock()?;
+            let outcome = deliveries.iter().try_for_each(|(topic, record)| {
+                let queue = (&*self.topics, (*topic, record.fields().queue_id));
+                note(&locked.write_found(slice::from_ref(record), queue, 1, Publish::Later)?);
+                *written += 1;
+                Ok(())
+            });
+            locked.publish();
+            outcome
+        })
     }
 
     /// Makes sure that a rebuild of the table reads a record in a topic of the program, however old

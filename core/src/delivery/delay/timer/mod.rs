@@ -4,6 +4,7 @@
 //! timer of RocketMQ 5. One with a delay level waits in the schedule topic. Each has properties
 //! with the queue that it is meant for.
 
+mod batch;
 mod cancel;
 mod export;
 mod keep;
@@ -102,24 +103,38 @@ impl Timer {
         if first_ms > now_ms {
             return Ok(Some(first_ms.abs_diff(now_ms)));
         }
-        for job in table.take_turn(now_ms, JOBS_PER_TURN)? {
-            match deliver_job(writer, table, job, (now_ms, None)) {
-                Ok(is_delivered) => {
-                    self.delivered.fetch_add(is_delivered.into(), Ordering::Relaxed)
-                }
-                Err(error) if can_be_cured(&error) || writer.jobs()?.is_damage(&error) => {
-                    return Err(error);
-                }
-                Err(error) => {
-                    let offset = job.offset;
-                    tracing::error!(%error, offset, "a delayed message is skipped");
-                    table.skip(job)?;
-                    self.undeliverable.fetch_add(1, Ordering::Relaxed)
-                }
-            };
+        for jobs in batch::split(&table.take_turn(now_ms, JOBS_PER_TURN)?) {
+            let count = batch::deliver(writer, table, jobs)?;
+            self.delivered.fetch_add(count as u64, Ordering::Relaxed);
+            for job in &jobs[count..] {
+                self.deliver_or_skip(writer, table, *job, now_ms)?;
+            }
         }
         writer.jobs()?.read_new_records(table)?;
         Ok(table.first_due_ms()?.map(|next_ms| next_ms.max(now_ms).abs_diff(now_ms)))
+    }
+
+    /// Delivers one job, or skips it if it can never be delivered.
+    fn deliver_or_skip(
+        &self,
+        writer: &Writer,
+        table: &mut Table,
+        job: Job,
+        now_ms: i64,
+    ) -> Result<()> {
+        match deliver_job(writer, table, job, (now_ms, None)) {
+            Ok(is_delivered) => self.delivered.fetch_add(is_delivered.into(), Ordering::Relaxed),
+            Err(error) if can_be_cured(&error) || writer.jobs()?.is_damage(&error) => {
+                return Err(error);
+            }
+            Err(error) => {
+                let offset = job.offset;
+                tracing::error!(%error, offset, "a delayed message is skipped");
+                table.skip(job)?;
+                self.undeliverable.fetch_add(1, Ordering::Relaxed)
+            }
+        };
+        Ok(())
     }
 }
 
@@ -163,9 +178,27 @@ fn deliver_job(
         tracing::info!(topic, "a run of a series is skipped, because the last one is unfinished");
         return writer.write_cancellation(table, job, None).map(|()| false);
     }
-    let id = table.id_of(job, &record, &properties)?;
-    let times = moved_times(table, &record, &properties, job.due_ms)?;
-    let mut changes: Vec<_> = times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))).collect();
+    with_delivery_changes(writer, table, job, (&record, &properties), sender, |changes| {
+        with_room(&record, changes, |changed| {
+            writer.for_jobs(|| deliver(writer, &record, &properties, changed))
+        })
+    })??;
+    writer.after_async_append().map(|()| true)
+}
+
+/// Calls `apply` with the properties in which the delivery of a job differs from its record. The
+/// delivery gets the mark of `sender`.
+fn with_delivery_changes<T>(
+    writer: &Writer,
+    table: &Table,
+    job: Job,
+    (record, properties): (&RecordView<'_>, &JobProperties<'_>),
+    sender: Option<&str>,
+    apply: impl FnOnce(&[(&str, Option<&[u8]>)]) -> T,
+) -> Result<T> {
+    let id = gets_id(writer, job, record, properties).then(|| table.id_of(job, record, properties));
+    let id = id.transpose()?;
+    let times = moved_times(table, record, properties, job.due_ms)?;
     let dropped = [
         PROPERTY_OWN_DELAY,
         PROPERTY_BEGIN,
@@ -173,15 +206,13 @@ fn deliver_job(
         PROPERTY_ENDS,
         PROPERTY_CALLER_KEY,
     ];
+    let mut changes = Vec::with_capacity(times.len() + dropped.len() + 3);
+    changes.extend(times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))));
     changes.extend(dropped.map(|name| (name, None)));
     changes.push((PROPERTY_SENDER, sender.map(str::as_bytes)));
     changes.extend(properties.caller_key.map(|key| (PROPERTY_UNIQUE_KEY, Some(key))));
-    let id = gets_id(writer, job, &record, &properties).then_some(id.as_bytes());
-    changes.extend(id.map(|id| (PROPERTY_JOB, Some(id))));
-    with_room(&record, &changes, |properties| {
-        writer.for_jobs(|| deliver(writer, &message, properties))
-    })?;
-    writer.after_async_append().map(|()| true)
+    changes.extend(id.as_ref().map(|id| (PROPERTY_JOB, Some(id.as_bytes()))));
+    Ok(apply(&changes))
 }
 
 /// Delivers a job before its time. For the run of a series, delivers one more run instead. The
@@ -254,7 +285,7 @@ fn moved_times(
     due_ms: i64,
 ) -> Result<Vec<(&'static str, String)>> {
     let is_level = record.topic_bytes() == SCHEDULE_TOPIC.as_bytes();
-    let end_ms = record.property(PROPERTY_EXPIRES).and_then(|end| end.parse::<i64>().ok());
+    let end_ms = properties.expires_ms;
     let stored_ms = match is_level {
         true => end_ms.map(|_| table.levels.due_ms(record)).transpose()?,
         false => properties.due_ms(),
