@@ -32,6 +32,8 @@ Install it: apt-get install valgrind, dnf install valgrind, or pacman -S valgrin
 # The function whose instructions are counted, and the function that is called after it.
 MEASURED = "cairnlog_counts::measured*"
 REPORT = "cairnlog_counts::report*"
+# The instructions in this function are counted, too. A thread of the store delivers jobs in it.
+DELIVERING = "cairnlog::*::ScheduleMessageService::round"
 
 
 def own_instructions(profile, binary):
@@ -62,6 +64,7 @@ def count(binary):
         (directory / "stores").mkdir()
         command = ["valgrind", "--tool=callgrind", f"--toggle-collect={MEASURED}"]
         command += [f"--dump-before={REPORT}", f"--callgrind-out-file={directory}/profile"]
+        command += [f"--toggle-collect={DELIVERING}"]
         command += ["--quiet", str(binary), str(directory / "stores")]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode != 0:

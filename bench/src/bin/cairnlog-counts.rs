@@ -12,11 +12,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cairnlog::{
-    Completion, CompletionSink, ConsumerOptions, FlushMode, LogReader, Message, PhysicalOffset,
-    Preset, ReadRequest, Store, StoreOptions,
+    Completion, CompletionSink, ConsumerOptions, DelayQuery, FlushMode, LogReader, Message,
+    PhysicalOffset, Preset, ReadRequest, Store, StoreOptions,
 };
 use clap::Parser;
 
@@ -89,6 +89,8 @@ fn run(directory: &Path) -> Result<()> {
         look_up(&store)?;
         jobs(&directory.join(format!("jobs-{round}")), &small)?;
     }
+    delay_levels(&directory.join("levels"), &small)?;
+    due_jobs(&directory.join("due"), &small)?;
     store.close()?;
     Ok(synced.close()?)
 }
@@ -246,4 +248,61 @@ fn look_up(store: &Store) -> Result<()> {
         drop(black_box(store.queue(names.next().ok_or("no topic")?, 0)?));
         Ok(())
     })
+}
+
+/// Appends with a delay level, and what the job table does for them later.
+fn delay_levels(path: &Path, body: &[u8]) -> Result<()> {
+    /// With so many jobs in each repetition, the table also writes and merges files.
+    const JOBS: u32 = 140;
+    let mut options = StoreOptions::default();
+    options.schedule_enable = false;
+    // Otherwise the thread that syncs the queues would update the table.
+    options.flush_consume_queue_interval_ms = 3_600_000;
+    let store = Store::open(path, &options)?;
+    let message = Message::new("topic", body).delay_level(17);
+    // The table has a hash of the born time, which must not depend on the speed of the machine.
+    let mut born_ms = 0;
+    let mut append = || {
+        born_ms += 1;
+        store.append(black_box(&Message { born_timestamp_ms: Some(born_ms), ..message }))?;
+        Ok(())
+    };
+    for _ in 0..ROUNDS {
+        measure("append with a delay level", &mut append)?;
+    }
+    let count = || store.delays(&DelayQuery { limit: 0, ..DelayQuery::default() });
+    count()?;
+    (0..JOBS * REPETITIONS).try_for_each(|_| append())?;
+    settle(&store)?;
+    // The first call does the work for all jobs.
+    measured(&mut || Ok(count().map(drop)?))?;
+    report(&format!("add {JOBS} jobs with a delay level to the job table"))?;
+    Ok(store.close()?)
+}
+
+/// Jobs that are due in the same millisecond. The store's own thread delivers them.
+fn due_jobs(path: &Path, body: &[u8]) -> Result<()> {
+    const JOBS: u32 = 20;
+    let mut options = StoreOptions::default();
+    options.schedule_enable = false;
+    options.flush_consume_queue_interval_ms = 3_600_000;
+    let store = Store::open(path, &options)?;
+    // These are the properties with which a broker stores a job, here for a time in 2001.
+    let due = [("TIMER_OUT_MS", "1000000000000"), ("REAL_TOPIC", "topic"), ("REAL_QID", "0")];
+    for number in 0..JOBS * REPETITIONS {
+        let job = Message::new("rmq_sys_wheel_timer", body).properties(&due);
+        store.append(&Message { born_timestamp_ms: Some(number.into()), ..job })?;
+    }
+    store.close()?;
+    options.schedule_enable = true;
+    let store = Store::open(path, &options)?;
+    let begin = Instant::now();
+    while store.stats().delayed_delivered < u64::from(JOBS * REPETITIONS) {
+        if begin.elapsed() > LONG {
+            return Err("jobs were not delivered in time".into());
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    store.close()?;
+    report(&format!("deliver {JOBS} jobs that are due together"))
 }

@@ -121,6 +121,8 @@ impl ScheduleMessageService {
 
     /// Delivers the jobs that are due, and writes exports if it is time for that. Returns how long
     /// there is nothing to do. `None` means until the next job is dispatched.
+    // Not inlined, because `bench/counts.py` counts the instructions inside this function.
+    #[inline(never)]
     pub(crate) fn round(&self) -> Option<Duration> {
         self.timer.round(&self.writer)
     }
