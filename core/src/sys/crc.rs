@@ -1,4 +1,5 @@
-//! Joins the CRC-32 sums of parts that follow one another, without reading the parts again.
+//! Computes CRC-32 sums, and joins those of parts that follow one another without reading the parts
+//! again.
 //!
 //! A CRC is a remainder of polynomials over one bit. `n` more bytes behind a part multiply its sum
 //! by x^(8n). Processors multiply such polynomials in one instruction.
@@ -72,6 +73,11 @@ impl Pieces {
 /// The sum of some bytes, all 32 bits of it.
 #[inline(always)]
 pub(crate) fn sum(bytes: &[u8]) -> u32 {
+    #[cfg(target_arch = "x86_64")]
+    if x86_64::SHORT_BYTES.contains(&bytes.len()) && x86_64::has_wide_products() {
+        // SAFETY: the processor has the instructions.
+        return unsafe { x86_64::sum_short(bytes) };
+    }
     let mut hasher = NO_BYTES.get().clone();
     hasher.update(bytes);
     hasher.finalize()
@@ -187,12 +193,48 @@ static POWERS: [[u32; 256]; 4] = {
 #[cfg(target_arch = "x86_64")]
 mod x86_64 {
     use std::arch::x86_64::{
-        __m128i, _mm_and_si128, _mm_clmulepi64_si128, _mm_cvtsi32_si128, _mm_cvtsi64_si128,
-        _mm_cvtsi128_si64, _mm_set_epi32, _mm_set_epi64x, _mm_setzero_si128, _mm_srli_si128,
-        _mm_xor_si128,
+        __m128i, __m256i, _mm_and_si128, _mm_clmulepi64_si128, _mm_cvtsi32_si128,
+        _mm_cvtsi64_si128, _mm_cvtsi128_si64, _mm_set_epi32, _mm_set_epi64x, _mm_setzero_si128,
+        _mm_srli_si128, _mm_xor_si128, _mm256_and_si256, _mm256_castsi256_si128,
+        _mm256_clmulepi64_epi128, _mm256_extracti128_si256, _mm256_loadu_si256, _mm256_set_epi64x,
+        _mm256_xor_si256,
+    };
+    use std::ops::Range;
+
+    use super::{POWERS, WORDS, multiply_bits};
+
+    /// The size of a register that holds four words.
+    const BLOCK_BYTES: usize = 32;
+    /// The lengths that [`sum_short`] takes. For more bytes, `crc32fast` is as fast.
+    pub(super) const SHORT_BYTES: Range<usize> = BLOCK_BYTES..512;
+
+    /// `BLOCK_FACTORS[n]` has the factors of the four words of a block that `n` bytes follow. That
+    /// of a word that `m` bytes follow is x^(8m + 32).
+    static BLOCK_FACTORS: [[i64; 4]; SHORT_BYTES.end - BLOCK_BYTES] = {
+        const fn factor(following: usize) -> i64 {
+            let bytes = following + 4;
+            doubled(multiply_bits(POWERS[0][bytes % 256], POWERS[1][bytes / 256]))
+        }
+        let mut factors = [[0; 4]; SHORT_BYTES.end - BLOCK_BYTES];
+        let mut n = 0;
+        while n < factors.len() {
+            factors[n] = [factor(n + 24), factor(n + 16), factor(n + 8), factor(n)];
+            n += 1;
+        }
+        factors
     };
 
-    use super::{POWERS, WORDS};
+    /// `LAST_BYTES[n]` is a mask that keeps the last `n` bytes of a block.
+    static LAST_BYTES: [[u8; BLOCK_BYTES]; BLOCK_BYTES] = {
+        let mut masks = [[0; BLOCK_BYTES]; BLOCK_BYTES];
+        let mut n = 1;
+        while n < masks.len() {
+            masks[n] = masks[n - 1];
+            masks[n][BLOCK_BYTES - n] = 0xFF;
+            n += 1;
+        }
+        masks
+    };
 
     /// The factors of the words: x^(64i + 32) for the i-th word from the end.
     static WORD_FACTORS: [i64; WORDS] = {
@@ -254,6 +296,60 @@ mod x86_64 {
             let product = _mm_clmulepi64_si128::<0>(word, _mm_cvtsi64_si128(factor));
             products = _mm_xor_si128(products, product);
         }
+        finish(products)
+    }
+
+    /// Whether the processor multiplies two pairs of words in one instruction.
+    #[inline(always)]
+    pub(super) fn has_wide_products() -> bool {
+        is_x86_feature_detected!("vpclmulqdq") && is_x86_feature_detected!("avx2")
+    }
+
+    /// The sum of bytes whose number is in [`SHORT_BYTES`].
+    ///
+    /// Each word has a factor of its own, so no product waits for another one. The processor then
+    /// overlaps the products of one record, and also those of records that follow one another.
+    #[target_feature(enable = "avx2,vpclmulqdq")]
+    pub(super) fn sum_short(bytes: &[u8]) -> u32 {
+        assert!(SHORT_BYTES.contains(&bytes.len()));
+        let (blocks, rest) = bytes.as_chunks();
+        // The last block overlaps the one before it, so the mask removes the bytes of that one.
+        let last = bytes.last_chunk().map_or(&[0; BLOCK_BYTES], |last| last);
+        let mut sum = products(_mm256_and_si256(load(last), load(&LAST_BYTES[rest.len()])), 0);
+        // A CRC begins with the first four bytes inverted.
+        let first = _mm256_xor_si256(load(&blocks[0]), _mm256_set_epi64x(0, 0, 0, 0xFFFF_FFFF));
+        let mut following = bytes.len() - BLOCK_BYTES;
+        sum = _mm256_xor_si256(sum, products(first, following));
+        for block in &blocks[1..] {
+            following -= BLOCK_BYTES;
+            sum = _mm256_xor_si256(sum, products(load(block), following));
+        }
+        finish(_mm_xor_si128(_mm256_castsi256_si128(sum), _mm256_extracti128_si256::<1>(sum)))
+    }
+
+    #[target_feature(enable = "avx2")]
+    #[inline]
+    fn load(block: &[u8; BLOCK_BYTES]) -> __m256i {
+        // SAFETY: the block has the size of the register, and the load needs no alignment.
+        unsafe { _mm256_loadu_si256(block.as_ptr().cast()) }
+    }
+
+    /// The products of the words of a block and their factors, added in pairs.
+    #[target_feature(enable = "avx2,vpclmulqdq")]
+    #[inline]
+    fn products(block: __m256i, following: usize) -> __m256i {
+        let [first, second, third, fourth] = BLOCK_FACTORS[following];
+        let factors = _mm256_set_epi64x(fourth, third, second, first);
+        _mm256_xor_si256(
+            _mm256_clmulepi64_epi128::<0>(block, factors),
+            _mm256_clmulepi64_epi128::<0x11>(block, factors),
+        )
+    }
+
+    /// The CRC from the added products of all words.
+    #[target_feature(enable = "pclmulqdq")]
+    #[inline]
+    fn finish(products: __m128i) -> u32 {
         // The products have 96 bits. The lowest 32 are folded onto the others.
         let low = _mm_and_si128(products, _mm_set_epi32(0, 0, 0, !0));
         let folded = _mm_clmulepi64_si128::<0>(low, _mm_cvtsi64_si128(doubled(POWERS[0][8])));
@@ -264,6 +360,18 @@ mod x86_64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sums_of_all_short_lengths_are_those_of_crc32fast() {
+        let byte = |i: u32| (i.wrapping_mul(0x9E37_79B9) >> 13) as u8;
+        let bytes: Vec<u8> = (0..700).map(byte).collect();
+        for start in [0, 1, 31] {
+            for end in start..bytes.len() {
+                let part = &bytes[start..end];
+                assert_eq!(sum(part), crc32fast::hash(part), "{start}..{end}");
+            }
+        }
+    }
 
     #[test]
     fn joined_sums_are_those_of_the_whole() {
