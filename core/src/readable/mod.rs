@@ -136,6 +136,7 @@ impl ReadableStore {
 
     /// Whether the store or the reader was closed.
     #[must_use]
+    #[inline]
     pub fn is_closed(&self) -> bool {
         match &self.written_by {
             WrittenBy::ThisProcess(store) => store.is_closed(),

@@ -17,6 +17,7 @@ pub fn content_of(body: &[u8], sys_flag: i32, offset: PhysicalOffset) -> Result<
 
 /// The content of a body, which is the body itself if it is not compressed. With
 /// `prefix_bytes`, at most this many bytes of it.
+#[inline]
 pub(super) fn content(
     body: &[u8],
     sys_flag: i32,

@@ -60,12 +60,14 @@ impl Sink for Vec<u8> {
 }
 
 /// The big-endian i32 at `at`. `None` if the slice is too short.
+#[inline]
 pub(crate) fn read_i32(bytes: &[u8], at: usize) -> Option<i32> {
     let field = bytes.get(at..at.checked_add(4)?)?;
     field.try_into().ok().map(i32::from_be_bytes)
 }
 
 /// The big-endian i64 at `at`. `None` if the slice is too short.
+#[inline]
 pub(crate) fn read_i64(bytes: &[u8], at: usize) -> Option<i64> {
     let field = bytes.get(at..at.checked_add(8)?)?;
     field.try_into().ok().map(i64::from_be_bytes)

@@ -470,7 +470,7 @@ pub(crate) fn appended_record_crc(properties: &[u8]) -> Option<u32> {
 }
 
 /// Reads the ten digits of a record CRC, of which the least significant comes first.
-#[inline]
+#[inline(always)]
 fn number_of(digits: &[u8]) -> Option<u32> {
     let (low, &[ninth, tenth]) = digits.split_first_chunk()? else { return None };
     // Eight digits at a time, each in its own lane of the word. A byte that is no digit sets the
@@ -509,6 +509,7 @@ pub(crate) fn damaged_record_crc(properties: &[u8]) -> Option<Option<u32>> {
 }
 
 /// The properties without the record CRC.
+#[inline(always)]
 pub(crate) fn without_record_crc(properties: &[u8]) -> &[u8] {
     let own = properties.len().saturating_sub(RECORD_CRC_BYTES);
     match appended_record_crc(properties) {

@@ -30,31 +30,38 @@ pub struct RecordView<'a> {
 
 impl<'a> RecordView<'a> {
     /// `bytes` must begin with the record from which `layout` was parsed.
+    #[inline]
     pub(crate) fn new(bytes: &'a [u8], layout: RecordLayout) -> Self {
         Self { bytes: bytes.get(..layout.size as usize).unwrap_or(bytes), layout }
     }
 
+    #[inline]
     fn slice(&self, start: u32, length: u32) -> &'a [u8] {
         let start = start as usize;
         self.bytes.get(start..start + length as usize).unwrap_or_default()
     }
 
+    #[inline]
     fn i32_at(&self, at: usize) -> i32 {
         read_i32(self.bytes, at).unwrap_or_default()
     }
 
+    #[inline]
     fn i64_at(&self, at: usize) -> i64 {
         read_i64(self.bytes, at).unwrap_or_default()
     }
 
+    #[inline]
     fn born_host_bytes(&self) -> usize {
         host_bytes(self.layout.sys_flag, sys_flag::BORN_HOST_V6)
     }
 
+    #[inline]
     fn store_host_bytes(&self) -> usize {
         host_bytes(self.layout.sys_flag, sys_flag::STORE_HOST_V6)
     }
 
+    #[inline]
     fn host_at(&self, at: usize, length: usize) -> SocketAddr {
         self.bytes
             .get(at..at + length)
@@ -79,6 +86,7 @@ impl<'a> RecordView<'a> {
 
     /// The size of the record, in bytes.
     #[must_use]
+    #[inline]
     pub fn size_bytes(&self) -> u32 {
         self.layout.size
     }
@@ -86,84 +94,98 @@ impl<'a> RecordView<'a> {
     /// The magic number: 0xDAA320A7 (V1) or 0xDAA320AB (V2), as the signed number of the file
     /// format.
     #[must_use]
+    #[inline]
     pub fn magic(&self) -> i32 {
         self.i32_at(at::MAGIC)
     }
 
     /// The CRC-32 of the body, as stored. Its top bit is 0.
     #[must_use]
+    #[inline]
     pub fn body_crc(&self) -> u32 {
         self.i32_at(at::BODY_CRC).cast_unsigned()
     }
 
     /// The queue of the topic.
     #[must_use]
+    #[inline]
     pub fn queue_id(&self) -> i32 {
         self.i32_at(at::QUEUE_ID)
     }
 
     /// The number that the program gave to the message.
     #[must_use]
+    #[inline]
     pub fn flag(&self) -> i32 {
         self.i32_at(at::FLAG)
     }
 
     /// The queue offset: the index of the message in its queue.
     #[must_use]
+    #[inline]
     pub fn queue_offset(&self) -> QueueOffset {
         QueueOffset::from_i64(self.i64_at(at::QUEUE_OFFSET)).unwrap_or_default()
     }
 
     /// The physical offset at which the record begins.
     #[must_use]
+    #[inline]
     pub fn physical_offset(&self) -> PhysicalOffset {
         PhysicalOffset::from_i64(self.i64_at(at::PHYSICAL_OFFSET)).unwrap_or_default()
     }
 
     /// The physical offset after the last byte of the record.
     #[must_use]
+    #[inline]
     pub fn end_offset(&self) -> PhysicalOffset {
         PhysicalOffset::new(self.physical_offset().get() + u64::from(self.layout.size))
     }
 
     /// RocketMQ's system flag; see [`Message::sys_flag`](crate::Message::sys_flag).
     #[must_use]
+    #[inline]
     pub fn sys_flag(&self) -> i32 {
         self.layout.sys_flag
     }
 
     /// When the producer created the message, in milliseconds since the Unix epoch.
     #[must_use]
+    #[inline]
     pub fn born_timestamp_ms(&self) -> i64 {
         self.i64_at(at::BORN_TIMESTAMP)
     }
 
     /// The address of the producer.
     #[must_use]
+    #[inline]
     pub fn born_host(&self) -> SocketAddr {
         self.host_at(at::BORN_HOST, self.born_host_bytes())
     }
 
     /// When the store appended the message, in milliseconds since the Unix epoch.
     #[must_use]
+    #[inline]
     pub fn store_timestamp_ms(&self) -> i64 {
         self.i64_at(at::BORN_HOST + self.born_host_bytes())
     }
 
     /// The address of the store.
     #[must_use]
+    #[inline]
     pub fn store_host(&self) -> SocketAddr {
         self.host_at(at::BORN_HOST + self.born_host_bytes() + 8, self.store_host_bytes())
     }
 
     /// The number of failed attempts that the message had when it was appended.
     #[must_use]
+    #[inline]
     pub fn reconsume_times(&self) -> i32 {
         self.i32_at(self.layout.body_start as usize - 16)
     }
 
     /// For a committed transaction, the physical offset of its half message. Else 0.
     #[must_use]
+    #[inline]
     pub fn prepared_transaction_offset(&self) -> i64 {
         if self.has_batch_mark() { 0 } else { self.stored_transaction_offset() }
     }
@@ -193,6 +215,7 @@ impl<'a> RecordView<'a> {
     ///
     /// - [`Status::Corruption`](crate::Status::Corruption): the body is not what its system flag
     ///   says, or has more than 1 GiB when it is decompressed.
+    #[inline]
     pub fn content(&self) -> Result<Cow<'a, [u8]>> {
         let content = content(self.body(), self.sys_flag(), None);
         content.map_err(|error| error.at_offset(self.physical_offset().get()))
@@ -231,18 +254,21 @@ impl<'a> RecordView<'a> {
 
     /// The topic as it is in the record.
     #[must_use]
+    #[inline]
     pub fn topic_bytes(&self) -> &'a [u8] {
         self.slice(self.layout.topic_start, u32::from(self.layout.topic_bytes))
     }
 
     /// The encoded properties, with the CRC of the record.
     #[must_use]
+    #[inline]
     pub fn properties_raw(&self) -> &'a [u8] {
         self.slice(self.layout.properties_start, u32::from(self.layout.properties_bytes))
     }
 
     /// The encoded properties, without the CRC of the record.
     #[must_use]
+    #[inline]
     pub fn own_properties_raw(&self) -> &'a [u8] {
         without_record_crc(self.properties_raw())
     }
@@ -298,16 +324,18 @@ impl<'a> RecordView<'a> {
         [sys_flag::TRANSACTION_NONE, sys_flag::TRANSACTION_COMMIT].contains(&transaction)
     }
 
+    #[inline]
     pub(crate) fn queue_kind(&self) -> QueueKind {
         queue_kind(self.sys_flag())
     }
 
     /// The number of messages in the record. Only an inner batch can have more than one.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn message_count(&self) -> u32 {
-        if self.queue_kind() != QueueKind::Batch {
-            return 1;
-        }
+        if self.queue_kind() == QueueKind::Batch { self.inner_batch_count() } else { 1 }
+    }
+
+    fn inner_batch_count(&self) -> u32 {
         let count = self.property(PROPERTY_INNER_NUM).and_then(|count| count.parse::<u32>().ok());
         // The property may be wrong, so the length of the body limits the number.
         let max = u32::try_from(self.body().len() / MIN_ITEM_BYTES).unwrap_or(u32::MAX);

@@ -78,6 +78,7 @@ impl EncodedHost {
 
 /// Decodes a host of 8 or 20 bytes. `None` for any other length. The stored port has 32 bits, of
 /// which only the lower 16 are used.
+#[inline]
 pub(crate) fn decode_host(bytes: &[u8]) -> Option<SocketAddr> {
     let (address, port) = bytes.split_at_checked(bytes.len().checked_sub(4)?)?;
     let port = u32::from_be_bytes(port.try_into().ok()?);
