@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cairnlog::{
-    Filter, FlushMode, Message, QueueOffset, ReadOutcome, ReadRequest, RecoveryPhase, Status,
-    Store, StoreOptions, TimeBoundary,
+    Filter, FlushMode, Message, QueueBatch, QueueOffset, ReadOutcome, ReadRequest, RecoveryPhase,
+    Status, Store, StoreOptions, TimeBoundary,
 };
 
 use crate::common::{LONG, copy_of, files, fixtures, patient_options};
@@ -18,6 +18,7 @@ use crate::roles::TestStore;
 in_each_role!(
     outcomes_and_next_offsets_are_rocketmq_s,
     a_unit_that_points_to_another_message_is_named,
+    each_wrong_byte_stops_a_read_with_and_without_a_filter_alike,
     a_filter_that_matches_little_is_told_how_far_it_came,
     a_read_ends_with_the_file_of_the_queue,
     queues_come_back_after_closing_killing_and_deleting,
@@ -121,6 +122,44 @@ fn a_unit_that_points_to_another_message_is_named() {
     let error = store.read(&ReadRequest::new("t", 0, 3)).unwrap_err();
     assert_eq!((error.status(), error.offset()), (Status::Corruption, Some(60)));
     assert_eq!(error.path(), Some(&*file));
+}
+
+/// A read without a filter takes a fast path, which must accept nothing that the other one refuses.
+fn each_wrong_byte_stops_a_read_with_and_without_a_filter_alike() {
+    for check_crc_on_read in [true, false] {
+        let directory = tempfile::tempdir().unwrap();
+        let mut options = small();
+        options.check_crc_on_read = check_crc_on_read;
+        let store = TestStore::open(directory.path(), &options).unwrap();
+        fill(&store, "t", 0, 6);
+        let read = |offset, filter: &Filter| {
+            let batch = store.read(&ReadRequest::new("t", 0, offset).filter(filter.clone()));
+            let summary = |it: QueueBatch| (it.outcome(), it.messages().len(), it.next_offset());
+            batch.map(summary).map_err(|error| (error.status(), error.offset()))
+        };
+        let all = Filter::all();
+        let also_all = Filter::sql("absent IS NULL").unwrap();
+        let fourth = store.read(&ReadRequest::new("t", 0, 3)).unwrap().into_messages().remove(0);
+        let record = fourth.physical_offset().get()..fourth.end_offset().get();
+        // The bytes of the unit are those of its physical offset and its size.
+        for (name, bytes) in [("commitlog", record), ("consumequeue/t/0", 60..72)] {
+            let path = directory.path().join(name).join("00000000000000000000");
+            let file = std::fs::OpenOptions::new().read(true).write(true).open(path).unwrap();
+            for (at, bit) in bytes.flat_map(|at| [(at, 0x01), (at, 0x04), (at, 0x80)]) {
+                let case = format!("{name}, byte {at}, bit {bit}, CRC {check_crc_on_read}");
+                let mut right = [0];
+                file.read_exact_at(&mut right, at).unwrap();
+                file.write_all_at(&[right[0] ^ bit], at).unwrap();
+                assert_eq!(read(0, &all), read(0, &also_all), "{case}");
+                assert_eq!(read(3, &all), read(3, &also_all), "{case}");
+                if check_crc_on_read && name == "commitlog" {
+                    assert_eq!(read(0, &all), Ok((ReadOutcome::Found, 3, 3)), "{case}");
+                    assert_eq!(read(3, &all).unwrap_err().0, Status::Corruption, "{case}");
+                }
+                file.write_all_at(&right, at).unwrap();
+            }
+        }
+    }
 }
 
 fn a_filter_that_matches_little_is_told_how_far_it_came() {

@@ -172,6 +172,7 @@ impl Filter {
 
     /// Whether the filter may want a message whose queue unit has this tags code. Tags can share a
     /// code, so [`Filter::matches`] must decide.
+    #[inline(always)]
     pub(crate) fn may_match_tags_code(&self, tags_code: i64) -> bool {
         match &self.kind {
             Kind::Tags(tags) => tags.has_code(tags_code),

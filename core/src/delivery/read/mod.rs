@@ -54,6 +54,10 @@ use crate::types::status::{ReadOutcome, Status};
 const SCANNED_UNITS: u64 = 800;
 /// The fewest units that a read takes from the file at first.
 const FIRST_UNITS: u64 = 16;
+/// While a read checks a record, the processor fetches the one that is so many units later.
+const FETCH_DISTANCE_UNITS: u64 = 16;
+/// The most bytes of a record that are fetched. The processor fetches the others by itself.
+const FETCHED_BYTES: usize = 512;
 
 /// Which messages to read from a queue.
 ///
@@ -383,6 +387,65 @@ impl Reading {
         Ok(batch)
     }
 
+    /// The fast path of [`Reading::fill`] for a simple queue without a filter. Adds the messages of
+    /// the first units, and returns their number. It stops before a unit that needs a decision: if
+    /// the batch is full, the record is in another file or is not usual, or a check fails.
+    #[inline(never)]
+    fn fill_usual(
+        &self,
+        batch: &mut QueueBatch,
+        filling: &mut Filling,
+        queue: &ConsumeQueue,
+        units: &Units,
+        request: &ReadRequest<'_>,
+    ) -> usize {
+        if queue.kind() != QueueKind::Simple || !request.filter.is_all() {
+            return 0;
+        }
+        if filling.near.is_none() {
+            filling.near = units.get(units.first).and_then(|it| self.log.pin(it.physical_offset));
+        }
+        let Some(near) = &filling.near else { return 0 };
+        let room = request.max_messages.saturating_sub(filling.messages);
+        let mut bytes = filling.bytes;
+        let mut taken = 0;
+        let messages = &mut batch.messages;
+        for (number, decoded) in units.iter().take(room) {
+            let DecodedUnit::Unit(unit) = decoded else { break };
+            let with_unit = bytes.saturating_add(unit.size_bytes as usize);
+            if with_unit > request.max_bytes || number >= batch.range.end {
+                break;
+            }
+            fetch_later_record(near, units, number, &request.filter);
+            let stored = near.bytes_at(unit.physical_offset);
+            let Some(layout) = parse_usual(stored, unit.physical_offset, self.crc) else { break };
+            let record = RecordView::new(stored, layout);
+            let is_right = layout.size == unit.size_bytes
+                && record.queue_kind() == QueueKind::Simple
+                && is_in_own_queue(&record, queue, number)
+                && near.is_intact(usize::MAX);
+            if !is_right {
+                break;
+            }
+            // With this check, the compiler writes the view in place. Copying a new view would
+            // stall the processor.
+            if messages.len() == messages.capacity() {
+                break;
+            }
+            let Some(pin) = near.at(unit.physical_offset) else { break };
+            messages.push(MessageView::new(pin, layout));
+            bytes = with_unit;
+            taken += 1;
+        }
+        if taken > 0 {
+            batch.outcome = ReadOutcome::Found;
+            filling.messages += taken;
+            filling.bytes = bytes;
+            filling.next = filling.next.max(units.first + taken as u64);
+        }
+        taken
+    }
+
     /// Adds the messages of units to the batch. True if the batch is complete.
     fn fill(
         &self,
@@ -392,7 +455,11 @@ impl Reading {
         units: &Units,
         request: &ReadRequest<'_>,
     ) -> Result<bool> {
-        for (number, decoded) in units.iter() {
+        let taken = self.fill_usual(batch, filling, queue, units, request);
+        for (number, decoded) in units.iter().skip(taken) {
+            if let Some(near) = &filling.near {
+                fetch_later_record(near, units, number, &request.filter);
+            }
             if decoded == DecodedUnit::Free && matches!(self.source, Source::Follower(_)) {
                 // Another process is building the queue again and will write this unit.
                 return Ok(true);
@@ -437,7 +504,7 @@ impl Reading {
                     return Ok(true);
                 }
             };
-            if !request.filter.matches(&message) {
+            if !request.filter.matches_record(&message.record()) {
                 batch.outcome = batch.unless_found(ReadOutcome::NoMatchedMessage);
                 continue;
             }
@@ -726,15 +793,31 @@ impl QueueBatch {
 }
 
 /// Whether a record is the message at a queue offset, in its own queue or in a light queue.
+#[inline(always)]
 fn belongs(record: &RecordView<'_>, queue: &ConsumeQueue, index: u64) -> bool {
-    let in_own_queue = record.queue_offset().get() == index
-        && record.queue_id() == queue.queue_id()
-        && record.topic_bytes() == queue.topic().as_bytes()
-        && record.is_queued();
-    in_own_queue
+    is_in_own_queue(record, queue, index)
         || record
             .queue_offset_in(queue.topic(), queue.queue_id())
             .is_some_and(|offset| offset.get() == index)
+}
+
+#[inline(always)]
+fn is_in_own_queue(record: &RecordView<'_>, queue: &ConsumeQueue, index: u64) -> bool {
+    record.queue_offset().get() == index
+        && record.queue_id() == queue.queue_id()
+        && record.topic_bytes() == queue.topic().as_bytes()
+        && record.is_queued()
+}
+
+/// Asks the processor to fetch the record of a unit that the read reaches soon after this number.
+/// If other queues have records in between, the processor cannot predict where it is.
+#[inline(always)]
+fn fetch_later_record(near: &Pin, units: &Units, number: u64, filter: &Filter) {
+    if let Some(unit) = units.get(number + FETCH_DISTANCE_UNITS)
+        && filter.may_match_tags_code(unit.tags_code)
+    {
+        near.fetch_at(unit.physical_offset, FETCHED_BYTES.min(unit.size_bytes as usize));
+    }
 }
 
 fn mismatch(queue: &ConsumeQueue, number: u64, what: &'static str) -> Error {

@@ -156,6 +156,7 @@ impl MappedFile {
     }
 
     /// The index in this file of the byte with this physical offset.
+    #[inline]
     pub(crate) fn index(&self, position: u64) -> usize {
         usize::try_from(position.saturating_sub(self.start)).unwrap_or(usize::MAX)
     }
@@ -417,6 +418,16 @@ impl Pin {
         Self { file: Arc::new(file), range }
     }
 
+    /// Makes this a copy of another pin. Keeps its reference if both are of the same file.
+    #[inline(always)]
+    pub(crate) fn move_to(&mut self, other: &Self) {
+        if !Arc::ptr_eq(&self.file, &other.file) {
+            self.file = Arc::clone(&other.file);
+        }
+        self.range = other.range.clone();
+    }
+
+    #[inline]
     pub(crate) fn bytes(&self) -> &[u8] {
         published(&self.file.region, self.range.clone())
     }
@@ -447,10 +458,18 @@ impl Pin {
 
     /// The rest of the pin from a physical offset on. `None` if the pin does not contain this
     /// offset.
+    #[inline]
     pub(crate) fn at(&self, position: u64) -> Option<Self> {
         let start = usize::try_from(position.checked_sub(self.file.start)?).ok()?;
         let range = start..self.range.end;
         self.range.contains(&start).then(|| Self { file: Arc::clone(&self.file), range })
+    }
+
+    /// The bytes of [`Pin::at`], without a new pin. Empty if there are none.
+    #[inline(always)]
+    pub(crate) fn bytes_at(&self, position: u64) -> &[u8] {
+        let before = position.wrapping_sub(self.file.start + self.range.start as u64);
+        usize::try_from(before).ok().and_then(|at| self.bytes().get(at..)).unwrap_or_default()
     }
 
     /// The part of the pin before a physical offset. `None` if there is none.
@@ -467,6 +486,13 @@ impl Pin {
         let start = self.range.start.saturating_add(FETCH_DISTANCE_BYTES);
         let end = start.saturating_add(count.min(FETCH_MOST_BYTES)).min(self.range.end);
         fetch(&self.file.region, start..end);
+    }
+
+    /// Asks the processor to fetch `count` bytes at a physical offset, as far as the pin has them.
+    #[inline(always)]
+    pub(crate) fn fetch_at(&self, position: u64, count: usize) {
+        let start = self.file.index(position);
+        fetch(&self.file.region, start..start.saturating_add(count).min(self.range.end));
     }
 
     /// Removes the first `count` bytes from the pin. Returns false if none are left.

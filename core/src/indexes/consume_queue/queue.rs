@@ -91,14 +91,17 @@ impl ConsumeQueue {
         }
     }
 
+    #[inline]
     pub(crate) fn topic(&self) -> &str {
         &self.topic
     }
 
+    #[inline]
     pub(crate) fn queue_id(&self) -> i32 {
         self.queue_id
     }
 
+    #[inline]
     pub(crate) fn kind(&self) -> QueueKind {
         self.files.kind()
     }

@@ -150,7 +150,15 @@ impl Units {
         self.bytes.len() / usize::try_from(self.kind.unit_bytes()).unwrap_or(usize::MAX)
     }
 
+    /// The unit with this number, if it is among these and has a message.
+    #[inline(always)]
+    pub(crate) fn get(&self, number: u64) -> Option<Unit> {
+        let start = number.checked_sub(self.first)? * self.kind.unit_bytes();
+        decode(self.kind, number, self.bytes.get(usize::try_from(start).ok()?..)?).unit()
+    }
+
     /// The units with their numbers.
+    #[inline]
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, DecodedUnit)> + '_ {
         let size = usize::try_from(self.kind.unit_bytes()).unwrap_or(usize::MAX);
         let numbers = self.first..;
