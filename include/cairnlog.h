@@ -13,8 +13,8 @@
 //     cairn_store_close            makes everything durable, and closes the store
 //     cairn_store_free             frees the store
 //
-// To follow a queue, begin with cairn_tail_open. To work on jobs, begin with cairn_consumer_open or
-// cairn_push_consumer_start.
+// To follow a queue, begin with cairn_tail_open. To read many messages fast, begin with
+// cairn_cursor_open. To work on jobs, begin with cairn_consumer_open or cairn_push_consumer_start.
 //
 // These rules hold for all functions. The comment of a function adds only what is special.
 // docs/c.md has the common tasks, and docs/reference/c.md tells how to build a program.
@@ -65,7 +65,8 @@
 // Threads
 //
 // * Any thread can call any function, also several at once with the same object. Exceptions are
-//   cairn_options, cairn_consumer_options and cairn_batch_items: use them on one thread at a time.
+//   cairn_options, cairn_consumer_options, cairn_batch_items and cairn_cursor: use them on one
+//   thread at a time.
 // * Free an object last: no other call may use it during or after the call that frees it. Objects
 //   that you got from a store can be freed after the store.
 // * After fork(), the child can still use a store that was opened with shared=true, but needs
@@ -734,6 +735,10 @@ typedef struct cairn_consumer cairn_consumer;
 // open more consumers with them.
 typedef struct cairn_consumer_options cairn_consumer_options;
 
+// Reads the log, a topic or a queue, without an allocation or a call for each message. Use it on
+// one thread at a time.
+typedef struct cairn_cursor cairn_cursor;
+
 // Scheduled messages, which wait for their time or their delay level. Later changes of the store
 // do not change it. It keeps the log files of its messages mapped until you free it.
 typedef struct cairn_delays cairn_delays;
@@ -782,7 +787,7 @@ typedef struct cairn_queue cairn_queue;
 // A list of the queues of a topic. Later changes of the store do not change it.
 typedef struct cairn_queue_ids cairn_queue_ids;
 
-// A message in a batch, for the functions that take a `cairn_message_view`.
+// A message in a batch or cursor, for the functions that take a `cairn_message_view`.
 typedef struct cairn_record cairn_record;
 
 // What opening a store found and did.
@@ -1039,13 +1044,14 @@ typedef void (*cairn_append_callback)(cairn_status status,
                                       const struct cairn_error *error,
                                       void *user_data);
 
-// A message that was read. Its pointers are valid until `cairn_batch_free`.
+// A message that was read. Its pointers are valid until `cairn_batch_free`. Those from a cursor are
+// valid until its next read or `cairn_cursor_free`.
 typedef struct cairn_message_view {
     // Set by `CAIRN_MESSAGE_VIEW_INIT`.
     uint32_t struct_size;
     // The queue of the topic.
     int32_t queue_id;
-    // The message in its batch. For the library's own use.
+    // The message in its batch or cursor. For the library's own use.
     const struct cairn_record *record;
     // The stored bytes of the record, `record_length` of them.
     const uint8_t *record_data;
@@ -1110,6 +1116,28 @@ typedef struct cairn_read_request {
 
 // Gets a message of `cairn_store_scan`. Returns whether the scan continues.
 typedef bool (*cairn_scan_callback)(const struct cairn_message_view *message, void *user_data);
+
+// The main fields of a message from a cursor. `cairn_cursor_get` gives all of them. The pointers
+// are valid until the next `cairn_cursor_next` or `cairn_cursor_free`. It needs no initial value,
+// and later versions add no fields.
+typedef struct cairn_cursor_message {
+    // The topic.
+    struct cairn_str topic;
+    // The body as it is stored.
+    struct cairn_bytes body;
+    // The physical offset of the record.
+    int64_t physical_offset;
+    // The physical offset after the record.
+    int64_t end_offset;
+    // The queue offset of the message.
+    int64_t queue_offset;
+    // The store's clock at the append, in milliseconds since the Unix epoch.
+    int64_t store_timestamp_ms;
+    // The queue of the topic.
+    int32_t queue_id;
+    // RocketMQ's system flags. `sys_flag & 1` says whether the body is compressed.
+    int32_t sys_flag;
+} cairn_cursor_message;
 
 // When and where a message will be delivered.
 typedef struct cairn_delay {
@@ -1988,7 +2016,7 @@ cairn_status cairn_batch_get(const struct cairn_batch *batch,
 // Finds a property by its name. Returns false, and sets `*out_value` to an empty text, if there is
 // none. If the name occurs twice, the last value counts.
 //
-// The batch of `view` is not freed yet.
+// The pointers of `view` are still valid.
 bool cairn_message_view_property(const struct cairn_message_view *view,
                                  struct cairn_str key,
                                  struct cairn_str *out_value);
@@ -1999,7 +2027,7 @@ bool cairn_message_view_property(const struct cairn_message_view *view,
 // It leaves out `DELAY`, `WAIT` and `INNER_MULTI_QUEUE_OFFSET`, which would act on the new
 // message, too. `cairn_message_view_property` finds them, and the field `properties` has them.
 //
-// The batch of `view` is not freed yet.
+// The pointers of `view` are still valid.
 bool cairn_message_view_next_property(const struct cairn_message_view *view,
                                       size_t *cursor,
                                       struct cairn_property *out_property);
@@ -2007,7 +2035,7 @@ bool cairn_message_view_next_property(const struct cairn_message_view *view,
 // Gives the body without the compression of RocketMQ's clients. `sys_flag & 1` says whether a body
 // is compressed. Free the bytes with `cairn_bytes_free`.
 //
-// The batch of `view` is not freed yet.
+// The pointers of `view` are still valid.
 CAIRN_MUST_CHECK
 cairn_status cairn_message_view_content(const struct cairn_message_view *view,
                                         struct cairn_bytes *out_content,
@@ -2019,10 +2047,10 @@ void cairn_bytes_free(struct cairn_bytes bytes);
 // Writes the message id to `out_text`, with a terminator. This is RocketMQ's `offsetMsgId`: 32 or
 // 56 upper-case hexadecimal digits.
 //
-// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if `capacity` is less than 57, or if `cairn_batch_get` has
-// not set the view.
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if `capacity` is less than 57, or if the library has not
+// filled the view.
 //
-// The batch of `view` is not freed yet, and `out_text` has room for `capacity` bytes.
+// The pointers of `view` are still valid, and `out_text` has room for `capacity` bytes.
 CAIRN_MUST_CHECK
 cairn_status cairn_message_view_message_id(const struct cairn_message_view *view,
                                            char *out_text,
@@ -2253,6 +2281,77 @@ int64_t cairn_tail_offset(const struct cairn_tail *tail);
 
 // Frees a tail. Its batches stay valid.
 void cairn_tail_free(struct cairn_tail *tail);
+
+// Makes a cursor over the whole log, which has the same messages as `cairn_store_scan` without a
+// topic. `from_offset` is a physical offset: 0 for the oldest message, or `end_offset` of the last
+// one that you had.
+//
+// If retention has removed the message there, gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`. So does
+// `cairn_cursor_next` if retention removes the next log file before the cursor gets there.
+CAIRN_MUST_CHECK
+cairn_status cairn_cursor_open(const struct cairn_store *store,
+                               int64_t from_offset,
+                               struct cairn_cursor **out_cursor,
+                               struct cairn_error **out_error);
+
+// Makes a cursor over all queues of a topic. Arguments, messages and errors are those of
+// `cairn_tail_open_topic`, so `from_offset` is a physical offset.
+CAIRN_MUST_CHECK
+cairn_status cairn_cursor_open_topic(const struct cairn_store *store,
+                                     struct cairn_str topic,
+                                     int64_t from_offset,
+                                     const struct cairn_filter *filter,
+                                     struct cairn_cursor **out_cursor,
+                                     struct cairn_error **out_error);
+
+// Makes a cursor over one queue. Arguments, messages and errors are those of `cairn_tail_open`, so
+// `from_offset` is a queue offset.
+CAIRN_MUST_CHECK
+cairn_status cairn_cursor_open_queue(const struct cairn_store *store,
+                                     struct cairn_str topic,
+                                     int32_t queue_id,
+                                     int64_t from_offset,
+                                     const struct cairn_filter *filter,
+                                     struct cairn_cursor **out_cursor,
+                                     struct cairn_error **out_error);
+
+// Writes the next messages to `out_messages`, at most `max_messages`, and their number to
+// `*out_count`. If there is none yet, waits for the first one only. The number is 0 if the time
+// runs out, and after a failure. An array of 64 is enough for the full speed.
+//
+// The messages are valid until the next call of this function or of `cairn_cursor_free` with this
+// cursor, also if the store is closed or retention deletes their file.
+//
+// If a record is damaged, the call returns the messages before it. The next call gives
+// `CAIRN_STATUS_CORRUPTION`, and the cursor stays at that record. If the store is closed before or
+// during the wait, gives `CAIRN_STATUS_STORE_CLOSED`. In a forked child, a cursor of the parent
+// gives `CAIRN_STATUS_FORKED`, also in a shared store.
+//
+// `out_messages` has room for `max_messages` elements.
+CAIRN_MUST_CHECK
+cairn_status cairn_cursor_next(struct cairn_cursor *cursor,
+                               size_t max_messages,
+                               uint64_t timeout_ms,
+                               struct cairn_cursor_message *out_messages,
+                               size_t *out_count,
+                               struct cairn_error **out_error);
+
+// Gives all fields of a message of the last `cairn_cursor_next`, such as its tag and properties.
+// `index` counts from 0. The view is valid as long as the message.
+//
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an index after the last message.
+CAIRN_MUST_CHECK
+cairn_status cairn_cursor_get(const struct cairn_cursor *cursor,
+                              size_t index,
+                              struct cairn_message_view *out_view);
+
+// Returns the offset at which the next read continues, after all messages that the cursor has
+// returned. It is a queue offset after `cairn_cursor_open_queue`, and otherwise a physical offset.
+// Keep it to open a cursor there after a restart. NULL gives -1.
+int64_t cairn_cursor_offset(const struct cairn_cursor *cursor);
+
+// Frees a cursor and all that its messages point to.
+void cairn_cursor_free(struct cairn_cursor *cursor);
 
 // Lists the scheduled messages, sorted by their time: at most `max_messages`, and only those of a
 // topic or with a key, if these are not empty. The key is one of the message's keys or its id

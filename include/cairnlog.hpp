@@ -406,6 +406,21 @@ inline void complete(cairn_status status, const cairn_append_result *result,
     }
 }
 
+inline std::string content(const cairn_message_view &message) {
+    cairn_bytes bytes = {nullptr, 0};
+    run(cairn_message_view_content, &message, &bytes);
+    std::string copied(view(bytes));
+    cairn_bytes_free(bytes);
+    return copied;
+}
+
+inline std::optional<std::string_view> property(const cairn_message_view &message,
+                                                std::string_view name) {
+    cairn_str value = {nullptr, 0};
+    const bool found = cairn_message_view_property(&message, text(name), &value);
+    return found ? std::optional(view(value)) : std::nullopt;
+}
+
 } // namespace detail
 
 // The id of an appended job, for Store::job_state and the other calls that take one.
@@ -439,21 +454,13 @@ public:
     std::string_view keys() const { return detail::view(view_.keys); }
 
     // The body without the compression of RocketMQ's clients.
-    std::string content() const {
-        cairn_bytes content = {nullptr, 0};
-        detail::run(cairn_message_view_content, &view_, &content);
-        std::string copy(detail::view(content));
-        cairn_bytes_free(content);
-        return copy;
-    }
+    std::string content() const { return detail::content(view_); }
 
     // The same as content(). C++ has no JSON in its library, so pass it to the one that you use.
     std::string text() const { return content(); }
 
     std::optional<std::string_view> property(std::string_view name) const {
-        cairn_str value = {nullptr, 0};
-        const bool found = cairn_message_view_property(&view_, detail::text(name), &value);
-        return found ? std::optional(detail::view(value)) : std::nullopt;
+        return detail::property(view_, name);
     }
 
     // The store's clock at the append.
@@ -598,6 +605,80 @@ public:
 
 private:
     std::unique_ptr<cairn_tail, void (*)(cairn_tail *)> tail_;
+};
+
+// Moves over messages without an allocation or a call of the library for each. For one thread at a
+// time. The texts of a message are valid until you call next again or destroy the cursor.
+//
+//     auto cursor = store.cursor();
+//     while (cursor.next()) {
+//         std::cout << cursor.body() << '\n';
+//     }
+class Cursor {
+public:
+    // `is_of_queue` says whether the cursor comes from cairn_cursor_open_queue.
+    Cursor(cairn_cursor *cursor, bool is_of_queue)
+        : cursor_(cursor, cairn_cursor_free), is_of_queue_(is_of_queue) {}
+
+    // Moves to the next message, and waits for it. Returns false if the time runs out. A later call
+    // continues with new messages.
+    bool next(std::chrono::milliseconds timeout = {}) {
+        if (++index_ < count_) {
+            return true;
+        }
+        index_ = 0;
+        detail::run(cairn_cursor_next, get(), messages_.size(), detail::milliseconds(timeout),
+                    messages_.data(), &count_);
+        return count_ > 0;
+    }
+
+    // Where a later cursor resumes: after the present message. It is a queue offset for the cursor
+    // of a queue, and otherwise a physical offset.
+    std::int64_t offset() const {
+        if (index_ + 1 >= count_) {
+            return cairn_cursor_offset(get());
+        }
+        const auto &following = messages_.at(index_ + 1);
+        return is_of_queue_ ? following.queue_offset : following.physical_offset;
+    }
+
+    // The main fields of the present message. Like the methods below, it throws std::out_of_range
+    // unless next has returned true.
+    const cairn_cursor_message &message() const {
+        if (index_ >= count_) {
+            throw std::out_of_range("the cursor is at no message: next() must return true first");
+        }
+        return messages_.at(index_);
+    }
+
+    std::string_view topic() const { return detail::view(message().topic); }
+    std::string_view body() const { return detail::view(message().body); }
+    Time store_time() const { return detail::time(message().store_timestamp_ms); }
+
+    // All fields of the present message. Like the methods below, it calls the library.
+    cairn_message_view view() const {
+        message();
+        return detail::element<cairn_message_view>(cairn_cursor_get, get(), index_);
+    }
+
+    // These are as in MessageView.
+    std::string_view tag() const { return detail::view(view().tag); }
+    std::string_view keys() const { return detail::view(view().keys); }
+    std::string content() const { return detail::content(view()); }
+
+    std::optional<std::string_view> property(std::string_view name) const {
+        return detail::property(view(), name);
+    }
+
+private:
+    // Not public, because a read through the C object would make the messages invalid.
+    cairn_cursor *get() const { return cursor_.get(); }
+
+    std::unique_ptr<cairn_cursor, void (*)(cairn_cursor *)> cursor_;
+    bool is_of_queue_;
+    std::vector<cairn_cursor_message> messages_ = std::vector<cairn_cursor_message>(64);
+    std::size_t count_ = 0;
+    std::size_t index_ = 0;
 };
 
 // A member of a consumer group. It leaves the group when it and its messages are gone.
@@ -1105,6 +1186,27 @@ public:
     Tail follow(std::string_view topic, std::int64_t from = 0) const {
         return Tail(detail::ask<cairn_tail *>(cairn_tail_open_topic, get(), detail::text(topic),
                                               from, nullptr));
+    }
+
+    // Like messages_from, but allocates nothing for a message.
+    Cursor cursor(std::int64_t from = 0) const {
+        return {detail::ask<cairn_cursor *>(cairn_cursor_open, get(), from), false};
+    }
+
+    // Like follow, but allocates nothing for a message. `filter` is as for read.
+    Cursor topic_cursor(std::string_view topic, std::int64_t from = 0,
+                        std::string_view filter = {}) const {
+        return {detail::ask<cairn_cursor *>(cairn_cursor_open_topic, get(), detail::text(topic),
+                                            from, detail::filter(filter).get()),
+                false};
+    }
+
+    // Like tail, but allocates nothing for a message.
+    Cursor queue_cursor(std::string_view topic, std::int32_t queue_id = 0, std::int64_t from = 0,
+                        std::string_view filter = {}) const {
+        return {detail::ask<cairn_cursor *>(cairn_cursor_open_queue, get(), detail::text(topic),
+                                            queue_id, from, detail::filter(filter).get()),
+                true};
     }
 
     // Joins a group. A new group gets only new messages, or all in a store with the preset `jobs`.

@@ -11,10 +11,6 @@
 static cairn_error *error;
 static cairn_store *store;
 static long count;
-
-// What a reader has seen, and when it began to count.
-static long seen;
-static int64_t begin;
 static int64_t *times;
 
 // Ends the program if a call failed.
@@ -45,6 +41,7 @@ static void append(cairn_queue *queue, int64_t number) {
 }
 
 static void append_all(cairn_queue *queue) {
+    int64_t begin = 0;
     for (long number = -(count / 4); number < count; number++) {
         begin = number == 0 ? now_ns() : begin;
         append(queue, 1);
@@ -66,27 +63,37 @@ static void send_all(cairn_queue *queue, int64_t interval_ns) {
     }
 }
 
-static int64_t number_of(const cairn_message_view *message, void *next) {
+// Returns the number of the next message. Spins until there is one.
+static int64_t next_number(cairn_cursor *cursor) {
+    static cairn_cursor_message messages[64];
+    static size_t filled, next;
+    for (; next == filled; next = 0) {
+        must(cairn_cursor_next(cursor, 64, 0, messages, &filled, &error));
+    }
     int64_t number = 0;
-    memcpy(&number, message->body.data, sizeof number);
-    *(int64_t *)next = message->end_offset;
+    memcpy(&number, messages[next++].body.data, sizeof number);
     return number;
 }
 
-static bool read_one(const cairn_message_view *message, void *next) {
-    begin = seen == count / 4 ? now_ns() : begin;
-    seen += number_of(message, next) == 1;
-    return true;
+static void read_all(cairn_cursor *cursor) {
+    int64_t begin = 0;
+    for (long number = -(count / 4); number < count; number++) {
+        begin = number == 0 ? now_ns() : begin;
+        if (next_number(cursor) != 1) {
+            fputs("a wrong number\n", stderr);
+            exit(1);
+        }
+    }
+    times[0] = now_ns() - begin;
 }
 
-static bool receive_one(const cairn_message_view *message, void *next) {
-    int64_t sent = number_of(message, next);
-    if (seen++ == 0) {
-        say_ready();
-    } else {
-        times[seen - 2] = now_ns() - sent;
+static void receive_all(cairn_cursor *cursor) {
+    next_number(cursor);
+    say_ready();
+    for (long number = 0; number < count; number++) {
+        const int64_t sent = next_number(cursor);
+        times[number] = now_ns() - sent;
     }
-    return true;
 }
 
 int main(int argc, char **argv) {
@@ -104,12 +111,11 @@ int main(int argc, char **argv) {
         is_timed ? append_all(queue) : send_all(queue, atol(argv[5]));
         cairn_queue_free(queue);
     } else {
+        cairn_cursor *cursor = NULL;
         must(cairn_store_open_reader(cairn_str_from(argv[3]), NULL, &store, &error));
-        for (int64_t next = 0; seen < count + (is_timed ? count / 4 : 1);) {
-            must(cairn_store_scan(store, CAIRN_STR(""), next, 0, is_timed ? read_one : receive_one,
-                                  &next, &error));
-        }
-        times[0] = is_timed ? now_ns() - begin : times[0];
+        must(cairn_cursor_open(store, 0, &cursor, &error));
+        is_timed ? read_all(cursor) : receive_all(cursor);
+        cairn_cursor_free(cursor);
     }
     must(cairn_store_close(store, &error));
     cairn_store_free(store);

@@ -16,6 +16,13 @@ static void read_beside_the_writer(const std::string &directory) {
     const auto with_key = reader.query_key("orders", "ada");
     const auto recent = reader.offset_at_time("orders", 0, std::chrono::system_clock::now() - 1h);
     std::cout << with_key.size() << " for ada, the last hour begins at " << recent.value() << '\n';
+
+    std::size_t bytes = 0;
+    auto cursor = reader.cursor(); // or topic_cursor("orders"), or queue_cursor("orders", 0)
+    while (cursor.next()) {        // next(1s) waits for a message
+        bytes += cursor.body().size();
+    }
+    std::cout << bytes << " bytes of bodies\n";
 }
 
 static void write_and_replay(const std::string &directory) {
@@ -49,3 +56,4 @@ int main(int argc, char **argv) {
 // 1 fig
 // 3 plums, resume at 2
 // 1 for ada, the last hour begins at 0
+// 20 bytes of bodies

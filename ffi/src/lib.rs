@@ -50,6 +50,8 @@ pub mod tail;
 
 pub mod scan;
 
+pub mod cursor;
+
 pub mod delays;
 
 // Consumer groups

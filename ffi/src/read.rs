@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use engine::{
     Batch, ConsumeOrder, Consumer, Delivery, MessageView, PROPERTY_KEYS, PROPERTY_TAGS,
-    PhysicalOffset, Result, StoreHandle,
+    PhysicalOffset, PropertyIter, Result, StoreHandle,
 };
 
 use crate::arguments::{invalid, physical_offset, wait_limit};
@@ -179,12 +179,13 @@ pub(crate) fn log_range(opened: &StoreHandle) -> (i64, i64) {
     }
 }
 
-/// A message in a batch, for the functions that take a `cairn_message_view`.
+/// A message in a batch or cursor, for the functions that take a `cairn_message_view`.
 pub struct cairn_record {
     _opaque: [u8; 0],
 }
 
-/// A message that was read. Its pointers are valid until `cairn_batch_free`.
+/// A message that was read. Its pointers are valid until `cairn_batch_free`. Those from a cursor are
+/// valid until its next read or `cairn_cursor_free`.
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct cairn_message_view {
@@ -192,7 +193,7 @@ pub struct cairn_message_view {
     pub struct_size: u32,
     /// The queue of the topic.
     pub queue_id: i32,
-    /// The message in its batch. For the library's own use.
+    /// The message in its batch or cursor. For the library's own use.
     pub record: *const cairn_record,
     /// The stored bytes of the record, `record_length` of them.
     pub record_data: *const u8,
@@ -242,10 +243,21 @@ unsafe impl OpenStruct for cairn_message_view {
 }
 
 impl From<&MessageView> for cairn_message_view {
+    #[inline]
     fn from(message: &MessageView) -> Self {
         Order::Messages.acquire();
         let record = message.record();
-        let text = |bytes: Option<&[u8]>| bytes.map_or(cairn_str::ABSENT, cairn_str::of);
+        let properties = record.own_properties_raw();
+        let mut tag = cairn_str::ABSENT;
+        let mut keys = cairn_str::ABSENT;
+        // If a name occurs twice, the last value counts.
+        for (name, value) in PropertyIter::new(properties) {
+            if name == PROPERTY_TAGS.as_bytes() {
+                tag = cairn_str::of(value);
+            } else if name == PROPERTY_KEYS.as_bytes() {
+                keys = cairn_str::of(value);
+            }
+        }
         Self {
             struct_size: size_of::<Self>() as u32,
             queue_id: record.queue_id(),
@@ -259,9 +271,9 @@ impl From<&MessageView> for cairn_message_view {
             prepared_transaction_offset: record.prepared_transaction_offset(),
             topic: cairn_str::of(record.topic_bytes()),
             body: cairn_bytes::of(record.body()),
-            tag: text(record.properties().find(PROPERTY_TAGS)),
-            keys: text(record.properties().find(PROPERTY_KEYS)),
-            properties: cairn_bytes::of(record.own_properties_raw()),
+            tag,
+            keys,
+            properties: cairn_bytes::of(properties),
             record_length: record.size_bytes(),
             magic: record.magic(),
             body_crc: record.body_crc(),
@@ -439,11 +451,11 @@ pub unsafe extern "C" fn cairn_batch_get(
 /// # Safety
 ///
 /// - `view` is null, or readable as its `struct_size` says.
-/// - It was filled by [`cairn_batch_get`], or its `record` is null; the batch is live during `'a`.
+/// - The library has filled it, or its `record` is null. Its pointers are valid during `'a`.
 pub(crate) unsafe fn viewed<'a>(view: *const cairn_message_view) -> Option<&'a MessageView> {
     // SAFETY: the caller guarantees that this is null or as long as its `struct_size`.
     let view = unsafe { open_struct::read(view, "view") }.ok()?;
-    // SAFETY: the caller guarantees that `record` is null or points to a message of a live batch.
+    // SAFETY: the caller guarantees that `record` is null or points to a live message.
     unsafe { view.record.cast::<MessageView>().as_ref() }
 }
 
@@ -451,7 +463,7 @@ pub(crate) unsafe fn viewed<'a>(view: *const cairn_message_view) -> Option<&'a M
 /// none. If the name occurs twice, the last value counts.
 ///
 /// # Safety
-/// The batch of `view` is not freed yet.
+/// The pointers of `view` are still valid.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_message_view_property(
     view: *const cairn_message_view,
@@ -479,7 +491,7 @@ pub unsafe extern "C" fn cairn_message_view_property(
 /// message, too. `cairn_message_view_property` finds them, and the field `properties` has them.
 ///
 /// # Safety
-/// The batch of `view` is not freed yet.
+/// The pointers of `view` are still valid.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_message_view_next_property(
     view: *const cairn_message_view,
@@ -504,7 +516,7 @@ pub unsafe extern "C" fn cairn_message_view_next_property(
 /// is compressed. Free the bytes with `cairn_bytes_free`.
 ///
 /// # Safety
-/// The batch of `view` is not freed yet.
+/// The pointers of `view` are still valid.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_message_view_content(
@@ -538,11 +550,11 @@ pub unsafe extern "C" fn cairn_bytes_free(bytes: cairn_bytes) {
 /// Writes the message id to `out_text`, with a terminator. This is RocketMQ's `offsetMsgId`: 32 or
 /// 56 upper-case hexadecimal digits.
 ///
-/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if `capacity` is less than 57, or if `cairn_batch_get` has
-/// not set the view.
+/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if `capacity` is less than 57, or if the library has not
+/// filled the view.
 ///
 /// # Safety
-/// The batch of `view` is not freed yet, and `out_text` has room for `capacity` bytes.
+/// The pointers of `view` are still valid, and `out_text` has room for `capacity` bytes.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_message_view_message_id(

@@ -55,8 +55,9 @@ pub unsafe extern "C" fn cairn_store_scan(
             "" => store.opened.scan_from(from)?,
             topic => store.opened.scan_topic(topic, from)?,
         });
+        let mut messages = Vec::new();
         loop {
-            let messages = scan.take(READ_AHEAD, wait_limit(timeout_ms))?;
+            scan.refill(&mut messages, READ_AHEAD, wait_limit(timeout_ms))?;
             if messages.is_empty() {
                 break;
             }

@@ -186,6 +186,7 @@ impl cairn_host {
 }
 
 impl From<SocketAddr> for cairn_host {
+    #[inline(always)]
     fn from(host: SocketAddr) -> Self {
         let mut address = [0; 16];
         let address_length = match host.ip() {

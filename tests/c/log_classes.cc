@@ -132,6 +132,59 @@ static void look_ups(const std::string &path) {
     CHECK(!store.offset_at_time("orders", 1, begin));
 }
 
+// The bodies up to the end, each followed by a space.
+static std::string rest_of(cairnlog::Cursor cursor) {
+    std::string bodies;
+    while (cursor.next()) {
+        bodies.append(cursor.body()).append(" ");
+    }
+    return bodies;
+}
+
+static bool is_at_no_message(const cairnlog::Cursor &cursor) {
+    try {
+        cursor.body();
+    } catch (const std::out_of_range &) {
+        return true;
+    }
+    return false;
+}
+
+static void cursors(const std::string &path) {
+    Store store = open_small(path);
+    auto cursor = store.cursor();
+    CHECK(is_at_no_message(cursor) && !cursor.next() && !cursor.next(1ms));
+    const auto first = store.append({"orders", "pears", "new", {"ada"}, {{"colour", "red"}}, 0});
+    store.append({"returns", "plums"});
+    store.append({"orders", "kiwis", "paid", {}, {}, 0});
+    CHECK(cursor.next(LONG) && cursor.topic() == "orders" && cursor.content() == "pears");
+    CHECK(cursor.tag() == "new" && cursor.keys() == "ada" && cursor.property("colour") == "red");
+    CHECK(cursor.store_time().time_since_epoch().count() == first.store_timestamp_ms);
+    CHECK(cursor.offset() == first.end_offset);
+    CHECK(rest_of(store.cursor(cursor.offset())) == "plums kiwis ");
+    CHECK(rest_of(std::move(cursor)) == "plums kiwis ");
+    CHECK(rest_of(store.topic_cursor("orders")) == "pears kiwis ");
+    CHECK(rest_of(store.topic_cursor("orders", 0, "paid")) == "kiwis ");
+    CHECK(rest_of(store.queue_cursor("orders", 0, 0, "new")) == "pears ");
+
+    // These need several reads, and several log files.
+    const std::int64_t count = 1000;
+    for (std::int64_t number = 0; number < count; number++) {
+        store.append({"numbers", std::to_string(number), {}, {}, {}, 0});
+    }
+    auto of_queue = store.queue_cursor("numbers");
+    auto of_topic = store.topic_cursor("numbers");
+    for (std::int64_t number = 0; number < count; number++) {
+        CHECK(of_queue.next(LONG) && of_queue.body() == std::to_string(number));
+        CHECK(of_queue.offset() == number + 1);
+        CHECK(of_topic.next() && of_topic.message().queue_offset == number);
+    }
+    store.close();
+    CHECK(of_queue.body() == "999");
+    CHECK(status_of([&] { of_queue.next(); }) == CAIRN_STATUS_STORE_CLOSED);
+    CHECK(is_at_no_message(of_queue) && of_queue.offset() == count);
+}
+
 int main(int argc, char **argv) {
     CHECK(argc == 2);
     const std::string directory = argv[1];
@@ -140,5 +193,6 @@ int main(int argc, char **argv) {
     replay_after_retention(directory + "/retention");
     readers_and_tails(directory + "/readers");
     look_ups(directory + "/look-ups");
+    cursors(directory + "/cursors");
     return 0;
 }

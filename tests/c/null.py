@@ -41,7 +41,11 @@ OPTIONAL = {
     "cairn_store_open:options",
     "cairn_store_open_reader:options",
 }
-REQUIRED = {"cairn_error_appended:out_result", "cairn_filter_free:filter"}
+REQUIRED = {
+    "cairn_cursor_next:out_count",
+    "cairn_error_appended:out_result",
+    "cairn_filter_free:filter",
+}
 
 # What functions return for NULL, if it is not 0, false, NULL or an empty text.
 NEUTRAL = {
@@ -50,6 +54,7 @@ NEUTRAL = {
     "cairn_batch_next_offset": "-1",
     "cairn_batch_outcome": "CAIRN_READ_OUTCOME_END_OF_LOG",
     "cairn_consumer_is_closed": "true",
+    "cairn_cursor_offset": "-1",
     "cairn_error_offset": "-1",
     "cairn_open_transactions_get": "-1",
     "cairn_queue_ids_get": "-1",
@@ -110,6 +115,7 @@ int main(int argc, char **argv) {
     cairn_queue *queue = NULL;
     cairn_batch *batch = NULL;
     cairn_tail *tail = NULL;
+    cairn_cursor *cursor = NULL;
     cairn_batch_items *batch_items = cairn_batch_items_new();
     cairn_consumer_options *consumer_options = cairn_consumer_options_new();
     cairn_consumer *consumer = NULL;
@@ -130,6 +136,7 @@ int main(int argc, char **argv) {
     CHECK_OK(cairn_store_read_at(store, 0, &batch, &error));
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_batch_get(batch, 0, &message_view));
     CHECK_OK(cairn_tail_open(store, text, 0, 0, NULL, &tail, &error));
+    CHECK_OK(cairn_cursor_open(store, 0, &cursor, &error));
     CHECK_OK(cairn_consumer_options_subscribe(consumer_options, text, NULL, &error));
     CHECK_OK(cairn_consumer_open(store, text, consumer_options, &consumer, &error));
     CHECK_OK(cairn_push_consumer_start(store, CAIRN_STR("pushed"), consumer_options, consumed, NULL,
@@ -162,6 +169,7 @@ int main(int argc, char **argv) {
     cairn_consumer_free(consumer);
     cairn_consumer_options_free(consumer_options);
     cairn_batch_items_free(batch_items);
+    cairn_cursor_free(cursor);
     cairn_tail_free(tail);
     cairn_batch_free(batch);
     cairn_queue_free(queue);
@@ -219,7 +227,7 @@ class Parameter(NamedTuple):
             return "failed"
         short = self.kind.removeprefix("cairn_")
         initial = f"CAIRN_{short.upper()}_INIT"
-        if self.name.startswith("out_") or (self.name == "cursor" and self.stars):
+        if self.name.startswith("out_") or (self.kind == "size_t" and self.name == "cursor"):
             return f"&({self.kind}){initial if initial in HEADER else '{0}'}"
         if self.stars:
             # Objects and structs have the name of their type.

@@ -56,20 +56,33 @@ impl Following {
         }
     }
 
-    /// Waits for a message, and also takes those after it that are there already, up to `max`.
+    /// Replaces `messages` with the next ones, up to `max`. Waits only for the first one. After an
+    /// error, `messages` is empty.
     ///
     /// # Errors
     ///
     /// Those of [`Tail::next_timeout`] and [`Scan::next_timeout`].
-    pub fn take(&mut self, max: usize, timeout: Duration) -> Result<Vec<MessageView>> {
-        let mut messages: Vec<_> = self.next_within(timeout)?.into_iter().collect();
+    pub fn refill(
+        &mut self,
+        messages: &mut Vec<MessageView>,
+        max: usize,
+        timeout: Duration,
+    ) -> Result<()> {
+        if let Self::Topic(scan) = self {
+            scan.refill(messages, max)?;
+            if !messages.is_empty() || timeout.is_zero() {
+                return Ok(());
+            }
+        }
+        messages.clear();
+        messages.extend(self.next_within(timeout)?);
         // After an error the position is the same, so the next call returns the error.
         while (1..max).contains(&messages.len())
             && let Ok(Some(message)) = self.next_now()
         {
             messages.push(message);
         }
-        Ok(messages)
+        Ok(())
     }
 
     /// Returns the next message, and waits for it.

@@ -31,6 +31,7 @@ macro_rules! delegate {
         $(
             $(#[doc = $doc])+
             #[must_use]
+            #[inline]
             pub fn $name(&self) -> $type {
                 self.record().$name()
             }
@@ -39,6 +40,7 @@ macro_rules! delegate {
 }
 
 impl MessageView {
+    #[inline(always)]
     pub(crate) fn new(pin: Pin, layout: RecordLayout) -> Self {
         #[cfg(test)]
         RECORDS_READ.set(RECORDS_READ.get() + 1);
@@ -51,6 +53,15 @@ impl MessageView {
         Self::new(pin.clone(), layout)
     }
 
+    /// Makes this the view of another record. Within one file, that needs no atomic operation.
+    #[inline(always)]
+    pub(super) fn move_to(&mut self, pin: &Pin, layout: RecordLayout) {
+        #[cfg(test)]
+        RECORDS_READ.set(RECORDS_READ.get() + 1);
+        self.pin.move_to(pin);
+        self.layout = layout;
+    }
+
     /// The log file that contains the record.
     pub(crate) fn file(&self) -> &MappedFile {
         self.pin.file()
@@ -59,6 +70,7 @@ impl MessageView {
     /// Where the record is in memory.
     #[doc(hidden)]
     #[must_use]
+    #[inline]
     pub fn place(&self) -> Place {
         self.pin.place()
     }
@@ -80,6 +92,7 @@ impl MessageView {
 
     /// The record, whose fields borrow from this view.
     #[must_use]
+    #[inline]
     pub fn record(&self) -> RecordView<'_> {
         view(&self.pin, self.layout)
     }

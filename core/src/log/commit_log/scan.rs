@@ -102,7 +102,8 @@ pub(crate) trait FollowLog: std::fmt::Debug + Send + Sync {
 }
 
 /// Decides whether a scan returns a record.
-struct Wanted(Box<dyn Fn(&RecordView<'_>) -> bool + Send + Sync>);
+#[derive(Clone)]
+struct Wanted(Arc<dyn Fn(&RecordView<'_>) -> bool + Send + Sync>);
 
 impl std::fmt::Debug for Wanted {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -176,7 +177,7 @@ impl Scan {
         mut self,
         is_wanted: impl Fn(&RecordView<'_>) -> bool + Send + Sync + 'static,
     ) -> Self {
-        self.wanted = Some(Wanted(Box::new(is_wanted)));
+        self.wanted = Some(Wanted(Arc::new(is_wanted)));
         self
     }
 
@@ -193,6 +194,58 @@ impl Scan {
         Some(Ok(None))
     }
 
+    /// Replaces `messages` with the next ones, up to `max`, and does not wait. It overwrites the old
+    /// views, which saves two atomic operations for each.
+    ///
+    /// Fails only if there is no message before the error. Otherwise the next call fails.
+    pub(crate) fn refill(&mut self, messages: &mut Vec<MessageView>, max: usize) -> Result<()> {
+        let mut count = 0;
+        let mut outcome = Ok(());
+        while count < max {
+            let put = |pin: &Pin, layout| match messages.get_mut(count) {
+                Some(old) => old.move_to(pin, layout),
+                None => messages.push(MessageView::holding(pin, layout)),
+            };
+            match self.step_with(put) {
+                Some(Ok(())) => count += usize::from(self.is_wanted(&messages[count])),
+                Some(Err(error)) if count == 0 => {
+                    outcome = Err(error);
+                    break;
+                }
+                Some(Err(_)) | None => break,
+            }
+        }
+        messages.truncate(count);
+        outcome
+    }
+
+    /// Shows the next messages to `take`, without a view for each. Looks at no more than `max`, and
+    /// does not wait. If `take` returns false, stops after that message and returns it. Also stops
+    /// before an error, which `next` then returns.
+    #[doc(hidden)]
+    pub fn visit(
+        &mut self,
+        max: usize,
+        take: &mut dyn FnMut(RecordView<'_>) -> bool,
+    ) -> Option<MessageView> {
+        let wanted = self.wanted.clone();
+        let mut refused = None;
+        for _ in 0..max {
+            let see = |pin: &Pin, layout| {
+                let record = view(pin, layout);
+                let is_wanted = wanted.as_ref().is_none_or(|Wanted(is_wanted)| is_wanted(&record));
+                if is_wanted && !take(record) {
+                    refused = Some(MessageView::holding(pin, layout));
+                }
+            };
+            if !matches!(self.step_with(see), Some(Ok(()))) || refused.is_some() {
+                break;
+            }
+        }
+        refused
+    }
+
+    #[inline]
     fn is_wanted(&self, message: &MessageView) -> bool {
         self.wanted.as_ref().is_none_or(|Wanted(is_wanted)| is_wanted(&message.record()))
     }
@@ -314,6 +367,7 @@ fn was_removed(at: u64, first: u64) -> Error {
 impl Iterator for Scan {
     type Item = Result<MessageView>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.wanted.is_none() {
             return self.step();

@@ -1,0 +1,263 @@
+//! Reads many messages in one call, into an array of the caller.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use engine::{Error, Following, MessageView, Origin, Result, Status, StoreHandle};
+
+use crate::arguments::{invalid, null_argument, physical_offset, queue_offset, wait_limit};
+use crate::boundary;
+use crate::error::cairn_error;
+use crate::fence::Fence;
+use crate::filter::cairn_filter;
+use crate::read::cairn_message_view;
+use crate::sanitizer::Order;
+use crate::status::cairn_status;
+use crate::store::cairn_store;
+use crate::text::{cairn_bytes, cairn_str};
+
+/// Reads the log, a topic or a queue, without an allocation or a call for each message. Use it on
+/// one thread at a time.
+pub struct cairn_cursor {
+    /// Weak, so that a cursor does not keep the store open.
+    store: Weak<StoreHandle>,
+    fence: Fence,
+    origin: Origin,
+    following: Following,
+    /// The messages of the last call. They keep the files to which the caller has pointers.
+    messages: Vec<MessageView>,
+}
+
+/// The main fields of a message from a cursor. `cairn_cursor_get` gives all of them. The pointers
+/// are valid until the next `cairn_cursor_next` or `cairn_cursor_free`. It needs no initial value,
+/// and later versions add no fields.
+#[derive(Debug, Clone, Copy)]
+#[repr(C)]
+pub struct cairn_cursor_message {
+    /// The topic.
+    pub topic: cairn_str,
+    /// The body as it is stored.
+    pub body: cairn_bytes,
+    /// The physical offset of the record.
+    pub physical_offset: i64,
+    /// The physical offset after the record.
+    pub end_offset: i64,
+    /// The queue offset of the message.
+    pub queue_offset: i64,
+    /// The store's clock at the append, in milliseconds since the Unix epoch.
+    pub store_timestamp_ms: i64,
+    /// The queue of the topic.
+    pub queue_id: i32,
+    /// RocketMQ's system flags. `sys_flag & 1` says whether the body is compressed.
+    pub sys_flag: i32,
+}
+
+impl From<&MessageView> for cairn_cursor_message {
+    #[inline(always)]
+    fn from(message: &MessageView) -> Self {
+        let record = message.record();
+        Self {
+            topic: cairn_str::of(record.topic_bytes()),
+            body: cairn_bytes::of(record.body()),
+            physical_offset: record.physical_offset().to_i64(),
+            end_offset: record.end_offset().to_i64(),
+            queue_offset: record.queue_offset().to_i64(),
+            store_timestamp_ms: record.store_timestamp_ms(),
+            queue_id: record.queue_id(),
+            sys_flag: record.sys_flag(),
+        }
+    }
+}
+
+impl cairn_cursor {
+    fn new(store: &cairn_store, following: Following) -> Self {
+        Self {
+            store: Arc::downgrade(&store.opened),
+            fence: store.fence.clone(),
+            origin: Origin::here(),
+            following,
+            messages: Vec::new(),
+        }
+    }
+
+    /// Fails if the store was closed, or if the cursor belongs to the parent of this process.
+    fn check(&self) -> Result<()> {
+        if self.origin.is_parent() {
+            let what = "a forked child cannot use the cursor of its parent";
+            return Err(Error::new(Status::Forked, what));
+        }
+        if self.store.upgrade().is_none_or(|store| store.is_closed()) {
+            return Err(Error::new(Status::StoreClosed, "the store was closed"));
+        }
+        Ok(())
+    }
+
+    /// Replaces the messages with the next ones.
+    fn read(&mut self, max_messages: usize, timeout: Duration) -> Result<()> {
+        let _inside = self.fence.enter();
+        self.check().inspect_err(|_| self.messages.clear())?;
+        let read = self.following.refill(&mut self.messages, max_messages, timeout);
+        if self.messages.is_empty() {
+            // A store that closes during the read takes its files away. That is no damage, and not
+            // the end of the log.
+            self.check()?;
+        } else {
+            Order::Messages.acquire();
+        }
+        read
+    }
+}
+
+/// Makes a cursor over the whole log, which has the same messages as `cairn_store_scan` without a
+/// topic. `from_offset` is a physical offset: 0 for the oldest message, or `end_offset` of the last
+/// one that you had.
+///
+/// If retention has removed the message there, gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`. So does
+/// `cairn_cursor_next` if retention removes the next log file before the cursor gets there.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_cursor_open(
+    store: *const cairn_store,
+    from_offset: i64,
+    out_cursor: *mut *mut cairn_cursor,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_cursor = require!(out out_cursor).clear();
+        let store = require!(store);
+        let from = physical_offset(from_offset, "from_offset")?;
+        let _inside = store.fence.enter();
+        let scan = store.opened.scan_from(from)?;
+        out_cursor.give(cairn_cursor::new(store, Following::Topic(scan)));
+        Ok(())
+    })
+}
+
+/// Makes a cursor over all queues of a topic. Arguments, messages and errors are those of
+/// `cairn_tail_open_topic`, so `from_offset` is a physical offset.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_cursor_open_topic(
+    store: *const cairn_store,
+    topic: cairn_str,
+    from_offset: i64,
+    filter: *const cairn_filter,
+    out_cursor: *mut *mut cairn_cursor,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_cursor = require!(out out_cursor).clear();
+        let store = require!(store);
+        let topic = text!(topic, TopicIllegal);
+        let from = physical_offset(from_offset, "from_offset")?;
+        let filter = cairn_filter::engine_filter(optional!(filter));
+        let _inside = store.fence.enter();
+        out_cursor.give(cairn_cursor::new(store, store.opened.follow(topic, from, filter)?));
+        Ok(())
+    })
+}
+
+/// Makes a cursor over one queue. Arguments, messages and errors are those of `cairn_tail_open`, so
+/// `from_offset` is a queue offset.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_cursor_open_queue(
+    store: *const cairn_store,
+    topic: cairn_str,
+    queue_id: i32,
+    from_offset: i64,
+    filter: *const cairn_filter,
+    out_cursor: *mut *mut cairn_cursor,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_cursor = require!(out out_cursor).clear();
+        let store = require!(store);
+        let topic = text!(topic, TopicIllegal);
+        let from = queue_offset(from_offset, "from_offset")?;
+        let filter = cairn_filter::engine_filter(optional!(filter));
+        let _inside = store.fence.enter();
+        let tail = store.opened.tail(topic, queue_id, from, filter)?;
+        out_cursor.give(cairn_cursor::new(store, Following::Queue(tail)));
+        Ok(())
+    })
+}
+
+/// Writes the next messages to `out_messages`, at most `max_messages`, and their number to
+/// `*out_count`. If there is none yet, waits for the first one only. The number is 0 if the time
+/// runs out, and after a failure. An array of 64 is enough for the full speed.
+///
+/// The messages are valid until the next call of this function or of `cairn_cursor_free` with this
+/// cursor, also if the store is closed or retention deletes their file.
+///
+/// If a record is damaged, the call returns the messages before it. The next call gives
+/// `CAIRN_STATUS_CORRUPTION`, and the cursor stays at that record. If the store is closed before or
+/// during the wait, gives `CAIRN_STATUS_STORE_CLOSED`. In a forked child, a cursor of the parent
+/// gives `CAIRN_STATUS_FORKED`, also in a shared store.
+///
+/// # Safety
+/// `out_messages` has room for `max_messages` elements.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_cursor_next(
+    cursor: *mut cairn_cursor,
+    max_messages: usize,
+    timeout_ms: u64,
+    out_messages: *mut cairn_cursor_message,
+    out_count: *mut usize,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_count = require!(out out_count);
+        out_count.set(0);
+        let cursor = require!(mut cursor);
+        if out_messages.is_null() {
+            return Err(null_argument("out_messages"));
+        }
+        if max_messages == 0 {
+            return Err(invalid("max_messages is zero"));
+        }
+        cursor.read(max_messages, wait_limit(timeout_ms))?;
+        for (index, message) in (0..max_messages).zip(&cursor.messages) {
+            // SAFETY: the caller guarantees that the array has room for `max_messages` elements.
+            unsafe { out_messages.wrapping_add(index).write(message.into()) };
+        }
+        out_count.set(cursor.messages.len());
+        Ok(())
+    })
+}
+
+/// Gives all fields of a message of the last `cairn_cursor_next`, such as its tag and properties.
+/// `index` counts from 0. The view is valid as long as the message.
+///
+/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an index after the last message.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_cursor_get(
+    cursor: *const cairn_cursor,
+    index: usize,
+    out_view: *mut cairn_message_view,
+) -> cairn_status {
+    boundary!({
+        let cursor = require!(cursor);
+        let out_view = require!(struct out_view);
+        let missing = || invalid(format!("the cursor has no message {index}"));
+        out_view.write(cursor.messages.get(index).ok_or_else(missing)?.into());
+        Ok(())
+    })
+}
+
+/// Returns the offset at which the next read continues, after all messages that the cursor has
+/// returned. It is a queue offset after `cairn_cursor_open_queue`, and otherwise a physical offset.
+/// Keep it to open a cursor there after a restart. NULL gives -1.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_cursor_offset(cursor: *const cairn_cursor) -> i64 {
+    value!(-1, |cursor| cursor.following.offset())
+}
+
+/// Frees a cursor and all that its messages point to.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_cursor_free(cursor: *mut cairn_cursor) {
+    // SAFETY: the caller gives the same guarantee.
+    unsafe { boundary::free(cursor) }
+}
