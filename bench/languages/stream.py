@@ -1,4 +1,7 @@
-"""Measures a stream of messages in Python. Arguments and output are those of stream.rs."""
+"""Measures a stream of messages in Python. Arguments and output are those of stream.rs.
+
+The store `contents` is cairnlog, read with `Scan.next_contents`.
+"""
 
 import importlib
 import itertools
@@ -26,6 +29,12 @@ def cairnlog_reader(directory: str) -> Bodies:
     while True:
         for message in scan:
             yield message.body
+
+
+def contents_reader(directory: str) -> Bodies:
+    scan = cairnlog.Store.open_reader(directory).scan()
+    while True:
+        yield from scan.next_contents()
 
 
 def sqlite(directory: str) -> sqlite3.Connection:
@@ -117,6 +126,7 @@ def receive_all(bodies: Bodies, count: int) -> list[int]:
 
 STORES = {
     "cairnlog": (cairnlog_writer, cairnlog_reader),
+    "contents": (cairnlog_writer, contents_reader),
     "sqlite": (sqlite_writer, sqlite_reader),
     "lmdb": (lmdb_writer, lmdb_reader),
 }

@@ -27,6 +27,7 @@ WAYS = [
     ("Java without allocation", "Java", "cursor"),
     ("C", "C", "cairnlog"),
     ("Python", "Python", "cairnlog"),
+    ("Python, only contents", "Python", "contents"),
     ("Rust", "Rust", "cairnlog"),
 ]
 # The name of each figure, and its unit.
@@ -90,7 +91,7 @@ def quantiles_us(times: list[int], *parts: float) -> list[float]:
 def measure(language: str, store: str, context: Context) -> Result:
     """Measures one round of all figures."""
     program = [*command_of(language, context), store]
-    part = 1 if language != "Python" else 4 if store == "cairnlog" else 20
+    part = 1 if language != "Python" else 4 if store in ("cairnlog", "contents") else 20
     count = MESSAGES[context.amount] // part
 
     def command(work: str, directory: str, interval_ns: int = 0) -> list[str]:

@@ -337,6 +337,16 @@ class Scan:
 
         Returns None if the time runs out.
         """
+    def next_contents(self) -> list[bytes]:
+        """Returns the contents of the next messages, as a list of bytes: up to 64 KiB of them,
+        or one that is larger or compressed. If you need no other field, this is the fastest
+        way to read.
+
+        It waits if a `for` loop over this iterator would wait, and the list is empty if that
+        loop would end. `offset` moves after the last message of the list. If a content cannot
+        be decompressed, it raises CorruptionError, and the next call continues after that
+        message.
+        """
     def close(self) -> None:
         """Ends the iterator. A second call does nothing."""
     def _take(self) -> MessageView | None:

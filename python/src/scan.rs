@@ -1,12 +1,13 @@
 //! Iterates over the messages of the log, up to its end or following it.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use cairnlog::{PhysicalOffset, Status};
+use cairnlog::{PhysicalOffset, RecordView, Status};
 use pyo3::prelude::*;
-use pyo3::types::PyTuple;
+use pyo3::types::{PyBytes, PyList, PyTuple};
 
 use crate::blocking::{self, Limit};
 use crate::errors::{OrRaise, closed};
@@ -23,6 +24,10 @@ const MAX_LOOKED_AT: usize = 10_000;
 const LOOKED_AHEAD: usize = 16;
 /// The least and the most messages that a read takes. The number doubles while there are more.
 const READ_AHEAD: (usize, usize) = (32, 512);
+/// The most bytes of contents in one list, unless it has only one.
+const LIST_BYTES: usize = 64 * 1024;
+/// The bit of the system flag that says that a body is compressed.
+const COMPRESSED: i32 = 0x1;
 
 /// What an iterator does at the readable end of the log.
 #[derive(Debug, Clone, Copy)]
@@ -67,6 +72,17 @@ impl Position {
         (next.is_some() || !self.is_at_end).then_some(Ok(next))
     }
 
+    /// Takes the contents of the next messages, as far as that needs no wait and raises no error.
+    fn take_contents(&mut self) -> Contents {
+        let mut contents = Contents::default();
+        while self.ahead.pop_front_if(|message| contents.add(message.record())).is_some() {}
+        if self.ahead.is_empty() {
+            self.is_at_end = false;
+            self.ahead.extend(self.scan.visit(MAX_LOOKED_AT, &mut |record| contents.add(record)));
+        }
+        contents
+    }
+
     /// Reads more messages, if none are left.
     fn read_ahead(&mut self) -> cairnlog::Result<()> {
         if !self.ahead.is_empty() {
@@ -97,6 +113,27 @@ impl Position {
         }
         self.wanted = (2 * self.ahead.len()).clamp(READ_AHEAD.0, READ_AHEAD.1);
         Ok(())
+    }
+}
+
+/// Copies of the contents of messages.
+#[derive(Default)]
+struct Contents {
+    bytes: Vec<u8>,
+    /// Where each content is in the bytes.
+    ranges: Vec<Range<usize>>,
+}
+
+impl Contents {
+    /// Adds a content. Returns false if it is compressed or does not fit.
+    fn add(&mut self, record: RecordView<'_>) -> bool {
+        let range = self.bytes.len()..self.bytes.len() + record.body().len();
+        if record.sys_flag() & COMPRESSED != 0 || range.end > LIST_BYTES {
+            return false;
+        }
+        self.bytes.extend_from_slice(record.body());
+        self.ranges.push(range);
+        true
     }
 }
 
@@ -211,6 +248,22 @@ impl Scan {
         timeout: Option<Timeout>,
     ) -> PyResult<Option<MessageView>> {
         self.follow(py, time::limit(timeout))
+    }
+
+    /// Returns the contents of the next messages, as a list of bytes: up to 64 KiB of them, or one
+    /// that is larger or compressed. If you need no other field, this is the fastest way to read.
+    ///
+    /// It waits if a `for` loop over this iterator would wait, and the list is empty if that loop
+    /// would end. `offset` moves after the last message of the list. If a content cannot be
+    /// decompressed, it raises CorruptionError, and the next call continues after that message.
+    fn next_contents<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
+        self.store.get().check_open(py)?;
+        let Contents { bytes, ranges } = self.with(py, Position::take_contents)?;
+        if ranges.is_empty() {
+            let content = self.__next__(py)?.map(|message| message.content(py)).transpose()?;
+            return PyList::new(py, content);
+        }
+        PyList::new(py, ranges.into_iter().map(|range| PyBytes::new(py, &bytes[range])))
     }
 
     /// Ends the iterator. A second call does nothing.

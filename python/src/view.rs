@@ -136,7 +136,7 @@ impl MessageView {
     }
 
     /// The body as bytes. If a RocketMQ client compressed it, it is decompressed.
-    fn content<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {
+    pub(crate) fn content<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {
         Ok(PyBytes::new(py, &self.0.record().content().or_raise(py)?))
     }
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
+import zlib
 from pathlib import Path
 
 import pytest
@@ -89,3 +90,79 @@ def test_a_scan_starts_at_a_record(store: Store) -> None:
     store.append("orders", b"x")
     with pytest.raises(cairnlog.Error):
         list(store.scan(4))
+
+
+def contents_of(scan: cairnlog.Scan) -> list[bytes]:
+    """All contents up to the end, or up to the timeout of a tail."""
+    return [content for contents in iter(scan.next_contents, []) for content in contents]
+
+
+def test_contents_come_once_and_in_order(open_store: OpenStore) -> None:
+    store = open_store(segment_size_bytes=256 * 1024)
+    # They fill several lists and files, and one is larger than a list.
+    bodies = [b"%d" % number * (40_000 if number == 70 else 50) for number in range(3000)]
+    placed = [store.append(["a", "b"][number % 2], body) for number, body in enumerate(bodies)]
+    scan = store.scan()
+    assert next(scan).content() == bodies[0]
+    assert scan.next_contents() == bodies[1:70]
+    assert scan.offset == placed[70].physical_offset
+    assert scan.next_contents() == [bodies[70]]
+    assert next(scan).content() == bodies[71]
+    assert contents_of(scan) == bodies[72:]
+    assert scan.offset == placed[-1].end_offset
+    assert contents_of(store.scan(topic="b")) == bodies[1::2]
+    with Store.open_reader(store.path) as reader:
+        tail = reader.tail_log(0, topic="a", timeout=0)
+        assert contents_of(tail) == bodies[::2]
+    with pytest.raises(cairnlog.ClosedError):
+        tail.next_contents()
+    scan.close()
+    with pytest.raises(cairnlog.ClosedError):
+        scan.next_contents()
+
+
+def test_contents_of_a_tail_are_waited_for(store: Store) -> None:
+    tail = store.tail_log(timeout=LONG)
+    writer = threading.Thread(target=lambda: store.append("orders", b"later"))
+    writer.start()
+    assert tail.next_contents() == [b"later"]
+    writer.join()
+
+
+def test_contents_are_decompressed(store: Store) -> None:
+    packed = zlib.compress(b"pears")
+    for body, sys_flag in [(b"a", 0), (packed, 0x301), (packed[:5], 0x301), (b"b", 0)]:
+        store.append("orders", body, sys_flag=sys_flag)
+    scan = store.scan()
+    assert scan.next_contents() == [b"a"]
+    assert scan.next_contents() == [b"pears"]
+    with pytest.raises(cairnlog.CorruptionError):
+        scan.next_contents()
+    assert contents_of(scan) == [b"b"]
+
+
+def test_contents_end_before_a_damaged_record(store: Store) -> None:
+    placed = [store.append("orders", b"%d" % number) for number in range(5)]
+    store.flush()
+    with (Path(store.path) / "commitlog" / ("0" * 20)).open("r+b") as file:
+        file.seek(placed[3].physical_offset + 88)
+        file.write(b"x")
+    scan = store.scan()
+    assert scan.next_contents() == [b"0", b"1", b"2"]
+    for _ in range(2):
+        with pytest.raises(cairnlog.CorruptionError):
+            scan.next_contents()
+        assert scan.offset == placed[3].physical_offset
+
+
+def test_contents_of_the_present_file_survive_retention(open_store: OpenStore) -> None:
+    size = 256 * 1024
+    store = open_store(segment_size_bytes=size)
+    bodies = [b"%04d" % number * 250 for number in range(600)]
+    files = [store.append("orders", body).physical_offset // size for body in bodies]
+    store.flush()
+    tail = store.tail_log(0, timeout=0)
+    first = tail.next_contents()
+    assert store.remove_before(2 * size).files == 2
+    kept = [body for body, file in zip(bodies, files, strict=True) if file != 1]
+    assert first + contents_of(tail) == kept
