@@ -15,8 +15,8 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use cairnlog::{
-    Completion, CompletionSink, ConsumerOptions, DelayQuery, FlushMode, LogReader, Message,
-    PhysicalOffset, Preset, ReadRequest, Store, StoreOptions,
+    Completion, CompletionSink, ConsumerOptions, DelayQuery, FlushMode, Following, LogReader,
+    Message, PhysicalOffset, Preset, ReadRequest, Store, StoreOptions,
 };
 use clap::Parser;
 
@@ -195,6 +195,15 @@ fn reads(path: &Path, body: &[u8], size: &str) -> Result<()> {
     measure(&format!("visit 32 records, {size}"), || {
         let mut left = 0..32;
         black_box(store.visit_log(PhysicalOffset::new(0), |_, _| left.next().is_some())?);
+        Ok(())
+    })?;
+    let mut messages = Vec::new();
+    measure(&format!("refill 32 views of a new cursor, {size}"), || {
+        let mut cursor = Following::Topic(store.scan(PhysicalOffset::new(0))?);
+        Ok(cursor.refill(&mut messages, 32, Duration::ZERO)?)
+    })?;
+    measure(&format!("visit 32 records of a new scan, {size}"), || {
+        black_box(store.scan(PhysicalOffset::new(0))?.visit(32, &mut |_| true));
         Ok(())
     })?;
     let reader = Store::open_reader(path, &StoreOptions::default())?;
