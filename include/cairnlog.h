@@ -1044,8 +1044,8 @@ typedef void (*cairn_append_callback)(cairn_status status,
                                       const struct cairn_error *error,
                                       void *user_data);
 
-// A message that was read. Its pointers are valid until `cairn_batch_free`. Those from a cursor are
-// valid until its next read or `cairn_cursor_free`.
+// A message that was read. Its pointers are valid until `cairn_batch_free`. Those from a cursor
+// are valid until the next `cairn_cursor_next` or `cairn_cursor_free`.
 typedef struct cairn_message_view {
     // Set by `CAIRN_MESSAGE_VIEW_INIT`.
     uint32_t struct_size;

@@ -184,8 +184,8 @@ pub struct cairn_record {
     _opaque: [u8; 0],
 }
 
-/// A message that was read. Its pointers are valid until `cairn_batch_free`. Those from a cursor are
-/// valid until its next read or `cairn_cursor_free`.
+/// A message that was read. Its pointers are valid until `cairn_batch_free`. Those from a cursor
+/// are valid until the next `cairn_cursor_next` or `cairn_cursor_free`.
 #[derive(Debug, Clone, Copy)]
 #[repr(C)]
 pub struct cairn_message_view {

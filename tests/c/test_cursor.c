@@ -240,8 +240,8 @@ static void append_batch(cairn_store *store, int from, int count) {
         const char *tag = number % 2 == 0 ? "TAGS\001even\002" : "TAGS\001odd\002";
         CHECK_OK(cairn_batch_items_add(items, 0, bytes_of(body), bytes_of(tag), &error));
     }
-    CHECK_OK(
-        cairn_store_append_batch(store, &shared, cairn_batch_items_bytes(items), NULL, &error));
+    CHECK_OK(cairn_store_append_batch(store, &shared, cairn_batch_items_bytes(items), NULL,
+                                      &error));
     cairn_batch_items_free(items);
 }
 
@@ -256,6 +256,8 @@ static void another_process_follows(void) {
     const pid_t child = fork();
     if (child == 0) {
         cairn_store *reader = NULL;
+        // Without this, the child would spin for ever if its parent failed.
+        alarm(2 * LONG_MS / 1000);
         next_fails(inherited, 0, CAIRN_STATUS_FORKED);
         cairn_cursor_free(inherited);
         CHECK_OK(cairn_store_open_reader(cairn_str_from(path), NULL, &reader, &error));

@@ -194,8 +194,8 @@ impl Scan {
         Some(Ok(None))
     }
 
-    /// Replaces `messages` with the next ones, up to `max`, and does not wait. It overwrites the old
-    /// views, which saves two atomic operations for each.
+    /// Replaces `messages` with the next ones, up to `max`, and does not wait. It overwrites the
+    /// old views, which saves two atomic operations for each.
     ///
     /// Fails only if there is no message before the error. Otherwise the next call fails.
     pub(crate) fn refill(&mut self, messages: &mut Vec<MessageView>, max: usize) -> Result<()> {
