@@ -7,7 +7,7 @@ use super::{DispatchParts, Dispatcher, MAX_BATCH_RECORDS};
 use crate::files::codec::light_queue::light_positions;
 use crate::files::codec::properties::{PROPERTY_KEYS, PROPERTY_TAGS, PROPERTY_UNIQUE_KEY};
 use crate::files::codec::record::{CrcCheck, sys_flag};
-use crate::files::codec::{QueueKind, RecordView, java_hash};
+use crate::files::codec::{PropertyIter, QueueKind, RecordView, java_hash};
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, MAX_INDEX, Unit};
 use crate::indexes::index::{IndexRecord, Keyed};
 use crate::log::commit_log::{LogItem, Walk};
@@ -126,9 +126,11 @@ impl Reader {
         batch.oldest_ms = batch.oldest_ms.or(batch.timestamp_ms);
         batch.records += 1;
         // Most records have neither keys nor a tag.
-        let has_properties = !record.own_properties_raw().is_empty();
+        let encoded = record.own_properties_raw();
+        let has_properties = !encoded.is_empty();
+        let properties = DispatchedProperties::of(encoded);
         if parts.index.is_some() && has_properties {
-            index_keys(record, &mut batch.keys);
+            properties.add_keys(record, &mut batch.keys);
         }
         if !record.is_queued() {
             return;
@@ -138,7 +140,7 @@ impl Reader {
             messages: record.message_count(),
             physical_offset: record.physical_offset().get(),
             size_bytes: record.size_bytes(),
-            tags_code: tags_code(parts, record, has_properties),
+            tags_code: properties.tags_code(parts, record),
             store_timestamp_ms: Some(record.store_timestamp_ms()),
         };
         let queue = (record.topic_bytes(), record.queue_id());
@@ -161,43 +163,62 @@ impl Reader {
     }
 }
 
-/// The tags code of a unit: the hash of the tag. For a delayed message, the time of its delivery.
-fn tags_code(parts: &DispatchParts, record: &RecordView<'_>, has_properties: bool) -> i64 {
-    if record.topic_bytes() == SCHEDULE_TOPIC.as_bytes()
-        && let Some(due_ms) = parts.delays.due_ms(record)
-    {
-        return due_ms;
-    }
-    if !has_properties {
-        return 0;
-    }
-    let tag = record.properties().find(PROPERTY_TAGS).filter(|tag| !tag.is_empty());
-    tag.map_or(0, |tag| i64::from(java_hash(&String::from_utf8_lossy(tag))))
+/// The properties of a record that go into its unit and into the index.
+#[derive(Default)]
+struct DispatchedProperties<'a> {
+    tag: Option<&'a [u8]>,
+    keys: Option<&'a [u8]>,
+    unique_key: Option<&'a [u8]>,
 }
 
-fn index_record<'a>(record: &RecordView<'a>) -> IndexRecord<'a> {
-    IndexRecord {
-        topic: record.topic(),
-        unique_key: record.property(PROPERTY_UNIQUE_KEY),
-        keys: record.property(PROPERTY_KEYS).unwrap_or_default(),
-        physical_offset: record.physical_offset().get(),
-        store_timestamp_ms: record.store_timestamp_ms(),
+impl<'a> DispatchedProperties<'a> {
+    /// Finds them in one pass. If a name occurs several times, the last value counts.
+    #[inline(always)]
+    fn of(encoded: &'a [u8]) -> Self {
+        let mut found = Self::default();
+        for (name, value) in PropertyIter::new(encoded) {
+            if name == PROPERTY_TAGS.as_bytes() {
+                found.tag = Some(value);
+            } else if name == PROPERTY_KEYS.as_bytes() {
+                found.keys = Some(value);
+            } else if name == PROPERTY_UNIQUE_KEY.as_bytes() {
+                found.unique_key = Some(value);
+            }
+        }
+        found
+    }
+
+    /// The tags code of a unit: the hash of the tag. For a delayed message, the time of its
+    /// delivery.
+    fn tags_code(&self, parts: &DispatchParts, record: &RecordView<'_>) -> i64 {
+        if record.topic_bytes() == SCHEDULE_TOPIC.as_bytes()
+            && let Some(due_ms) = parts.delays.due_ms(record)
+        {
+            return due_ms;
+        }
+        self.tag.map_or(0, |tag| i64::from(java_hash(&String::from_utf8_lossy(tag))))
+    }
+
+    fn add_keys(&self, record: &RecordView<'a>, into: &mut Vec<Keyed>) {
+        let has_keys = self.keys.is_some() || self.unique_key.is_some();
+        let transaction = record.sys_flag() & sys_flag::TRANSACTION_TYPE;
+        if !has_keys || transaction == sys_flag::TRANSACTION_ROLLBACK {
+            return;
+        }
+        let indexed = IndexRecord {
+            topic: record.topic(),
+            unique_key: self.unique_key.map(String::from_utf8_lossy),
+            keys: String::from_utf8_lossy(self.keys.unwrap_or_default()),
+            physical_offset: record.physical_offset().get(),
+            store_timestamp_ms: record.store_timestamp_ms(),
+        };
+        indexed.keyed(into);
     }
 }
 
 /// Adds the keys under which the index finds a record.
 pub(crate) fn index_keys(record: &RecordView<'_>, into: &mut Vec<Keyed>) {
-    let transaction = record.sys_flag() & sys_flag::TRANSACTION_TYPE;
-    if transaction != sys_flag::TRANSACTION_ROLLBACK && has_keys(record) {
-        index_record(record).keyed(into);
-    }
-}
-
-fn has_keys(record: &RecordView<'_>) -> bool {
-    let names = [PROPERTY_UNIQUE_KEY, PROPERTY_KEYS];
-    record.properties().any(|(name, value)| {
-        !value.is_empty() && names.iter().any(|wanted| wanted.as_bytes() == name)
-    })
+    DispatchedProperties::of(record.own_properties_raw()).add_keys(record, into);
 }
 
 impl Dispatcher {
