@@ -11,7 +11,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.LongAdder;
 
-/** Measures durable appends of many threads in Java. Arguments and output are those of durable.c. */
+/** Measures durable appends of many threads. Arguments and output are those of durable.c. */
 public final class Durable {
   /** The virtual machine compiles the appends in this time. */
   private static final long WARM_UP_MS = 1500;
@@ -34,7 +34,8 @@ public final class Durable {
       long started = System.nanoTime();
       long before = APPENDED.sum();
       Thread.sleep((long) (Double.parseDouble(arguments[2]) * 1000));
-      System.out.println(Math.round((APPENDED.sum() - before) * 1e9 / (System.nanoTime() - started)));
+      double seconds = (System.nanoTime() - started) / 1e9;
+      System.out.println(Math.round((APPENDED.sum() - before) / seconds));
       isOver = true;
       for (Future<?> thread : running) {
         thread.get();
