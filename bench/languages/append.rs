@@ -50,7 +50,8 @@ fn append(store: &Store, way: &str, messages: usize) -> cairnlog::Result<()> {
         }
         return Ok(());
     }
-    let (batch, mut results) = ([message; MANY], Vec::with_capacity(MANY));
+    let batch = [message; MANY];
+    let mut results = Vec::with_capacity(MANY);
     for _ in 0..messages / MANY {
         results.clear();
         store.append_many(&batch, &mut results)?;

@@ -49,7 +49,8 @@ fn timed(count: usize, mut step: impl FnMut() -> Result<()>) -> Result<Vec<i64>>
 
 fn write(work: &str, directory: &str, count: usize, interval_ns: i64) -> Result<Vec<i64>> {
     let store = Store::open(directory, &StoreOptions::default())?;
-    let (queue, mut body) = (store.queue("t", 0)?, [0; 100]);
+    let queue = store.queue("t", 0)?;
+    let mut body = [0; 100];
     let mut append = |number: i64| -> Result<()> {
         body[..8].copy_from_slice(&number.to_be_bytes());
         Ok(queue.append(&Message::new("t", &body)).map(drop)?)
@@ -60,7 +61,8 @@ fn write(work: &str, directory: &str, count: usize, interval_ns: i64) -> Result<
     append(1)?;
     writeln!(std::io::stdout(), "ready")?;
     std::io::stdin().read_to_end(&mut Vec::new())?;
-    let (mut times, mut due) = (vec![1; count], now_ns());
+    let mut times = vec![1; count];
+    let mut due = now_ns();
     for time in &mut times {
         due += interval_ns;
         while now_ns() < due {}

@@ -51,7 +51,8 @@ impl Case for Groups {
 impl Groups {
     /// The baseline: reads the queue.
     fn read_all(&self) -> Result<f64> {
-        let (started, mut next) = (Instant::now(), 0);
+        let started = Instant::now();
+        let mut next = 0;
         while next < i64::try_from(self.amounts.consumed)? {
             let request = ReadRequest::new(TOPIC, 0, next).max_messages(POLLED);
             let batch = self.store.store.read(&request)?;
@@ -67,7 +68,8 @@ impl Groups {
         let mut options = ConsumerOptions::of_topic(TOPIC);
         options.start_from = StartFrom::First;
         let consumer = self.store.store.consumer(&format!("group-{}", self.groups), options)?;
-        let (started, mut acknowledged) = (Instant::now(), 0);
+        let started = Instant::now();
+        let mut acknowledged = 0;
         while acknowledged < self.amounts.consumed {
             let deliveries = consumer.poll(POLLED, WAIT)?;
             if started.elapsed() > LONG {

@@ -60,7 +60,8 @@ impl Keys {
     }
 
     fn look_up(&self, random: &mut Random) -> Result<u64> {
-        let (mut key, mut all) = (Key::new(), 0);
+        let mut key = Key::new();
+        let mut all = 0;
         for _ in 0..QUERIES {
             let number = random.below(u64::from(self.amounts.keys));
             all ^= self.table.look_up(key.set(number).as_bytes());
@@ -73,7 +74,8 @@ impl Keys {
 
 impl Case for Keys {
     fn round(&mut self, report: &mut Report) -> Result<()> {
-        let (mut random, mut floor_random) = (self.random.clone(), self.random.clone());
+        let mut random = self.random.clone();
+        let mut floor_random = self.random.clone();
         let (value, floor) =
             rates(self.amounts.turn, &mut || self.query(&mut random), &mut || {
                 self.look_up(&mut floor_random)

@@ -78,7 +78,8 @@ impl Reading {
 
     /// Reads the queue from its beginning to its end.
     fn in_order(&self) -> Result<u64> {
-        let (mut next, mut count) = (0, 0);
+        let mut next = 0;
+        let mut count = 0;
         while count < self.amounts.read {
             let request = ReadRequest::new(TOPIC, 0, next).max_messages(MANY);
             let batch = self.queue.store.read(&request)?;

@@ -86,7 +86,8 @@ impl Report {
     pub(crate) fn print(&self, output: &mut impl Write) -> io::Result<()> {
         for (figure, samples) in &self.rows {
             let spread = |of: fn(&Sample) -> f64| Spread::of(samples.iter().map(of).collect());
-            let (value, ratio) = (spread(|s| s.value), spread(|s| s.value / s.floor));
+            let value = spread(|s| s.value);
+            let ratio = spread(|s| s.value / s.floor);
             let met = figure.target.map(|target| target.met(value.median, ratio.median));
             let row = Row {
                 name: figure.name,

@@ -162,7 +162,8 @@ pub(crate) fn rates(
     figure: &mut Pass<'_>,
     floor: &mut Pass<'_>,
 ) -> Result<(f64, f64)> {
-    let (mut done, mut times) = ([0; 2], [Duration::ZERO; 2]);
+    let mut done = [0; 2];
+    let mut times = [Duration::ZERO; 2];
     loop {
         let started = Instant::now();
         done[1] += floor()?;

@@ -50,7 +50,8 @@ impl Tail {
     /// Appends messages one by one while another thread waits for each of them.
     fn turn(&self, count: usize) -> Result<Latencies> {
         let store = TemporaryStore::new(&self.path.join("store"), &scene::options(), STORE_BYTES)?;
-        let (sent, body) = (Sent::new(count), body(SMALL_BODY));
+        let sent = Sent::new(count);
+        let body = body(SMALL_BODY);
         let mut reader = store.store.tail(TOPIC, 0, QueueOffset::new(0), Filter::all())?;
         let queue = store.store.queue(TOPIC, 0)?;
         let latencies = thread::scope(|scope| {
@@ -99,7 +100,8 @@ impl Gate {
 
 /// The baseline: wakes a thread, again and again.
 fn ping(count: usize) -> Result<Latencies> {
-    let (sent, gate) = (Sent::new(count), Gate::default());
+    let sent = Sent::new(count);
+    let gate = Gate::default();
     thread::scope(|scope| {
         let reading = scope.spawn(|| -> Result<Latencies> {
             let mut latencies = Latencies::new()?;

@@ -36,7 +36,8 @@ fn run(arguments: &[String]) -> Result<()> {
     let [directory, size, bytes, options @ ..] = arguments else {
         return Err("expected DIRECTORY BODY_BYTES BYTES [OPTION=VALUE]...".into());
     };
-    let (body, bytes): (_, u64) = (vec![b'x'; size.parse()?], bytes.parse()?);
+    let body = vec![b'x'; size.parse()?];
+    let bytes: u64 = bytes.parse()?;
     let mut store_options = StoreOptions::default();
     for option in options {
         let (name, value) = option.split_once('=').ok_or("an option is NAME=VALUE")?;

@@ -16,7 +16,8 @@ const OFFSET_DATABASES: [&str; 2] = ["consumerOffsets", "rdb"];
 /// Opens a store so that programs can share it meanwhile. Where no store can be shared, as on a
 /// network file system, the command has it alone.
 pub(crate) fn joined(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
-    let (path, options) = (path.to_owned(), options.clone());
+    let path = path.to_owned();
+    let options = options.clone();
     unless_interrupted(move || Store::open_shared_if_possible(path, &options))
 }
 
@@ -36,7 +37,8 @@ pub(crate) fn offsets(store: &Path) -> Result<ConsumerOffsets, Failure> {
 
 /// Opens a store just as the options say.
 pub(crate) fn store(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
-    let (path, options) = (path.to_owned(), options.clone());
+    let path = path.to_owned();
+    let options = options.clone();
     unless_interrupted(move || Store::open(path, &options))
 }
 
@@ -130,7 +132,8 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// Opens a store's log for reading, without a lock. While a writer adds files, some may be missing
 /// in the listing of a directory. So an error counts only if it persists.
 pub(crate) fn reader(store: &Path, options: &StoreOptions) -> cairnlog::Result<LogReader> {
-    let (options, mut looks) = (inheriting(store, options), 1);
+    let options = inheriting(store, options);
+    let mut looks = 1;
     loop {
         match LogReader::open_with(store, &options) {
             Err(error) if is_damage(error.status()) && looks < LOOKS => {

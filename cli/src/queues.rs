@@ -156,7 +156,8 @@ impl Queues {
             return;
         }
         let name = (record.topic().into_owned(), record.queue_id());
-        let (start, time_ms) = (record.queue_offset().get(), record.store_timestamp_ms());
+        let start = record.queue_offset().get();
+        let time_ms = record.store_timestamp_ms();
         let first = || Undispatched { range: start..start, times_ms: (time_ms, time_ms) };
         let queue = self.undispatched.entry(name).or_insert_with(first);
         (queue.range.end, queue.times_ms.1) = (start + message_count(&record), time_ms);

@@ -35,7 +35,8 @@ fn allocations(act: impl FnOnce()) -> u64 {
 
 /// Waits once, because the first wait of a thread allocates.
 fn wait_once() {
-    let (mutex, condition) = (parking_lot::Mutex::new(()), parking_lot::Condvar::new());
+    let mutex = parking_lot::Mutex::new(());
+    let condition = parking_lot::Condvar::new();
     condition.wait_for(&mut mutex.lock(), Duration::from_millis(1));
 }
 

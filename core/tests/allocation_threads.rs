@@ -231,7 +231,8 @@ fn the_counters_count() {
     let (proceed, counting) = std::sync::mpsc::sync_channel::<()>(0);
     let counting = Arc::new(Mutex::new(counting));
     let threads = ["cairn-test", "another"].map(|text| {
-        let (start, counting) = (start.clone(), Arc::clone(&counting));
+        let start = start.clone();
+        let counting = Arc::clone(&counting);
         let body = move || {
             start.send(()).unwrap();
             counting.lock().recv().unwrap();

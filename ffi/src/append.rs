@@ -102,7 +102,8 @@ pub unsafe extern "C" fn cairn_store_every(
     boundary!(out_error, {
         let store = require!(store);
         let out_result = optional!(struct out_result);
-        let (schedule, key) = (text!(schedule, InvalidArgument), text!(key, PropertiesIllegal));
+        let schedule = text!(schedule, InvalidArgument);
+        let key = text!(key, PropertiesIllegal);
         // SAFETY: the caller guarantees that this is null, or that the message and its data are
         // readable and do not change.
         let parts = unsafe { MessageParts::read(message, "message") }?;

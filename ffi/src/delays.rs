@@ -55,7 +55,8 @@ pub unsafe extern "C" fn cairn_store_delays(
     boundary!(out_error, {
         let out_delays = require!(out out_delays).clear();
         let store = require!(store);
-        let (topic, key) = (text!(topic, TopicIllegal), text!(key, InvalidArgument));
+        let topic = text!(topic, TopicIllegal);
+        let key = text!(key, InvalidArgument);
         let query = DelayQuery {
             topic: (!topic.is_empty()).then_some(topic),
             key: (!key.is_empty()).then_some(key),

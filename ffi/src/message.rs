@@ -371,7 +371,8 @@ impl<'a> MessageParts<'a> {
             let found = source.delay_level.cast_signed();
             return Err(invalid("message.delay_level is negative").expected("at least 0", found));
         }
-        let (due, expires) = (source.due()?, source.expires()?);
+        let due = source.due()?;
+        let expires = source.expires()?;
         not_negative("priority", source.priority.cast_signed())?;
         // SAFETY: the caller guarantees that this is readable for its length.
         let unique_key =

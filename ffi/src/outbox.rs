@@ -75,20 +75,23 @@ pub unsafe extern "C" fn cairn_outbox_append(
     out_error: *mut *mut cairn_error,
 ) -> cairn_status {
     boundary!(out_error, {
-        let (outbox, store) = (require!(outbox), require!(store));
+        let outbox = require!(outbox);
+        let store = require!(store);
         // SAFETY: the caller guarantees that this is null, or that the message and its data are
         // readable and do not change.
         let parts = unsafe { MessageParts::read(message, "message") }?;
         // SAFETY: the caller guarantees that the function may be called during this call.
         let run = unsafe { runner(run, user_data) }?;
-        let (inside, writer) = (store.fence.enter_write()?, store.writer()?);
+        let inside = store.fence.enter_write()?;
+        let writer = store.writer()?;
         let insert = |message: &engine::Message<'_>| outbox.outbox.insert(writer, message);
         // SAFETY: the caller guarantees that the message's data is readable during the call.
         let (id, statement) = unsafe { parts.with_message(UseTopic::Yes, insert) }?;
         drop(inside);
         run(&statement)?;
         let id = <[u8; CAIRN_OUTBOX_ID_SIZE]>::try_from([id.as_bytes(), b"\0"].concat());
-        let (id, out_id) = (id.map_err(|_| invalid("an id is too long"))?, out_id.cast());
+        let id = id.map_err(|_| invalid("an id is too long"))?;
+        let out_id = out_id.cast();
         if let Some(out_id) = optional!(out out_id) {
             out_id.set(id);
         }
@@ -115,7 +118,8 @@ pub unsafe extern "C" fn cairn_outbox_relay(
     out_error: *mut *mut cairn_error,
 ) -> cairn_status {
     boundary!(out_error, {
-        let (outbox, store) = (require!(outbox), require!(store));
+        let outbox = require!(outbox);
+        let store = require!(store);
         // SAFETY: the caller guarantees that the function may be called during this call.
         let run = unsafe { runner(run, user_data) }?;
         let _inside = store.fence.enter_write()?;
@@ -148,8 +152,10 @@ pub unsafe extern "C" fn cairn_outbox_metrics(
     out_error: *mut *mut cairn_error,
 ) -> cairn_status {
     boundary!(out_error, {
-        let (outbox, out_oldest_age_ms) = (require!(outbox), require!(out out_oldest_age_ms));
-        let (out_waiting, out_refused) = (require!(out out_waiting), require!(out out_refused));
+        let outbox = require!(outbox);
+        let out_oldest_age_ms = require!(out out_oldest_age_ms);
+        let out_waiting = require!(out out_waiting);
+        let out_refused = require!(out out_refused);
         // SAFETY: the caller guarantees that the function may be called during this call.
         let run = unsafe { runner(run, user_data) }?;
         let metrics = Outbox::metrics(&run(&outbox.outbox.metrics_query())?)?;

@@ -164,7 +164,8 @@ pub unsafe extern "C" fn cairn_push_consumer_start(
             push.max_batch = max_batch;
         }
         let options = options.engine_options();
-        let (fence, order) = (store.fence.clone(), options.order);
+        let fence = store.fence.clone();
+        let order = options.order;
         let listener = Arc::new(Callback { function, user_data, fence, order });
         Order::Callback(user_data).release();
         let _inside = store.fence.enter();

@@ -371,7 +371,8 @@ fn read_following(
     let begin = Instant::now();
     let mut from = from;
     loop {
-        let (max_messages, max_bytes) = (limits.max_messages, limits.max_bytes);
+        let max_messages = limits.max_messages;
+        let max_bytes = limits.max_bytes;
         let batch = opened.read_log(from, max_messages, max_bytes)?;
         if !batch.messages().is_empty() {
             return Ok(batch);

@@ -56,7 +56,8 @@ impl TransactionCheck {
     }
 
     fn __repr__(&self) -> String {
-        let (offset, times) = (self.half_offset(), self.0.times());
+        let offset = self.half_offset();
+        let times = self.0.times();
         format!("TransactionCheck({:?}, half_offset={offset}, times={times})", self.0.topic())
     }
 }

@@ -118,7 +118,8 @@ impl Consumer {
         options: ConsumerOptions,
         timeout: Option<Duration>,
     ) -> PyResult<Self> {
-        let (py, engine) = (store.py(), store.get().engine());
+        let py = store.py();
+        let engine = store.get().engine();
         let joined = Arc::new(blocking::run(py, || engine.consumer(group, options)).or_raise(py)?);
         shutdown::register_consumer(engine, &joined);
         Ok(Self::new(store, joined, timeout))
@@ -130,7 +131,8 @@ impl Consumer {
         options: ConsumerOptions,
         push: PushOptions,
     ) -> PyResult<Self> {
-        let (py, engine) = (store.py(), store.get().engine());
+        let py = store.py();
+        let engine = store.get().engine();
         let calls = blocking::run(py, || engine.listener_loop(group, options.clone(), push))
             .or_raise(py)?;
         let mut consumer = Self::new(store, Arc::clone(calls.consumer()), None);
@@ -195,7 +197,8 @@ impl Consumer {
     /// Waits for messages of one queue, in slices. Returns no messages if the time runs out, or
     /// after an interrupt.
     fn take(slf: &Bound<'_, Self>, max_messages: usize, limit: Limit) -> PyResult<Vec<Delivery>> {
-        let (py, consumer) = (slf.py(), slf.get());
+        let py = slf.py();
+        let consumer = slf.get();
         consumer.check_process(py)?;
         let is_interrupted = consumer.interrupts.watch();
         let found = blocking::wait_until(py, limit, |slice| {
@@ -397,7 +400,8 @@ impl Consumer {
         slf: &Bound<'_, Self>,
         max_messages: usize,
     ) -> PyResult<(Vec<Delivery>, Option<Wait>, Option<f64>)> {
-        let (py, consumer) = (slf.py(), slf.get());
+        let py = slf.py();
+        let consumer = slf.get();
         consumer.check_process(py)?;
         let polled = blocking::run(py, || {
             let mut polled = consumer.engine.poll_async(max_messages);

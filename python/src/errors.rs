@@ -52,7 +52,8 @@ pub(crate) fn is_stop(class: &Bound<'_, PyAny>) -> PyResult<bool> {
 /// The type and the text of an exception and of its causes, the outermost first. The cause of a
 /// group is its first exception.
 pub(crate) fn causes(exception: Bound<'_, PyAny>) -> Vec<String> {
-    let (mut chain, mut next) = (Vec::<Bound<'_, PyAny>>::new(), Some(exception));
+    let mut chain = Vec::<Bound<'_, PyAny>>::new();
+    let mut next = Some(exception);
     while let Some(one) = next.take().filter(|it| !chain.iter().any(|known| known.is(it))) {
         let attribute = |name| one.getattr(name).ok().filter(|it| !it.is_none());
         let hides_context =

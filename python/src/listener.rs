@@ -36,7 +36,9 @@ impl ListenerLoop {
 
     /// Returns whether an exception of a thread's call counts as a stop. Otherwise notes it.
     fn is_stop(&self, thread: usize, exception: Bound<'_, PyAny>, may_be_stop: bool) -> bool {
-        let (py, traceback, causes) = (exception.py(), traceback(&exception), causes(exception));
+        let py = exception.py();
+        let traceback = traceback(&exception);
+        let causes = causes(exception);
         let status =
             py.detach(|| self.engine.status_after(thread, (&causes, &traceback), may_be_stop));
         status == ConsumeStatus::GiveBack

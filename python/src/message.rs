@@ -40,7 +40,8 @@ impl<'py> FromPyObject<'_, 'py> for Body<'py> {
             return Ok(Self(text.encode_utf8()?));
         }
         if object.is_instance_of::<PyDict>() || object.is_instance_of::<PyList>() {
-            let (json, options) = (py.import("json")?, PyDict::new(py));
+            let json = py.import("json")?;
+            let options = PyDict::new(py);
             options.set_item("ensure_ascii", false)?;
             options.set_item("separators", (",", ":"))?;
             let text = json.call_method("dumps", (object,), Some(&options))?;
@@ -494,7 +495,8 @@ impl Message {
 
     /// All arguments of the constructor, for `copy` and `pickle`.
     fn __getnewargs_ex__<'py>(&self, py: Python<'py>) -> PyResult<Arguments<'_, 'py>> {
-        let (fields, named) = (&self.fields, PyDict::new(py));
+        let fields = &self.fields;
+        let named = PyDict::new(py);
         let queue_id = Some(fields.queue_id).filter(|id| *id != ANY_QUEUE);
         named.set_item("queue_id", queue_id)?;
         named.set_item("tag", self.tag())?;

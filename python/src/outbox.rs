@@ -69,7 +69,9 @@ impl OutboxTable {
         store: &Bound<'py, Store>,
         message: &Message,
     ) -> PyResult<(String, Sql<'py>)> {
-        let (py, store, lists) = (store.py(), store.get().engine(), message.lists());
+        let py = store.py();
+        let store = store.get().engine();
+        let lists = message.lists();
         let message = message.lend(&lists);
         let (id, statement) = blocking::run(py, || self.0.insert(store, &message)).or_raise(py)?;
         Ok((id, sql_of(py, &statement)?))
@@ -126,7 +128,9 @@ impl RelayPass {
 
     /// Takes the rows of the statement. Can wait for a sync.
     fn advance(&self, rows: &Bound<'_, PyAny>) -> PyResult<()> {
-        let (py, store, rows) = (rows.py(), self.store.get().engine(), rows_of(rows)?);
+        let py = rows.py();
+        let store = self.store.get().engine();
+        let rows = rows_of(rows)?;
         blocking::run(py, || self.lock().advance(store, &rows)).or_raise(py)
     }
 
@@ -167,7 +171,9 @@ impl OutboxMetrics {
     }
 
     fn __repr__(&self) -> String {
-        let (waiting, refused, age) = (self.0.waiting, self.0.refused, self.0.oldest_age);
+        let waiting = self.0.waiting;
+        let refused = self.0.refused;
+        let age = self.0.oldest_age;
         format!("OutboxMetrics(waiting={waiting}, refused={refused}, oldest_age={age:?})")
     }
 }

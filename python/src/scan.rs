@@ -149,7 +149,8 @@ impl Scan {
         at_end: AtEnd,
         (topic, filter): (Option<&str>, Option<FilterArgument<'_>>),
     ) -> PyResult<Self> {
-        let (py, opened) = (store.py(), store.get().opened());
+        let py = store.py();
+        let opened = store.get().opened();
         let from = PhysicalOffset::new(from);
         let open = || match at_end {
             AtEnd::Stop => opened.scan_from(from),
@@ -288,7 +289,8 @@ impl Scan {
         let end = try_lock(&self.position).and_then(|position| {
             position.as_ref().filter(|position| position.is_at_end).map(Position::offset)
         });
-        let (Some(end), opened) = (end, self.store.get().opened()) else {
+        let opened = self.store.get().opened();
+        let Some(end) = end else {
             return Ok(None);
         };
         let wait = || match self.at_end {

@@ -82,7 +82,8 @@ impl Tail {
         filter: Filter,
         timeout: Option<Duration>,
     ) -> PyResult<Self> {
-        let (py, opened) = (store.py(), store.get().opened());
+        let py = store.py();
+        let opened = store.get().opened();
         let queues = match queue_id {
             Some(queue_id) => vec![queue_id],
             None => blocking::run(py, || opened.queues_of(topic)).or_raise(py)?,
@@ -323,7 +324,8 @@ impl Tail {
     /// Returns a wait for the next message, or None if there is more to read. Does not block.
     fn _arrival(&self, py: Python<'_>) -> PyResult<Option<Wait>> {
         let ends = try_lock(&self.cursors).and_then(|cursors| cursors.as_ref()?.ends());
-        let (Some(ends), opened) = (ends, self.store.get().opened()) else {
+        let opened = self.store.get().opened();
+        let Some(ends) = ends else {
             return Ok(None);
         };
         Ok(Some(match (self.queue_id, ends.first()) {

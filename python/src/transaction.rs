@@ -42,7 +42,8 @@ pub(crate) struct Transaction {
 
 impl Transaction {
     pub(crate) fn begin(store: &Bound<'_, Store>, message: &Message) -> PyResult<Self> {
-        let (py, engine) = (store.py(), store.get().engine());
+        let py = store.py();
+        let engine = store.get().engine();
         let lists = message.lists();
         let message = message.lend(&lists);
         let engine = blocking::run(py, || engine.begin_transaction(&message)).or_raise(py)?;

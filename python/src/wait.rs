@@ -26,7 +26,8 @@ pub(crate) fn try_lock<T>(mutex: &Mutex<T>) -> Option<MutexGuard<'_, T>> {
 
 /// Waits on this thread until a future is ready. Returns false if the time runs out first.
 pub(crate) fn wait_for(future: impl Future, timeout: Duration) -> bool {
-    let (mut future, end) = (std::pin::pin!(future), Instant::now() + timeout);
+    let mut future = std::pin::pin!(future);
+    let end = Instant::now() + timeout;
     let woken = Arc::new(Flag::default());
     let waker = Waker::from(Arc::clone(&woken));
     while future.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {

@@ -74,7 +74,8 @@ fn measure(name: &str, mut act: impl FnMut() -> Result<()>) -> Result<()> {
 }
 
 fn run(directory: &Path) -> Result<()> {
-    let (small, large) = (vec![b'x'; 100], vec![b'x'; 1024]);
+    let small = vec![b'x'; 100];
+    let large = vec![b'x'; 1024];
     // There are no queues, because it differs from run to run whether the dispatcher waits and must
     // be woken.
     let store = open(&directory.join("async"), FlushMode::Async, false)?;

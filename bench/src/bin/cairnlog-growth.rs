@@ -70,7 +70,8 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> Result<Figures> {
-    let (path, size) = (&arguments.directory, arguments.size);
+    let path = &arguments.directory;
+    let size = arguments.size;
     let mut figures = Figures::new();
     match arguments.case {
         Case::Messages => fill_queue(path, size, &mut figures)?,
@@ -116,7 +117,8 @@ fn rates(
         tenth..size.saturating_sub(tenth).max(tenth),
         size.saturating_sub(tenth).max(tenth)..size.max(tenth + 1),
     ]) {
-        let (begin, count) = (Instant::now(), range.end - range.start);
+        let begin = Instant::now();
+        let count = range.end - range.start;
         range.into_iter().try_for_each(&mut act)?;
         if !name.is_empty() {
             figures.insert(name, count as f64 / begin.elapsed().as_secs_f64());
@@ -141,7 +143,8 @@ fn fill_queue(path: &Path, size: u64, figures: &mut Figures) -> Result<()> {
 
 /// Reads the backlog with a consumer group, and finds messages by key.
 fn read(store: &Store, size: u64, figures: &mut Figures) -> Result<()> {
-    let (step, mut asked) = ((size / KEYED / 1000).max(1) * KEYED, 0);
+    let step = (size / KEYED / 1000).max(1) * KEYED;
+    let mut asked = 0;
     let begin = Instant::now();
     for number in (0..size).step_by(usize::try_from(step)?) {
         if store.query_key(TOPIC, &number.to_string(), 0, i64::MAX, 1)?.is_empty() {

@@ -167,7 +167,8 @@ fn send_files(directory: &Path) -> Result<f64> {
     let begin = Instant::now();
     let copied = std::thread::scope(|scope| -> Result<u64> {
         let receiving = scope.spawn(move || -> io::Result<u64> {
-            let (mut buffer, mut copied) = (vec![0; 1 << 20], 0);
+            let mut buffer = vec![0; 1 << 20];
+            let mut copied = 0;
             loop {
                 let count = receiver.read(&mut buffer)?;
                 if count == 0 {

@@ -252,7 +252,8 @@ fn beside(
     when: &str,
     goes_on: impl Fn(Instant) -> bool,
 ) -> Result<Duration> {
-    let (ends, begin) = (AtomicBool::new(false), Instant::now());
+    let ends = AtomicBool::new(false);
+    let begin = Instant::now();
     let mut appends = Histogram::new(3)?;
     let (took, consumed) = scope(|scope| {
         let consuming = scope.spawn(|| consume(consumer, u64::MAX, &ends));

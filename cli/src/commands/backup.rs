@@ -10,7 +10,8 @@ use crate::progress;
 
 pub(crate) fn run(command: &Backup, options: &StoreOptions) -> Outcome {
     let bar = progress::bytes(Some(0), "copying");
-    let (store, copy) = (&command.dir, &command.destination);
+    let store = &command.dir;
+    let copy = &command.destination;
     let report = cairnlog::backup_with_progress(store, copy, options, |done, total| {
         bar.set_length(total);
         bar.set_position(done);

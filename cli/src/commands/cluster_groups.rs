@@ -68,7 +68,8 @@ fn dead_letters(
     store: &Store,
     group: &str,
 ) -> cairnlog::Result<Vec<(String, String, MessageView)>> {
-    let (topic, mut letters) = (format!("{DEAD_LETTER_TOPIC_PREFIX}{group}"), Vec::new());
+    let topic = format!("{DEAD_LETTER_TOPIC_PREFIX}{group}");
+    let mut letters = Vec::new();
     for queue_id in store.queues_of(&topic)? {
         let Some(range) = store.queue_range(&topic, queue_id)? else { continue };
         let retried = store.consumer_offset(group, &topic, queue_id)?.unwrap_or_default();

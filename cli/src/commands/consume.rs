@@ -130,7 +130,8 @@ struct Printed {
 
 impl Printed {
     fn new() -> Self {
-        let (output, pipe) = (Output::new(), Pipe::of_stdout());
+        let output = Output::new();
+        let pipe = Pipe::of_stdout();
         Self { output, pipe, unread: VecDeque::new(), pause: FIRST_PIPE_LOOK }
     }
 

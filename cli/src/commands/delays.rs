@@ -43,7 +43,8 @@ fn count(command: &Delays, options: &StoreOptions) -> Outcome {
         let runs = runs.get(&level).map_or(&[][..], Vec::as_slice);
         let waiting: u64 = runs.iter().map(|run| run.end - run.start).sum();
         with_level += waiting;
-        let (mut next_due, level) = (None, Some(level));
+        let mut next_due = None;
+        let level = Some(level);
         if let Some(first) = runs.first() {
             let stored = queues.undispatched_ms(SCHEDULE_TOPIC, queue_id);
             next_due = due_ms(&mut files, queue_id, first.start)?
@@ -57,7 +58,9 @@ fn count(command: &Delays, options: &StoreOptions) -> Outcome {
         let timed = all.first.iter().find(|delayed| delayed.message.topic() != SCHEDULE_TOPIC);
         let next_due = timed.map(|delayed| delayed.deliver_at_ms);
         if waiting > 0 {
-            let (level, delay_ms, next_offset) = (None, None, None);
+            let level = None;
+            let delay_ms = None;
+            let next_offset = None;
             output.row(&LevelRow { level, delay_ms, next_offset, waiting, next_due })?;
         }
     }
@@ -66,7 +69,8 @@ fn count(command: &Delays, options: &StoreOptions) -> Outcome {
 }
 
 fn list(command: &Delays, options: &StoreOptions) -> Outcome {
-    let (topic, key) = (command.topic.as_deref(), command.key.as_deref());
+    let topic = command.topic.as_deref();
+    let key = command.key.as_deref();
     let reader = open::reader(&command.dir, options)?;
     let found = reader.delays(&DelayQuery { topic, key, limit: command.max })?;
     let mut output = Output::new();

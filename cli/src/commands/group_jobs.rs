@@ -20,7 +20,8 @@ pub(super) const BACKLOG_COLUMNS: &str = "group topic ready running scheduled de
 
 pub(super) fn print_backlogs(command: &Groups, options: &StoreOptions) -> Outcome {
     let offsets = open::offsets(&command.dir)?;
-    let (queues, mut output) = (Queues::open(&command.dir, options)?, Output::new());
+    let queues = Queues::open(&command.dir, options)?;
+    let mut output = Output::new();
     write_backlogs(command, &queues, &mut output)?;
     output.flush()?;
     if let Some(group) = command.group.as_ref().filter(|name| !offsets.groups().contains(name)) {
@@ -67,7 +68,8 @@ pub(super) fn print_result(command: &Groups, object: &Value, text: &str) -> Outc
 
 pub(super) fn print_dead_letters(command: &Groups, options: &StoreOptions, group: &str) -> Outcome {
     let offsets = open::offsets(&command.dir)?;
-    let (queues, mut output) = (Queues::open(&command.dir, options)?, Output::new());
+    let queues = Queues::open(&command.dir, options)?;
+    let mut output = Output::new();
     let letters = queues.reader.dead_letters(group)?;
     write_dead_letters(command, &letters, &mut output)?;
     output.flush()?;

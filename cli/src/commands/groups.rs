@@ -101,7 +101,8 @@ fn reset(store: &Store, command: &Groups, owner: (&str, &str), to: ResetTo) -> O
         ResetTo::First | ResetTo::Offset(_) => return Ok(store.persist_offsets()?),
     };
     open::wait_dispatched(store)?;
-    let (settings, retries) = (Topics::read(&command.dir)?, format!("{RETRY_TOPIC_PREFIX}{group}"));
+    let settings = Topics::read(&command.dir)?;
+    let retries = format!("{RETRY_TOPIC_PREFIX}{group}");
     for moved in targets.iter().filter_map(|(id, _)| settings.moved_queue(&retries, topic, *id)) {
         skip_moved(store, group, (&retries, moved), before_ms)?;
     }

@@ -105,7 +105,8 @@ impl Viewer<'_> {
     fn files(&mut self) -> Outcome {
         let mut rows: BTreeMap<u64, FileRow> = BTreeMap::new();
         for file in self.reader.as_ref().map_or(&[][..], LogReader::files) {
-            let (start_offset, size) = (file.start_offset.get(), file.size_bytes);
+            let start_offset = file.start_offset.get();
+            let size = file.size_bytes;
             let file = file.path.display().to_string();
             rows.insert(start_offset, FileRow { file, start_offset, size, ..FileRow::default() });
         }
@@ -139,7 +140,8 @@ impl Viewer<'_> {
         self.walk(|_, entry| {
             if let LogEntry::Message(message) = entry {
                 let record = message.record();
-                let (topic, queue_id) = (record.topic().into_owned(), record.queue_id());
+                let topic = record.topic().into_owned();
+                let queue_id = record.queue_id();
                 let row = rows.entry((topic.clone(), queue_id)).or_insert_with(|| TopicRow {
                     topic,
                     queue_id,
@@ -197,7 +199,9 @@ impl Viewer<'_> {
     }
 
     fn units(&mut self, queue: &mut ConsumeQueue) -> Outcome {
-        let (path, topic, queue_id) = (queue.path.clone(), queue.topic.clone(), queue.queue_id);
+        let path = queue.path.clone();
+        let topic = queue.topic.clone();
+        let queue_id = queue.queue_id;
         let mut written: Outcome = Ok(());
         let walked = queue.walk(|unit| {
             if !unit.is_filler() && written.is_ok() {
@@ -257,7 +261,8 @@ impl Viewer<'_> {
             }
             return Ok(());
         };
-        let (name, cannot_read) = (name(&file.path), cannot_read(&file.path));
+        let name = name(&file.path);
+        let cannot_read = cannot_read(&file.path);
         let mut entries = file.entries(geometry).map_err(&cannot_read)?;
         while let Some((number, entry)) = entries.next().map_err(&cannot_read)? {
             self.output.row(&EntryRow { file: &name, number, entry })?;

@@ -54,7 +54,8 @@ pub(super) fn job(job: &JobInfo) -> Value {
 }
 
 pub(super) fn job_with_body(info: &JobInfo) -> Value {
-    let (mut row, record) = (job(info), info.message.record());
+    let mut row = job(info);
+    let record = info.message.record();
     let body = record.content().unwrap_or_else(|_| record.body().into());
     match str::from_utf8(&body) {
         Ok(text) => row["body"] = json!(text),

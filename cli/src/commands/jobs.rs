@@ -18,7 +18,8 @@ use crate::{open, question};
 const PAGE_JOBS: u64 = 1000;
 
 pub(crate) fn pause(command: &Pause, options: &StoreOptions, pauses: bool) -> Outcome {
-    let (group, topic) = (&*command.group, command.topic.as_deref());
+    let group = &*command.group;
+    let topic = command.topic.as_deref();
     let change = if pauses { Change::Pause(group, topic) } else { Change::Resume(group, topic) };
     let done = open::with_store(&command.dir, options, |store| {
         // A misspelt name must not look like a pause, or like its end.
@@ -62,7 +63,8 @@ pub(crate) fn run(command: &Jobs, options: &StoreOptions) -> Outcome {
     let group = || needed(&command.group, "--state and --id need --group");
     let group = (command.id.is_some() || command.state.is_some()).then(group).transpose()?;
     let asks_leader = group.is_some() || command.workers;
-    let (store, mut output) = (source(&command.dir, options, asks_leader)?, Output::new());
+    let store = source(&command.dir, options, asks_leader)?;
+    let mut output = Output::new();
     let filters = || match &store {
         StoreHandle::Reader(reader) => Filters::read(reader),
         _ if Store::is_cluster(&command.dir) => Ok(Filters::default()),
@@ -89,7 +91,8 @@ fn needed<'a>(value: &'a Option<String>, rule: &str) -> Result<&'a str, Failure>
 
 fn change_of(command: &Jobs) -> Result<Option<Change<'_>>, Failure> {
     let rule = "--retry and --delete need --group with --id, or with --topic and --state";
-    let (group, topic) = (|| needed(&command.group, rule), || needed(&command.topic, rule));
+    let group = || needed(&command.group, rule);
+    let topic = || needed(&command.topic, rule);
     if let Some(filter) = &command.forget_filter {
         return Ok(Some(Change::ForgetFilter(group()?, topic()?, filter)));
     }

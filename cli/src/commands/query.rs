@@ -73,8 +73,10 @@ fn find(command: &Query, options: &StoreOptions) -> cairnlog::Result<Vec<Message
         (Some(id), Some(topic)) => reader.find_by_message_id(topic, id)?,
         (Some(id), None) => reader.find_message(id)?,
         (None, topic) => {
-            let (topic, key) = (topic.unwrap_or_default(), command.key.as_deref());
-            let (key, max) = (key.unwrap_or_default(), max_messages(command));
+            let topic = topic.unwrap_or_default();
+            let key = command.key.as_deref();
+            let key = key.unwrap_or_default();
+            let max = max_messages(command);
             return reader.query_key(topic, key, command.begin, command.end, max);
         }
     };

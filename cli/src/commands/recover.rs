@@ -110,7 +110,8 @@ fn print(output: &mut Output, report: &RecoveryReport, dry_run: bool) -> Outcome
         Some(path) => path.display().to_string(),
         None => "lost+found".to_owned(),
     };
-    let (bytes, files) = (report.bytes_set_aside, report.files_removed);
+    let bytes = report.bytes_set_aside;
+    let files = report.files_removed;
     output.line(match dry_run {
         true => {
             format!(

@@ -45,7 +45,8 @@ impl Guard {
         // SAFETY: the function neither allocates nor locks, and the descriptor stays open.
         unsafe { command.pre_exec(move || prepare(guard)) };
         let mut process = command.spawn().inspect_err(|_| self.forget())?;
-        let (errors, group) = (process.stderr.take(), Pid::from_child(&process));
+        let errors = process.stderr.take();
+        let group = Pid::from_child(&process);
         Ok(Running { guard: self, process, group, errors, status: None })
     }
 

@@ -44,7 +44,8 @@ pub(crate) fn options() -> StoreOptions {
 pub(crate) fn append(store: &Store, number: usize) -> AppendResult {
     let body = format!("{number:06}").repeat(BODY_BYTES / 6).into_bytes();
     let (topic, queue_id) = TOPICS[number % TOPICS.len()];
-    let (key, number) = (format!("key-{number}"), number.to_string());
+    let key = format!("key-{number}");
+    let number = number.to_string();
     let message = Message::new(topic, &body).queue_id(queue_id).tag("new");
     store.append(&message.keys(&[&key]).properties(&[("number", &number)])).unwrap()
 }

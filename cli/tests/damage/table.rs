@@ -58,7 +58,8 @@ fn zero(path: &Path, from: usize, length: usize) {
 }
 
 fn swap(one: &Path, other: &Path) {
-    let (first, second) = (fs::read(one).unwrap(), fs::read(other).unwrap());
+    let first = fs::read(one).unwrap();
+    let second = fs::read(other).unwrap();
     fs::write(one, second).unwrap();
     fs::write(other, first).unwrap();
 }

@@ -106,7 +106,8 @@ fn tag_keys_and_queue_are_stored() {
 #[test]
 fn several_files_are_one_input() {
     let (directory, store) = new_store();
-    let (first, second) = (directory.path().join("1"), directory.path().join("2"));
+    let first = directory.path().join("1");
+    let second = directory.path().join("2");
     fs::write(&first, "a\nb").unwrap();
     fs::write(&second, "c\n").unwrap();
     let arguments = [
@@ -186,7 +187,8 @@ fn what_cat_prints_can_be_appended_again() {
     let printed = run(&["cat", &first, "--json"]);
     let arguments = ["append", &second, "--format", "jsonl", "--segment-size", "64K"];
     stdout_of(&run_with_input(&arguments, stdout_of(&printed).as_bytes()));
-    let (before, after) = (records(&first), records(&second));
+    let before = records(&first);
+    let after = records(&second);
     assert_eq!(before.len(), after.len());
     for (before, after) in before.iter().zip(&after) {
         for field in [

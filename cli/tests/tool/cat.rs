@@ -123,7 +123,8 @@ fn listing(store: &str) -> Vec<(PathBuf, u64, i64, i64)> {
             if metadata.is_dir() {
                 directories.push(path.clone());
             }
-            let (changed, ns) = (metadata.ctime(), metadata.ctime_nsec());
+            let changed = metadata.ctime();
+            let ns = metadata.ctime_nsec();
             found.push((path, metadata.len(), changed, ns));
         }
     }

@@ -102,7 +102,8 @@ fn records_of_other_kinds_stay_what_they_are() {
             topic.starts_with("SCHEDULE_TOPIC") || topic.starts_with("RMQ_SYS_TRANS")
         };
         let of_users = |record: &Value| is_new(record) && !is_internal(record);
-        let (before, after) = (contents(&store, of_users), contents(&new, of_users));
+        let before = contents(&store, of_users);
+        let after = contents(&new, of_users);
         assert_eq!(before.len(), after.len(), "{name}");
         for (before, after) in before.iter().zip(&after) {
             assert_eq!(before, after, "{name}");

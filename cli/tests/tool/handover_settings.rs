@@ -126,7 +126,8 @@ fn each_option_that_a_broker_has_reaches_it() {
                   mappedFileSizeConsumeQueue mapperFileSizeBatchConsumeQueue maxHashSlotNum \
                   maxIndexNum maxMessageSize flushDiskType messageDelayLevel deleteWhen \
                   haMasterAddress inSyncReplicas slaveTimeout";
-    let (mut options, mut expected) = (String::new(), String::new());
+    let mut options = String::new();
+    let mut expected = String::new();
     for option in StoreOptions::table() {
         if option.rocketmq.is_empty() || others.split(' ').any(|it| it == option.rocketmq) {
             continue;
@@ -210,7 +211,8 @@ fn the_broker_finds_each_directory_of_the_log() {
 fn a_path_stays_text_in_the_file_and_in_the_command() {
     for name in ["b\u{fc}cher", "\u{8ba2}\u{5355}\u{1f350}", "a\\b", "my store", "$(x)';`y`=#"] {
         let shop = Shop::named(name);
-        let (told, root) = (shop.hand_over(&[]), text(&shop.path));
+        let told = shop.hand_over(&[]);
+        let root = text(&shop.path);
         assert!(fs::read(shop.conf()).unwrap().is_ascii());
         assert_eq!(told.conf.get("storePathRootDir").unwrap(), root);
         let broker = told.conf.get("brokerName").unwrap();
@@ -348,7 +350,8 @@ fn acknowledgements_that_a_broker_will_not_know_are_counted() {
 
 #[test]
 fn delay_levels_that_the_command_does_not_know_are_noticed() {
-    let (shop, levels) = (Shop::new(), "message_delay_level=1s 5h");
+    let shop = Shop::new();
+    let levels = "message_delay_level=1s 5h";
     shop.append(levels, &Message::new("orders", b"later").delay_level(2));
     shop.hand_over(&[]).warns(&["too short or missing: 2"]);
     let told = shop.hand_over_with(levels);
@@ -397,7 +400,8 @@ fn the_files_of_an_earlier_broker_keep_their_settings() {
 
 #[test]
 fn topics_that_a_broker_treats_differently_are_named() {
-    let (shop, long) = (Shop::new(), "t".repeat(128));
+    let shop = Shop::new();
+    let long = "t".repeat(128);
     shop.append("", &Message::new(&long, b"x"));
     let store = shop.open("");
     store.create_priority_topic("urgent", 3).unwrap();

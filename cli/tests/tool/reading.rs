@@ -64,7 +64,8 @@ fn every_queue_of_every_fixture_is_read_as_its_manifest_says() {
                 })
                 .map(|record| (record["queue_offset"].clone(), record["physical_offset"].clone()))
                 .collect();
-            let (topic, id) = (queue["topic"].as_str().unwrap(), queue["queue_id"].to_string());
+            let topic = queue["topic"].as_str().unwrap();
+            let id = queue["queue_id"].to_string();
             let found: Vec<_> = objects(&["cat", &store, "-t", topic, "-q", &id, "--json"])
                 .into_iter()
                 .map(|line| (line["queue_offset"].clone(), line["physical_offset"].clone()))
@@ -164,9 +165,11 @@ fn keys_find_their_messages() {
     assert!(lines(&["query", &store, "-t", "other", "--key", "k3"]).is_empty());
     let all = records(&store);
     let time = |at: usize| all[at]["store_timestamp"].as_i64().unwrap();
-    let (first, last) = (time(0).to_string(), time(15).to_string());
+    let first = time(0).to_string();
+    let last = time(15).to_string();
     assert_eq!(query(&["--key", "all", "--begin", &first, "--end", &last]).len(), 16);
-    let (after, before) = ((time(15) + 1).to_string(), (time(0) - 1).to_string());
+    let after = (time(15) + 1).to_string();
+    let before = (time(0) - 1).to_string();
     assert!(query(&["--key", "all", "--begin", &after]).is_empty());
     assert!(query(&["--key", "all", "--end", &before]).is_empty());
 }

@@ -29,7 +29,8 @@ fn open_master(path: &str) -> (Store, String) {
 #[test]
 fn a_running_program_is_copied_and_its_copies_are_shown() {
     let (_directories, [store, copy]) = {
-        let (one, other) = (new_store(), new_store());
+        let one = new_store();
+        let other = new_store();
         ((one.0, other.0), [one.1, other.1])
     };
     append_lines(&store, "orders", "20 pears\n");
@@ -56,7 +57,8 @@ fn a_running_program_is_copied_and_its_copies_are_shown() {
     let mut following =
         cairnlog(["follow-broker", &address, &copy]).stderr(Stdio::null()).spawn().unwrap();
     let placed = master.append(&Message::new("orders", b"30 figs")).unwrap();
-    let (end, level) = (placed.end_offset(), format!("{} 0 0\n", placed.end_offset()));
+    let end = placed.end_offset();
+    let level = format!("{} 0 0\n", placed.end_offset());
     wait_until("the copy is complete", || {
         let text = shown(&store);
         text.starts_with(&format!("{head}async_master {end} 127.0.0.1:")) && text.ends_with(&level)
@@ -107,7 +109,8 @@ fn the_header_of_a_broker_can_be_json_or_binary() {
 fn a_stock_slave_gets_its_paths_as_text_and_replaces_no_file() {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| text(&directory.path().join(name));
-    let (store, target) = (path("my shop"), path("b\u{fc}ro $(x) a\\b"));
+    let store = path("my shop");
+    let target = path("b\u{fc}ro $(x) a\\b");
     let (master, _) = open_master(&store);
     wait_until("the master shows itself", || run(&["replication", &store]).status.success());
     assert_fails(&run(&["stock-slave", &store, &path("a,b")]), 1, &["comma"]);

@@ -14,7 +14,8 @@ fn a_running_program_is_watched_until_it_closes_the_store() {
         ["append", &store, "-t", "t", "--flush", "sync", "--acks", "-", "--conf", &conf];
     let mut writer =
         cairnlog(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let (mut input, output) = (writer.stdin.take().unwrap(), writer.stdout.take().unwrap());
+    let mut input = writer.stdin.take().unwrap();
+    let output = writer.stdout.take().unwrap();
     let mut acknowledged = BufReader::new(output).lines();
     let mut append = |count: usize| {
         input.write_all(&b"line\n".repeat(count)).unwrap();

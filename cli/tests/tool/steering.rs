@@ -54,7 +54,8 @@ fn a_running_job_shows_its_process_and_is_cancelled() {
     let (_directory, path) = new_store();
     let (store, [.., id]) = failing(&path);
     let consumer = store.consumer("g", ConsumerOptions::of_topic("mails")).unwrap();
-    let (job, process) = (consumer.poll(1, PATIENCE).unwrap().remove(0), std::process::id());
+    let job = consumer.poll(1, PATIENCE).unwrap().remove(0);
+    let process = std::process::id();
     let workers = format!("group process topics running\ng {process} mails {id}\n");
     assert_eq!(jobs(&path, &["--workers"]), workers);
     assert!(jobs(&path, &["--state", "running"]).ends_with(&format!(" {process} -\n")));

@@ -67,7 +67,8 @@ fn assert_no_panic(output: &Output, threads: usize) {
 
 #[test]
 fn commands_fail_with_a_message() {
-    let (limit, (directory, store)) = (FewThreads::new(), new_store());
+    let limit = FewThreads::new();
+    let (directory, store) = new_store();
     let conf = conf_with(&directory, "segment_size_bytes=64K\n");
     let input = text(&limit.file("input"));
     let acks = text(&limit.file("acks"));
@@ -99,7 +100,8 @@ fn the_children_of_the_doctor_name_the_cause() {
 /// With just enough threads for the page, there is none left for the time limit after Ctrl-C.
 #[test]
 fn the_web_page_starts_with_all_its_threads_or_not_at_all() {
-    let (limit, (_directory, store)) = (FewThreads::new(), new_store());
+    let limit = FewThreads::new();
+    let (_directory, store) = new_store();
     append_lines(&store, "t", "one\n");
     for threads in 0.. {
         let web = ["web", &store, "--listen=127.0.0.1:0"];

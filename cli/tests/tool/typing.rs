@@ -352,7 +352,8 @@ fn an_unknown_local_time_zone_is_named() {
         let arguments = ["append", &store, &input, "-t", "t", "--segment-size=64K", "--keys=k"];
         cairnlog(arguments).args(when).env("TZ", zone).output().unwrap()
     };
-    let (every, at) = (["--every", "0 9 * * *"], ["--deliver-at", "tomorrow 9:00"]);
+    let every = ["--every", "0 9 * * *"];
+    let at = ["--deliver-at", "tomorrow 9:00"];
     assert_fails(&append("Europe/Nowhere", every), 1, &["Europe/Nowhere", "TZ", "tzdata"]);
     assert_fails(&append("Europe/Nowhere", at), 0, &["Europe/Nowhere", "UTC"]);
     for (zone, when) in [("Europe/Nowhere", ["--every", "0 9 * * * UTC"]), ("Etc/UTC", every)] {

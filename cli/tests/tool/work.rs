@@ -132,7 +132,8 @@ fn the_commands_of_a_killed_worker_end_and_their_jobs_stay() {
 #[test]
 fn a_stop_waits_for_the_command_and_takes_no_further_job() {
     let (directory, path) = new_store();
-    let (ids, gate) = (append(&path, "Ada\nBob\n"), text(&directory.path().join("gate")));
+    let ids = append(&path, "Ada\nBob\n");
+    let gate = text(&directory.path().join("gate"));
     let script = format!("echo begun; until [ -e '{gate}' ]; do sleep 0.02; done; cat");
     let (mut worker, output) = begun(&work(&path, &[], &script), 1);
     interrupt(&worker);

@@ -149,8 +149,10 @@ impl<'a> RowJob<'a> {
         more: &[(&str, &str)],
         append: impl FnOnce(&Message<'_>) -> Result<T>,
     ) -> Result<T> {
-        let (mut message, mut keys, mut pairs, mut expiry) =
-            (self.message, Vec::new(), Vec::new(), None);
+        let mut message = self.message;
+        let mut keys = Vec::new();
+        let mut pairs = Vec::new();
+        let mut expiry = None;
         for (name, value) in self.options.iter().filter(|(_, value)| !value.is_null()) {
             let option = Given { name, value };
             let has_key = message.unique_key.is_some();

@@ -45,7 +45,8 @@ pub(super) fn log(
     let directory = &copy.join(LOG_DIRECTORY);
     OsDisk.create_inside(directory).or_fail("cannot create", directory)?;
     for file in log.files() {
-        let (from, to) = (range.start.max(file.start()), range.end.min(file.end()));
+        let from = range.start.max(file.start());
+        let to = range.end.min(file.end());
         if from >= to {
             continue;
         }
@@ -227,7 +228,8 @@ impl Copier<'_> {
         disk.create_inside(target).or_fail("cannot create", target)?;
         let mut bytes = 0;
         for entry in entries {
-            let (from, to) = (source.join(&entry.name), target.join(&entry.name));
+            let from = source.join(&entry.name);
+            let to = target.join(&entry.name);
             bytes +=
                 if entry.is_file { self.file(&from, &to)? } else { self.directory(&from, &to)? };
         }
@@ -289,7 +291,8 @@ fn read_settled(directory: &Path) -> Result<StateFiles> {
 const MAX_CONFIG_BYTES: u64 = 8 * MAX_STATE_FILE_BYTES as u64;
 
 fn read_files(directory: &Path) -> io::Result<StateFiles> {
-    let (mut files, mut left_bytes) = (OrderedMap::new(), MAX_CONFIG_BYTES);
+    let mut files = OrderedMap::new();
+    let mut left_bytes = MAX_CONFIG_BYTES;
     if !directory.exists() {
         return Ok(files);
     }
@@ -299,7 +302,8 @@ fn read_files(directory: &Path) -> io::Result<StateFiles> {
         let is_passing = path.extension().is_some_and(|end| end == "tmp" || end == "live");
         if let Some(name) = path.file_name().filter(|_| path.is_file() && !is_passing) {
             let file = fs::File::open(&path)?;
-            let (metadata, mut bytes) = (file.metadata()?, Vec::new());
+            let metadata = file.metadata()?;
+            let mut bytes = Vec::new();
             if metadata.len() > left_bytes
                 || file.take(left_bytes + 1).read_to_end(&mut bytes)? as u64 > left_bytes
             {

@@ -201,7 +201,8 @@ impl Destination {
         if target.is_older_copy {
             return Ok(());
         }
-        let (old, new) = (&self.path, &target.directory);
+        let old = &self.path;
+        let new = &target.directory;
         // The older log does not need these files, and they do not match the new one.
         for name in ["checkpoint", "topicqueuetable"].iter().chain(&DERIVED).chain(&TIMER) {
             remove(&old.join(name))?;

@@ -72,7 +72,8 @@ pub struct BackupReport {
 ///
 /// ```
 /// # let directory = tempfile::tempdir()?;
-/// # let (data, copy) = (directory.path().join("data"), directory.path().join("copy"));
+/// # let data = directory.path().join("data");
+/// # let copy = directory.path().join("copy");
 /// use cairnlog::{Message, Store, StoreOptions};
 ///
 /// let mut options = StoreOptions::default();
@@ -146,7 +147,8 @@ pub(crate) fn copy_store(
     // the end was read, the backup would have neither of them.
     let mut log = open_listed(&paths)?.1;
     let end = loop {
-        let (min, end) = (log.min_offset(), reader.max_offset().get());
+        let min = log.min_offset();
+        let end = reader.max_offset().get();
         log = open_listed(&paths)?.1;
         if log.min_offset() == min {
             break end;
@@ -188,7 +190,8 @@ pub(crate) fn copy_store(
         .finish(end, log.min_offset(), &options_of_copy(store, options, has_queues), environment)
         .map_err(|error| name_damage(error, store, &target.directory))?;
     destination.install(&target)?;
-    let (end_offset, duration) = (PhysicalOffset::new(end), started.elapsed());
+    let end_offset = PhysicalOffset::new(end);
+    let duration = started.elapsed();
     Ok(BackupReport { min_offset, end_offset, bytes_copied, files_removed, duration })
 }
 
@@ -264,7 +267,8 @@ impl<'a> Copy<'a> {
     ) -> Result<PhysicalOffset> {
         self.note(end, Some(end))?;
         let copy = Store::open_as_given_in(self.path, options, environment)?;
-        let (begins, ends) = (copy.min_offset(), copy.max_offset().get());
+        let begins = copy.min_offset();
+        let ends = copy.max_offset().get();
         // Removes the units that point to removed log files.
         let removed = copy.remove_before(PhysicalOffset::new(min.min(ends)));
         // Makes the files of the timer fit the log.

@@ -191,7 +191,8 @@ impl Offsets {
 
     /// The age of the oldest message of a topic that a group has not got. Retries do not count.
     fn age_of_oldest(&self, group: &str, topic: &str) -> Result<Duration> {
-        let (now_ms, mut age_ms) = (now_ms(), 0);
+        let now_ms = now_ms();
+        let mut age_ms = 0;
         for queue in self.progress_in(group, topic)?.iter().filter(|queue| queue.lag() > 0) {
             let next = queue.committed.max(queue.min_offset).to_i64();
             let request = ReadRequest::new(topic, queue.queue_id, next).max_messages(1);

@@ -117,7 +117,8 @@ impl Queues {
     pub(super) fn wait_for_broker(&self, broker: &Peer, deadline: Option<Instant>) -> Result<bool> {
         let ends = &self.producer.undispatched;
         let Some(end) = ends.get(&broker.name) else { return Ok(true) };
-        let (begin, mut wanted) = (Instant::now(), None);
+        let begin = Instant::now();
+        let mut wanted = None;
         // A broker that has lost the message never gets there.
         while begin.elapsed() < self.client.timeout {
             // A broker dispatches in the order of its log.
@@ -403,9 +404,11 @@ impl RemoteQueues for Queues {
             answer = pulled(self.client.call(&queue.broker, &call)?)?;
         }
         let range = answer.number("minOffset")?..answer.number("maxOffset")?;
-        let (mut next, mut bytes) = (answer.number("nextBeginOffset")?, 0);
+        let mut next = answer.number("nextBeginOffset")?;
+        let mut bytes = 0;
         let found = self.messages(&queue.broker, answer.take_body())?;
-        let (was_found, mut messages) = (!found.is_empty(), Vec::new());
+        let was_found = !found.is_empty();
+        let mut messages = Vec::new();
         for message in found.into_iter().filter(|message| request.filter.matches(message)) {
             bytes += message.size_bytes() as usize;
             if !messages.is_empty() && bytes > request.max_bytes {
@@ -443,7 +446,8 @@ impl RemoteQueues for Queues {
 
     fn topics(&self) -> Result<Vec<String>> {
         let all = |request| self.client.listings(&Call::new(request), code::NOT_FOUND);
-        let (listed, brokers) = (all(Request::TopicNames)?, all(Request::Brokers)?);
+        let listed = all(Request::TopicNames)?;
+        let brokers = all(Request::Brokers)?;
         let tables = || brokers.iter().filter_map(Value::as_object).flat_map(|it| it.values());
         let is_of_broker = |topic: &str| {
             let name = topic.strip_suffix("_REPLY_TOPIC").unwrap_or(topic);

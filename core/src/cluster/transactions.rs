@@ -106,7 +106,8 @@ impl Transactions {
         let sys_flag = message.sys_flag & !sys_flag::TRANSACTION_TYPE | PREPARED;
         let encoded =
             producer.encoder.message(&producer.client, &Message { sys_flag, ..*message }, &more)?;
-        let (key, target) = (encoded.key.clone(), producer.target_of(message)?.fixed());
+        let key = encoded.key.clone();
+        let target = producer.target_of(message)?.fixed();
         let broker = Arc::clone(&target.queue.broker);
         let first = once_stored(producer.append(encoded, target))?;
         let half = self.remember(broker, message.topic, key, first);
@@ -121,8 +122,8 @@ impl Transactions {
         first: AppendResult,
     ) -> Arc<Half> {
         let offsets = (first.queue_offset.get(), first.physical_offset.get());
-        let (producer, state) =
-            (Arc::clone(&self.producer), Mutex::new(State { offsets, end: None }));
+        let producer = Arc::clone(&self.producer);
+        let state = Mutex::new(State { offsets, end: None });
         let half = Arc::new(Half { producer, broker, topic: topic.to_owned(), key, first, state });
         let mut known = self.known.lock();
         let is_done = |it: &Arc<Half>| it.state.try_lock().is_some_and(|it| it.end.is_some());
@@ -158,7 +159,8 @@ impl Transactions {
         *self.checker.lock() = Some(checker);
         let mut thread = self.thread.lock();
         if thread.is_none() {
-            let (own, signal) = (Arc::clone(self), &self.producer.client.settings.check_arrived);
+            let own = Arc::clone(self);
+            let signal = &self.producer.client.settings.check_arrived;
             let body = move |signal: &Signal| own.answer_checks(signal);
             let on_panic = |message: String| tracing::error!(message, "cairn-check panicked");
             let signal = Arc::clone(signal);
@@ -175,7 +177,8 @@ impl Transactions {
     }
 
     fn answer_checks(&self, signal: &Signal) {
-        let (client, mut heartbeat_at) = (&self.producer.client, Instant::now());
+        let client = &self.producer.client;
+        let mut heartbeat_at = Instant::now();
         let beat = json!({
             "clientID": client.id, "consumerDataSet": [],
             "producerDataSet": [{ "groupName": client.options.producer_group }],
@@ -206,7 +209,8 @@ impl Transactions {
         let (message, broker) =
             message.zip(client.broker(broker)).ok_or_else(|| asked.malformed("its body"))?;
         // The header names the topic in which half messages wait.
-        let (topic, key) = (message.topic().into_owned(), message.property(PROPERTY_UNIQUE_KEY));
+        let topic = message.topic().into_owned();
+        let key = message.property(PROPERTY_UNIQUE_KEY);
         let key = key.unwrap_or_default().into_owned();
         let is_it = |it: &&Arc<Half>| it.key == key && it.broker.name == broker.name;
         let known = self.known.lock().iter().rev().find(is_it).cloned();
@@ -228,8 +232,8 @@ impl Transactions {
             message.property(PROPERTY_TRANSACTION_CHECK_TIMES).and_then(|it| it.parse().ok());
         let offset = half.first.physical_offset;
         let counted = CountedCheck { message: offset, half: offset, times: times.unwrap_or(1) };
-        let (check, checker) =
-            (TransactionCheck::counted(&counted, message)?, self.checker.lock().clone());
+        let check = TransactionCheck::counted(&counted, message)?;
+        let checker = self.checker.lock().clone();
         let end = match checker.and_then(|checker| check.put_to(&*checker)) {
             Some(TransactionAnswer::Commit) => End::Committed,
             Some(TransactionAnswer::Rollback) => End::RolledBack { by_checker: true },

@@ -130,7 +130,8 @@ impl Engine {
         if let Some(cause) = self.writer.fence.cause() {
             return Err(cause.clone());
         }
-        let (durable, published) = (log.durable().get(), log.published());
+        let durable = log.durable().get();
+        let published = log.published();
         if durable != published {
             let what = "the log is not durable after its last flush";
             return Err(Error::new(Status::Internal, what).expected(published, durable));

@@ -28,7 +28,8 @@ impl Engine {
         self.writer.log.check_open()?;
         let reading = self.readable.reading_now()?.clone();
         let dispatcher = Arc::clone(&self.dispatching()?.dispatcher);
-        let (writer, groups) = (Arc::clone(&self.writer), self.all_groups()?);
+        let writer = Arc::clone(&self.writer);
+        let groups = self.all_groups()?;
         check_group(group)?;
         options.check()?;
         if let StartFrom::Timestamp(time_ms) = options.start_from {
@@ -74,7 +75,9 @@ impl Engine {
     pub(super) fn job_source(&self) -> Result<JobSource<'_>> {
         let reading = self.readable.reading_now()?;
         let dispatched = self.dispatching()?.dispatcher.dispatched().get();
-        let (log, queues, jobs) = (&*reading.log, &*reading.queues, self.writer.jobs()?);
+        let log = &*reading.log;
+        let queues = &*reading.queues;
+        let jobs = self.writer.jobs()?;
         let settings = self.all_groups()?.settings();
         Ok(JobSource { log, queues, jobs, settings, dispatched })
     }
@@ -151,7 +154,8 @@ impl Consuming for Engine {
     }
 
     fn backlogs(&self, group: Option<&str>, topic: Option<&str>) -> Result<Vec<GroupBacklog>> {
-        let (groups, mut found) = (&**self.all_groups()?, Vec::new());
+        let groups = &**self.all_groups()?;
+        let mut found = Vec::new();
         // Otherwise each message that retention moves meanwhile would count twice.
         let _paused = self.cleaner.pause_moves();
         for _ in 0..MAX_COUNTS {

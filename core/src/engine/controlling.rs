@@ -203,9 +203,11 @@ impl Engine {
         states: &[RecordState],
         revocation: &mut Revocation,
     ) -> Result<bool> {
-        let (groups, mut is_taken) = (self.all_groups()?, false);
+        let groups = self.all_groups()?;
+        let mut is_taken = false;
         for one in states.iter().filter(|one| one.is_unfinished()) {
-            let (record, offsets) = (one.message.record(), one.queue_offsets());
+            let record = one.message.record();
+            let offsets = one.queue_offsets();
             match (&*record.topic(), &one.group) {
                 (TIMER_TOPIC, _) => {
                     if let Some(row) = table.at(record.physical_offset().get())? {

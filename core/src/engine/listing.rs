@@ -27,7 +27,8 @@ impl Engine {
         cursor: Option<&str>,
         limit: u32,
     ) -> Result<LocatedPage> {
-        let (selection, groups) = (Selection::new(group, topic, set)?, &**self.all_groups()?);
+        let selection = Selection::new(group, topic, set)?;
+        let groups = &**self.all_groups()?;
         self.present_jobs()?.page(selection, &groups, (cursor, limit))
     }
 

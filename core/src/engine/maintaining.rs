@@ -131,7 +131,8 @@ impl Engine {
 
     /// Loads what opening loads in a master: the state that the copied log and files describe.
     fn load_copied(&self) -> Result<()> {
-        let (log, dispatching) = (self.writer.log.queue(), self.dispatching()?);
+        let log = self.writer.log.queue();
+        let dispatching = self.dispatching()?;
         dispatching.dispatcher.dispatch_to(log.committed().get())?;
         self.writer.jobs()?.end_copying(self.writer.log.last_timestamp_ms());
         let groups = self.all_groups()?;

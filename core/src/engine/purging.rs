@@ -72,7 +72,8 @@ impl Engine {
 
     /// The note that revokes what a topic has now. The caller has the job table.
     fn begin_purge(&self, topic: &str) -> Result<Revocation> {
-        let (writer, mut revocation) = (&self.writer, Revocation::new(topic));
+        let writer = &self.writer;
+        let mut revocation = Revocation::new(topic);
         writer.jobs()?.begin_revocation();
         // Under the append lock, the ends of the queues fit the end of the log.
         let locked = writer.log.lock()?;
@@ -86,7 +87,8 @@ impl Engine {
 
     /// Writes the note of a purge. The caller has the job table.
     fn write_purge(&self, groups: &Groups, topic: &str, now_ms: i64) -> Result<Revocation> {
-        let (writer, mut revocation) = (&self.writer, self.begin_purge(topic)?);
+        let writer = &self.writer;
+        let mut revocation = self.begin_purge(topic)?;
         for group in groups.consumers_of(topic) {
             for searched_topic in once(topic.to_owned()).chain(topics_of_failed(&group)) {
                 for (queue_id, _) in groups.ranges_of(writer, &searched_topic) {
@@ -108,9 +110,12 @@ impl Engine {
 
     /// Marks the revoked retries and dead letters of a group as done.
     fn finish_revoked_failed(&self, groups: &Groups, group: &str) -> Result<()> {
-        let (jobs, queues) = (self.writer.jobs()?, self.dispatching()?.queues());
+        let jobs = self.writer.jobs()?;
+        let queues = self.dispatching()?.queues();
         for queue in topics_of_failed(group).flat_map(|topic| queues.of_topic(&topic)) {
-            let (topic, queue_id, range) = (queue.topic(), queue.queue_id(), queue.range());
+            let topic = queue.topic();
+            let queue_id = queue.queue_id();
+            let range = queue.range();
             let next = groups.with_queue(group, topic, queue_id, |queue| queue.next());
             for unit in queue.units(next.max(range.start)..range.end) {
                 let unit = unit?;
@@ -127,7 +132,8 @@ impl Engine {
 
     /// Whether a topic has settings, messages or scheduled jobs, and was not deleted since.
     pub(crate) fn has_topic(&self, topic: &str) -> Result<bool> {
-        let (settings, jobs) = (self.all_groups()?.topics(), self.writer.jobs()?);
+        let settings = self.all_groups()?.topics();
+        let jobs = self.writer.jobs()?;
         let is_used = |(queue_id, end)| end > 0 && !settings.is_deleted(topic, queue_id, end);
         let has_scheduled = || jobs.with(|table| Ok(table.summary.topics.count(Some(topic)) > 0));
         Ok(settings.get(topic).is_some()

@@ -20,7 +20,8 @@ use crate::types::row_id::RowId;
 
 impl Relaying for Engine {
     fn check_job(&self, message: &Message<'_>) -> Result<i64> {
-        let (writer, builder) = (&self.writer, &self.writer.builder);
+        let writer = &self.writer;
+        let builder = &self.writer.builder;
         writer.check_readable().and(self.check_has_jobs())?;
         writer.check_new(message)?;
         Ok(builder.wait_ms(builder.level(message, message.topic)?))
@@ -186,8 +187,9 @@ impl Engine {
         jobs: &[(usize, RowJob<'_>)],
         done: &OrderedSet<RowId>,
     ) -> Vec<RelayedRow> {
-        let (now_ms, mut later, mut replaced) =
-            (self.writer.clock.wall_ms(), OrderedSet::new(), Vec::new());
+        let now_ms = self.writer.clock.wall_ms();
+        let mut later = OrderedSet::new();
+        let mut replaced = Vec::new();
         for (_, job) in jobs.iter().rev().filter(|(_, job)| !done.contains(&job.id)) {
             let Some(key) = job.debounce_key() else { continue };
             let is_due = |message: &Message<'_>| {

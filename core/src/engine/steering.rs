@@ -114,7 +114,9 @@ impl Engine {
     /// Like [`Steering::run_now`]. The first record that it appends gets the mark of `sender`.
     pub(crate) fn run_now_for(&self, sender: Option<&str>, group: &str, id: &str) -> Result<bool> {
         self.check_steering().and(check_group(group))?;
-        let (writer, groups, end) = (&self.writer, self.all_groups()?, self.commit_log());
+        let writer = &self.writer;
+        let groups = self.all_groups()?;
+        let end = self.commit_log();
         let has_waited = writer.with_jobs(|table, now_ms| {
             let Some(found) = writer.jobs()?.state_in_group(table, id, group)? else {
                 return Ok(false);
@@ -145,7 +147,8 @@ impl Engine {
         key: &str,
     ) -> Result<bool> {
         self.check_revocation(topic)?;
-        let (writer, end) = (&self.writer, self.commit_log());
+        let writer = &self.writer;
+        let end = self.commit_log();
         let is_found = writer.with_jobs(|table, now_ms| {
             let run =
                 table.of_series(topic, key.as_bytes())?.into_iter().max_by_key(|it| it.due_ms);
@@ -333,10 +336,12 @@ impl Engine {
         let is_meant = |message: &MessageView| {
             was_there(message, end) && JobProperties::of(&message.record()).every.is_none()
         };
-        let (mut next, mut count) = (source.jobs.may_have_jobs().then_some(0), 0);
+        let mut next = source.jobs.may_have_jobs().then_some(0);
+        let mut count = 0;
         while let Some(from) = next {
             next = self.writer.with_jobs(|table, now_ms| {
-                let (mut rows, mut next) = (Rows::new(), None);
+                let mut rows = Rows::new();
+                let mut next = None;
                 for (seen, row) in table.by_offset(from..u64::MAX).enumerate() {
                     let row = row?;
                     if seen == SEEN_PER_TURN || rows.len() == CHANGED_PER_TURN {

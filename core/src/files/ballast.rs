@@ -23,7 +23,8 @@ impl Ballast<'_> {
 
     /// Gives it a size, unless the disk has too little room for that.
     pub(crate) fn resize(self, bytes: u64) -> io::Result<()> {
-        let (Self(disk, store), path) = (self, self.1.join(BALLAST_FILE));
+        let Self(disk, store) = self;
+        let path = self.1.join(BALLAST_FILE);
         let file = match disk.find(&path)?.filter(|file| file.size_bytes == bytes) {
             Some(file) if file.allocated_bytes >= bytes => return Ok(()),
             _ if disk.usage(store)?.available_bytes < PARTS_OF_FREE * bytes => return Ok(()),

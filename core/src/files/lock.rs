@@ -355,7 +355,8 @@ mod tests {
 
     #[test]
     fn the_log_is_locked_for_other_stores_and_without_the_lock_file() {
-        let (store, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let store = tempfile::tempdir().unwrap();
+        let other = tempfile::tempdir().unwrap();
         let log = store.path().join("log");
         std::fs::create_dir(&log).unwrap();
         let twice = [log.clone(), store.path().join("./log")];

@@ -139,7 +139,8 @@ impl CheckpointFile {
         clock: KnownClock,
     ) -> Self {
         let store_path = store_path.to_path_buf();
-        let (content, locations) = (Mutex::new((fields, notes)), Mutex::default());
+        let content = Mutex::new((fields, notes));
+        let locations = Mutex::default();
         Self {
             disk,
             store_path,
@@ -207,7 +208,8 @@ impl CheckpointFile {
     }
 
     fn write(&self, path: &Path, fields: &StoreCheckpoint, notes: &Notes) -> io::Result<()> {
-        let (clock, mut locations) = (self.clock.lock(), self.locations.lock());
+        let clock = self.clock.lock();
+        let mut locations = self.locations.lock();
         let mut written = self.written.lock();
         // After an error, nothing is known about the file.
         let before = std::mem::take(&mut *written);

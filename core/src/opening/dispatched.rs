@@ -88,7 +88,8 @@ impl LogReader {
     ///   [`Status::PermissionDenied`](crate::Status::PermissionDenied): a file cannot be read.
     pub fn waiting_retries(&self) -> Result<BTreeMap<String, u64>> {
         let schedule = schedule_of(self, self.dispatched_offset()?.get(), |_| true)?;
-        let (path, parts) = (self.parts().0, &schedule.jobs.parts);
+        let path = self.parts().0;
+        let parts = &schedule.jobs.parts;
         let scheduled = schedule.jobs.with(|table| Ok(table.summary.topics.clone()))?;
         let mut counts = BTreeMap::<_, u64>::new();
         let mut add = |group: &str, count| {
@@ -97,7 +98,8 @@ impl LogReader {
         for (topic, count) in scheduled.all() {
             group_of_retries(topic).into_iter().for_each(|group| add(group, count));
         }
-        let (topics, offsets) = (Topics::read(path)?, ConsumerOffsets::read(path)?);
+        let topics = Topics::read(path)?;
+        let offsets = ConsumerOffsets::read(path)?;
         let source = PoppedSource {
             log: &parts.log,
             queues: &parts.queues,
@@ -126,9 +128,11 @@ pub(crate) fn schedule_of(
     }
     let files = log.files();
     let log = MappedFileQueue::new(Arc::new(OsDisk), log.file_size_bytes(), files);
-    let (log, clock) = (Arc::new(log), Arc::clone(&reader.clock));
+    let log = Arc::new(log);
+    let clock = Arc::clone(&reader.clock);
     let clock_steps = Arc::new(ClockSteps::of_reader(&clock, reader.boot_id, &log, &known.clock));
-    let (queues, delays) = (Arc::new(queues), Arc::new(DelayLevels::parse(DEFAULT_DELAY_LEVELS)?));
+    let queues = Arc::new(queues);
+    let delays = Arc::new(DelayLevels::parse(DEFAULT_DELAY_LEVELS)?);
     let parts = JobsParts {
         log,
         levels: Levels { queues: Arc::clone(&queues), delays },

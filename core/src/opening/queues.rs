@@ -104,7 +104,8 @@ pub(crate) fn trusted_start(
     log: &MappedFileQueue,
     notes: Notes,
 ) -> Result<Option<(WalkStart, DiscardedQueues)>> {
-    let (min, position) = (log.min_offset(), notes.dispatched_offset);
+    let min = log.min_offset();
+    let position = notes.dispatched_offset;
     if !(min..=log.committed().get()).contains(&position) {
         return Ok(None);
     }

@@ -117,7 +117,8 @@ impl Recovered {
     /// the store time of the newest message.
     pub(crate) fn say_opened(&self) {
         let Self { before, plan, .. } = self;
-        let (path, report) = (self.path.display(), &plan.report);
+        let path = self.path.display();
+        let report = &plan.report;
         tracing::info!(
             %path, clean_stop = report.clean_stop, records = report.records, end = plan.end,
             bytes_set_aside = report.bytes_set_aside, took = ?report.duration, "store opened"

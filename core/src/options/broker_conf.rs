@@ -82,7 +82,8 @@ impl StoreOptions {
             && fs::read_dir(&own).is_ok_and(|mut files| files.next().is_some())
             && !self.log_paths().contains(&paths::real(&own))
         {
-            let (first, own) = (first.display(), own.display());
+            let first = first.display();
+            let own = own.display();
             tracing::warn!(
                 "the options name the log {first}, so the log files in {own} are not used"
             );
@@ -97,7 +98,8 @@ impl StoreOptions {
 
     fn check_origin(&self, store: &Path) -> Result<()> {
         let Some(origin) = &self.origin else { return Ok(()) };
-        let (own, log) = (paths::real(store), self.log_paths());
+        let own = paths::real(store);
+        let log = self.log_paths();
         // The options are allowed if the caller has set other log directories since then.
         if origin.log != log
             || own == paths::real(&origin.store)
@@ -414,7 +416,8 @@ mod tests {
             ("a=\\u1", 1, "hexadecimal"),
         ] {
             let error = StoreOptions::from_properties(text).unwrap_err();
-            let (status, error) = (error.status(), error.to_string());
+            let status = error.status();
+            let error = error.to_string();
             assert_eq!(status, Status::InvalidArgument);
             assert!(
                 error.starts_with(&format!("line {line}: ")) && error.contains(part),
@@ -456,7 +459,8 @@ mod tests {
     #[test]
     fn no_way_of_opening_leads_from_a_copy_to_the_original() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, copy) = (directory.path().join("store"), directory.path().join("copy"));
+        let store = directory.path().join("store");
+        let copy = directory.path().join("copy");
         let text = format!(
             "storePathRootDir={0}\nstorePathCommitLog={0}/commitlog\nmappedFileSizeCommitLog=65536",
             store.display()

@@ -42,7 +42,8 @@ impl StoreOptions {
             self.transient_store_pool_size as u64,
         )?;
         if self.consume_queue_enable && self.message_index_enable {
-            let (slots, entries) = (self.max_hash_slot_num.into(), self.max_index_num.into());
+            let slots = self.max_hash_slot_num.into();
+            let entries = self.max_index_num.into();
             let limit = i32::MAX as u64;
             check((1..=limit).contains(&slots), "max_hash_slot_num", "1 to 2147483647", slots)?;
             check((2..=limit).contains(&entries), "max_index_num", "2 to 2147483647", entries)?;

@@ -650,7 +650,8 @@ impl StoreOptions {
     ///
     /// let mut options = StoreOptions::default();
     /// options.on_recovery_progress(|progress| {
-    ///     let (done, total) = (progress.bytes_done, progress.bytes_total);
+    ///     let done = progress.bytes_done;
+    ///     let total = progress.bytes_total;
     ///     println!("{}: {done} of {total} bytes", progress.phase.name());
     /// });
     /// ```

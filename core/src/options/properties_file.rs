@@ -65,7 +65,8 @@ impl PropertiesFile {
             }
         }
         let mut properties = parse(&text)?.into_iter().peekable();
-        let (mut lines, mut parts) = (lines.into_iter().zip(1..), Vec::new());
+        let mut lines = lines.into_iter().zip(1..);
+        let mut parts = Vec::new();
         while let Some((mut text, number)) = lines.next() {
             let property = properties.next_if(|property| property.line == number);
             let more = property.as_ref().map_or(0, |property| property.last_line - number);
@@ -161,7 +162,9 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Property>> {
         if first.starts_with(['#', '!']) {
             continue;
         }
-        let (mut whole, mut last, mut last_line) = (first.to_owned(), first, line);
+        let mut whole = first.to_owned();
+        let mut last = first;
+        let mut last_line = line;
         while goes_on(last) {
             whole.pop();
             if whole.is_empty() {

@@ -70,7 +70,8 @@ impl StoreOptions {
     /// The settings that the program has chosen: those set by name, and those that differ from
     /// their default.
     pub(crate) fn named_settings(&self) -> Settings {
-        let (defaults, mut named) = (Self::default().settings(), self.settings());
+        let defaults = Self::default().settings();
+        let mut named = self.settings();
         named.retain(|name, value| self.named.has(name) || defaults.get(name) != Some(value));
         named
     }

@@ -144,7 +144,8 @@ impl Relay {
             return Err(wrong_rows());
         };
         if syncs.integer() == Some(0) && !has_warned.swap(true, Ordering::Relaxed) {
-            let (table, (setting, _)) = (&tables.name, tables.sync_setting());
+            let table = &tables.name;
+            let (setting, _) = tables.sync_setting();
             tracing::warn!(
                 table,
                 "the database does not sync its commits, so after a power failure a job can lack \
@@ -215,7 +216,8 @@ impl Relay {
     }
 
     fn read(&mut self, store: &Store, last: i64) {
-        let (tables, lock) = (&self.outbox.tables, self.lock_name(store));
+        let tables = &self.outbox.tables;
+        let lock = self.lock_name(store);
         self.statements.extend(lock.as_ref().map(|relay| tables.lock(relay)));
         self.statements.push_back(tables.batch(&self.left_out, last, lock.as_deref()));
         self.step = Step::Read;

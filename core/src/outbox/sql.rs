@@ -150,7 +150,8 @@ impl Tables {
     }
 
     pub(super) fn schema(&self) -> Vec<Statement> {
-        let (name, now_ms) = (&self.name, self.now_ms());
+        let name = &self.name;
+        let now_ms = self.now_ms();
         let (seq, id, bytes, text, ending) = match self.dialect {
             Dialect::Sqlite => {
                 let part = |bytes| format!("hex(randomblob({bytes}))");
@@ -240,7 +241,8 @@ impl Tables {
     /// next batch, and whether more rows may follow it.
     pub(super) fn survey(&self, left_out: &LeftOut) -> Statement {
         let Statement { sql: relayable, parameters } = self.relayable(left_out);
-        let (name, (_, syncs)) = (&self.name, self.sync_setting());
+        let name = &self.name;
+        let (_, syncs) = self.sync_setting();
         let last = format!("MAX(CASE WHEN earlier < {BATCH_BYTES} THEN seq END)");
         let sql = format!(
             "SELECT (SELECT outbox FROM {name}_store) AS outbox, \
@@ -265,7 +267,8 @@ impl Tables {
     }
 
     pub(super) fn lock(&self, relay: &str) -> Statement {
-        let (name, now_ms) = (&self.name, self.now_ms());
+        let name = &self.name;
+        let now_ms = self.now_ms();
         let sql = format!(
             "UPDATE {name}_store SET relay = ?, locked_until_ms = {now_ms} + {LOCK_MS} \
              WHERE relay IS NULL OR relay = ? \
@@ -338,7 +341,8 @@ impl Tables {
 
     /// Returns the numbers of waiting and of refused rows, and the age of the oldest waiting one.
     pub(super) fn metrics(&self) -> Statement {
-        let (name, now_ms) = (&self.name, self.now_ms());
+        let name = &self.name;
+        let now_ms = self.now_ms();
         let sql = format!(
             "SELECT COUNT(*) - COUNT(error) AS waiting, COUNT(error) AS refused, \
              {now_ms} - MIN(CASE WHEN error IS NULL THEN created_at_ms END) AS age_ms FROM {name}"

@@ -16,7 +16,8 @@ pub(super) fn decode(mut bytes: &[u8]) -> Option<Value> {
     let opaque = i32::from_be_bytes(take(rest)?);
     let flag = i32::from_be_bytes(take(rest)?);
     let remark = String::from_utf8_lossy(after_length::<4>(rest)?);
-    let (mut rest, mut fields) = (after_length::<4>(rest)?, Map::new());
+    let mut rest = after_length::<4>(rest)?;
+    let mut fields = Map::new();
     while !rest.is_empty() {
         let name = String::from_utf8_lossy(after_length::<2>(&mut rest)?);
         let value = String::from_utf8_lossy(after_length::<4>(&mut rest)?);

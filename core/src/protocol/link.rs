@@ -121,7 +121,8 @@ pub(crate) fn receive_frame(link: &dyn Link, into: &mut Vec<u8>) -> Result<Optio
     if !receive_all(link, &mut head).map_err(broken)? {
         return Ok(None);
     }
-    let (offset, size) = (read_i64(&head, 0).unwrap_or(-1), read_i32(&head, 8).unwrap_or(-1));
+    let offset = read_i64(&head, 0).unwrap_or(-1);
+    let size = read_i32(&head, 8).unwrap_or(-1);
     let offset = u64::try_from(offset).map_err(|_| nonsense("a physical offset", offset))?;
     let allowed = usize::try_from(size).ok().filter(|size| *size <= MAX_FRAME_BYTES);
     let size = allowed.ok_or_else(|| nonsense("the size of a frame", i64::from(size)))?;

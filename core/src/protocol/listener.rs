@@ -45,7 +45,8 @@ impl Listener {
         });
         let (address, listener) =
             bound.map_err(|source| Error::io(format!("cannot listen on {address}"), source))?;
-        let (connections, serve) = (Arc::<Connections>::default(), Arc::new(serve));
+        let connections = Arc::<Connections>::default();
+        let serve = Arc::new(serve);
         let shared = Arc::clone(&connections);
         let accept = move |signal: &Signal| {
             loop {

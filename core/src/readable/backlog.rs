@@ -107,7 +107,8 @@ impl StoreReader {
             let jobs = &mut schedule_of(&reader, dispatched, |_| true)?.jobs;
             jobs.parts.rebuilds_retry_links = follows_ids;
             jobs.parts.keeps_jobs = self.options.retention_rule == RetentionRule::Jobs;
-            let (log, queues) = (&*jobs.parts.log, &*jobs.parts.queues);
+            let log = &*jobs.parts.log;
+            let queues = &*jobs.parts.queues;
             let settings = &Topics::read(self.path())?;
             found = work(JobSource { log, queues, jobs, settings, dispatched })?;
             if self.min_offset() == log_min && self.max_offset().get() <= log.committed().get() {

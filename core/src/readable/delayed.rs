@@ -43,7 +43,8 @@ impl LogReader {
     /// Those of [`LogReader::delays`].
     #[doc(hidden)]
     pub fn waiting_in_levels(&self) -> Result<BTreeMap<i32, Vec<Range<u64>>>> {
-        let (jobs, log_min) = (self.schedule()?.jobs, self.parts().1.min_offset());
+        let jobs = self.schedule()?.jobs;
+        let log_min = self.parts().1.min_offset();
         jobs.with(|table| table.snapshot().waiting_in_levels(log_min))
     }
 

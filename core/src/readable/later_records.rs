@@ -64,7 +64,8 @@ impl ReadableStore {
         max_messages: usize,
     ) -> Result<Vec<MessageView>> {
         let found = self.search(Some(topic), key, times, max_messages)?;
-        let (missing, log_min) = (max_messages - found.len(), self.min_offset().get());
+        let missing = max_messages - found.len();
+        let log_min = self.min_offset().get();
         let groups = if missing > 0 && log_min > 0 { self.groups_of(topic)? } else { Vec::new() };
         if groups.is_empty() {
             return Ok(found);

@@ -65,7 +65,8 @@ impl StoreReader {
     /// Those of [`StoreReader::backlog`].
     pub fn workers(&self, group: &str) -> Result<Vec<WorkerInfo>> {
         self.log_now().and(check_group(group))?;
-        let (positions, mut found) = (self.positions()?, OrderedMap::<_, OrderedSet<_>>::new());
+        let positions = self.positions()?;
+        let mut found = OrderedMap::<_, OrderedSet<_>>::new();
         for (topic, queue_id, _) in positions.offsets.queues_of(group) {
             for process in positions.offsets.processes(group, &topic, queue_id) {
                 let own = (!has_failed_jobs_of(group, &topic)).then(|| topic.clone());

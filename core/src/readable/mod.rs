@@ -83,7 +83,8 @@ impl ReadableStore {
         writer: &Arc<Writer>,
         dispatching: Option<&Dispatching>,
     ) -> Self {
-        let (log, crc) = (Arc::clone(writer.log.queue()), writer.options.crc_check_on_read());
+        let log = Arc::clone(writer.log.queue());
+        let crc = writer.options.crc_check_on_read();
         let reading = dispatching.map(|dispatching| Reading {
             log: Arc::clone(&log),
             queues: Arc::clone(dispatching.queues()),
@@ -103,7 +104,8 @@ impl ReadableStore {
         reading: Reading,
         options: Arc<StoreOptions>,
     ) -> Self {
-        let (log, crc) = (Arc::clone(&reading.log), reading.crc);
+        let log = Arc::clone(&reading.log);
+        let crc = reading.crc;
         let written_by = WrittenBy::OtherProcess(follower);
         Self { path, log, crc, reading: Some(reading), written_by, reader_options: Some(options) }
     }

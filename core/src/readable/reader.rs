@@ -115,13 +115,15 @@ impl StoreReader {
             true => Some(Arc::new(Index::open(disk, &path, settings)?)),
             false => None,
         };
-        let (followed, keys) = (Arc::clone(&queues), index.clone());
+        let followed = Arc::clone(&queues);
+        let keys = index.clone();
         let spin = std::time::Duration::from_micros(options.reader_spin_us as u64);
         let follower =
             Follower::new(&path, paths, Arc::clone(&log), followed, keys, (durable, spin));
         let follower = Arc::new(follower);
         let source = Source::Follower(Arc::clone(&follower));
-        let (crc, clock) = (options.crc_check_on_read(), Arc::new(SystemClock));
+        let crc = options.crc_check_on_read();
+        let clock = Arc::new(SystemClock);
         let reading = Reading { log, queues, index, source, crc, clock };
         let options = Arc::new(options.clone());
         let readable =
@@ -193,7 +195,8 @@ impl StoreReader {
         before: PhysicalOffset,
         options: &StoreOptions,
     ) -> Result<Vec<LogFile>> {
-        let (log, end) = (self.log_now()?, self.max_offset());
+        let log = self.log_now()?;
+        let end = self.max_offset();
         if before > end {
             let what = format!("the log ends at {end}: there is nothing");
             return Err(Error::new(Status::OffsetOutOfRange, what).at_offset(before.get()));

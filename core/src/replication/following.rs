@@ -47,7 +47,8 @@ impl Following {
             self.take(parts, request, ask(request)?)?;
         }
         self.take_positions(parts)?;
-        let (groups, offsets) = (parts.groups()?, ask(Request::GroupOffsets)?);
+        let groups = parts.groups()?;
+        let offsets = ask(Request::GroupOffsets)?;
         // Newer positions would replace these for ever in a slave that always lags.
         if self.positions.lock().is_none() {
             let answers = ask_positions(offsets.clone(), ask)?;
@@ -65,15 +66,17 @@ impl Following {
 
     /// Takes over the positions that wait, if the log has come far enough.
     pub(super) fn take_positions(&self, parts: &ReplicationParts) -> Result<()> {
-        let (mut positions, end) = (self.positions.lock(), parts.writer.log.queue().published());
+        let mut positions = self.positions.lock();
+        let end = parts.writer.log.queue().published();
         let reached = positions.take_if(|(_, needed)| *needed <= end);
         let mut answers = reached.into_iter().flat_map(|(answers, _)| answers);
         answers.try_for_each(|(request, answer)| self.take(parts, request, answer))
     }
 
     fn take(&self, parts: &ReplicationParts, request: Request, answer: Vec<u8>) -> Result<()> {
-        let (groups, (disk, path), mut taken) =
-            (parts.groups()?, parts.disk_and_path(), self.taken.lock());
+        let groups = parts.groups()?;
+        let (disk, path) = parts.disk_and_path();
+        let mut taken = self.taken.lock();
         if taken.get(&(request as i64)) == Some(&answer) || !parts.writer.log.is_copy() {
             return Ok(());
         }

@@ -201,7 +201,8 @@ impl Senders {
     /// slave that asks from 0 on only its newest file.
     fn first_to_send(&self, end: u64) -> Result<u64> {
         let log = &self.parts.log;
-        let (first, last) = (log.min_offset(), log.committed().get());
+        let first = log.min_offset();
+        let last = log.committed().get();
         if end == 0 {
             return Ok(first);
         }

@@ -53,7 +53,8 @@ impl OwnLog {
 
     /// Appends a piece of the master's log at its physical offsets.
     pub(crate) fn append_copy(&self, range: Range<u64>, piece: &Piece<'_>) -> Result<()> {
-        let (mut newest_ms, mut records) = (0, 0);
+        let mut newest_ms = 0;
+        let mut records = 0;
         if let Piece::Records(bytes) = piece {
             for_each_record(bytes, range.start, |record| {
                 (newest_ms, records) = (record.store_timestamp_ms(), records + 1);

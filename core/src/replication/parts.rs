@@ -85,7 +85,8 @@ impl ReplicationParts {
     /// The body of the answer to a request of a slave, as a broker would give it. `None` for other
     /// requests.
     pub(super) fn answer(&self, request: Request) -> Result<Option<Vec<u8>>> {
-        let (groups, (disk, path)) = (self.groups()?, self.disk_and_path());
+        let groups = self.groups()?;
+        let (disk, path) = self.disk_and_path();
         Ok(Some(match request {
             Request::Topics => groups.topics().to_json()?,
             Request::GroupOffsets => {
@@ -117,10 +118,13 @@ impl ReplicationParts {
     }
 
     pub(crate) fn settings_for_broker(&self) -> Result<BrokerSettings> {
-        let (groups, (disk, path)) = (self.groups()?, self.disk_and_path());
+        let groups = self.groups()?;
+        let (disk, path) = self.disk_and_path();
         groups.collect();
         let progress = |group: String| {
-            let (offsets, mut done, mut has_attempts) = (&groups.offsets, 0, false);
+            let offsets = &groups.offsets;
+            let mut done = 0;
+            let mut has_attempts = false;
             for (topic, queue_id, _) in offsets.queues_of(&group) {
                 let ahead = offsets.ahead(&group, &topic, queue_id);
                 done += ahead.done.len();

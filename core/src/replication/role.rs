@@ -100,7 +100,8 @@ impl Replication {
 
     fn serve_slaves(&self) -> Result<()> {
         let options = &self.parts.writer.options;
-        let (ip, allowed) = (options.listen_address()?, options.replication_peers()?);
+        let ip = options.listen_address()?;
+        let allowed = options.replication_peers()?;
         let port = u16::try_from(options.ha_listen_port).ok().filter(|port| *port > 1);
         let port = port.unwrap_or(DEFAULT_PORT);
         let parts = self.parts.clone();
@@ -117,7 +118,8 @@ impl Replication {
     }
 
     fn follow_master(&self) -> Result<()> {
-        let (parts, following) = (self.parts.clone(), Arc::clone(&self.following));
+        let parts = self.parts.clone();
+        let following = Arc::clone(&self.following);
         let info = info_address(&parts.writer.options)?;
         let slave = Slave::start(parts.own_log()?, parts.writer.options.ha_master_address.clone())?;
         let master_end = slave.master_end();
@@ -164,7 +166,8 @@ impl Replication {
         load: impl FnOnce() -> Result<()>,
         deliver: impl FnOnce() -> Result<()>,
     ) -> Result<()> {
-        let (writer, _one_at_a_time) = (&self.parts.writer, self.promoting.lock());
+        let writer = &self.parts.writer;
+        let _one_at_a_time = self.promoting.lock();
         if ![Role::AsyncMaster, Role::SyncMaster].contains(&role) {
             return Err(Error::new(Status::InvalidArgument, "the new role must be a master's")
                 .expected("async_master or sync_master", role.name()));

@@ -381,7 +381,8 @@ impl Reporting {
 
     fn run(&self, own_log: &OwnLog, link: &dyn Link) -> Result<()> {
         let log = own_log.files();
-        let (mut reported, mut since) = (0, Instant::now());
+        let mut reported = 0;
+        let mut since = Instant::now();
         let broken = |source| Error::io("the connection broke", source);
         while self.signal.wait(Some(REPORT_INTERVAL)) != Wake::Stopped {
             if !self.verified.load(Ordering::Acquire) {

@@ -54,7 +54,8 @@ impl StockSlave {
         parts: &ReplicationParts,
         own: SocketAddr,
     ) -> Result<Option<ServiceThread>> {
-        let (parts, address) = (parts.clone(), parts.writer.options.stock_slave_address.clone());
+        let parts = parts.clone();
+        let address = parts.writer.options.stock_slave_address.clone();
         if address.is_empty() {
             return Ok(None);
         }
@@ -171,7 +172,8 @@ impl StockSlave {
     /// Moves the offsets of groups forward that are further in this store than in the slave.
     fn tell_offsets(&self, parts: &ReplicationParts, signal: &Signal) -> Result<()> {
         let known = self.slave.ask(Request::GroupOffsets, &Value::Null, Vec::new())?;
-        let (known, groups) = (state::parse(&known).unwrap_or_default(), parts.groups()?);
+        let known = state::parse(&known).unwrap_or_default();
+        let groups = parts.groups()?;
         groups.collect();
         for group in groups.names().into_iter().take_while(|_| !signal.is_stopped()) {
             let there = |topic: &str, queue_id: i32| {
@@ -231,7 +233,8 @@ pub(super) fn answer_client(
     request: Request,
     asked: &Command,
 ) -> Result<Option<Command>> {
-    let (slave, fields) = (&parts.writer.options.stock_slave_address, asked.fields());
+    let slave = &parts.writer.options.stock_slave_address;
+    let fields = asked.fields();
     Ok(Some(match request {
         _ if slave.is_empty() => return Ok(None),
         Request::Heartbeat | Request::Unregister => Command::success(Vec::new()),

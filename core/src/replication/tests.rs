@@ -76,7 +76,8 @@ impl ManualSlave {
 
     /// Copies the whole records before a physical offset.
     pub(crate) fn copy(&self, master: &Store, end: u64) -> crate::Result<()> {
-        let (log, own) = (master.master_parts().log, self.store.own_log());
+        let log = master.master_parts().log;
+        let own = self.store.own_log();
         let mut incoming = Incoming::new(own.files().published(), log.file_size_bytes(), None);
         while let Some(pin) = log.pin(incoming.end()).filter(|_| incoming.end() < end) {
             let length = pin.bytes().len().min((end - incoming.end()) as usize);
@@ -156,7 +157,8 @@ fn connected(master: &Machine, (slave, copier): (&Machine, &Copier), act: impl F
 
 #[test]
 fn a_slave_has_the_same_bytes_and_builds_its_own_queues() {
-    let (master, slave) = (Machine::new(Role::None), Machine::new(Role::Slave));
+    let master = Machine::new(Role::None);
+    let slave = Machine::new(Role::Slave);
     master.append(200);
     connected(&master, (&slave, &Copier::new()), || master.append(100)).unwrap();
     assert!(master.log() == slave.log());
@@ -175,7 +177,8 @@ fn a_slave_has_the_same_bytes_and_builds_its_own_queues() {
 /// A connection can break before the slave has synced its last records.
 #[test]
 fn a_slave_goes_on_after_records_that_it_has_not_synced() {
-    let (master, slave) = (Machine::new(Role::None), Machine::new(Role::Slave));
+    let master = Machine::new(Role::None);
+    let slave = Machine::new(Role::Slave);
     for count in [5, 3] {
         let from = master.store.max_offset().get();
         master.append(count);
@@ -190,7 +193,8 @@ fn a_slave_goes_on_after_records_that_it_has_not_synced() {
 
 #[test]
 fn a_log_that_differs_is_not_mixed_with_that_of_the_master() {
-    let (master, slave) = (Machine::new(Role::None), Machine::new(Role::Slave));
+    let master = Machine::new(Role::None);
+    let slave = Machine::new(Role::Slave);
     master.append(150);
     connected(&master, (&slave, &Copier::new()), || ()).unwrap();
     let common = master.store.max_offset();
@@ -199,7 +203,8 @@ fn a_log_that_differs_is_not_mixed_with_that_of_the_master() {
     slave.append(200);
     master.append(300);
     let slave = slave.reopen(Role::Slave);
-    let (before, copier) = (slave.log(), Copier::new());
+    let before = slave.log();
+    let copier = Copier::new();
     for _ in 0..4 {
         let Err(Ended::Differs) = connected(&master, (&slave, &copier), || ()) else { break };
     }
@@ -213,7 +218,8 @@ fn a_log_that_differs_is_not_mixed_with_that_of_the_master() {
 
 #[test]
 fn a_slave_that_is_ahead_of_its_master_says_so() {
-    let (master, slave) = (Machine::new(Role::None), Machine::new(Role::None));
+    let master = Machine::new(Role::None);
+    let slave = Machine::new(Role::None);
     master.append(3);
     slave.append(90);
     let slave = slave.reopen(Role::Slave);
@@ -231,7 +237,8 @@ fn empty_frames_are_no_end_of_the_masters_log() {
     slave.append(90);
     let slave = slave.reopen(Role::Slave);
     let log = slave.log();
-    let (copier, own_log) = (Copier::new(), slave.store.own_log());
+    let copier = Copier::new();
+    let own_log = slave.store.own_log();
     let (broker, other) = UnixStream::pair().unwrap();
     std::thread::scope(|scope| {
         let copying = scope.spawn(|| copier.copy(&own_log, || Ok(Arc::new(other))));
@@ -264,7 +271,8 @@ fn retention_of_a_slave_keeps_what_waits() {
     delayed.delay_level = 18;
     let half = Message::new("orders", b"20 pears");
     for waits in 0..3 {
-        let (master, slave) = (Machine::new(Role::None), Machine::new(Role::Slave));
+        let master = Machine::new(Role::None);
+        let slave = Machine::new(Role::Slave);
         match waits {
             0 => master.append(1),
             1 => drop(master.store.append(&delayed).unwrap()),
@@ -282,7 +290,8 @@ fn retention_of_a_slave_keeps_what_waits() {
 /// A slave that is far behind does not know how far the timer of its master is.
 #[test]
 fn retention_of_a_slave_removes_what_was_delivered_or_cancelled() {
-    let (master, slave) = (Machine::new(Role::None), Machine::new(Role::Slave));
+    let master = Machine::new(Role::None);
+    let slave = Machine::new(Role::Slave);
     let reminder = Message::new("reminders", b"call Ada");
     master.store.append(&reminder.delay(Duration::from_millis(20))).unwrap();
     master.store.append(&reminder.keys(&["later"]).delay(Duration::from_secs(3600))).unwrap();
@@ -298,9 +307,11 @@ fn retention_of_a_slave_removes_what_was_delivered_or_cancelled() {
 
 #[test]
 fn a_promoted_slave_has_the_transactions_that_its_master_left_open() {
-    let (master, slave) = (Machine::new(Role::None), Machine::new(Role::Slave));
+    let master = Machine::new(Role::None);
+    let slave = Machine::new(Role::Slave);
     let begin = |body| master.store.begin_transaction(&Message::new("orders", body)).unwrap();
-    let (ended, open) = (begin(b"20 pears"), begin(b"3 plums"));
+    let ended = begin(b"20 pears");
+    let open = begin(b"3 plums");
     connected(&master, (&slave, &Copier::new()), || ()).unwrap();
     let slave = slave.reopen(Role::Slave);
     ended.commit().unwrap();
@@ -313,7 +324,8 @@ fn a_promoted_slave_has_the_transactions_that_its_master_left_open() {
 /// The log does not show what a broker has delivered in another form.
 #[test]
 fn a_promoted_slave_goes_on_where_the_timer_of_its_master_was() {
-    let (mut master, slave) = (Machine::new(Role::None), Machine::new(Role::Slave));
+    let mut master = Machine::new(Role::None);
+    let slave = Machine::new(Role::Slave);
     master.store.close().unwrap();
     let quiet = StoreOptions { schedule_enable: false, ..options(Role::None) };
     master.store = Store::open(master.directory.path(), &quiet).unwrap();
@@ -347,7 +359,8 @@ fn a_promoted_slave_goes_on_where_the_timer_of_its_master_was() {
 fn a_slave_takes_no_position_that_its_log_does_not_justify() {
     // What a group gets from the promoted slave, by its failed attempts.
     for (catches_up, expected) in [(false, 0), (true, 1)] {
-        let (master, slave) = (Machine::new(Role::None), Machine::new(Role::Slave));
+        let master = Machine::new(Role::None);
+        let slave = Machine::new(Role::Slave);
         let join =
             |store: &Store| store.consumer("g", ConsumerOptions::of_topic("orders")).unwrap();
         let consumer = join(&master.store);
@@ -355,7 +368,8 @@ fn a_slave_takes_no_position_that_its_log_does_not_justify() {
         let copier = Copier::new();
         connected(&master, (&slave, &copier), || ()).unwrap();
         assert!(consumer.poll(1, PATIENCE).unwrap()[0].retry_after(Duration::ZERO).unwrap());
-        let (following, parts) = (Following::default(), slave.store.replication_parts());
+        let following = Following::default();
+        let parts = slave.store.replication_parts();
         let ask = |request| Ok(master.store.replication_parts().answer(request)?.unwrap());
         following.take_answers(parts, ask, || Ok(master.store.max_offset().get())).unwrap();
         if catches_up {
@@ -490,13 +504,15 @@ fn a_slave_that_reads_nothing_does_not_hold_up_appends() {
 
 #[test]
 fn a_malformed_frame_ends_only_its_connection() {
-    let (master, slave) = (Machine::new(Role::None), Machine::new(Role::Slave));
+    let master = Machine::new(Role::None);
+    let slave = Machine::new(Role::Slave);
     let copier = Copier::new();
     let frames =
         [(1, -1), (1, i32::MAX), (1, MAX_FRAME_BYTES as i32 + 1), (0, 8), (2, 8), (-1, 8), (1, 8)];
     for (offset, size) in frames {
         let (mut sender, other) = UnixStream::pair().unwrap();
-        let (offset_bytes, size_bytes) = (i64::to_be_bytes(offset), i32::to_be_bytes(size));
+        let offset_bytes = i64::to_be_bytes(offset);
+        let size_bytes = i32::to_be_bytes(size);
         // The body is no record.
         sender.write_all(&[&offset_bytes[..], &size_bytes, &[1; 8]].concat()).unwrap();
         let copied = copier.copy(&slave.store.own_log(), || Ok(Arc::new(other)));

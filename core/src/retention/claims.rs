@@ -89,7 +89,8 @@ pub(super) struct Queued<'a> {
 impl Queued<'_> {
     /// The queues that have messages before a physical offset, with their claims.
     pub(super) fn claims_before(&self, end: u64) -> Result<Vec<ClaimedQueue>> {
-        let (known, mut found) = (self.groups.names(), Vec::new());
+        let known = self.groups.names();
+        let mut found = Vec::new();
         for queue in self.queues.all() {
             let range = queue.range();
             if is_store_topic(queue.topic())
@@ -114,9 +115,12 @@ impl Queued<'_> {
     }
 
     fn claim(&self, queue: &Arc<ConsumeQueue>, holder: Holder) -> Result<Claim> {
-        let (topic, queue_id) = (queue.topic(), queue.queue_id());
+        let topic = queue.topic();
+        let queue_id = queue.queue_id();
         let mut unneeded = self.writer.jobs()?.revoked_in(topic, queue_id)?;
-        let (all, mut running, now) = (queue.range(), None, self.writer.clock.now());
+        let all = queue.range();
+        let mut running = None;
+        let now = self.writer.clock.now();
         let mut needed = OffsetSet::from(all.clone());
         if let Some(group) = holder.group() {
             let is_orderly = self.is_orderly(group, queue);
@@ -148,7 +152,8 @@ impl Queued<'_> {
 
     /// Why a message of a claim cannot move, if there is such a message before a physical offset.
     pub(super) fn pin_before(&self, claim: &Claim, end: u64) -> Result<Option<String>> {
-        let (topic, Some(group)) = (claim.queue.topic(), claim.holder.group()) else {
+        let topic = claim.queue.topic();
+        let Some(group) = claim.holder.group() else {
             return Ok(None);
         };
         let running = claim.running.map(|index| physical_offset(&claim.queue, index));
@@ -182,7 +187,8 @@ impl Queued<'_> {
 
     /// Why the holder of a claim must find its messages where they are. Takes no lock of a group.
     pub(super) fn fixed_order(&self, claim: &Claim) -> Option<String> {
-        let (topic, Holder::Group(group)) = (claim.queue.topic(), &claim.holder) else {
+        let topic = claim.queue.topic();
+        let Holder::Group(group) = &claim.holder else {
             return None;
         };
         let offsets = &self.groups.offsets;

@@ -181,7 +181,8 @@ impl Cleaner {
     /// The physical offset before which the master has removed its files, if this slave has the
     /// copies that the master made for that. Otherwise 0.
     fn released_by_master(&self) -> u64 {
-        let (writer, log) = (&self.parts.writer, self.parts.writer.log.queue());
+        let writer = &self.parts.writer;
+        let log = self.parts.writer.log.queue();
         if log.first_two().is_none() {
             return 0;
         }
@@ -205,7 +206,8 @@ impl Cleaner {
         queued: Queued<'_>,
         file: &MappedFile,
     ) -> Result<bool> {
-        let (parts, log) = (&self.parts, self.parts.writer.log.queue());
+        let parts = &self.parts;
+        let log = self.parts.writer.log.queue();
         let dispatched = parts.queues.as_ref().map_or(0, |it| it.dispatcher.dispatched().get());
         if file.end() > dispatched.min(log.durable().get()) {
             return Ok(false);
@@ -310,7 +312,8 @@ impl Cleaner {
     fn is_due(&self, state: &mut CleanerState, [oldest, next]: &Oldest) -> bool {
         let writer = &self.parts.writer;
         let stop = || self.closed.load(Ordering::Acquire);
-        let (log, newest) = (writer.log.queue(), &mut state.newest);
+        let log = writer.log.queue();
+        let newest = &mut state.newest;
         self.parts.rules.is_due(log, &writer.clock_steps, newest, [oldest, next], stop)
     }
 
@@ -327,7 +330,8 @@ impl Cleaner {
         if !release(&mut state, &oldest)? {
             return Ok(0);
         }
-        let (file, log) = (&oldest[0], self.parts.writer.log.queue());
+        let file = &oldest[0];
+        let log = self.parts.writer.log.queue();
         state.held.note(log.disk(), file, || log.remove_first())?;
         self.follower.get().and_then(Weak::upgrade).inspect(|follower| follower.list_now());
         tracing::info!(path = %file.path().display(), "a commit log file was removed");

@@ -66,7 +66,8 @@ impl MoveEstimate {
         {
             return Ok(Verdict::Goes);
         }
-        let (log, now_ms) = (parts.writer.log.queue(), parts.writer.clock.monotonic_ms());
+        let log = parts.writer.log.queue();
+        let now_ms = parts.writer.clock.monotonic_ms();
         // The newest file is never removed.
         let end = dispatched.min(log.published().saturating_sub(1));
         let max = usize::try_from((end - file.start()) / file.size_bytes()).unwrap_or(usize::MAX);
@@ -111,7 +112,8 @@ fn state_of(queued: Queued<'_>) -> Result<(u64, u64)> {
 
 /// Whether a message before a physical offset is still needed.
 fn has_live(queued: Queued<'_>, end: u64) -> Result<bool> {
-    let (log, clock_steps) = (queued.writer.log.queue(), &queued.writer.clock_steps);
+    let log = queued.writer.log.queue();
+    let clock_steps = &queued.writer.clock_steps;
     for claim in claims(&queued.claims_before(end)?) {
         for unit in claim.units(end) {
             let offset = unit?.physical_offset;
@@ -127,8 +129,10 @@ fn has_live(queued: Queued<'_>, end: u64) -> Result<bool> {
 /// Adds the messages of a claim, without reading them. So a message counts until its whole file
 /// has expired.
 fn add_live(queued: Queued<'_>, claim: &Claim, live: &mut LiveBytes) -> Result<()> {
-    let (log, clock_steps) = (queued.writer.log.queue(), &queued.writer.clock_steps);
-    let (mut file_end, mut is_old) = (0, false);
+    let log = queued.writer.log.queue();
+    let clock_steps = &queued.writer.clock_steps;
+    let mut file_end = 0;
+    let mut is_old = false;
     for unit in claim.units(live.end()) {
         let unit = unit?;
         if let Some(keep_ms) = claim.keep_ms.filter(|_| unit.physical_offset >= file_end) {

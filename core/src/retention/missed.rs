@@ -25,7 +25,8 @@ pub(super) fn warn_of_missed<T>(
         .collect();
     let removed = warn_of_dead_letters(groups, queues, remove);
     for (group, progress) in before {
-        let (mut missed, mut missed_queues) = (0, Vec::new());
+        let mut missed = 0;
+        let mut missed_queues = Vec::new();
         for GroupProgress { topic, queue_id, committed, min_offset, .. } in progress {
             let first = queues.find(&topic, queue_id).map_or(0, |queue| queue.range().start);
             let removed = first.saturating_sub(committed.max(min_offset).get());
@@ -48,7 +49,8 @@ fn warn_of_dead_letters<T>(
     queues: &ConsumeQueues,
     remove: impl FnOnce() -> T,
 ) -> T {
-    let (topics, mut before) = (queues.topics(), Vec::new());
+    let topics = queues.topics();
+    let mut before = Vec::new();
     for topic in &topics {
         let Some(group) = topic.strip_prefix(DEAD_LETTER_TOPIC_PREFIX) else { continue };
         for (queue_id, range) in queues.ranges_of(topic) {

@@ -78,7 +78,8 @@ pub(crate) struct CleanerParts {
 impl CleanerParts {
     /// `None` in a store without consume queues.
     fn queued(&self) -> Option<Queued<'_>> {
-        let (queues, groups) = (&self.queues.as_ref()?.queues, self.groups.as_ref()?);
+        let queues = &self.queues.as_ref()?.queues;
+        let groups = self.groups.as_ref()?;
         Some(Queued { writer: &self.writer, queues, groups, rules: &self.rules })
     }
 
@@ -186,7 +187,8 @@ impl Pressure {
 /// Only whole files are removed, and never the newest. With files of 1 GiB, a small
 /// `max_total_bytes` would have no effect.
 pub(crate) fn new_file_bytes(options: &StoreOptions) -> u64 {
-    let (size, max) = (options.segment_size_bytes, options.max_total_bytes);
+    let size = options.segment_size_bytes;
+    let max = options.max_total_bytes;
     let is_chosen = options.segment_size_is_set || size != MAX_SEGMENT_SIZE_BYTES;
     if is_chosen {
         return size;

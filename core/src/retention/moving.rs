@@ -106,7 +106,8 @@ impl<'a> Move<'a> {
 
     /// Calls `work` while no group can begin, unless one has begun since the claims were found.
     fn while_unchanged<T>(&self, queue: &ClaimedQueue, work: impl FnOnce() -> T) -> Option<T> {
-        let (groups, topic) = (self.queued.groups, queue.queue.topic());
+        let groups = self.queued.groups;
+        let topic = queue.queue.topic();
         let holders = || queue.claims.iter().filter_map(|claim| claim.holder.group());
         let is_unchanged =
             || groups.consumers_of(topic).iter().all(|group| holders().any(|it| it == group));
@@ -155,11 +156,14 @@ impl<'a> Move<'a> {
             return Ok(Some(format!("the jobs of topic {topic} have no room to move in order")));
         }
         while units.peek().is_some() {
-            let (mut items, mut bytes, mut expired) = (Vec::new(), 0, 0);
+            let mut items = Vec::new();
+            let mut bytes = 0;
+            let mut expired = 0;
             while (is_one_turn || items.len() < MESSAGES_PER_TURN && bytes < BYTES_PER_TURN)
                 && let Some(unit) = units.next().transpose()?
             {
-                let (writer, clock_steps) = (self.queued.writer, &self.queued.writer.clock_steps);
+                let writer = self.queued.writer;
+                let clock_steps = &self.queued.writer.clock_steps;
                 let mut message = read_to_move(writer, PhysicalOffset::new(unit.physical_offset))?;
                 if message.take_if(|message| has_expired(clock_steps, claim, message)).is_some() {
                     expired += u64::from(unit.messages);
@@ -251,7 +255,8 @@ impl<'a> Move<'a> {
         clock: &HeldClock<'_>,
         in_own_queue: &mut Vec<AppendResult>,
     ) -> Result<Option<String>> {
-        let (Queued { writer, groups, .. }, topic) = (self.queued, claim.queue.topic());
+        let Queued { writer, groups, .. } = self.queued;
+        let topic = claim.queue.topic();
         let now = writer.clock.now();
         groups.with_queue(group, topic, claim.queue.queue_id(), |position| {
             if let Some(reason) = self.queued.fixed_order(claim) {

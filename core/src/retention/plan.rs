@@ -23,7 +23,8 @@ pub(crate) fn removable_files(
     let rules = RetentionRules::new(options)?;
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let clock_steps = ClockSteps::of_reader(&clock, boot_id(), log, known);
-    let (files, end) = (log.files(), log.published());
+    let files = log.files();
+    let end = log.published();
     let mut newest = NewestTime::default();
     let mut removable = Vec::new();
     for (file, next) in files.iter().zip(files.iter().skip(1)) {

@@ -45,7 +45,8 @@ impl<'w> Reserve<'w> {
 
     /// Lets the ballast grow and shrink with the log.
     pub(super) fn keep_ballast(self) {
-        let (ballast, files) = (self.ballast(), self.files_with(0));
+        let ballast = self.ballast();
+        let files = self.files_with(0);
         let was_large = ballast.bytes() >= STATE_BYTES + self.copy_bytes();
         let more_bytes = match files >= LEAST_FILES || files > 1 && was_large {
             true => self.copy_bytes(),
@@ -64,8 +65,10 @@ impl<'w> Reserve<'w> {
     /// Limits the appends that finish jobs. If the log `is_dense`, nothing can be freed before more
     /// jobs have finished. Returns how much retention can copy, if these appends wait for it.
     pub(super) fn divide(self, is_dense: bool) -> Option<u64> {
-        let (log, limit) = (self.0.log.queue(), &self.0.disk_limit);
-        let (end, last) = (log.published(), log.last());
+        let log = self.0.log.queue();
+        let limit = &self.0.disk_limit;
+        let end = log.published();
+        let last = log.last();
         let usage = last.as_ref().and_then(|file| log.disk().usage(file.path().parent()?).ok());
         // With several directories, the next file can go to another disk.
         let usage = usage.filter(|_| self.0.options.commit_log_paths.len() <= 1);
@@ -82,7 +85,8 @@ impl<'w> Reserve<'w> {
             LEAST_FILES.. => (2 * self.copy_bytes()).min(usage.total_bytes / PARTS_OF_DISK),
             _ => 0,
         };
-        let (room, left) = (free + held, free.saturating_sub(for_copies.saturating_sub(held)));
+        let room = free + held;
+        let left = free.saturating_sub(for_copies.saturating_sub(held));
         let granted = if is_dense { room.min(self.copy_bytes() / 4) } else { 0 };
         limit.finishing_end.store(end + left.max(granted), Ordering::Relaxed);
         let is_tight = left < self.copy_bytes();

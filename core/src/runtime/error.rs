@@ -114,7 +114,8 @@ impl Error {
     /// Adds what was expected and what was found.
     #[must_use]
     pub fn expected(self, expected: impl fmt::Display, found: impl fmt::Display) -> Self {
-        let (expected, found) = (expected.to_string(), found.to_string());
+        let expected = expected.to_string();
+        let found = found.to_string();
         self.with(|detail| {
             detail.expected = Some(expected);
             detail.found = Some(found);

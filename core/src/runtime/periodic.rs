@@ -58,7 +58,8 @@ impl Period {
         self,
         mut work: impl FnMut(&Signal) -> Result<bool> + Send + 'static,
     ) -> Result<ServiceThread> {
-        let (name, signal) = (self.name, Arc::clone(&self.signal));
+        let name = self.name;
+        let signal = Arc::clone(&self.signal);
         let body = move |_: &Signal| self.run(self.interval, None, &mut work);
         ServiceThread::start(name, signal, body, move |message| log_panic(name, &message))
     }
@@ -66,7 +67,8 @@ impl Period {
     /// Works `delay` after the first wakeup, and one interval after each later one. Returns when it
     /// must stop, or has waited for `patience` in vain.
     fn run(&self, mut delay: Duration, patience: Option<Duration>, work: &mut Work) {
-        let (signal, mut again) = (&*self.signal, false);
+        let signal = &*self.signal;
+        let mut again = false;
         while (again || signal.wait(patience) == Wake::Notified) && !signal.rest(delay) {
             delay = self.interval;
             again = work(signal).unwrap_or_else(|error| {
@@ -116,7 +118,8 @@ impl PeriodicService {
         starter: &Starter,
         work: impl FnMut(&Signal) -> Result<bool> + Send + 'static,
     ) -> Result<Self> {
-        let (work, is_running) = (Mutex::new(Box::new(work) as _), AtomicBool::new(false));
+        let work = Mutex::new(Box::new(work) as _);
+        let is_running = AtomicBool::new(false);
         let service = Arc::new(Periodic { period, work, is_running, state: Mutex::default() });
         let interval = service.period.interval;
         if interval < 2 * START_INTERVAL {
@@ -147,7 +150,8 @@ impl Periodic {
         delay: Duration,
         patience: Option<Duration>,
     ) -> Result<ServiceThread> {
-        let (service, name) = (Arc::clone(self), self.period.name);
+        let service = Arc::clone(self);
+        let name = self.period.name;
         let body = move |_: &Signal| {
             service.period.run(delay, patience, &mut **service.work.lock());
             service.is_running.store(false, Ordering::Release);
@@ -189,7 +193,8 @@ mod tests {
 
     #[test]
     fn a_thread_runs_only_while_work_is_due() {
-        let (starter, signal) = (Starter::default(), Arc::<Signal>::default());
+        let starter = Starter::default();
+        let signal = Arc::<Signal>::default();
         let interval = 2 * START_INTERVAL;
         let period = Period { name: "test", signal: Arc::clone(&signal), interval, failure: "" };
         let (worked, runs) = mpsc::channel();

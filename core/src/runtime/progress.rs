@@ -107,7 +107,9 @@ impl Reporter {
         let now = Instant::now();
         if now.duration_since(self.traced) >= TRACE_EVERY {
             self.traced = now;
-            let (phase, bytes_done, bytes_total) = (self.phase.name(), self.done, self.total);
+            let phase = self.phase.name();
+            let bytes_done = self.done;
+            let bytes_total = self.total;
             tracing::info!(phase, bytes_done, bytes_total, "recovering");
         }
         // [`Self::end`] makes the last call of the phase.
@@ -127,7 +129,9 @@ impl Reporter {
         let Some(listener) = &self.listener.0 else {
             return;
         };
-        let (phase, bytes_done, bytes_total) = (self.phase, self.done, self.total);
+        let phase = self.phase;
+        let bytes_done = self.done;
+        let bytes_total = self.total;
         let progress = RecoveryProgress { phase, bytes_done, bytes_total };
         if let Err(message) = catch_panic(|| listener(progress)) {
             tracing::error!(message, "a recovery listener panicked");

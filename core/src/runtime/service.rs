@@ -148,7 +148,8 @@ impl ServiceThread {
             Error::io(format!("cannot start the thread {name}"), source)
                 .with_status(Status::OutOfMemory)
         })?;
-        let (id, thread) = (thread.thread().id(), Mutex::new(Some(thread)));
+        let id = thread.thread().id();
+        let thread = Mutex::new(Some(thread));
         Ok(Self { signal, id, thread, origin: Origin::here() })
     }
 

@@ -163,7 +163,8 @@ impl Watermark {
         }
         // Without this lock, a waiter between its check and its sleep would be missed.
         let mut registered = self.registered.lock();
-        let (value, closed) = (self.get(), self.is_closed());
+        let value = self.get();
+        let closed = self.is_closed();
         let due = registered.wakers.extract_if(.., |_, (position, _)| closed || *position < value);
         let woken: Vec<_> = due.map(|(_, (_, waker))| waker).collect();
         let wakes_dispatcher = everybody || registered.reader != DispatchingReader::Waits;
@@ -254,7 +255,8 @@ impl Watermark {
         loop {
             // This is read first. Otherwise the last move before the end could be missed.
             let ended = self.is_closed() || ends();
-            let (position, limit) = (done.get(), self.get());
+            let position = done.get();
+            let limit = self.get();
             if position < limit {
                 return Some(limit);
             }
@@ -353,7 +355,8 @@ mod tests {
     /// and has not run since.
     #[test]
     fn a_dispatching_reader_is_woken_alone_once() {
-        let (mark, done) = (Watermark::default(), Watermark::default());
+        let mark = Watermark::default();
+        let done = Watermark::default();
         std::thread::scope(|scope| {
             let dispatcher = scope.spawn(|| mark.next_for_dispatcher(&done, || false));
             while !mark.has_sleeping_dispatcher() {
@@ -433,7 +436,8 @@ mod tests {
     #[test]
     fn a_waker_that_panics_keeps_nobody_from_being_woken() {
         let mark = Arc::new(Watermark::default());
-        let ((_, bad), (woken, good)) = (waker(10), waker(0));
+        let (_, bad) = waker(10);
+        let (woken, good) = waker(0);
         let waiting = [bad, good].map(|waker| mark.register(0, waker).unwrap());
         mark.advance(1);
         assert_eq!(woken.0.load(Ordering::Relaxed), 1);

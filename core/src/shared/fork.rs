@@ -32,7 +32,8 @@ impl SharedHandle {
         let own = OwnOptions::of_sharer(directory.name(), options, opener)?;
         let shared = Shared::open(directory, own, environment)?;
         if let (Ok(shared), Opener::Program) = (&shared, opener) {
-            let (path, used) = (shared.readable().path(), shared.options_at_opening());
+            let path = shared.readable().path();
+            let used = shared.options_at_opening();
             warn_of_inherited_retention(path, options, used);
         }
         Ok(shared.map(|shared| Self { shared, child: OnceLock::new() }))

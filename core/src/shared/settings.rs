@@ -186,7 +186,8 @@ pub(super) fn merged(stored: &Settings, named: &Settings) -> Settings {
 
 /// Logs each setting that a process changes for all.
 pub(super) fn log_changes(store: &Path, stored: &Settings, named: &Settings, process: u32) {
-    let (path, defaults) = (store.display(), StoreOptions::default().settings());
+    let path = store.display();
+    let defaults = StoreOptions::default().settings();
     let what = "a setting changes for all processes of the store";
     for (name, to) in named {
         match (stored.get(name), defaults.get(name)) {
@@ -203,11 +204,13 @@ pub(super) fn log_changes(store: &Path, stored: &Settings, named: &Settings, pro
 
 /// Logs the settings that a process takes from the store.
 pub(super) fn log_inherited(store: &Path, stored: &Settings, named: &Settings) {
-    let (stored, named) = (in_force(stored), in_force(named));
+    let stored = in_force(stored);
+    let named = in_force(named);
     let inherited = stored.iter().filter(|(name, _)| !named.contains_key(*name));
     let settings: Vec<_> = inherited.map(|(name, value)| format!("{name}={value}")).collect();
     if !settings.is_empty() {
-        let (path, settings) = (store.display(), settings.join(", "));
+        let path = store.display();
+        let settings = settings.join(", ");
         tracing::info!(%path, settings, "this process inherits settings of the store");
     }
 }
@@ -220,12 +223,14 @@ pub(super) fn warn_of_inherited_retention(store: &Path, given: &StoreOptions, us
     }
     let mut given = StoreOptions { preset: used.preset, ..given.clone() };
     given.apply_preset();
-    let (given, used) = (given.settings(), used.settings());
+    let given = given.settings();
+    let used = used.settings();
     let differing = used.iter().filter(|(name, value)| given.get(*name) != Some(value));
     let inherited = differing.filter(|(name, _)| OF_RETENTION.contains(&name.as_str()));
     let settings: Vec<_> = inherited.map(|(name, value)| format!("{name}={value}")).collect();
     if !settings.is_empty() {
-        let (path, settings) = (store.display(), settings.join(", "));
+        let path = store.display();
+        let settings = settings.join(", ");
         tracing::warn!(
             %path,
             settings,
@@ -275,13 +280,15 @@ impl OwnOptions {
             read_only_commit_log_paths: absolute_paths(&options.read_only_commit_log_paths),
             ..options.clone()
         };
-        let (named, serves_workers) = (Mutex::new(named), AtomicBool::new(false));
+        let named = Mutex::new(named);
+        let serves_workers = AtomicBool::new(false);
         Self { given, named, command: None, serves_workers }
     }
 
     /// For a process that is about to share a store.
     pub(super) fn of_sharer(store: &Path, options: &StoreOptions, opener: Opener) -> Result<Self> {
-        let (stored, mut named) = (read(store)?, options.named_settings());
+        let stored = read(store)?;
+        let mut named = options.named_settings();
         let has_preset = stored.get(PRESET).is_some_and(|it| *it == Preset::Jobs.to_string());
         if !options.is_maintenance && !has_preset && !stored.contains_key(SHARED) {
             if opener == Opener::Program {

@@ -305,7 +305,8 @@ impl dyn DiskFile + '_ {
         length: u64,
         mut take: impl FnMut(&[u8], u64) -> io::Result<()>,
     ) -> io::Result<u64> {
-        let (mut buffer, mut read) = (vec![0; ZEROS.len()], 0);
+        let mut buffer = vec![0; ZEROS.len()];
+        let mut read = 0;
         for mut range in self.data_ranges(0..length)? {
             while range.start < range.end {
                 let wanted = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);

@@ -85,7 +85,8 @@ impl Region {
     /// Takes bytes that never change again.
     pub(crate) fn of_bytes(mut bytes: Vec<u8>) -> Self {
         let base = NonNull::new(bytes.as_mut_ptr()).unwrap_or(NonNull::dangling());
-        let (length, owner) = (bytes.len(), Owner::Bytes(bytes));
+        let length = bytes.len();
+        let owner = Owner::Bytes(bytes);
         Self { base, length, access: Access::Read, guard: None, owner }
     }
 
@@ -104,7 +105,8 @@ impl Region {
 
     fn of_mapping(mapping: MmapRaw, access: Access) -> io::Result<Self> {
         let base = NonNull::new(mapping.as_mut_ptr()).ok_or(io::ErrorKind::OutOfMemory)?;
-        let (length, owner) = (mapping.len(), Owner::Mapping(mapping));
+        let length = mapping.len();
+        let owner = Owner::Mapping(mapping);
         Ok(Self { base, length, access, guard: None, owner })
     }
 

@@ -67,7 +67,8 @@ impl Slot {
     #[cold]
     fn is_lost_in(&self, to: usize, start: usize, range: Range<usize>) -> bool {
         let from = self.lost_from.load(Ordering::Relaxed);
-        let (first, end) = (start.saturating_add(range.start), range.end);
+        let first = start.saturating_add(range.start);
+        let end = range.end;
         first < to && from < start.saturating_add(end)
     }
 }

@@ -87,9 +87,11 @@ fn clock_ns() -> u64 {
 #[cold]
 fn nanoseconds_per_tick() -> u64 {
     let measure = || {
-        let (ticks, ns) = (Moment::now().0, clock_ns());
+        let ticks = Moment::now().0;
+        let ns = clock_ns();
         loop {
-            let (later, passed) = (Moment::now().0, clock_ns() - ns);
+            let later = Moment::now().0;
+            let passed = clock_ns() - ns;
             if passed >= MEASURED_NS {
                 return (passed << RATE_SHIFT) / later.saturating_sub(ticks).max(1);
             }
@@ -123,9 +125,13 @@ mod tests {
     #[test]
     fn a_moment_measures_as_the_clock_does() {
         Moment::now().elapsed_ns();
-        let (before, moment, after) = (Instant::now(), Moment::now(), Instant::now());
+        let before = Instant::now();
+        let moment = Moment::now();
+        let after = Instant::now();
         std::thread::sleep(Duration::from_millis(20));
-        let (least, measured, max) = (after.elapsed(), moment.elapsed_ns(), before.elapsed());
+        let least = after.elapsed();
+        let measured = moment.elapsed_ns();
+        let max = before.elapsed();
         let measured = Duration::from_nanos(measured);
         assert!(measured > least * 9 / 10 && measured < max * 11 / 10, "{measured:?} {max:?}");
     }

@@ -68,7 +68,8 @@ impl<const N: usize> Words<N> {
         let begin = Instant::now();
         while let Some((signal, bits)) = SharedSignal::new(&self.0, word).zip(NonZeroU32::new(bits))
         {
-            let (seen, left) = (signal.count(), limit.saturating_sub(begin.elapsed()));
+            let seen = signal.count();
+            let left = limit.saturating_sub(begin.elapsed());
             if is_done() || left.is_zero() {
                 break;
             }

@@ -172,7 +172,8 @@ fn a_part_of_a_marked_batch_stays_if_a_record_follows_it() {
     for _ in 0..COUNT + 3 {
         store.append(&Message::new("t", &[b'b'; 900])).unwrap();
     }
-    let (from, to) = (start_of(&second, 2), start_of(&second, 3));
+    let from = start_of(&second, 2);
+    let to = start_of(&second, 3);
     assert_eq!(store.max_offset().get(), to);
     crashed.overwrite(from, &other.bytes(from..to));
     zero(&crashed, to, second.end_offset().get());
@@ -204,7 +205,8 @@ fn programs_and_retries_do_not_get_the_mark() {
 
 #[test]
 fn a_promoted_slave_has_no_part_of_a_batch() {
-    let (mut of_master, mut of_slave) = (Scene::new(FlushMode::Sync), Scene::new(FlushMode::Sync));
+    let mut of_master = Scene::new(FlushMode::Sync);
+    let mut of_slave = Scene::new(FlushMode::Sync);
     for (scene, role) in [(&mut of_master, Role::AsyncMaster), (&mut of_slave, Role::Slave)] {
         scene.options.role = role;
         scene.options.set("segment_size_bytes", "64K").unwrap();
@@ -212,7 +214,8 @@ fn a_promoted_slave_has_no_part_of_a_batch() {
         "test:none".clone_into(&mut scene.options.master_address);
     }
     let master = of_master.open().unwrap();
-    let (first, second) = (append_batch(&master), append_batch(&master));
+    let first = append_batch(&master);
+    let second = append_batch(&master);
     let slave = ManualSlave::new(of_slave.open().unwrap(), &master).unwrap();
     for end in [start_of(&first, 1), first.end_offset().get() - 1] {
         slave.copy(&master, end).unwrap();
@@ -228,7 +231,8 @@ fn a_promoted_slave_has_no_part_of_a_batch() {
 fn a_backup_has_no_part_of_a_batch_at_any_moment() {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.segment_size_bytes = 128 * SEGMENT;
-    let (store, copy) = (scene.open().unwrap(), tempfile::tempdir().unwrap());
+    let store = scene.open().unwrap();
+    let copy = tempfile::tempdir().unwrap();
     append_batch(&store);
     backup_with_progress(scene.path(), copy.path(), &scene.options, |_, _| {}).unwrap();
     append_batch_like(&store, Message::new("t", b"-"), 700_000).unwrap();

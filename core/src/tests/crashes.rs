@@ -172,7 +172,8 @@ fn without_a_limit_no_crash_counts() {
             consumer
         });
     }
-    let (store, flags) = (scene.open().unwrap(), [true, false]);
+    let store = scene.open().unwrap();
+    let flags = [true, false];
     assert!(take(&store, "t", &["a", "b"]).1.iter().map(Delivery::is_redelivery).eq(flags));
 }
 
@@ -332,7 +333,8 @@ fn a_job_that_is_given_back_again_and_again_does_not_keep_its_file() {
     scene.options.retention_rule = RetentionRule::Jobs;
     let store = scene.open().unwrap();
     fill(&store, "t", &["not now"]);
-    let (consumer, end) = (join(&store, "t", &[]), store.max_offset());
+    let consumer = join(&store, "t", &[]);
+    let end = store.max_offset();
     let busy = join(&store, "busy", &[]);
     for _ in 0..15 {
         store.append(&Message::new("busy", &[0; THIRD])).unwrap();

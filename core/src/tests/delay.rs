@@ -70,9 +70,10 @@ fn a_delayed_record_is_that_of_rocketmq() {
         let stored_at = expected["store_timestamp"].as_i64().unwrap();
         scene.clock.advance_wall_and_steady(stored_at - 1_700_000_000_000);
         let store = scene.open().unwrap();
-        let (offset, size) =
-            (expected["physical_offset"].as_u64(), expected["total_size"].as_u64());
-        let (offset, size) = (offset.unwrap() as usize, size.unwrap() as usize);
+        let offset = expected["physical_offset"].as_u64();
+        let size = expected["total_size"].as_u64();
+        let offset = offset.unwrap() as usize;
+        let size = size.unwrap() as usize;
         let file = std::fs::read(root.join("store/commitlog/00000000000000000000")).unwrap();
         let theirs = &file[offset..offset + size];
         let layout = match crate::files::codec::record::parse(
@@ -84,7 +85,8 @@ fn a_delayed_record_is_that_of_rocketmq() {
             other => panic!("{other:?}"),
         };
         let theirs = RecordView::new(theirs, layout);
-        let (level, key) = (theirs.property(PROPERTY_DELAY).unwrap(), theirs.keys()[0].to_string());
+        let level = theirs.property(PROPERTY_DELAY).unwrap();
+        let key = theirs.keys()[0].to_string();
         let message = Message {
             born_timestamp_ms: Some(theirs.born_timestamp_ms()),
             born_host: Some(theirs.born_host()),

@@ -66,7 +66,8 @@ fn nothing_is_left_undone() {
         let ended = AtomicBool::new(false);
         thread::scope(|scope| {
             for topic in ["t", "never"] {
-                let (store, ended) = (&store, &ended);
+                let store = &store;
+                let ended = &ended;
                 let mut pause = Random(random.below(u64::MAX) | 1);
                 scope.spawn(move || {
                     let mut offset = 0;
@@ -77,7 +78,8 @@ fn nothing_is_left_undone() {
                     }
                 });
             }
-            let (store_of_group, ended_of_group) = (&store, &ended);
+            let store_of_group = &store;
+            let ended_of_group = &ended;
             scope.spawn(move || {
                 let options = ConsumerOptions::of_topic("t");
                 let consumer = store_of_group.consumer("g", options).unwrap();

@@ -180,7 +180,8 @@ fn what_was_durable_is_not_written_again_after_a_kill() {
         eventually("it was noted how far the log is durable", || {
             scene.notes().durable_offset == durable
         });
-        let (killed, end) = (scene.copy(), store.max_offset().get());
+        let killed = scene.copy();
+        let end = store.max_offset().get();
         let opened = killed.open().unwrap();
         assert_eq!(opened.durable_offset().get(), end);
         let made = killed.disk.made();

@@ -173,7 +173,8 @@ impl Shared {
 
     /// Like [`Shared::meet`], for a call on a range of a file's bytes.
     fn meet_at(&self, call: Call, path: &Path, bytes: Range<u64>) -> io::Result<Met> {
-        let (mut faults, by) = (Vec::new(), thread::current().id());
+        let mut faults = Vec::new();
+        let by = thread::current().id();
         for rule in self.rules.lock().iter_mut() {
             let counts = rule.added_by == by || !matches!(rule.hits, Hits::Own(_));
             if counts && rule.call == call && path.to_string_lossy().contains(&rule.path_part) {
@@ -384,7 +385,8 @@ impl Disk for FaultDisk {
             None => self.0.disk.usage(path),
             Some((_, percent)) => {
                 let free = (100 - percent) << 12;
-                let (free_bytes, available_bytes) = (free, free);
+                let free_bytes = free;
+                let available_bytes = free;
                 Ok(DiskUsage { total_bytes: 100 << 12, free_bytes, available_bytes })
             }
         }

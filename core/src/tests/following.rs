@@ -192,7 +192,8 @@ fn a_look_at_a_log_ends_at_a_record_without_its_end() {
     let store = scene.open().unwrap();
     fill(&store, 2, 1000);
     let last = store.append(&Message::new("t", b"body").tag("cut").keys(&["short"])).unwrap();
-    let (begin, end) = (last.physical_offset.get(), store.max_offset().get());
+    let begin = last.physical_offset.get();
+    let end = store.max_offset().get();
     let killed = scene.copy();
     store.close().unwrap();
     let look = || {

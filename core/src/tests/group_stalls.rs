@@ -232,7 +232,8 @@ fn the_retry_of_a_stalled_listener_goes_to_another_one() {
     append(&store, 0, "a");
     let options = ConsumerOptions { consume_timeout_ms: 20, ..options() };
     let [stopped, idle] = [(); 2].map(|()| store.consumer_for_listener("g", options.clone()));
-    let (stopped, idle) = (stopped.unwrap(), idle.unwrap());
+    let stopped = stopped.unwrap();
+    let idle = idle.unwrap();
     let _held = next(&stopped);
     scene.clock.advance_monotonic(20);
     let retry = next(&idle);

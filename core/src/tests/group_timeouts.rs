@@ -189,7 +189,8 @@ fn a_listener_gets_more_time() {
         let mut options = first("t");
         options.consume_timeout_ms = HOUR_MS;
         options.retry_delays = vec![ms(1)];
-        let (gate, (called, calls)) = (Arc::new(RwLock::new(())), mpsc::channel());
+        let gate = Arc::new(RwLock::new(()));
+        let (called, calls) = mpsc::channel();
         let passed = Arc::clone(&gate);
         let work = move |deliveries: &[Delivery]| {
             let call = (body(&deliveries[0]), deliveries[0].reconsume_times());
@@ -225,7 +226,8 @@ fn what_a_listener_hangs_on_is_sent_back_and_the_others_go_on() {
     let store = scene.open().unwrap();
     let time = Time { scene: &scene, leader: &store };
     store.append(&Message::new("t", b"hangs")).unwrap();
-    let (gate, (called, calls)) = (Arc::new(RwLock::new(())), mpsc::channel());
+    let gate = Arc::new(RwLock::new(()));
+    let (called, calls) = mpsc::channel();
     let passed = Arc::clone(&gate);
     let listener = move |deliveries: &[Delivery]| {
         called.send((body(&deliveries[0]), deliveries[0].reconsume_times())).unwrap();
@@ -277,7 +279,8 @@ fn a_listener_gets_only_so_many_messages_in_a_second() {
         fill(store, 100);
         let options = ConsumerOptions { max_per_second: 20, max_in_flight: 2, ..first("t") };
         let counts: Arc<[AtomicUsize; 3]> = Arc::default();
-        let (seen, two) = (Arc::clone(&counts), Barrier::new(2));
+        let seen = Arc::clone(&counts);
+        let two = Barrier::new(2);
         let work = move |deliveries: &[Delivery]| {
             let [running, max, calls] = &*seen;
             max.fetch_max(running.fetch_add(1, Ordering::AcqRel) + 1, Ordering::AcqRel);
@@ -357,7 +360,8 @@ fn a_failover_keeps_the_pause_of_an_orderly_queue() {
     let scene = Scene::new(FlushMode::Async);
     let [leader, client] = [(); 2].map(|()| scene.open_shared());
     fill(&client, 1);
-    let (order, retry_delays) = (ConsumeOrder::Orderly, vec![ms(HOUR_MS)]);
+    let order = ConsumeOrder::Orderly;
+    let retry_delays = vec![ms(HOUR_MS)];
     let options = ConsumerOptions { order, retry_delays, ..first("t") };
     let consumer = client.consumer("g", options).unwrap();
     assert!(consumer.retry_later(&next(&consumer)).unwrap());

@@ -59,7 +59,8 @@ fn a_listener_can_close_the_store() {
         closed.send(is_warned.try_iter().count()).unwrap();
         ConsumeStatus::Success
     };
-    let (options, push) = (ConsumerOptions::of_topic("t"), PushOptions::default());
+    let options = ConsumerOptions::of_topic("t");
+    let push = PushOptions::default();
     let consumer = store.push_consumer("g", options, push, Arc::new(listener)).unwrap();
     store.append(&Message::new("t", b"x")).unwrap();
     assert_eq!(is_closed.recv_timeout(PATIENCE).unwrap(), 0);

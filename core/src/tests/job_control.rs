@@ -115,7 +115,8 @@ fn a_key_lasts_as_long_as_its_job() {
     }
     check_after_kills(&scene, &store, is_held);
     // Retention moves the job, and deletes its first record.
-    let (consumer, end) = (join(&store, "g"), next_file(&store));
+    let consumer = join(&store, "g");
+    let end = next_file(&store);
     let message = store.read_at(first.physical_offset).unwrap();
     Retry { group: "g" }.move_forward(&store.engine().writer, &message, Deliveries::None).unwrap();
     assert_eq!(store.remove_before(end).unwrap().files, 3);
@@ -157,7 +158,8 @@ fn revoked_jobs_stay_revoked() {
     for (revoke, mode) in revocations.into_iter().zip([FlushMode::Sync, FlushMode::Async]) {
         let scene = Scene::new(mode);
         let store = scene.open().unwrap();
-        let (consumer, keyed) = (join(&store, "g"), job("a").keys(&["k"]));
+        let consumer = join(&store, "g");
+        let keyed = job("a").keys(&["k"]);
         let all = [keyed, keyed, keyed, keyed.delay(HOUR), keyed.delay_level(18)];
         let ids = all.map(|message| add(&store, message));
         assert!(consumer.retry_later(&next(&consumer)).unwrap());
@@ -180,7 +182,8 @@ fn revoked_jobs_stay_revoked() {
 fn a_revocation_lasts_as_long_as_a_retry_after_it() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
-    let (consumer, id) = (join(&store, "g"), add(&store, job("a")));
+    let consumer = join(&store, "g");
+    let id = add(&store, job("a"));
     assert_eq!(store.cancel_ready("jobs", &id).unwrap(), 1);
     let end = next_file(&store);
     let properties = [("RETRY_TOPIC", "jobs"), ("ORIGIN_MESSAGE_ID", &*id)];
@@ -198,7 +201,8 @@ fn a_revocation_lasts_as_long_as_a_retry_after_it() {
 fn dead_letters_alone_build_no_table_and_are_found_later() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
-    let (consumer, ids) = (join(&store, "g"), ["a", "b"].map(|body| add(&store, job(body))));
+    let consumer = join(&store, "g");
+    let ids = ["a", "b"].map(|body| add(&store, job(body)));
     assert!(next(&consumer).give_up().unwrap());
     pass(&scene, &store, 2);
     next_file(&store);

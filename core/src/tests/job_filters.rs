@@ -14,7 +14,8 @@ fn join(store: &Store, tags: &str) -> Consumer {
 }
 
 fn join_with(store: &Store, tags: &str, forgotten: &str) -> Consumer {
-    let (start_from, forget_filter) = (StartFrom::First, forgotten.to_owned());
+    let start_from = StartFrom::First;
+    let forget_filter = forgotten.to_owned();
     let options = ConsumerOptions { start_from, forget_filter, ..ConsumerOptions::default() };
     store.consumer("g", options.subscribe("t", Filter::tags(tags).unwrap())).unwrap()
 }
@@ -28,7 +29,8 @@ fn the_jobs_of_an_absent_filter_wait() {
     for event in ["none", "kill", "move"] {
         let scene = scene();
         let store = scene.open().unwrap();
-        let (mailer, texter) = (join(&store, "mail"), join(&store, "sms"));
+        let mailer = join(&store, "mail");
+        let texter = join(&store, "sms");
         let mut texts = vec![append(&store, "sms")];
         assert!(take(&store, &texter)[0].retry_after(Duration::ZERO).unwrap());
         drop(texter);
@@ -65,7 +67,8 @@ fn a_log_and_a_new_group_skip_the_messages_of_an_earlier_filter() {
         if !is_log {
             store.delete_group("g").unwrap();
         }
-        let (_, mail) = (append(&store, "sms"), append(&store, "mail"));
+        append(&store, "sms");
+        let mail = append(&store, "mail");
         assert_eq!(finish(&store, &join(&store, "mail")), [mail]);
         assert_eq!(store.backlog("g", "t").unwrap().unfinished(), 0);
     }
@@ -77,8 +80,9 @@ fn the_log_names_a_filter_that_was_narrowed_and_a_consumer_drops_it() {
         let scene = scene();
         let store = scene.open().unwrap();
         drop(join(&store, "mail || sms"));
-        let (mailer, _, mail) =
-            (join(&store, "mail"), append(&store, "sms"), append(&store, "mail"));
+        let mailer = join(&store, "mail");
+        append(&store, "sms");
+        let mail = append(&store, "mail");
         if moves {
             move_all(&store);
         }
@@ -94,7 +98,8 @@ fn the_log_names_a_filter_that_was_narrowed_and_a_consumer_drops_it() {
         assert_eq!(store.backlog("g", "t").unwrap().unfinished(), 0, "{moves}");
         let copy = scene.copy();
         let store = copy.open().unwrap();
-        let (_, mail) = (append(&store, "sms"), append(&store, "mail"));
+        append(&store, "sms");
+        let mail = append(&store, "mail");
         assert_eq!(finish(&store, &join(&store, "mail")), [mail]);
         assert_eq!(store.backlog("g", "t").unwrap().unfinished(), 0, "{moves}");
     }
@@ -107,7 +112,8 @@ fn a_group_forgets_only_the_filter_that_is_named() {
     drop([join(&store, "mail || sms"), join_with(&store, "sms", "mail || sms")]);
     let copy = scene.copy();
     let store = copy.open().unwrap();
-    let (sms, mail) = (append(&store, "sms"), append(&store, "mail"));
+    let sms = append(&store, "sms");
+    let mail = append(&store, "mail");
     assert_eq!(finish(&store, &join_with(&store, "mail", "mail || sms")), [mail]);
     assert_eq!(finish(&store, &join(&store, "sms")), [sms]);
 }

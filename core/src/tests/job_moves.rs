@@ -45,7 +45,8 @@ fn moved_jobs_come_first_and_in_their_order() {
     for reopens in [false, true] {
         let scene = scene();
         let mut store = scene.open().unwrap();
-        let (mut consumer, mut ids) = (join(&store, "g", "t"), Vec::new());
+        let mut consumer = join(&store, "g", "t");
+        let mut ids = Vec::new();
         for _ in 0..4 {
             // Each queue then has jobs in several files, and each file jobs of both queues.
             for _ in 0..3 {
@@ -69,7 +70,8 @@ fn moved_jobs_come_first_and_in_their_order() {
 fn jobs_that_move_again_stay_before_those_that_moved_later() {
     let scene = scene();
     let store = scene.open().unwrap();
-    let (consumer, mut ids) = (join(&store, "g", "t"), Vec::new());
+    let consumer = join(&store, "g", "t");
+    let mut ids = Vec::new();
     for _ in 0..12 {
         ids.extend(append(&store, "t", 2, 10));
         finish_files(&store, 2);
@@ -93,7 +95,8 @@ fn moved_jobs_and_retries_of_several_topics_keep_their_priorities() {
     for job in take(&store, &consumer).iter().rev() {
         assert!(job.retry_after(Duration::ZERO).unwrap());
     }
-    let (low, high) = (urgent(0), urgent(2));
+    let low = urgent(0);
+    let high = urgent(2);
     move_all(&store);
     let newer = urgent(2);
     let killed = scene.copy();
@@ -109,7 +112,8 @@ fn moved_jobs_and_retries_of_several_topics_keep_their_priorities() {
 fn a_retry_waits_neither_for_the_backlog_nor_for_the_retries_of_another_topic() {
     let scene = scene();
     let store = scene.open().unwrap();
-    let (mailer, importer) = (join(&store, "g", "mails"), join(&store, "g", "imports"));
+    let mailer = join(&store, "g", "mails");
+    let importer = join(&store, "g", "imports");
     append(&store, "imports", 150, 10);
     for job in take(&store, &importer) {
         assert!(job.retry_after(Duration::ZERO).unwrap());
@@ -128,7 +132,8 @@ fn a_retry_waits_neither_for_the_backlog_nor_for_the_retries_of_another_topic() 
 fn a_retry_in_the_queue_of_another_topic_finds_its_worker() {
     let scene = scene();
     let store = scene.open().unwrap();
-    let (mailer, importer) = (join(&store, "g", "mails"), join(&store, "g", "imports"));
+    let mailer = join(&store, "g", "mails");
+    let importer = join(&store, "g", "imports");
     let imports = append(&store, "imports", 2, 10);
     move_all(&store);
     settle(&store);
@@ -225,7 +230,8 @@ fn moved_jobs_and_retries_end_with_their_group() {
 fn a_new_group_gets_the_jobs_that_have_moved_for_others() {
     let scene = scene();
     let store = scene.open().unwrap();
-    let (fast, _slow) = (join(&store, "fast", "t"), join(&store, "slow", "t"));
+    let fast = join(&store, "fast", "t");
+    let _slow = join(&store, "slow", "t");
     let mut ids = append(&store, "t", 4, 10);
     let running = take(&store, &fast);
     assert!(fast.acknowledge(&running[3]));
@@ -320,7 +326,8 @@ fn a_group_that_goes_back_gets_the_jobs_that_have_moved_for_others() {
     let ids = append(&store, "t", 3, 10);
     assert_eq!(work(&store, "fast", "t"), ids);
     move_all(&store);
-    let (consumer, zero) = (join(&store, "fast", "t"), QueueOffset::new(0));
+    let consumer = join(&store, "fast", "t");
+    let zero = QueueOffset::new(0);
     let end = store.next_queue_offset("t", 0);
     assert!(consumer.seek("t", 0, end) && finish(&store, &consumer).is_empty());
     assert!(consumer.seek("t", 0, zero) && consumer.seek("t", 0, zero));

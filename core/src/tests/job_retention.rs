@@ -37,7 +37,8 @@ pub(super) fn take(store: &Store, consumer: &Consumer) -> Vec<Delivery> {
 
 /// Finishes the jobs of a group, and returns their ids, sorted.
 pub(super) fn work(store: &Store, group: &str, topic: &str) -> Vec<String> {
-    let (consumer, mut ids) = (join(store, group, topic), Vec::new());
+    let consumer = join(store, group, topic);
+    let mut ids = Vec::new();
     while let taken = take(store, &consumer)
         && !taken.is_empty()
     {
@@ -206,7 +207,8 @@ fn messages_expire_by_their_first_time_whatever_the_clock_says() {
     let mut store = scene.open().unwrap();
     bury(&store, "g", "t");
     append(&store, "results", 4, 10);
-    let (results, letters) = (r#"topic="results" count=4"#, r#"topic="%DLQ%g" count=1"#);
+    let results = r#"topic="results" count=4"#;
+    let letters = r#"topic="%DLQ%g" count=1"#;
     let steps = [(0, 1000, ""), (9, 500, ""), (1, 0, results), (9, 70, ""), (1, 0, letters)];
     for (hours, set_by_hours, expected) in steps {
         scene.clock.advance_wall_and_steady(hours * HOUR_MS);
@@ -288,7 +290,8 @@ fn a_cancelled_or_purged_job_does_not_come_back() {
 fn a_long_job_that_was_cancelled_is_not_retried() {
     let scene = scene();
     let store = scene.open().unwrap();
-    let (consumer, id) = (join(&store, "g", "t"), append(&store, "t", 1, 10).remove(0));
+    let consumer = join(&store, "g", "t");
+    let id = append(&store, "t", 1, 10).remove(0);
     let job = take(&store, &consumer).remove(0);
     store.cancel_ready("t", &id).unwrap();
     scene.clock.advance_wall_and_steady(10_000);
@@ -371,7 +374,8 @@ fn a_kill_or_a_reboot_at_any_step_of_a_move_leaves_each_message_once() {
             scene.disk.fail(call, "", Hits::From(number), libc::EIO);
             let _ = store.remove_expired();
             let made = scene.disk.count(call, "") as u64;
-            let (killed, mut rebooted) = (scene.copy(), scene.copy());
+            let killed = scene.copy();
+            let mut rebooted = scene.copy();
             // After a reboot, the groups know only what they had synced.
             rebooted.boot_id += 1;
             scene.disk.mend();

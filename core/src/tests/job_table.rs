@@ -97,7 +97,8 @@ fn a_store_with_plain_messages_gets_no_table() {
 fn deliveries_copies_and_markers_of_a_broker_count() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
-    let (out_ms, rolled) = (scene.clock.wall_ms() + HOUR_MS, [("TIMER_ROLL_TIMES", "1")]);
+    let out_ms = scene.clock.wall_ms() + HOUR_MS;
+    let rolled = [("TIMER_ROLL_TIMES", "1")];
     let first = store.max_offset();
     for key in ["rolled", "delivered", "recalled", "waits"] {
         as_broker(&store, TIMER_TOPIC, key, out_ms, &[]);
@@ -122,7 +123,8 @@ fn deliveries_copies_and_markers_of_a_broker_count() {
 fn a_broker_says_what_it_has_delivered_with_any_precision() {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.schedule_enable = false;
-    let (store, begin_ms) = (scene.open().unwrap(), scene.clock.wall_ms());
+    let store = scene.open().unwrap();
+    let begin_ms = scene.clock.wall_ms();
     for (key, after_ms) in [("a", 200), ("b", 400), ("c", 600), ("d", 800)] {
         as_broker(&store, TIMER_TOPIC, key, begin_ms + after_ms, &[]);
     }

@@ -34,8 +34,10 @@ fn many_messages_lie_where_single_appends_put_them() {
     let body = vec![b'x'; 20_000];
     let messages = mixed(&body);
     for mode in [FlushMode::Async, FlushMode::Sync] {
-        let (one_by_one, together) = (Scene::new(mode), Scene::new(mode));
-        let (single, many) = (one_by_one.open().unwrap(), together.open().unwrap());
+        let one_by_one = Scene::new(mode);
+        let together = Scene::new(mode);
+        let single = one_by_one.open().unwrap();
+        let many = together.open().unwrap();
         let expected: Vec<AppendResult> =
             messages.iter().map(|message| single.append(message).unwrap()).collect();
         let mut results = Vec::new();

@@ -48,7 +48,8 @@ fn a_backup_of_many_queues_syncs_the_file_system_once() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     let back_up = |syncs_together: bool| {
-        let (disk, copy) = (FaultDisk::default(), tempfile::tempdir().unwrap());
+        let disk = FaultDisk::default();
+        let copy = tempfile::tempdir().unwrap();
         if syncs_together {
             disk.sync_file_systems();
         }
@@ -66,7 +67,8 @@ fn a_backup_of_many_queues_syncs_the_file_system_once() {
     assert_eq!(back_up(false), (602, 0));
     assert_eq!(back_up(true), (MAX_SYNCED_ALONE, 1));
 
-    let (disk, copy) = (FaultDisk::default(), tempfile::tempdir().unwrap());
+    let disk = FaultDisk::default();
+    let copy = tempfile::tempdir().unwrap();
     disk.sync_file_systems();
     disk.fail(Call::SyncFileSystem, "", Hits::From(1), libc::EIO);
     let failed = copy_directories(&disk, scene.path(), copy.path(), &["consumequeue"]);

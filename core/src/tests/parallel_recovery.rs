@@ -100,7 +100,8 @@ fn walked(scene: &Scene, before: LastShutdown, start: WalkStart) -> Outcome {
     let queue = open_read_only(&files).unwrap();
     let topics = TopicTable::default();
     let mut walk = Walk::new(&queue, start.position, CrcCheck::Verify);
-    let (mut records, mut last_timestamp_ms) = (0, start.timestamp_ms);
+    let mut records = 0;
+    let mut last_timestamp_ms = start.timestamp_ms;
     let end = loop {
         let at = walk.position();
         match walk.step() {
@@ -125,7 +126,8 @@ fn walked(scene: &Scene, before: LastShutdown, start: WalkStart) -> Outcome {
 #[test]
 fn many_threads_find_what_one_walk_finds() {
     let mut random = Random::seeded();
-    let (mut cut, mut refused) = (0, 0);
+    let mut cut = 0;
+    let mut refused = 0;
     for _ in 0..10 {
         let whole = filled(&mut random);
         for _ in 0..25 {
@@ -153,7 +155,8 @@ fn many_threads_find_what_one_walk_finds() {
                     value.split([',', ' ']).next().unwrap().to_owned()
                 };
                 let end = rest.split(',').next().unwrap();
-                let (records, time) = (found(" records"), found("last_timestamp_ms"));
+                let records = found(" records");
+                let time = found("last_timestamp_ms");
                 assert_eq!(plain, format!("{records} records to {end}, {time}"));
             }
             for threads in [2, 3, 8] {

@@ -60,7 +60,8 @@ impl TestDirectory {
 #[test]
 fn a_log_that_is_not_there_is_no_empty_log() {
     let test_dir = TestDirectory::new();
-    let (right, wrong) = (test_dir.options(&["log"]), test_dir.options(&["lgo"]));
+    let right = test_dir.options(&["log"]);
+    let wrong = test_dir.options(&["lgo"]);
     test_dir.filled(&right, 4);
     let check = |what: &str| {
         for options in [&wrong, &test_dir.options(&[])] {
@@ -157,7 +158,8 @@ fn a_copy_of_an_open_store_opens_whatever_was_copied_first() {
     for turn in 0..PARTS.len() {
         let mut names = PARTS;
         names.rotate_left(turn);
-        let (from, to) = (test_dir.at("store"), test_dir.at(&format!("copy{turn}")));
+        let from = test_dir.at("store");
+        let to = test_dir.at(&format!("copy{turn}"));
         let store = Store::open(&from, &options).unwrap();
         let append = || {
             for _ in 0..5 {

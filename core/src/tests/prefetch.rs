@@ -28,7 +28,8 @@ struct Workers {
 
 impl Workers {
     fn with_jobs(count: u64) -> Self {
-        let (directory, clock) = (tempfile::tempdir().unwrap(), Arc::new(TestClock::new()));
+        let directory = tempfile::tempdir().unwrap();
+        let clock = Arc::new(TestClock::new());
         let options = StoreOptions { preset: Preset::Jobs, ..StoreOptions::default() };
         let [leader, client] = [(); 2]
             .map(|()| Store::open_shared(directory.path(), &options, with_clock(&clock)).unwrap());
@@ -95,7 +96,8 @@ fn number(job: &Delivery) -> u64 {
 
 /// Finishes all ready jobs. Returns their numbers, and those of the redeliveries among them.
 fn drain(consumer: &Consumer) -> (Vec<u64>, Vec<u64>) {
-    let (mut all, mut again) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut again = Vec::new();
     while let Some(job) = take(consumer) {
         all.push(number(&job));
         again.extend(job.is_redelivery().then(|| number(&job)));
@@ -294,11 +296,14 @@ fn a_poll_that_does_not_wait_finds_a_job_while_others_read_the_queue() {
 /// prefetch, apart from the order of the jobs.
 #[test]
 fn random_calls_have_the_results_of_a_model() {
-    let (workers, mut random) = (Workers::with_jobs(0), Random(seed() << 8 | 1));
+    let workers = Workers::with_jobs(0);
+    let mut random = Random(seed() << 8 | 1);
     let mut consumers = [(); 3].map(|()| (workers.consumer(&[]), Vec::<Delivery>::new()));
     // The ready jobs, and whether each was delivered before.
     let mut ready = BTreeMap::<u64, bool>::new();
-    let (mut appended, mut offers, mut finished) = (0, 0, BTreeSet::new());
+    let mut appended = 0;
+    let mut offers = 0;
+    let mut finished = BTreeSet::new();
     for _ in 0..8000 {
         let running = consumers.iter().map(|(_, held)| held.len() as u64).sum();
         let (consumer, held) = &mut consumers[random.below(3) as usize];

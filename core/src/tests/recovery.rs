@@ -124,7 +124,8 @@ fn r9_a_torn_tail_is_set_aside() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     let starts = fill(&store, 4, 1000);
-    let (last, end) = (starts[3].get(), store.max_offset().get());
+    let last = starts[3].get();
+    let end = store.max_offset().get();
     let crashed = scene.copy();
     store.close().unwrap();
     // The store writes the size of a record last, so after a kill it is zero. After a power failure

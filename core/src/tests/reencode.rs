@@ -59,7 +59,9 @@ fn encoded_anew(view: &RecordView<'_>) -> Vec<u8> {
 
 #[test]
 fn records_of_rocketmq_are_encoded_to_the_same_bytes() {
-    let (mut records, mut blanks, mut with_crc) = (0, 0, 0);
+    let mut records = 0;
+    let mut blanks = 0;
+    let mut with_crc = 0;
     for fixture in fixtures() {
         let text = std::fs::read_to_string(fixture.join("manifest.json")).unwrap();
         let manifest: serde_json::Value = serde_json::from_str(&text).unwrap();

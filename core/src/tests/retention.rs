@@ -104,7 +104,8 @@ fn whole_files_in_front_of_an_offset_go_and_the_queues_follow() {
     assert_eq!(place(store.max_offset().get()).unwrap(), removed(0));
     let error = place(store.max_offset().get() + 1).unwrap_err();
     assert_eq!(error.status(), Status::OffsetOutOfRange);
-    let (end, left) = (store.max_offset(), indexes(&store, "t"));
+    let end = store.max_offset();
+    let left = indexes(&store, "t");
     store.close().unwrap();
     let error = store.remove_before(PhysicalOffset::new(0)).unwrap_err();
     assert_eq!(error.status(), Status::StoreClosed);

@@ -105,7 +105,8 @@ fn the_id_of_each_run_ends_its_series() {
             assert!(store.min_offset() > placed[run].physical_offset);
         }
         store.close().unwrap();
-        let (store, id) = (scene.open().unwrap(), placed[run].offset_message_id());
+        let store = scene.open().unwrap();
+        let id = placed[run].offset_message_id();
         assert_eq!(store.cancel("elsewhere", &id).unwrap(), 0);
         assert_eq!([(); 2].map(|()| store.cancel("jobs", &id).unwrap()), [1, 0]);
         assert_eq!(waiting(&store), [("1h".to_owned(), b"look".to_vec())]);

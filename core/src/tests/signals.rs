@@ -84,7 +84,8 @@ fn checked_threads() -> usize {
     for thread in std::fs::read_dir("/proc/self/task").unwrap().flatten() {
         // Threads of other tests can end meanwhile.
         let read = |name| std::fs::read_to_string(thread.path().join(name)).unwrap_or_default();
-        let (name, status) = (read("comm"), read("status"));
+        let name = read("comm");
+        let status = read("status");
         let mut calls_program = ["cairn-consume", "cairn-check"].iter();
         if name.starts_with("cairn-")
             && !status.is_empty()

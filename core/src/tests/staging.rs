@@ -59,7 +59,8 @@ fn records_of_every_size_keep_their_order() {
     let store = scene.open().unwrap();
     let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
     let sizes = [100, 700_000, 1_000_000, 1_500_000, 50, 1_047_000, 1_048_576, 3_000_000, 9];
-    let (mut expected, mut pending) = (Vec::new(), Vec::new());
+    let mut expected = Vec::new();
+    let mut pending = Vec::new();
     for round in 0..3u8 {
         for (number, size) in sizes.into_iter().enumerate() {
             let body = vec![round * 16 + number as u8 + 1; size];

@@ -48,7 +48,8 @@ impl Before {
             fs::create_dir_all(&config).unwrap();
             fs::write(config.join(name), text).unwrap();
         };
-        let (old, older) = (r#"{"offsetTable":{"t@g":{0:7}}}"#, r#"{"offsetTable":{"t@g":{0:6}}}"#);
+        let old = r#"{"offsetTable":{"t@g":{0:7}}}"#;
+        let older = r#"{"offsetTable":{"t@g":{0:6}}}"#;
         match self {
             Self::Nothing => {}
             Self::Main => put(MAIN, old),

@@ -494,7 +494,8 @@ fn a_replaced_file_keeps_its_mode_and_its_older_copy() {
 #[test]
 fn the_start_of_a_group_is_saved_beside_the_file() {
     let store = store_with(Some(br#"{"offsetTable":{"t@old":{0:5}}}"#), None);
-    let (path, beside) = (config(store.path(), "consumerOffset.json"), "consumerOffset.json.new");
+    let path = config(store.path(), "consumerOffset.json");
+    let beside = "consumerOffset.json.new";
     let written = fs::read(&path).unwrap();
     let load = || ConsumerOffsets::load(Arc::new(OsDisk), store.path()).unwrap();
     let begin = |offsets: &ConsumerOffsets, group: &str, offset| {

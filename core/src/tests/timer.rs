@@ -500,7 +500,8 @@ fn retention_does_not_append_a_delivered_message_again() {
     store.append(&Message::new("jobs", b"once").delay(Duration::from_secs(60))).unwrap();
     wait_for_queues(&store);
     store.deliver_due();
-    let (mut killed, begin) = (scene.copy(), store.max_offset().get());
+    let mut killed = scene.copy();
+    let begin = store.max_offset().get();
     scene.clock.advance_wall_and_steady(61_000);
     store.deliver_due();
     assert!(store.wait_message("jobs", 0, crate::QueueOffset::new(0), PATIENCE).unwrap());

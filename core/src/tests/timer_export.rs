@@ -23,7 +23,8 @@ fn taken_by_broker(scene: &Scene) -> Vec<String> {
     let [read_ms, synced, _, limit] = [0, 8, 16, 24].map(|at| read_i64(&check, at).unwrap());
     assert!(synced == 0 && !scene.path().join("timerwheel").exists(), "it makes its own wheel");
     let files = std::fs::read_dir(scene.path().join("timerlog")).unwrap().flatten();
-    let (mut units, mut slots) = (BTreeMap::new(), BTreeMap::new());
+    let mut units = BTreeMap::new();
+    let mut slots = BTreeMap::new();
     for file in files.map(|file| (file.file_name(), file.path())).collect::<BTreeMap<_, _>>() {
         let start: i64 = file.0.to_str().unwrap().parse().unwrap();
         let mut bytes = vec![0; 4096];

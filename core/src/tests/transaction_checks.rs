@@ -157,7 +157,8 @@ fn where_a_half_message_was_before_leads_to_its_transaction() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     let _asked = Asked::answering(&store, TransactionAnswer::Unknown);
-    let (kept, other) = (begin(&store, b"kept"), begin(&store, b"other"));
+    let kept = begin(&store, b"kept");
+    let other = begin(&store, b"other");
     wait(&scene, TIMEOUT_MS);
     store.check_transactions();
     let between = store.open_transactions().unwrap();
@@ -605,7 +606,8 @@ fn the_end_of_work_commits_or_fails() {
     let committed = begin(&store, b"committed");
     wait(&scene, TIMEOUT_MS);
     store.check_transactions();
-    let (open, dropped) = (begin(&store, b"open"), begin(&store, b"dropped"));
+    let open = begin(&store, b"open");
+    let dropped = begin(&store, b"dropped");
     store.rollback_transaction(dropped.half_offset()).unwrap();
     for transaction in [refused, given_up] {
         let error = transaction.commit_if_open().unwrap_err();

@@ -59,7 +59,8 @@ fn ways_that_find(store: &ReadableStore, placed: &AppendResult) -> Vec<&'static 
         found.is_some_and(|found| found.physical_offset() == placed.physical_offset)
     };
     let first = |messages: Vec<_>| is_it(messages.into_iter().next());
-    let (from, index) = (placed.physical_offset, QueueOffset::new(0));
+    let from = placed.physical_offset;
+    let index = QueueOffset::new(0);
     let at_time = store.offset_at_time("t", 0, 0, TimeBoundary::Lower).unwrap();
     let found = [
         store.scan(from).is_ok_and(|mut scan| is_it(scan.next().and_then(Result::ok))),
@@ -175,7 +176,8 @@ fn the_tail_of_a_topic_waits_for_the_sync_also_without_queues() {
 fn a_limit_from_before_a_reboot_does_not_stop_a_tail() {
     let scene = Scene::new(FlushMode::Sync);
     assert_ne!(crate::sys::boot_id(), Some(scene.boot_id));
-    let (store, metrics) = (scene.open().unwrap(), scene.path().join("metrics"));
+    let store = scene.open().unwrap();
+    let metrics = scene.path().join("metrics");
     let old = std::fs::read(&metrics).unwrap();
     store.append(&Message::new("t", b"x")).unwrap();
     store.close().unwrap();

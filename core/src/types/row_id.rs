@@ -9,7 +9,8 @@ pub(crate) struct RowId(pub(crate) u128);
 impl RowId {
     /// A UUID of version 7. It begins with the time, so that the index of a table grows at its end.
     pub(crate) fn new(now_ms: i64, random: u128) -> Self {
-        let (version, variant) = (0x7 << 76, 0b10 << 62);
+        let version = 0x7 << 76;
+        let variant = 0b10 << 62;
         let random = random & ((1 << 76) - 1) & !(0b11 << 62);
         Self(u128::from(now_ms.unsigned_abs()) << 80 | version | variant | random)
     }
@@ -26,7 +27,8 @@ impl RowId {
 impl fmt::Display for RowId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let part = |shift: u32, bits: u32| (self.0 >> shift & ((1 << bits) - 1)) as u64;
-        let (time, rest) = (part(96, 32), part(0, 48));
+        let time = part(96, 32);
+        let rest = part(0, 48);
         write!(
             f,
             "{time:08x}-{:04x}-{:04x}-{:04x}-{rest:012x}",

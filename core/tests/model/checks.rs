@@ -12,7 +12,8 @@ impl Pair {
     /// Runs the checks that are fast enough for every operation.
     pub(crate) fn check_cheaply(&self) {
         let store = &self.store;
-        let (durable, committed) = (store.durable_offset(), store.committed_offset());
+        let durable = store.durable_offset();
+        let committed = store.committed_offset();
         assert!(durable <= committed && committed <= store.max_offset());
         assert_eq!(store.dispatched_offset(), committed);
         assert!(store.dispatch_error().is_none());
@@ -200,7 +201,8 @@ impl Pair {
             let found = self.store.offset_at_time(&queue.0, queue.1, time_ms, boundary).unwrap();
             found.map(QueueOffset::get)
         };
-        let (lower, upper) = (ask(TimeBoundary::Lower), ask(TimeBoundary::Upper));
+        let lower = ask(TimeBoundary::Lower);
+        let upper = ask(TimeBoundary::Upper);
         let range = self.model.range(queue, limit);
         if range.end == 0 {
             assert_eq!((lower, upper), (None, None));
@@ -221,7 +223,8 @@ impl Pair {
     pub(crate) fn query_key(&self, topic: usize, key: usize, max: usize, at: (usize, usize)) {
         let times: Vec<_> = self.model.records.iter().filter_map(|record| record.time_ms).collect();
         let time = |at: usize| at.checked_rem(times.len()).map_or(0, |at| times[at]);
-        let (one, other) = (time(at.0), time(at.1));
+        let one = time(at.0);
+        let other = time(at.1);
         self.check_key(TOPICS[topic], KEYS[key], max, (one.min(other), one.max(other)));
     }
 
@@ -259,7 +262,8 @@ impl Pair {
             return;
         };
         let view = self.store.read_at(PhysicalOffset::new(record.start)).unwrap();
-        let (topic, id) = (&record.queue.0, view.offset_message_id());
+        let topic = &record.queue.0;
+        let id = view.offset_message_id();
         let found = self.store.find_by_message_id(topic, &id).unwrap();
         record.assert_is(&found.expect("not found by its id"));
         assert!(self.store.find_by_message_id("elsewhere", &id).unwrap().is_none());

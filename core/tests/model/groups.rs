@@ -159,7 +159,8 @@ impl Pair {
         let mut progress = group.queues.remove(&queue).unwrap_or_default();
         progress.expire();
         let member = &group.members[which];
-        let (id, subscription) = (member.id, member.subscription);
+        let id = member.id;
+        let subscription = member.subscription;
         assert!(member.consumer.assigned().contains(&queue), "{queue:?} is not assigned");
         assert!(!group.is_orderly() || progress.count_held(None) == 0, "{queue:?} is not in order");
         let room = MAX_IN_HAND - progress.count_held(Some(id));
@@ -201,7 +202,8 @@ impl Pair {
     fn check_nothing_for(&mut self, number: usize, which: usize) {
         let limit = self.limit();
         let group = &mut self.groups[number];
-        let (id, subscription) = (group.members[which].id, group.members[which].subscription);
+        let id = group.members[which].id;
+        let subscription = group.members[which].subscription;
         for queue in group.members[which].consumer.assigned() {
             group.queues.entry(queue.clone()).or_default().expire();
             let progress = &group.queues[&queue];
@@ -243,7 +245,8 @@ impl Pair {
                 let counts = assigned
                     .iter()
                     .map(|queues| queues.iter().filter(|queue| queue.0 == *topic).count());
-                let (least, max) = (counts.clone().min().unwrap(), counts.max().unwrap());
+                let least = counts.clone().min().unwrap();
+                let max = counts.max().unwrap();
                 assert!(max - least <= 1, "{assigned:?}");
             }
         }
@@ -342,7 +345,8 @@ impl Pair {
     /// Commits an offset for a group with members, or for the group that never has any.
     pub(crate) fn commit_offset(&mut self, number: Option<usize>, queue: Queue, at: usize) {
         let name = number.map_or(PULL, |number| self.groups[number].name);
-        let (topic, queue_id) = (queue.name(), queue.queue_id);
+        let topic = queue.name();
+        let queue_id = queue.queue_id;
         let end = self.model.next(&(topic.to_owned(), queue_id));
         let beyond = QueueOffset::new(end + 1);
         let error = self.store.commit_offset(name, topic, queue_id, beyond).unwrap_err();
@@ -364,13 +368,15 @@ impl Pair {
     pub(crate) fn seek(&mut self, number: usize, which: usize, queue: Queue, at: usize) {
         let group = &mut self.groups[number];
         let Some(which) = which.checked_rem(group.members.len()) else { return };
-        let (consumer, name) = (&group.members[which].consumer, queue.full_name());
+        let consumer = &group.members[which].consumer;
+        let name = queue.full_name();
         let seek = |offset| consumer.seek(&name.0, name.1, QueueOffset::new(offset));
         let end = self.model.next(&name);
         assert!(!seek(end + 1), "there is nothing");
         let offset = at as u64 % (end + 1);
         // A stalled member gets its queues back when it seeks.
-        let (has_moved, is_assigned) = (seek(offset), consumer.assigned().contains(&name));
+        let has_moved = seek(offset);
+        let is_assigned = consumer.assigned().contains(&name);
         assert_eq!(has_moved, is_assigned);
         if is_assigned {
             let progress = group.queues.entry(name).or_default();

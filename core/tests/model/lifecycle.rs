@@ -47,7 +47,8 @@ impl Pair {
         let durable = self.store.durable_offset().get();
         let copy = tempfile::tempdir().unwrap();
         for part in PARTS {
-            let (from, to) = (self.directory.path().join(part), copy.path().join(part));
+            let from = self.directory.path().join(part);
+            let to = copy.path().join(part);
             match from.is_dir() {
                 true => copy_directory(&from, &to),
                 false => drop(std::fs::copy(from, to)),
@@ -130,7 +131,8 @@ impl Pair {
     pub(crate) fn remove_expired(&mut self) {
         self.deliver_first();
         let removed = self.store.remove_expired().unwrap();
-        let (max, end) = (self.options.max_total_bytes, self.store.max_offset().get());
+        let max = self.options.max_total_bytes;
+        let end = self.store.max_offset().get();
         let may_go =
             |pair: &Self, min: u64| max > 0 && end - min > max && min + SEGMENT <= pair.removable();
         self.removed(removed, may_go);
@@ -207,7 +209,8 @@ fn zero_log(directory: &Path, range: Range<u64>) {
         let entry = entry.unwrap();
         let start: u64 = entry.file_name().to_str().unwrap().parse().unwrap();
         let at = |position: u64| position.clamp(start, start + SEGMENT) - start;
-        let (begin, end) = (at(range.start), at(range.end));
+        let begin = at(range.start);
+        let end = at(range.end);
         let file = OpenOptions::new().write(true).open(entry.path()).unwrap();
         file.write_all_at(&vec![0; (end - begin) as usize], begin).unwrap();
     }

@@ -138,7 +138,8 @@ fn the_store_holds_what_a_plain_list_holds() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let first = number(SEED).unwrap_or(1);
     let cases = number(CASES).unwrap_or(20);
-    let (next, failure) = (AtomicU64::new(0), Mutex::new(None));
+    let next = AtomicU64::new(0);
+    let failure = Mutex::new(None);
     let work = || {
         while failure.lock().unwrap().is_none() {
             let case = next.fetch_add(1, Ordering::Relaxed);

@@ -141,7 +141,8 @@ impl Pair {
 
     fn append(&mut self, queue: Queue, content: &Content, waits: bool, how: How) {
         let content = self.fill(content);
-        let (keys, properties) = (Vec::from_iter(content.key), content.properties());
+        let keys = Vec::from_iter(content.key);
+        let properties = content.properties();
         let message = message(queue, &content, &keys, &properties).wait_store_ok(waits);
         let handle = match how {
             How::ByHandle => Some(
@@ -221,7 +222,8 @@ impl Pair {
             encode_batch_item(&mut items, 0, &body, b"").unwrap();
         }
         let queue = Queue { topic: BATCHES, queue_id };
-        let (keys, properties) = (Vec::from_iter(content.key), content.properties());
+        let keys = Vec::from_iter(content.key);
+        let properties = content.properties();
         let shared = Message { body: b"", ..message(queue, &content, &keys, &properties) };
         let placed = self.store.append_inner_batch(&EncodedBatch { shared, items: &items });
         let placed = placed.unwrap();
@@ -234,7 +236,8 @@ impl Pair {
 
     fn delay(&mut self, queue: Queue, content: &Content, level: u32) {
         let content = self.fill(content);
-        let (keys, properties) = (Vec::from_iter(content.key), content.properties());
+        let keys = Vec::from_iter(content.key);
+        let properties = content.properties();
         let message = message(queue, &content, &keys, &properties).delay_level(level);
         let placed = self.store.append(&message).unwrap();
         let record = Record::new(queue.name(), queue.queue_id, content.clone()).delayed(level);
@@ -243,7 +246,8 @@ impl Pair {
 
     fn begin(&mut self, queue: Queue, content: &Content, level: u32) {
         let content = self.fill(content);
-        let (keys, properties) = (Vec::from_iter(content.key), content.properties());
+        let keys = Vec::from_iter(content.key);
+        let properties = content.properties();
         let message = message(queue, &content, &keys, &properties).delay_level(level);
         let transaction = self.store.begin_transaction(&message).unwrap();
         assert_eq!(transaction.id(), content.unique.as_deref());
@@ -399,7 +403,8 @@ impl Pair {
                     copy
                 }
                 None => expected.pop().unwrap_or_else(|| {
-                    let (topic, end) = (view.topic().into_owned(), self.model.end());
+                    let topic = view.topic().into_owned();
+                    let end = self.model.end();
                     panic!("nobody appended {} of {topic}, {end}", view.physical_offset())
                 }),
             };

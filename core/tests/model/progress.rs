@@ -64,7 +64,8 @@ impl GroupModel {
     pub(crate) const KINDS: usize = 8;
 
     pub(crate) fn new(number: usize) -> Self {
-        let (concurrent, orderly) = (ConsumeOrder::Concurrent, ConsumeOrder::Orderly);
+        let concurrent = ConsumeOrder::Concurrent;
+        let orderly = ConsumeOrder::Orderly;
         let of = |topics, wanted| Subscription { topics, wanted };
         let all = || vec![of(&TOPICS[..2], Wanted::All)];
         // Each subscription wants some messages that the other does not want. Neither of them wants

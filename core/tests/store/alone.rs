@@ -10,7 +10,8 @@ pub(crate) fn ran_in_own_process() -> bool {
     let test = std::thread::current().name().unwrap().to_owned();
     let mut command = Command::new(std::env::current_exe().unwrap());
     let ended = command.args(["--exact", &test, "--nocapture"]).output().unwrap();
-    let (printed, errors) = (ended.stdout.escape_ascii(), String::from_utf8_lossy(&ended.stderr));
+    let printed = ended.stdout.escape_ascii();
+    let errors = String::from_utf8_lossy(&ended.stderr);
     assert!(printed.to_string().contains("ok. 1 passed"), "{printed}\n{errors}");
     true
 }

@@ -140,11 +140,13 @@ fn a_thousand_streams_in_one_thread() {
     let store = open(&directory);
     (0..QUEUES).for_each(|queue_id| append(&store, queue_id, "0"));
     assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
-    let (waiting, done) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let waiting = AtomicUsize::new(0);
+    let done = AtomicUsize::new(0);
     let tasks: Vec<Pin<Box<dyn Future<Output = ()>>>> = (0..1000)
         .map(|number| {
             let mut tail = follow(&store, number % QUEUES);
-            let (waiting, done) = (&waiting, &done);
+            let waiting = &waiting;
+            let done = &done;
             let task = async move {
                 assert_eq!(next(&mut tail).await.unwrap(), "0");
                 waiting.fetch_add(1, Ordering::Relaxed);

@@ -153,7 +153,8 @@ fn the_result_of_a_listener_does_not_count_for_a_job_that_it_has_ended() {
         fill(&store, &["a"]);
         let (sender, attempts) = mpsc::channel();
         let listener = move |jobs: &[Delivery]| {
-            let (job, is_first) = (&jobs[0], jobs[0].reconsume_times() == 0);
+            let job = &jobs[0];
+            let is_first = jobs[0].reconsume_times() == 0;
             let ended = if is_first { job.retry_after(Duration::ZERO) } else { job.give_up() };
             sender.send((job.reconsume_times(), ended.unwrap())).unwrap();
             if is_first { ConsumeStatus::Success } else { ConsumeStatus::RetryLater }
@@ -314,7 +315,8 @@ fn store_options() -> StoreOptions {
 /// Takes all jobs that it can get, and says which. Waits for its kill if one is the killer.
 fn work(path: &Path) {
     let store = Store::open(path, &store_options()).unwrap();
-    let (consumer, mut out) = (join(&store, &[("max_crashes", "4")]), std::io::stdout());
+    let consumer = join(&store, &[("max_crashes", "4")]);
+    let mut out = std::io::stdout();
     loop {
         let jobs: Vec<_> = (0..3).flat_map(|_| ready(&consumer)).collect();
         let bodies: Vec<_> = jobs.iter().map(|job| body(job.message())).collect();
@@ -334,7 +336,8 @@ fn a_job_that_kills_its_worker_becomes_a_dead_letter() {
     if let Some(path) = std::env::var_os(WORKER_STORE) {
         return work(Path::new(&path));
     }
-    let (directory, role) = (tempfile::tempdir().unwrap(), TestRole::current());
+    let directory = tempfile::tempdir().unwrap();
+    let role = TestRole::current();
     let store = Store::open(directory.path(), &store_options()).unwrap();
     fill(&store, &["before", "killer", "after"]);
     let leader = (role == TestRole::Client).then_some(store);

@@ -67,7 +67,8 @@ impl Scene {
 
 fn append(store: &Store, numbers: std::ops::Range<u32>) {
     for number in numbers {
-        let (body, key) = (format!("{number:0500}"), format!("k{number}"));
+        let body = format!("{number:0500}");
+        let key = format!("k{number}");
         let message = Message { keys: &[&key], ..Message::new("t", body.as_bytes()) };
         store.append(&message).unwrap();
     }
@@ -268,7 +269,8 @@ fn a_damaged_record_is_copied_as_it_is() {
     bytes[1000] ^= 1;
     fs::write(&file, bytes).unwrap();
     let report = scene.back_up();
-    let (store, copy) = (scene.open("store"), scene.open("copy"));
+    let store = scene.open("store");
+    let copy = scene.open("copy");
     assert_eq!((copy.max_offset(), store.max_offset()), (report.end_offset, report.end_offset));
     assert_eq!(copy.queue_range("t", 0).unwrap(), store.queue_range("t", 0).unwrap());
     copy.close().unwrap();

@@ -63,7 +63,8 @@ fn settle(store: &Store) {
 
 /// Reads a whole queue in steps. Returns the queue offsets of its batches, and its end.
 fn read_all(store: &Store, topic: &str, queue_id: i32) -> (Vec<u64>, i64) {
-    let (mut offsets, mut offset) = (Vec::new(), 0);
+    let mut offsets = Vec::new();
+    let mut offset = 0;
     loop {
         let batch = store.read(&ReadRequest::new(topic, queue_id, offset)).unwrap();
         if batch.outcome() == ReadOutcome::OffsetOverflowOne {
@@ -403,7 +404,8 @@ fn a_log_that_mixes_kinds_is_read_whole() {
         without.consume_queue_enable = false;
         options.set("consume_queue_enable", "true").unwrap();
         let store = TestStore::open(path, &without).unwrap();
-        let (mut records, mut next) = (Vec::new(), 0u64);
+        let mut records = Vec::new();
+        let mut next = 0u64;
         for number in 0..12 {
             let inner = (number % 3 == 0) == batch_first;
             let placed = if inner {

@@ -37,7 +37,8 @@ fn options() -> StoreOptions {
 
 /// Opens another store as the slave of an exclusive store.
 fn open_as_slave() -> Result<()> {
-    let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let one = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     let (_master, address) = open_master(&one, options());
     TestStore::open(other.path(), &slave_of(&address))?.close()
 }
@@ -90,7 +91,8 @@ impl Answers {
 
 /// Compares the answers in the role of the test with those of an exclusive store. Returns them.
 fn compare(ask: fn() -> Answers) -> Vec<String> {
-    let (Answers(expected), Answers(found)) = (TestRole::Exclusive.run(ask), ask());
+    let Answers(expected) = TestRole::Exclusive.run(ask);
+    let Answers(found) = ask();
     let different = expected.iter().zip(&found).filter(|(expected, found)| expected != found);
     let lines = different.map(|(expected, found)| format!("expected {expected}\n   found {found}"));
     let lines: Vec<_> = lines.collect();
@@ -172,7 +174,8 @@ fn ask_state(store: &Store, end: PhysicalOffset, answers: &mut Answers) {
 
 /// Asks the calls that can fail, and that change no message.
 fn ask_the_rest(store: &Store, end: PhysicalOffset, answers: &mut Answers) {
-    let (beyond, first) = (PhysicalOffset::new(end.get() + 1), QueueOffset::new(0));
+    let beyond = PhysicalOffset::new(end.get() + 1);
+    let first = QueueOffset::new(0);
     answers.result("wait_durable", store.wait_durable(end, LONG));
     answers.result("wait_durable beyond the end", store.wait_durable(beyond, LONG));
     answers.result("wait_dispatched", store.wait_dispatched(end, LONG));
@@ -257,14 +260,16 @@ fn a_closed_store_answers_as_an_exclusive_one() {
 
 /// The result of a duplicate has the position of an earlier message, which is durable already.
 fn a_duplicate_at_the_end_does_not_spare_the_sync() {
-    let (directory, mut options) = (tempfile::tempdir().unwrap(), options());
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = options();
     options.flush_mode = FlushMode::Sync;
     let store = TestStore::open(directory.path(), &options).unwrap();
     let unique = Message::new("t", b"x").unique_key("key");
     store.append(&unique).unwrap();
     // The leader gathers short calls, and answers long ones one by one.
     for count in [1, 100] {
-        let (mut messages, mut results) = (vec![Message::new("t", b"new"); count], Vec::new());
+        let mut messages = vec![Message::new("t", b"new"); count];
+        let mut results = Vec::new();
         messages.push(unique);
         store.append_many(&messages, &mut results).unwrap();
         assert!(store.durable_offset() >= results[count - 1].end_offset());

@@ -116,7 +116,8 @@ fn answers() -> Vec<String> {
     let at = |it: cairnlog::AppendResult| (it.queue_id, it.queue_offset, it.message_count);
     let keyed = job().queue_id(3).tag("red").keys(&["k"]).properties(&[("caf\u{e9}", "\u{1f350}")]);
     let id = store.append(&keyed).unwrap().offset_message_id();
-    let (items, mut results) = (encode_batch(&[job(), keyed.queue_id(0)]).unwrap(), Vec::new());
+    let items = encode_batch(&[job(), keyed.queue_id(0)]).unwrap();
+    let mut results = Vec::new();
     ask!(store.append_batch(&EncodedBatch { shared: job(), items: &items }).map(at));
     ask!(store.append_async(&job()).and_then(|future| future.wait()).map(at));
     ask!(store.queue("t", 1).and_then(|queue| queue.append(&job())).map(at));
@@ -158,7 +159,8 @@ fn answers() -> Vec<String> {
 }
 
 fn the_other_calls_answer_as_a_directory_does() {
-    let (expected, found) = (TestRole::Exclusive.run(answers), answers());
+    let expected = TestRole::Exclusive.run(answers);
+    let found = answers();
     let different: Vec<_> = expected.iter().zip(&found).filter(|(a, b)| a != b).collect();
     assert!(different.is_empty(), "{different:#?}");
 }

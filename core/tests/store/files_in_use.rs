@@ -32,7 +32,8 @@ fn count(path: &Path) -> usize {
 #[test]
 fn a_moved_store_goes_on_in_its_own_files() {
     let directory = tempfile::tempdir().unwrap();
-    let (path, moved) = (directory.path().join("data"), directory.path().join("data.old"));
+    let path = directory.path().join("data");
+    let moved = directory.path().join("data.old");
     let old = Store::open(&path, &options()).unwrap();
     append(&old, 10);
     fs::rename(&path, &moved).unwrap();
@@ -105,7 +106,8 @@ fn a_snapshot_of_hard_links_stays_as_it_is() {
         }
     }
     let directory = tempfile::tempdir().unwrap();
-    let (path, snapshot) = (directory.path().join("store"), directory.path().join("snapshot"));
+    let path = directory.path().join("store");
+    let snapshot = directory.path().join("snapshot");
     let fill = |path: &Path, messages| {
         let store = Store::open(path, &options()).unwrap();
         append(&store, messages);

@@ -140,7 +140,9 @@ fn assert_record(view: &MessageView, record: &Value, at: &str) {
 /// Returns the messages, blanks and errors of a log.
 fn look(path: &Path) -> (Vec<MessageView>, Vec<(u64, u32)>, Vec<cairnlog::Error>) {
     let reader = LogReader::open(path).unwrap();
-    let (mut messages, mut blanks, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+    let mut messages = Vec::new();
+    let mut blanks = Vec::new();
+    let mut errors = Vec::new();
     for entry in reader.entries(reader.min_offset()) {
         match entry {
             Ok(LogEntry::Message(view)) => messages.push(view),
@@ -244,7 +246,8 @@ fn appending_goes_on_where_rocketmq_left_off() {
         let end = store.max_offset();
         let mut queues = fixture.queues();
         queues.push(("a-new-topic".to_owned(), 3, 0));
-        let (mut appended, mut refused) = (Vec::new(), HashSet::new());
+        let mut appended = Vec::new();
+        let mut refused = HashSet::new();
         let mut last = 0;
         for round in 0..3 {
             for (topic, queue_id, next) in &queues {
@@ -319,7 +322,8 @@ fn r11_state_files_of_rocketmq_are_kept() {
         let config = directory.path().join("config");
         copy_directory(&root.join(release), &config);
         let read = |name: &str| std::fs::read(config.join(name)).ok();
-        let (offsets, delays) = (read("consumerOffset.json"), read("delayOffset.json"));
+        let offsets = read("consumerOffset.json");
+        let delays = read("delayOffset.json");
         let topics: BTreeSet<_> =
             Topics::read(directory.path()).unwrap().names().into_iter().collect();
         let groups = ConsumerOffsets::read(directory.path()).unwrap().groups();

@@ -123,7 +123,8 @@ mod without_address_space {
         let store = Store::open(directory.path(), &options).unwrap();
         crate::threads::wait_for_threads(3);
         let message = Message::new("t", b"x");
-        let (later, soon) = (message.delay_level(1), message.delay(Duration::from_millis(1)));
+        let later = message.delay_level(1);
+        let soon = message.delay(Duration::from_millis(1));
         let offsets = directory.path().join("config/consumerOffset.json");
         let is_saved = || std::fs::read_to_string(&offsets).is_ok_and(|it| it.contains("t@first"));
         limited(|| {

@@ -117,9 +117,10 @@ fn the_child_of_a_busy_parent_can_keep_its_own_store_busy() {
     }
     let mut options = patient_options();
     (options.segment_size_bytes, options.flush_mode) = (256 * 1024, FlushMode::Sync);
-    let (directory, message) = (tempfile::tempdir().unwrap(), Message::new("t", b"x"));
-    let (store, is_over) =
-        (Store::open(directory.path(), &options).unwrap(), AtomicBool::new(false));
+    let directory = tempfile::tempdir().unwrap();
+    let message = Message::new("t", b"x");
+    let store = Store::open(directory.path(), &options).unwrap();
+    let is_over = AtomicBool::new(false);
     let work_in_child = || {
         // SAFETY: the signal ends a child that hangs.
         unsafe { libc::alarm(LONG.as_secs() as u32) };

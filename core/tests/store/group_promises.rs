@@ -354,7 +354,8 @@ fn no_acknowledgement_sets_an_offset_back() {
     for round in 1..=100 {
         append(&store, 0, &["a", "b", "c", "d"]);
         let deliveries = consumer.poll(4, LONG).unwrap();
-        let (consumer, store) = (&consumer, &store);
+        let consumer = &consumer;
+        let store = &store;
         std::thread::scope(|scope| {
             for delivery in &deliveries {
                 scope.spawn(move || {
@@ -395,9 +396,11 @@ fn closing_the_store_lets_listeners_finish() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     append(&store, 0, &["a"]);
-    let (gate, begun) = (Arc::new(Gate::default()), Arc::new(Gate::default()));
+    let gate = Arc::new(Gate::default());
+    let begun = Arc::new(Gate::default());
     let listener = {
-        let (gate, begun) = (Arc::clone(&gate), Arc::clone(&begun));
+        let gate = Arc::clone(&gate);
+        let begun = Arc::clone(&begun);
         move |_: &[Delivery]| {
             begun.open();
             gate.pass();

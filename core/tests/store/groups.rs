@@ -330,11 +330,15 @@ fn a_listener_gets_every_message_and_its_panics_are_failures() {
     let store = open(directory.path());
     fill(&store, "t", 4, 0..200);
     let done: Arc<Mutex<BTreeMap<usize, usize>>> = Arc::default();
-    let (running, max) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+    let running = Arc::new(AtomicUsize::new(0));
+    let max = Arc::new(AtomicUsize::new(0));
     // The first two calls wait for each other. This proves that they run at the same time.
-    let (calls, two) = (AtomicUsize::new(0), Barrier::new(2));
+    let calls = AtomicUsize::new(0);
+    let two = Barrier::new(2);
     let listener = {
-        let (done, running, max) = (done.clone(), running.clone(), max.clone());
+        let done = done.clone();
+        let running = running.clone();
+        let max = max.clone();
         move |deliveries: &[Delivery]| {
             let now = running.fetch_add(1, Ordering::SeqCst) + 1;
             max.fetch_max(now, Ordering::SeqCst);
@@ -401,9 +405,12 @@ fn a_push_consumer_is_closed_by_many_and_from_within() {
     let store = open(directory.path());
     fill(&store, "t", 2, 0..2);
     let consumer: Arc<OnceLock<Arc<PushConsumer>>> = Arc::default();
-    let (running, both) = (Arc::new(AtomicUsize::new(0)), Arc::new(Barrier::new(3)));
+    let running = Arc::new(AtomicUsize::new(0));
+    let both = Arc::new(Barrier::new(3));
     let listener = {
-        let (consumer, running, both) = (consumer.clone(), running.clone(), both.clone());
+        let consumer = consumer.clone();
+        let running = running.clone();
+        let both = both.clone();
         move |_: &[Delivery]| {
             running.fetch_add(1, Ordering::SeqCst);
             both.wait();

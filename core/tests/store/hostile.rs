@@ -147,7 +147,8 @@ fn each(directory: &Path, count: usize, mut run: impl FnMut(usize, &Path, &Path)
     fill(&directory.join("model"));
     for number in 0..count {
         let at = directory.join(number.to_string());
-        let (store, outside) = (at.join("store"), at.join("outside"));
+        let store = at.join("store");
+        let outside = at.join("outside");
         copy_directory(&directory.join("model"), &store);
         fs::create_dir(&outside).unwrap();
         run(number, &store, &outside);

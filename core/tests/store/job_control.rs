@@ -64,7 +64,8 @@ fn next(consumer: &Consumer) -> Delivery {
 
 /// Acknowledges the jobs up to one that this appends, and returns their bodies.
 fn drain(store: &Store, consumer: &Consumer) -> Vec<String> {
-    let (last, mut bodies) = (add(store, job("last")), Vec::new());
+    let last = add(store, job("last"));
+    let mut bodies = Vec::new();
     loop {
         let one = next(consumer);
         assert!(consumer.acknowledge(&one));
@@ -114,7 +115,8 @@ fn a_key_counts_until_its_job_is_finished_in_all_groups() {
         assert_eq!(again.offset_message_id(), first.offset_message_id());
     };
     assert_held();
-    let (quick, slow) = (join(&store, "quick"), join(&store, "slow"));
+    let quick = join(&store, "quick");
+    let slow = join(&store, "slow");
     assert!(quick.acknowledge(&next(&quick)));
     assert_held();
     let running = next(&slow);
@@ -132,7 +134,8 @@ fn a_key_counts_until_its_job_is_finished_in_all_groups() {
 fn a_dead_or_cancelled_job_frees_its_key() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
-    let (consumer, unique) = (join(&store, "g"), job("a").unique_until_finished("k"));
+    let consumer = join(&store, "g");
+    let unique = job("a").unique_until_finished("k");
     add(&store, unique);
     assert!(next(&consumer).give_up().unwrap());
     add(&store, unique.delay(HOUR));
@@ -151,7 +154,8 @@ fn a_dead_or_cancelled_job_frees_its_key() {
 fn a_new_job_inherits_no_rule() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
-    let (consumer, unique) = (join(&store, "g"), job("a").unique_until_finished("k"));
+    let consumer = join(&store, "g");
+    let unique = job("a").unique_until_finished("k");
     add(&store, unique);
     let first = next(&consumer);
     let text = |bytes| str::from_utf8(bytes).unwrap();
@@ -257,9 +261,11 @@ fn a_running_job_finishes_but_is_not_retried() {
     for revoke in revocations {
         let directory = tempfile::tempdir().unwrap();
         let store = open(directory.path());
-        let (consumer, idle) = (join(&store, "g"), join(&store, "idle"));
+        let consumer = join(&store, "g");
+        let idle = join(&store, "idle");
         let ids = ["good", "bad"].map(|body| add(&store, job(body).keys(&["k"])));
-        let (good, bad) = (next(&consumer), next(&consumer));
+        let good = next(&consumer);
+        let bad = next(&consumer);
         revoke(&store);
         assert_eq!(["g", "idle"].map(|group| state(&store, group, &ids[0])), [Running, Cancelled]);
         assert!(consumer.acknowledge(&good) && consumer.retry_later(&bad).unwrap());
@@ -271,7 +277,8 @@ fn a_running_job_finishes_but_is_not_retried() {
 fn a_dead_letter_outlives_a_cancellation() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
-    let (consumer, _idle) = (join(&store, "g"), join(&store, "idle"));
+    let consumer = join(&store, "g");
+    let _idle = join(&store, "idle");
     let id = add(&store, job("a"));
     assert!(next(&consumer).give_up().unwrap());
     assert_eq!(store.cancel_ready("jobs", &id).unwrap(), 1);
@@ -286,7 +293,8 @@ fn a_dead_letter_outlives_a_cancellation() {
 fn a_job_either_runs_or_is_counted() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
-    let (consumer, shared) = (join(&store, "g"), &*store);
+    let consumer = join(&store, "g");
+    let shared = &*store;
     let (ran, counted) = std::thread::scope(|scope| {
         let worker = scope.spawn(|| {
             let taken = std::iter::repeat_with(|| next(&consumer));
@@ -372,7 +380,8 @@ fn wrong_arguments_are_refused() {
         let error = outcome.expect_err(cause);
         assert!(error.status() == status && error.to_string().contains(cause), "{error}");
     }
-    let (directory, mut options) = (tempfile::tempdir().unwrap(), patient_options());
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = patient_options();
     (options.segment_size_bytes, options.message_index_enable) = (1 << 20, false);
     let store = TestStore::open(directory.path(), &options).unwrap();
     let id = add(&store, job("a").keys(&["k"]));

@@ -123,7 +123,8 @@ fn only_the_timeouts_of_unfinished_jobs_count() {
 
 /// A listener that says when it is called, and then waits for the gate.
 fn waiting_for(gate: &Arc<RwLock<()>>) -> (Arc<dyn cairnlog::MessageListener>, mpsc::Receiver<()>) {
-    let (gate, (called, calls)) = (Arc::clone(gate), mpsc::channel());
+    let gate = Arc::clone(gate);
+    let (called, calls) = mpsc::channel();
     let listener = move |_: &[Delivery]| {
         called.send(()).unwrap();
         drop(gate.try_read_for(LONG));
@@ -133,8 +134,11 @@ fn waiting_for(gate: &Arc<RwLock<()>>) -> (Arc<dyn cairnlog::MessageListener>, m
 }
 
 fn a_stop_does_not_wait_and_the_last_call_leaves_the_group() {
-    let (directory, gate) = (tempfile::tempdir().unwrap(), Arc::new(RwLock::new(())));
-    let (store, closed, (listener, calls)) = (open(&directory), gate.write(), waiting_for(&gate));
+    let directory = tempfile::tempdir().unwrap();
+    let gate = Arc::new(RwLock::new(()));
+    let store = open(&directory);
+    let closed = gate.write();
+    let (listener, calls) = waiting_for(&gate);
     let push = store.push_consumer("g", options(0), PushOptions::default(), listener).unwrap();
     calls.recv_timeout(LONG).unwrap();
     assert!(!push.state().stopped);
@@ -150,8 +154,11 @@ fn a_stop_does_not_wait_and_the_last_call_leaves_the_group() {
 }
 
 fn a_close_with_a_limit_leaves_a_hanging_call_behind() {
-    let (directory, gate) = (tempfile::tempdir().unwrap(), Arc::new(RwLock::new(())));
-    let (store, closed, (listener, calls)) = (open(&directory), gate.write(), waiting_for(&gate));
+    let directory = tempfile::tempdir().unwrap();
+    let gate = Arc::new(RwLock::new(()));
+    let store = open(&directory);
+    let closed = gate.write();
+    let (listener, calls) = waiting_for(&gate);
     let push = store.push_consumer("g", options(0), PushOptions::default(), listener).unwrap();
     calls.recv_timeout(LONG).unwrap();
     assert!(!push.close_within(SHORT));

@@ -78,7 +78,8 @@ fn the_wait_ends_with_its_time_or_when_the_program_gives_up() {
 
 /// A log directory can belong to another store. Then the lock of the store itself is free.
 fn opening_waits_for_a_log_that_another_store_uses() {
-    let (directory, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     let first = TestStore::open(directory.path(), &options(0)).unwrap();
     first.append(&Message::new("t", b"1")).unwrap();
     let first = Mutex::new(Some(first));

@@ -87,7 +87,8 @@ fn a_delayed_message_is_delivered_when_its_index_was_given_out_before() {
     lose(directory.path(), &["commitlog", "consumequeue"]);
     // With the checkpoint, recovery would notice that the log has lost durable records.
     std::fs::remove_file(directory.path().join("checkpoint")).unwrap();
-    let (second, delayed) = (copy_of(directory.path()), Message::new("t", b"delayed"));
+    let second = copy_of(directory.path());
+    let delayed = Message::new("t", b"delayed");
     let store = open(directory.path());
     store.append(&delayed.delay_level(1)).unwrap();
     assert!(store.wait_message("t", 0, QueueOffset::new(0), LONG).unwrap());

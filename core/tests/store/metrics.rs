@@ -85,7 +85,8 @@ fn a_read_finds_every_message_whose_append_has_returned() {
         let directory = tempfile::tempdir().unwrap();
         let store = TestStore::open(directory.path(), &options(mode)).unwrap();
         for number in 0..200 {
-            let (topic, key) = (format!("t{}", number % 10), format!("k{number}"));
+            let topic = format!("t{}", number % 10);
+            let key = format!("k{number}");
             let placed = store.append(&Message::new(&topic, b"m").keys(&[&key])).unwrap();
             let found = match number % 4 {
                 0 => {

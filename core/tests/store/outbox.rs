@@ -64,7 +64,8 @@ fn options() -> StoreOptions {
 }
 
 fn a_row_is_relayed_once_through_a_restart() {
-    let (directory, mut table) = (tempfile::tempdir().unwrap(), Table::default());
+    let directory = tempfile::tempdir().unwrap();
+    let mut table = Table::default();
     let store = TestStore::open(directory.path(), &options()).unwrap();
     let wrong = outbox().insert(&store, &Message::new("mails", b"Ada").priority(1));
     assert_eq!(wrong.unwrap_err().status(), Status::InvalidArgument);
@@ -84,7 +85,8 @@ fn a_row_is_relayed_once_through_a_restart() {
 #[test]
 fn a_promoted_slave_knows_the_outbox_and_its_rows() {
     let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let ((master, address), mut table) = (open_master(&first, options()), Table::default());
+    let (master, address) = open_master(&first, options());
+    let mut table = Table::default();
     let slave = Store::open(second.path(), &slave_of(&address)).unwrap();
     table.add(&master);
     table.refuses_deletes = true;

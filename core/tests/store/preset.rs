@@ -123,7 +123,9 @@ fn old_messages_move_while_a_worker_finishes_jobs() {
     let join = |group, topic| store.consumer(group, ConsumerOptions::of_topic(topic)).unwrap();
     let dead = add("slow");
     assert!(join("slow", "slow").poll(1, LONG).unwrap()[0].give_up().unwrap());
-    let (ready, result, worker) = (add("slow"), add("results"), join("g", "t"));
+    let ready = add("slow");
+    let result = add("results");
+    let worker = join("g", "t");
     for _ in 0..300 {
         store.append(&Message::new("t", &[7; 20_000])).unwrap();
         assert!(worker.acknowledge(&worker.poll(1, LONG).unwrap()[0]));
@@ -142,7 +144,8 @@ fn old_messages_move_while_a_worker_finishes_jobs() {
 
 fn a_backup_during_moves_has_the_old_message() {
     let directory = tempfile::tempdir().unwrap();
-    let (data, copy) = (directory.path().join("data"), directory.path().join("copy"));
+    let data = directory.path().join("data");
+    let copy = directory.path().join("copy");
     let store = TestStore::open(&data, &small()).unwrap();
     let id = store.append(&Message::new("results", b"old")).unwrap().offset_message_id();
     std::thread::scope(|scope| {
@@ -165,7 +168,8 @@ fn a_backup_during_moves_has_the_old_message() {
 
 fn the_store_remembers_its_preset_and_its_settings() {
     let directory = tempfile::tempdir().unwrap();
-    let (data, copy) = (directory.path().join("data"), directory.path().join("copy"));
+    let data = directory.path().join("data");
+    let copy = directory.path().join("copy");
     let options = with(&[("preset", "jobs"), ("keep_unconsumed_hours", "5")]);
     let store = TestStore::open(&data, &options).unwrap();
     backup(&data, &copy, &StoreOptions::default()).unwrap();
@@ -230,7 +234,8 @@ fn damaged_settings_do_not_turn_a_job_queue_into_a_log() {
 
 #[test]
 fn a_slave_gets_the_preset_and_deletes_only_what_its_master_has_deleted() {
-    let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let one = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     let (master, address) = open_master(&one, small());
     let mut options = slave_of(&address);
     (options.retention_enable, options.file_reserved_time_hours) = (true, 0);

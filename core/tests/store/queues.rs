@@ -421,7 +421,8 @@ fn keys_and_message_ids_lead_to_their_messages_only() {
         let newest: Vec<_> = query("t", "Aa", 3).iter().map(|m| m.body().to_vec()).collect();
         assert_eq!(newest, [37, 38, 39].map(|n| format!("{round}-{n}").into_bytes()));
         assert_eq!(query("t", "Aa", 1000).len(), 40 * (round + 1));
-        let (first, last) = (placed[0].1, placed[placed.len() - 1].1);
+        let first = placed[0].1;
+        let last = placed[placed.len() - 1].1;
         let between = |begin, end| store.query_key("t", "Aa", begin, end, 1000).unwrap().len();
         assert_eq!(between(first.store_timestamp_ms, last.store_timestamp_ms), placed.len());
         assert_eq!(between(last.store_timestamp_ms + 1, i64::MAX), 0);
@@ -442,7 +443,8 @@ fn a_log_without_keys_is_not_put_into_the_index_again() {
     let directory = tempfile::tempdir().unwrap();
     let put_again = || {
         let bytes = Arc::new(AtomicU64::new(0));
-        let (told, mut options) = (Arc::clone(&bytes), small());
+        let told = Arc::clone(&bytes);
+        let mut options = small();
         options.on_recovery_progress(move |progress| {
             if progress.phase == RecoveryPhase::Queues {
                 told.store(progress.bytes_total, Ordering::Relaxed);

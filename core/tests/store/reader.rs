@@ -65,7 +65,8 @@ fn write_until_killed(directory: &Path, mode: usize) -> ! {
     for _ in 0..5000 {
         for queue_id in 0..QUEUES {
             let index = store.next_queue_offset("t", queue_id).get();
-            let (body, key) = (body(queue_id, index), format!("{queue_id}-{index}"));
+            let body = body(queue_id, index);
+            let key = format!("{queue_id}-{index}");
             store.append(&Message::new("t", &body).queue_id(queue_id).keys(&[&key])).unwrap();
             if index == 0 && queue_id == QUEUES - 1 {
                 std::io::stderr().write_all(b"ready\n").unwrap();
@@ -181,12 +182,14 @@ fn a_reader_follows_a_writer_that_is_killed() {
         let mut writer = Writer::start(path, mode);
         writer.wait_ready();
         let readers = [0, 1].map(|_| Store::open_reader(path, &options(mode)).unwrap());
-        let (done, written) = (AtomicBool::new(false), Written::new());
+        let done = AtomicBool::new(false);
+        let written = Written::new();
         std::thread::scope(|scope| {
             let mut followers = Vec::new();
             for (number, reader) in readers.iter().enumerate() {
                 for queue_id in 0..QUEUES {
-                    let (done, written) = (&done, &written);
+                    let done = &done;
+                    let written = &written;
                     let follow = move || (queue_id, follow_queue(reader, queue_id, done, written));
                     followers.push((number, scope.spawn(follow)));
                 }
@@ -505,7 +508,8 @@ fn what_is_removed_under_the_reader_is_gone_but_for_views() {
 fn queues_that_are_built_again_are_followed() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
-    let (done, written) = (AtomicBool::new(false), Written::new());
+    let done = AtomicBool::new(false);
+    let written = Written::new();
     let store = TestStore::open(path, &options(0)).unwrap();
     store.append(&Message::new("t", &body(0, 0))).unwrap();
     let reader = Store::open_reader(path, &options(0)).unwrap();
@@ -633,8 +637,8 @@ fn what_the_log_has_and_a_queue_lacks_is_waited_for() {
             let batch = reader.read(&ReadRequest::new("t", 0, offset)).unwrap();
             let expected = (ReadOutcome::OffsetFoundNull, offset);
             assert_eq!((batch.outcome(), batch.next_offset()), expected, "left are {left:?}");
-            let (offset, short) =
-                (QueueOffset::from_i64(offset).unwrap(), Duration::from_millis(2));
+            let offset = QueueOffset::from_i64(offset).unwrap();
+            let short = Duration::from_millis(2);
             assert!(!reader.wait_message("t", 0, offset, short).unwrap(), "left are {left:?}");
         }
         // A new reader waits as well.

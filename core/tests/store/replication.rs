@@ -59,7 +59,8 @@ fn append(store: &Store, count: usize) {
 
 #[test]
 fn topics_and_offsets_follow() {
-    let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let one = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     let (master, address) = open_master(&one, small());
     append(&master, 5);
     // The log has neither of them.
@@ -86,7 +87,8 @@ fn topics_and_offsets_follow() {
 
 #[test]
 fn a_slave_can_begin_with_a_copy() {
-    let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let one = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     let (master, address) = open_master(&one, small());
     append(&master, 200);
     let copied = backup(one.path(), other.path(), &small()).unwrap().end_offset;
@@ -141,7 +143,8 @@ fn only_known_peers_may_connect() {
 /// The log alone does not say how much of it is still to come.
 #[test]
 fn a_slave_knows_how_much_it_lacks() {
-    let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let one = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     let (master, address) = open_master(&one, small());
     append(&master, 100);
     let port: u16 = address.rsplit_once(':').unwrap().1.parse().unwrap();

@@ -87,7 +87,8 @@ fn expired_files_go_when_asked_and_stay_gone() {
     let store = TestStore::open(directory.path(), &options).unwrap();
     let removed = store.remove_expired().unwrap();
     assert_eq!(removed, RemovedFiles { files: 3, bytes: 3 * SEGMENT });
-    let (min, range) = (store.min_offset(), store.queue_range("t", 0).unwrap().unwrap());
+    let min = store.min_offset();
+    let range = store.queue_range("t", 0).unwrap().unwrap();
     assert_eq!((min.get(), range.end.get()), (3 * SEGMENT, 200));
     assert!(range.start.get() > 150, "{range:?}");
     store.close().unwrap();
@@ -100,7 +101,8 @@ fn expired_files_go_when_asked_and_stay_gone() {
 /// Reads a queue from its beginning while messages are appended. If retention has removed the next
 /// messages, the outcome must say so. Every message must be the one that was asked for.
 fn read_queue(store: &Store, done: &AtomicBool) -> u64 {
-    let (mut offset, mut read) = (0, 0);
+    let mut offset = 0;
+    let mut read = 0;
     while read == 0 || !done.load(Ordering::Acquire) {
         let batch = store.read(&ReadRequest::new("t", 0, offset).max_messages(3)).unwrap();
         match batch.outcome() {
@@ -124,7 +126,8 @@ fn read_queue(store: &Store, done: &AtomicBool) -> u64 {
 
 /// Scans the log again and again, and keeps views of messages that retention removes meanwhile.
 fn scan_log(store: &Store, done: &AtomicBool) -> u64 {
-    let (mut overtaken, mut held) = (0, Vec::new());
+    let mut overtaken = 0;
+    let mut held = Vec::new();
     while !done.load(Ordering::Acquire) {
         let Ok(mut scan) = store.scan(store.min_offset()) else {
             overtaken += 1;

@@ -72,7 +72,8 @@ fn a_group_gets_the_retries_of_pop_consumption() {
 fn a_group_gets_and_counts_the_retries_that_it_made_on_a_cluster() {
     let directory = tempfile::tempdir().unwrap();
     let store = TestStore::open(directory.path(), &options()).unwrap();
-    let (copies, revived) = ("%CAIRN_RETRY%billing", "%RETRY%billing_%CAIRN_RETRY%billing");
+    let copies = "%CAIRN_RETRY%billing";
+    let revived = "%RETRY%billing_%CAIRN_RETRY%billing";
     store.create_topic(copies, 1).unwrap();
     assert!(received(&store, "billing", "orders").is_empty());
     store.commit_offset("billing", revived, 0, QueueOffset::new(0)).unwrap();
@@ -168,7 +169,8 @@ fn an_inner_batch_hides_no_message_behind_it_in_a_light_queue() {
     fs::remove_dir_all(directory.path().join("consumequeue")).unwrap();
     fs::remove_file(directory.path().join("checkpoint")).unwrap();
     let store = TestStore::open(directory.path(), &options()).unwrap();
-    let (mut bodies, mut offset) = (Vec::new(), 0);
+    let mut bodies = Vec::new();
+    let mut offset = 0;
     for _ in 0..3 {
         let one = ReadRequest::new("%LMQ%a", 0, offset).max_messages(1);
         let batch = store.read(&one).unwrap();

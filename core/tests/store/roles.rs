@@ -142,7 +142,8 @@ fn cluster_of(directory: &Path) -> String {
     static KNOWN: Mutex<BTreeMap<PathBuf, (String, TcpStream)>> = Mutex::new(BTreeMap::new());
     let start = || {
         let server = std::env::var("CAIRNLOG_CLUSTERS").expect("`make cluster` starts the brokers");
-        let (connection, mut name_server) = (TcpStream::connect(server).unwrap(), String::new());
+        let connection = TcpStream::connect(server).unwrap();
+        let mut name_server = String::new();
         BufReader::new(&connection).read_line(&mut name_server).unwrap();
         (format!("rocketmq://{}?producer_group=tests", name_server.trim()), connection)
     };

@@ -25,7 +25,8 @@ fn store() -> (tempfile::TempDir, StoreOptions, Vec<PathBuf>) {
     (options.max_hash_slot_num, options.max_index_num) = (5, 4);
     let store = TestStore::open(directory.path(), &options).unwrap();
     for number in 0..MESSAGES {
-        let (key, body) = (format!("key-{number}"), [b'a' + number]);
+        let key = format!("key-{number}");
+        let body = [b'a' + number];
         store.append(&Message::new("orders", &body).keys(&[&key, "all"])).unwrap();
     }
     store.close().unwrap();

@@ -583,7 +583,8 @@ fn killed_workers_leave_their_prefetched_jobs_to_others() {
     const JOBS: usize = 40_000;
     let directory = tempfile::tempdir().unwrap();
     open_with_messages(directory.path(), JOBS).close().unwrap();
-    let (said, mut dead) = (Acknowledged::default(), HashSet::new());
+    let said = Acknowledged::default();
+    let mut dead = HashSet::new();
     let mut members: Vec<_> = (0..3).map(|_| start_in(TEST, directory.path(), &said)).collect();
     for number in 0..12 {
         wait_for_more(&said, 1500, JOBS - number);
@@ -659,7 +660,8 @@ fn open_with_messages(path: &Path, count: usize) -> Store {
 /// Waits until consumers have done so many more messages, or `max` altogether.
 fn wait_for_more(said: &Acknowledged, count: usize, max: usize) {
     let ends = || said.lock().unwrap().iter().filter(|(what, _)| what.ends_with("ends")).count();
-    let (begin, enough) = (Instant::now(), max.min(ends() + count));
+    let begin = Instant::now();
+    let enough = max.min(ends() + count);
     while ends() < enough {
         assert!(begin.elapsed() < LONG, "{} are done", ends());
         thread::sleep(Duration::from_millis(1));

@@ -104,7 +104,8 @@ fn reading_by_many(path: &Path) {
 
 /// The store has closed the descriptor of a full file, and finds the file in its open directory.
 fn reading_a_moved_store(path: &Path) {
-    let (before, after) = (path.join("before"), path.join("after"));
+    let before = path.join("before");
+    let after = path.join("after");
     let (store, placed) = filled(&before, &options());
     while store.max_offset().get() < SEGMENT_BYTES {
         store.append(&Message::new("t", &[b'x'; 1000])).unwrap();

@@ -81,7 +81,8 @@ fn pages_have_each_job_once() {
     add(&store, Message::new("texts", b"other").delay(HOUR));
     let reader = Store::open_reader(directory.path(), &options()).unwrap();
     for (set, expected) in [(Ready, ready), (Scheduled, later), (Running, vec![]), (Dead, vec![])] {
-        let (mut found, mut cursor) = (Vec::new(), None);
+        let mut found = Vec::new();
+        let mut cursor = None;
         loop {
             let page = store.job_page("g", "mails", set, cursor.as_deref(), 2).unwrap();
             assert!(page.jobs.len() <= 2);
@@ -102,7 +103,8 @@ fn pages_have_each_job_once() {
 fn a_job_has_its_last_errors_and_each_of_its_ids_names_it() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
-    let (id, consumer) = (add(&store, mail("Ada")), store.consumer("g", of_both()).unwrap());
+    let id = add(&store, mail("Ada"));
+    let consumer = store.consumer("g", of_both()).unwrap();
     let mut names = vec![id.clone()];
     for attempt in 1..=7 {
         let job = next(&consumer);
@@ -131,7 +133,8 @@ fn a_job_has_its_last_errors_and_each_of_its_ids_names_it() {
 fn a_running_job_shows_its_worker_and_can_be_cancelled() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
-    let (id, consumer) = (add(&store, mail("Ada")), store.consumer("g", of_both()).unwrap());
+    let id = add(&store, mail("Ada"));
+    let consumer = store.consumer("g", of_both()).unwrap();
     let delivery = next(&consumer);
     let job = store.job("g", &id).unwrap().unwrap();
     assert_eq!((job.state, job.process), (JobState::Running, Some(std::process::id())));
@@ -190,7 +193,8 @@ fn a_poll_that_waits_ends_with_the_pause() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     store.pause("g", None).unwrap();
-    let (id, consumer) = (add(&store, mail("Ada")), store.consumer("g", of_both()).unwrap());
+    let id = add(&store, mail("Ada"));
+    let consumer = store.consumer("g", of_both()).unwrap();
     assert!(consumer.poll(1, Duration::from_millis(20)).unwrap().is_empty());
     std::thread::scope(|scope| {
         let poll = scope.spawn(|| next(&consumer).id());
@@ -262,7 +266,8 @@ fn a_series_continues_after_a_skipped_run() {
 fn an_orderly_job_shows_its_error_and_skips_its_backoff() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
-    let (id, consumer) = (add(&store, mail("Ada")), store.consumer("g", in_order()).unwrap());
+    let id = add(&store, mail("Ada"));
+    let consumer = store.consumer("g", in_order()).unwrap();
     let job = next(&consumer);
     job.note_error("refused");
     assert!(consumer.retry_later(&job).unwrap() && is_idle(&consumer));
@@ -285,7 +290,8 @@ fn the_backoff_of_an_orderly_queue_ends_with_its_job() {
     let store = open(directory.path());
     let consumer = store.consumer("g", in_order()).unwrap();
     for way in ["cancel while it runs", "cancel", "retrying", "ready", "purge"] {
-        let (id, job) = (add(&store, mail("fails")), next(&consumer));
+        let id = add(&store, mail("fails"));
+        let job = next(&consumer);
         if way == "cancel while it runs" {
             assert!(store.cancel_job(&id).unwrap());
         }
@@ -298,7 +304,8 @@ fn the_backoff_of_an_orderly_queue_ends_with_its_job() {
             "purge" => store.purge_topic("mails").unwrap(),
             _ => {}
         }
-        let (id, job) = (add(&store, mail(way)), next(&consumer));
+        let id = add(&store, mail(way));
+        let job = next(&consumer);
         assert_eq!(job.id(), id);
         assert!(consumer.acknowledge(&job));
     }

@@ -46,8 +46,8 @@ fn a_service_has_a_thread_only_when_it_has_work() {
     let mut options = patient_options();
     options.flush_mode = FlushMode::Sync;
     options.flush_consumer_offset_interval_ms = 1000;
-    let (store, message) =
-        (Store::open(directory.path(), &options).unwrap(), Message::new("t", b"x"));
+    let store = Store::open(directory.path(), &options).unwrap();
+    let message = Message::new("t", b"x");
     store.append(&message).unwrap();
     store.commit_offset("saved", "t", 0, QueueOffset::new(1)).unwrap();
     let offsets = directory.path().join("config/consumerOffset.json");

@@ -162,7 +162,8 @@ fn a_queue_that_a_group_has_not_read_keeps_its_files() {
             store.create_priority_topic("orders", 2).unwrap();
         }
         for number in 0..200 {
-            let (message, queue) = (Message::new("orders", &[7; 1000]), number < 100);
+            let message = Message::new("orders", &[7; 1000]);
+            let queue = number < 100;
             let message = match has_priorities {
                 true => message.priority(queue.into()),
                 false => message.queue_id(queue.into()),

@@ -151,7 +151,8 @@ fn the_records_of_a_transaction_are_those_of_rocketmq() {
         let offset = |record: &serde_json::Value| record["physical_offset"].as_u64().unwrap();
         of_topic.map(|r| reader.read_at(PhysicalOffset::new(offset(r))).unwrap()).collect()
     };
-    let (halves, ops) = (of(HALF), of(OP));
+    let halves = of(HALF);
+    let ops = of(OP);
     let committed: Vec<_> =
         of("tx-topic").into_iter().filter(|record| record.sys_flag() == 0x8).collect();
     assert_eq!((halves.len(), committed.len(), ops.len()), (3, 2, 3));
@@ -172,7 +173,8 @@ fn the_records_of_a_transaction_are_those_of_rocketmq() {
         assert_eq!((ours.sys_flag(), ours.flag()), (theirs.sys_flag(), theirs.flag()));
     };
     for theirs in &halves {
-        let (key, unique) = (theirs.keys()[0].to_string(), theirs.property("UNIQ_KEY").unwrap());
+        let key = theirs.keys()[0].to_string();
+        let unique = theirs.property("UNIQ_KEY").unwrap();
         let properties = [("PGROUP", "tx-producers"), ("UNIQ_KEY", &*unique), ("TRAN_MSG", "no")];
         let keys = [&*key];
         let mut message = Message::new("tx-topic", theirs.body()).queue_id(1).tag("tx");

@@ -61,7 +61,8 @@ fn open_reader(directory: &tempfile::TempDir) -> StoreReader {
 
 /// Returns every kind of wait that ends with the next message.
 fn next(store: &Store, reader: &StoreReader) -> Vec<WaitFuture> {
-    let (index, end) = (store.next_queue_offset("t", 0), store.max_offset());
+    let index = store.next_queue_offset("t", 0);
+    let end = store.max_offset();
     let behind = PhysicalOffset::new(end.get() + 1);
     let waits: Vec<Result<WaitFuture>> = vec![
         store.wait_message_async("t", 0, index),
@@ -182,7 +183,8 @@ fn delivery(consumer: &Consumer) -> Delivery {
 fn consumers_wait_as_tasks() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory);
-    let (mine, other) = (consumer(&store, "g", "t"), consumer(&store, "h", "u"));
+    let mine = consumer(&store, "g", "t");
+    let other = consumer(&store, "h", "u");
     let mut others = idle(&other);
     assert!(!is_ready(&mut others));
     for queue_id in [0, 0, 1] {

@@ -38,7 +38,8 @@ fn warm_files_are_locked_until_some_seconds_after_their_end() {
     options.warm_mapped_file_enable = true;
     let store = Store::open(directory.path(), &options).unwrap();
     store.append(&Message::new("t", b"one")).unwrap();
-    let (first, second) = (format!("/{:020}", 0), format!("/{SEGMENT:020}"));
+    let first = format!("/{:020}", 0);
+    let second = format!("/{SEGMENT:020}");
     assert_eq!(resident_and_locked_kib(&first), Some((64, LOCKED_KIB)));
 
     let body = vec![1; 60_000];

@@ -117,7 +117,8 @@ fn the_arguments_in_python() {
     });
     compare_or_bless(&path, &stub);
 
-    let (mut own, mut rocketmq) = (String::new(), String::new());
+    let mut own = String::new();
+    let mut rocketmq = String::new();
     for option in StoreOptions::table() {
         let kind = python_type(&option);
         own += &format!("    {}: {kind} | None\n", option.name);
@@ -126,8 +127,8 @@ fn the_arguments_in_python() {
         }
     }
     let file = "python/cairnlog/_options.py";
-    let (first, class) =
-        ("    # These are written by `make generated`.\n", "\n\nclass StoreOptions(");
+    let first = "    # These are written by `make generated`.\n";
+    let class = "\n\nclass StoreOptions(";
     write_between(file, first, class, &rocketmq);
     write_between(file, "    # The rest is written by `make generated`.\n", "", &own);
 }

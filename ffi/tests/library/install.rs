@@ -134,7 +134,8 @@ fn the_flag_of_the_manual_hides_the_static_library_in_a_plugin() {
     let exported: Vec<_> = names.filter(|name| !of_linker.contains(name)).take(10).collect();
     assert_eq!(exported, ["greet"]);
 
-    let (source, host) = (installation.file("host.c"), installation.file("host"));
+    let source = installation.file("host.c");
+    let host = installation.file("host");
     std::fs::write(&source, "int greet(void);\nint main(void) { return greet(); }\n").unwrap();
     run(Command::new("cc").arg("-o").args([&host, &source, &plugin]));
     expect_greeting(&host, None);

@@ -48,9 +48,11 @@ fn frame(code: u8, is_binary: bool, body: &[u8]) -> Vec<u8> {
 }
 
 fn built(input: &mut Input<'_>) {
-    let (mut frames, mut wanted) = (Vec::new(), Vec::new());
+    let mut frames = Vec::new();
+    let mut wanted = Vec::new();
     for _ in 0..=input.below(4) {
-        let (code, is_binary) = (input.u8(), input.flag());
+        let code = input.u8();
+        let is_binary = input.flag();
         let bodies: Vec<_> = (0..input.below(4)).map(|_| input.some_bytes().to_vec()).collect();
         let records: Vec<_> = bodies.iter().flat_map(|body| record(body, input)).collect();
         frames.extend(frame(code, is_binary, &records));

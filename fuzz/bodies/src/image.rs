@@ -84,7 +84,9 @@ impl Image {
                 let bytes = input.bytes(4).try_into().expect("a packed image");
                 u32::from_le_bytes(bytes) as usize
             };
-            let (name, length, used) = (number(), number(), number());
+            let name = number();
+            let length = number();
+            let used = number();
             let name = String::from_utf8(input.bytes(name).to_vec()).expect("a name");
             let mut bytes = input.bytes(used).to_vec();
             bytes.resize(length, 0);

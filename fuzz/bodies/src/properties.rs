@@ -34,7 +34,8 @@ fn expected(raw: &[u8]) -> Pairs {
         let Some(split) = segment.iter().position(|byte| *byte == 1) else {
             continue;
         };
-        let (name, value) = (&segment[..split], &segment[split + 1..]);
+        let name = &segment[..split];
+        let value = &segment[split + 1..];
         if !name.is_empty() && !value.is_empty() {
             pairs.push((name.to_vec(), value.to_vec()));
         }

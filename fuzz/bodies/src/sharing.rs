@@ -76,7 +76,8 @@ pub fn run(bytes: &[u8]) {
     options.shared = true;
     options.segment_size_bytes = 1 << 16;
     let open = || Store::open(directory.path(), &options).expect("a store");
-    let (writer, member) = (open(), open());
+    let writer = open();
+    let member = open();
     let before = member.append(&Message::new("good", b"before")).expect("an append");
 
     while !input.is_empty() {

@@ -50,7 +50,8 @@ pub(crate) fn store_every<'local>(
     zone: JByteArray<'local>,
     key: JByteArray<'local>,
 ) -> Outcome<()> {
-    let (schedule, key) = (text(env, &schedule)?, text(env, &key)?);
+    let schedule = text(env, &schedule)?;
+    let key = text(env, &key)?;
     let schedule = Schedule::from(&*schedule).with_local_zone(&text(env, &zone)?);
     let store = store.writer()?;
     append_with(scratch, length, capacity, UseTopic::Yes, |message| {

@@ -87,7 +87,8 @@ pub(crate) fn consumer_seek<'local>(
     queue_id: jint,
     offset: jlong,
 ) -> Outcome<jboolean> {
-    let (topic, offset) = (text(env, &topic)?, queue_offset(offset)?);
+    let topic = text(env, &topic)?;
+    let offset = queue_offset(offset)?;
     let consumer = consumer.get()?;
     Ok(answered(|| consumer.seek(&topic, queue_id, offset))?)
 }

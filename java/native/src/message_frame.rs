@@ -64,7 +64,8 @@ pub(crate) fn read_message<'a>(
     let born_timestamp_ms = i64_at(28);
     message.born_timestamp_ms = (born_timestamp_ms != i64::MIN).then_some(born_timestamp_ms);
     message.delay_level = delay_level(i32_at(36))?;
-    let (delay_ms, deliver_at_ms) = (i64_at(40), i64_at(48));
+    let delay_ms = i64_at(40);
+    let deliver_at_ms = i64_at(48);
     if delay_ms != 0 || deliver_at_ms != i64::MIN {
         message.due = due(message.delay_level, delay_ms, deliver_at_ms)?;
     }
@@ -116,7 +117,8 @@ pub(crate) fn with_messages<T>(
     take: impl FnOnce(&[Message<'_>]) -> T,
 ) -> Result<T> {
     let mut reader = Reader::new(request);
-    let (mut messages, mut lists) = (Vec::new(), Vec::new());
+    let mut messages = Vec::new();
+    let mut lists = Vec::new();
     for _ in 0..reader.length()? {
         let mut message = NO_MESSAGE;
         let mut own = Lists::default();

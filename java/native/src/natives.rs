@@ -270,7 +270,8 @@ const NATIVES: &[Entry] = &[
     native! {
         consumer_acknowledge(
             consumer: ConsumerHandle, batch: BatchHandle, index: jint) -> jboolean {
-            let (consumer, delivery) = (consumer.get()?, batch.get()?.delivery(index)?);
+            let consumer = consumer.get()?;
+            let delivery = batch.get()?.delivery(index)?;
             answered(|| consumer.acknowledge(delivery))?
         }
     },
@@ -283,7 +284,8 @@ const NATIVES: &[Entry] = &[
     native! {
         consumer_give_back(
             consumer: ConsumerHandle, batch: BatchHandle, index: jint) -> jboolean {
-            let (consumer, delivery) = (consumer.get()?, batch.get()?.delivery(index)?);
+            let consumer = consumer.get()?;
+            let delivery = batch.get()?.delivery(index)?;
             answered(|| consumer.give_back(delivery))?
         }
     },

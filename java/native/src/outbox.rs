@@ -29,7 +29,8 @@ fn write_statement(writer: &mut Writer, statement: &Statement) {
 
 /// Each row begins with the number of its columns. 0 ends the rows.
 fn read_rows(bytes: &[u8]) -> Result<Vec<Row>> {
-    let (mut reader, mut rows) = (Reader::new(bytes), Vec::new());
+    let mut reader = Reader::new(bytes);
+    let mut rows = Vec::new();
     while let columns @ 1.. = reader.length()? {
         let row = (0..columns).map(|_| Ok(SqlValue::Bytes(reader.bytes()?.to_vec())));
         rows.push(row.collect::<Result<_>>()?);
@@ -62,8 +63,9 @@ pub(crate) fn outbox_insert<'local>(
     store: StoreHandle,
     message: JByteArray<'local>,
 ) -> Outcome<JByteArray<'local>> {
-    let (outbox, store, request) =
-        (outbox.get()?, store.writer()?, env.convert_byte_array(message)?);
+    let outbox = outbox.get()?;
+    let store = store.writer()?;
+    let request = env.convert_byte_array(message)?;
     let (id, statement) = with_message(&request, UseTopic::Yes, |it| outbox.insert(store, it))?;
     byte_array(env, |writer| write_statement(writer.text(&id), &statement))
 }

@@ -72,8 +72,10 @@ pub(crate) fn store_query_key<'local>(
 ) -> Outcome<JByteArray<'local>> {
     let request = env.convert_byte_array(&request)?;
     let mut reader = Reader::new(&request);
-    let (topic, key) = (reader.text()?, reader.text()?);
-    let (begin_ms, end_ms) = (reader.i64()?, reader.i64()?);
+    let topic = reader.text()?;
+    let key = reader.text()?;
+    let begin_ms = reader.i64()?;
+    let end_ms = reader.i64()?;
     let max_messages = limit(reader.i32()?, "maxMessages of a query is negative")?;
     reader.finish()?;
     let messages = store.get()?.query_key(topic, key, begin_ms, end_ms, max_messages)?;
@@ -87,7 +89,8 @@ pub(crate) fn store_find_by_message_id<'local>(
     topic: JByteArray<'local>,
     id: JByteArray<'local>,
 ) -> Outcome<JByteArray<'local>> {
-    let (topic, id) = (text(env, &topic)?, text(env, &id)?);
+    let topic = text(env, &topic)?;
+    let id = text(env, &id)?;
     let found = store.get()?.find_by_message_id(&topic, &id)?;
     Given::looked_up(found.into_iter().collect()).give(env)
 }
@@ -131,7 +134,8 @@ pub(crate) fn store_wait_message<'local>(
     offset: jlong,
     limit_ms: jlong,
 ) -> Outcome<jboolean> {
-    let (topic, offset) = (text(env, &topic)?, queue_offset(offset)?);
+    let topic = text(env, &topic)?;
+    let offset = queue_offset(offset)?;
     let limit = milliseconds(limit_ms);
     Ok(store.get()?.wait_message(&topic, queue_id, offset, limit)?)
 }
@@ -155,7 +159,8 @@ pub(crate) fn tail_open<'local>(
 ) -> Outcome<jlong> {
     let request = env.convert_byte_array(&request)?;
     let mut reader = Reader::new(&request);
-    let (topic, queue_id) = (reader.text()?, reader.i32()?);
+    let topic = reader.text()?;
+    let queue_id = reader.i32()?;
     let from = queue_offset(reader.i64()?)?;
     let filter = read_filter(&mut reader)?;
     reader.finish()?;

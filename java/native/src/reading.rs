@@ -209,7 +209,8 @@ pub(crate) fn store_read_log<'local>(
             .map_err(|_| Error::new(Status::InvalidArgument, "a limit of readLog is negative"))
     };
     let store = store.get()?;
-    let (max_messages, max_bytes) = (limit(max_messages)?, limit(max_bytes)?);
+    let max_messages = limit(max_messages)?;
+    let max_bytes = limit(max_bytes)?;
     let batch = store.read_log(from, max_messages, max_bytes)?;
     let next_offset = batch.next_offset();
     Given::of_log(store, batch.into_messages(), next_offset).give(env)

@@ -66,7 +66,8 @@ impl<'a> Filling<'a> {
     /// Returns whether the record was copied.
     #[inline]
     fn put(&mut self, record: RecordView<'_>, place: Place) -> bool {
-        let (bytes, is_wanted) = (record.bytes(), record.body().len() <= self.max_body_bytes);
+        let bytes = record.bytes();
+        let is_wanted = record.body().len() <= self.max_body_bytes;
         let end = self.used + PREFIX_BYTES + bytes.len();
         let target = self.room.get_mut(self.used..end).filter(|_| is_wanted);
         let Some((first, rest)) = target.and_then(<[u8]>::split_first_chunk_mut) else {

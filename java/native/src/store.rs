@@ -73,7 +73,8 @@ fn read_open_request(bytes: &[u8]) -> Result<(PathBuf, StoreOptions)> {
     let path = PathBuf::from(reader.text()?);
     let mut options = StoreOptions::default();
     for _ in 0..reader.length()? {
-        let (name, value) = (reader.text()?, reader.text()?);
+        let name = reader.text()?;
+        let value = reader.text()?;
         options.set(name, value)?;
     }
     reader.finish()?;

@@ -135,7 +135,8 @@ impl Store {
     ) -> PyResult<AppendResult> {
         let common = CommonFields { queue_id, tag, keys, properties, wait_store_ok: true };
         let rare = RareFields { expires, priority, ..RareFields::default() };
-        let (given, body) = (common.given(py, rare)?, body.as_bytes());
+        let given = common.given(py, rare)?;
+        let body = body.as_bytes();
         let every = || {
             given.lend(topic, body, |message| {
                 let message = if overlap { *message } else { message.no_overlap() };
@@ -285,7 +286,8 @@ impl Store {
     /// It looks up the topic only once. That helps with very many small messages that you append
     /// one by one, without waiting for the disk.
     fn queue(slf: &Bound<'_, Self>, topic: &str, queue_id: i32) -> PyResult<QueueAppender> {
-        let (py, store) = (slf.py(), slf.get());
+        let py = slf.py();
+        let store = slf.get();
         let appender = blocking::run(py, || store.engine.queue(topic, queue_id)).or_raise(py)?;
         Ok(QueueAppender::new(appender, slf.clone().unbind()))
     }

@@ -39,7 +39,9 @@ impl Calls<'_> {
             let name = self.next_name;
             self.next_name = name.plus(1);
             let key = if name.has_key() { name.0.to_string() } else { String::new() };
-            let (id, tag, waits) = (name.0, name.tag(), u8::from(self.waits));
+            let id = name.0;
+            let tag = name.tag();
+            let waits = u8::from(self.waits);
             let body = self.bodies.body(name);
             let _ = writeln!(
                 lines,

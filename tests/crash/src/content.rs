@@ -87,7 +87,8 @@ impl Name {
 
 impl std::fmt::Display for Name {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (life, thread) = (self.0 >> 40, (self.0 >> 32) & 0xFF);
+        let life = self.0 >> 40;
+        let thread = (self.0 >> 32) & 0xFF;
         write!(f, "message {} of thread {thread} in life {life}", self.number())
     }
 }

@@ -69,7 +69,8 @@ pub(crate) fn append_and_cancel() -> Outcome<bool> {
     let mut random = Random::new(mix(arguments.seed ^ arguments.first));
     say("open\n".to_owned())?;
     for name in arguments.first.. {
-        let (body, keys) = (name.to_string(), [&*name.to_string()]);
+        let body = name.to_string();
+        let keys = [&*name.to_string()];
         let message = Message::new(TOPIC, body.as_bytes()).keys(&keys);
         let message = match random.below(4) {
             0 => message.delay_level(1),
@@ -89,7 +90,8 @@ pub(crate) fn append_and_cancel() -> Outcome<bool> {
 }
 
 fn options(seed: u64) -> StoreOptions {
-    let (mut random, mut options) = (Random::new(seed), StoreOptions::default());
+    let mut random = Random::new(seed);
+    let mut options = StoreOptions::default();
     options.flush_mode = random.one_of(&[FlushMode::Async, FlushMode::Sync], FlushMode::Async);
     options.segment_size_bytes = 256 << 10;
     options.message_delay_level = "1s".to_owned();
@@ -101,7 +103,8 @@ fn options(seed: u64) -> StoreOptions {
 pub(crate) fn run() -> Outcome<bool> {
     let arguments = Arguments::parse_from(std::env::args().skip(1));
     let seed = arguments.seed;
-    let (mut kills, mut messages) = (0, 0);
+    let mut kills = 0;
+    let mut messages = 0;
     while kills < arguments.kills {
         let store = arguments.directory.join(format!("delays-{kills}"));
         if store.exists() {
@@ -127,7 +130,8 @@ pub(crate) fn run() -> Outcome<bool> {
 /// Returns the number of messages that came.
 fn run_store(directory: &Path, seed: u64, lives: u64) -> Outcome<u64> {
     let mut random = Random::new(seed);
-    let (store, said) = (directory.join("store"), directory.join("said"));
+    let store = directory.join("store");
+    let said = directory.join("said");
     let mut fates = BTreeMap::new();
     for life in 0..lives {
         let mut command = Command::new(std::env::current_exe()?);
@@ -154,7 +158,8 @@ fn run_store(directory: &Path, seed: u64, lives: u64) -> Outcome<u64> {
 fn live(command: &mut Command, said: &Path, lines: usize, pause: Duration) -> Outcome<String> {
     let errors = said.with_extension("errors");
     command.stdin(Stdio::null()).stdout(File::create(said)?).stderr(File::create(&errors)?);
-    let (mut child, begin) = (command.spawn()?, Instant::now());
+    let mut child = command.spawn()?;
+    let begin = Instant::now();
     let is_alive = loop {
         let is_alive = child.try_wait()?.is_none();
         let count = std::fs::read_to_string(said)?.lines().count();
@@ -174,7 +179,8 @@ fn live(command: &mut Command, said: &Path, lines: usize, pause: Duration) -> Ou
 }
 
 fn check(store: &Path, options: &StoreOptions, fates: &BTreeMap<u64, Fate>) -> Outcome<u64> {
-    let (store, begin) = (Store::open(store, options)?, Instant::now());
+    let store = Store::open(store, options)?;
+    let begin = Instant::now();
     let all = DelayQuery { limit: 0, ..DelayQuery::default() };
     while store.delays(&all)?.count > 0 {
         if begin.elapsed() > MAX_PAUSE {

@@ -171,7 +171,8 @@ struct Work {
 impl Work {
     /// Does all present work. Returns whether there was any.
     fn run(&self) -> bool {
-        let (done, limit) = (self.done.get(), self.limit.get());
+        let done = self.done.get();
+        let limit = self.limit.get();
         self.done.advance(limit);
         done < limit
     }
@@ -213,7 +214,8 @@ impl Work {
 
 fn takes_over(take_over: fn(&Work), limits: std::ops::RangeInclusive<u64>) {
     let work = Arc::new(Work::default());
-    let (serving, moving) = (Arc::clone(&work), Arc::clone(&work));
+    let serving = Arc::clone(&work);
+    let moving = Arc::clone(&work);
     let last = *limits.end();
     let server = thread::spawn(move || serving.serve());
     let mover = thread::spawn(move || limits.for_each(|limit| moving.limit.advance(limit)));
@@ -248,7 +250,8 @@ fn last_work_is_done() {
 fn service_misses_nothing() {
     let signal = Arc::new(Signal::default());
     let work = Arc::new(AtomicU64::new(0));
-    let (asked, asking) = (Arc::clone(&work), Arc::clone(&signal));
+    let asked = Arc::clone(&work);
+    let asking = Arc::clone(&signal);
     let caller = thread::spawn(move || {
         for _ in 0..2 {
             asked.fetch_add(1, Ordering::Relaxed);
@@ -318,7 +321,8 @@ fn closed() -> Result<()> {
 
 fn group_is_synced() {
     let flushing = Arc::new(Flushing::default());
-    let (serving, appending) = (Arc::clone(&flushing), Arc::clone(&flushing));
+    let serving = Arc::clone(&flushing);
+    let appending = Arc::clone(&flushing);
     let server = thread::spawn(move || serving.serve());
     let appender = thread::spawn(move || {
         let (end, group) = appending.append_and_join();
@@ -365,7 +369,8 @@ fn stopped_by_two() {
         |_| {},
     );
     let Ok(service) = service.map(Arc::new) else { return };
-    let (other, seen) = (Arc::clone(&service), Arc::clone(&over));
+    let other = Arc::clone(&service);
+    let seen = Arc::clone(&over);
     let second = thread::spawn(move || {
         other.stop_and_join();
         assert!(seen.load(Ordering::Acquire), "whoever stopped it found it running");
@@ -399,7 +404,8 @@ fn lost_page_is_told() {
     slot.set(10..20, false);
     let page = Arc::new(AtomicU64::new(7));
     let handler = {
-        let (slot, page) = (Arc::clone(&slot), Arc::clone(&page));
+        let slot = Arc::clone(&slot);
+        let page = Arc::clone(&page);
         thread::spawn(move || {
             slot.lose(10..20);
             // The kernel changes the page tables, and all processors see that. The fence has this

@@ -52,7 +52,9 @@ pub fn messages(view: &MessageView) {
 macro_rules! reads {
     ($($function:ident: $type:ident),+) => {$(
         pub fn $function(it: &$type, request: &ReadRequest<'_>, boundary: TimeBoundary) {
-            let (at, offset, time) = (PhysicalOffset::new(0), QueueOffset::new(0), Duration::ZERO);
+            let at = PhysicalOffset::new(0);
+            let offset = QueueOffset::new(0);
+            let time = Duration::ZERO;
             let _: (&Path, bool) = ($type::path(it), $type::is_closed(it));
             let _: u64 = $type::segment_size_bytes(it);
             let _: [PhysicalOffset; 2] = [$type::min_offset(it), $type::max_offset(it)];

@@ -143,7 +143,8 @@ impl Case {
             complaints.push("what was appended is not there after opening again".to_owned());
         }
         if again.max_offset() != placed.end_offset() {
-            let (expected, found) = (placed.end_offset(), again.max_offset());
+            let expected = placed.end_offset();
+            let found = again.max_offset();
             complaints.push(format!("opened again it ends at {found}, not at {expected}"));
         }
         again.close()?;
@@ -293,7 +294,8 @@ fn queues(store: &Store, complaints: &mut Vec<String>) -> Outcome<Vec<Value>> {
             let Some(range) = store.queue_range(&topic, queue)? else {
                 continue;
             };
-            let (min, max) = (range.start.get(), range.end.get());
+            let min = range.start.get();
+            let max = range.end.get();
             if max - min > MAX_INDEXES {
                 complaints.push(format!("{topic}/{queue} goes from {min} to {max}"));
             }

@@ -73,7 +73,8 @@ impl Probe<'_> {
             }
             ["flush"] => told(store.flush()),
             ["append", count, bytes] => {
-                let (count, bytes) = (count.parse()?, bytes.parse()?);
+                let count = count.parse()?;
+                let bytes = bytes.parse()?;
                 append(store, &mut self.next, count, bytes)
             }
             ["dispatch"] => match store.wait_dispatched(store.max_offset(), PATIENCE) {
@@ -159,7 +160,8 @@ fn read(store: &Store) -> Value {
 
 /// The number of messages in the queue.
 fn count_queued(store: &Store) -> cairnlog::Result<usize> {
-    let (mut queued, mut next) = (0, 0);
+    let mut queued = 0;
+    let mut next = 0;
     loop {
         let batch = store.read(&ReadRequest::new(TOPIC, 0, next))?;
         if batch.messages().is_empty() {

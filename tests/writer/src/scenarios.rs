@@ -125,7 +125,8 @@ fn any_message(numbers: &mut Numbers, number: usize) -> OwnedMessage {
         message = message.tag(tags[numbers.below(tags.len())]);
     }
     if number.is_multiple_of(3) {
-        let (one, two) = (format!("key-{number}"), format!("g{}", number % 7));
+        let one = format!("key-{number}");
+        let two = format!("g{}", number % 7);
         message = message.keys(&[&one, &two, "\u{1f350}\u{68a8}"]);
     }
     if number.is_multiple_of(4) {

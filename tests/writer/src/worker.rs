@@ -27,7 +27,8 @@ pub(crate) fn run(directory: &Path) -> Outcome<()> {
         let mut jobs = ConsumerOptions::of_topic(TOPIC);
         jobs.start_from = StartFrom::First;
         jobs.set("retry_delays", "50ms")?;
-        let (consumer, is_closing) = (store.consumer("workers", jobs)?, AtomicBool::new(false));
+        let consumer = store.consumer("workers", jobs)?;
+        let is_closing = AtomicBool::new(false);
         std::thread::scope(|scope| {
             scope.spawn(|| or_exit(consume(&consumer, &is_closing)));
             or_exit(obey_until_close(&store, &consumer, &mut lines));
@@ -101,7 +102,8 @@ fn append(store: &Store, texts: &[&str]) -> Outcome<String> {
         many => store.append_many(many, &mut results)?,
     }
     let positions = results.iter().map(|one| {
-        let (physical, in_queue) = (one.physical_offset.get(), one.queue_offset.get());
+        let physical = one.physical_offset.get();
+        let in_queue = one.queue_offset.get();
         format!("{physical},{},{in_queue},{}", one.queue_id, one.is_repeated)
     });
     Ok(positions.collect::<Vec<_>>().join(" "))

@@ -21,7 +21,8 @@ use crate::threads;
 /// Fails if the store would refuse a line. Skips inputs that can be read only once. `options` are
 /// those in effect.
 pub(super) fn run(command: &Append, options: &StoreOptions, max_line_bytes: usize) -> Outcome {
-    let (shared, store) = (Shared::new(command), MessageCheck::new(&command.dir, options)?);
+    let shared = Shared::new(command);
+    let store = MessageCheck::new(&command.dir, options)?;
     let created = command.topic.as_deref().filter(|_| command.priorities.is_some());
     let check = |message: &Message<'_>, ordinal| {
         if message.body.is_empty() {

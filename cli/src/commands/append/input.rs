@@ -182,7 +182,8 @@ impl<'a> Reader<'a> {
         source: &mut dyn Read,
         name: &Path,
     ) -> Result<bool, Failure> {
-        let (mut text, mut bytes) = (Text::new(source), Vec::new());
+        let mut text = Text::new(source);
+        let mut bytes = Vec::new();
         let first_number = self.number;
         loop {
             let kept = bytes.len();

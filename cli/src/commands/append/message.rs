@@ -99,7 +99,8 @@ impl Shared {
         line: &[u8],
         append: impl FnOnce(&Message<'_>) -> T,
     ) -> Result<T, String> {
-        let (mut keys, mut body) = (self.keys(), line);
+        let mut keys = self.keys();
+        let mut body = line;
         if let Some(separator) = &self.key_separator {
             let no_key = || format!("there is no {separator:?} after a key");
             let end = memchr::memmem::find(line, separator.as_bytes()).ok_or_else(no_key)?;
@@ -274,7 +275,8 @@ impl JsonMessage<'_> {
         message.reconsume_times = self.reconsume_times;
         message.prepared_transaction_offset = self.prepared_transaction_offset;
         message.born_timestamp_ms = self.born_timestamp.map(|time| self.milliseconds(time));
-        let (unique_key, debounce_key) = (self.unique_key.as_deref(), self.debounce_key.as_deref());
+        let unique_key = self.unique_key.as_deref();
+        let debounce_key = self.debounce_key.as_deref();
         Ok(append(&shared.with_job_key(message, unique_key, debounce_key)))
     }
 }

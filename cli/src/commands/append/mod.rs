@@ -218,20 +218,23 @@ fn append_all(
     // The reader starts last. So if a thread cannot start, the others end without any input.
     let mut running = 0;
     for _ in 0..command.threads {
-        let (worker, finished) = (worker.clone(), finished_sender.clone());
+        let worker = worker.clone();
+        let finished = finished_sender.clone();
         threads::start(move || finished.send(worker.run()))?;
         running += 1;
     }
     let acknowledged = {
         let (sender, acknowledged) = channel();
-        let (stop, acknowledgements) = (Arc::clone(&stop), Arc::clone(acknowledgements));
+        let stop = Arc::clone(&stop);
+        let acknowledgements = Arc::clone(acknowledgements);
         let acknowledge = move || worker::acknowledge(&events, &acknowledgements, &stop);
         threads::start(move || sender.send(acknowledge()))?;
         acknowledged
     };
     drop(worker);
     let read = Arc::clone(progress);
-    let (files, format) = (command.files.clone(), command.format);
+    let files = command.files.clone();
+    let format = command.format;
     threads::start(move || {
         finished_sender.send(Reader::new(chunk_sender, max_line_bytes, &read).run(&files, format))
     })?;

@@ -177,8 +177,11 @@ pub(super) enum LineEnd {
 impl LineEnd {
     /// Reads as much of an input as is needed to know. Stops in a line that is too long.
     pub(super) fn of(source: impl Read, max_line_bytes: usize) -> io::Result<Self> {
-        let (mut text, mut bytes) = (Text::new(source), Vec::new());
-        let (mut found, mut last, mut line_bytes) = (Self::Newline, 0, 0);
+        let mut text = Text::new(source);
+        let mut bytes = Vec::new();
+        let mut found = Self::Newline;
+        let mut last = 0;
+        let mut line_bytes = 0;
         while line_bytes <= max_line_bytes && text.read_to(&mut bytes)? > 0 {
             for byte in bytes.drain(..) {
                 (found, line_bytes) = match (last, byte, found) {
@@ -215,7 +218,9 @@ mod tests {
     }
 
     fn text_of(bytes: &[u8], piece: usize) -> io::Result<(Vec<u8>, usize)> {
-        let (mut text, mut found, mut count) = (Text::new(Pieces(bytes, piece)), Vec::new(), 0);
+        let mut text = Text::new(Pieces(bytes, piece));
+        let mut found = Vec::new();
+        let mut count = 0;
         loop {
             match text.read_to(&mut found)? {
                 0 => return Ok((found, count)),

@@ -90,7 +90,8 @@ impl MappedFloor {
     fn turn(&mut self, turn: Turn) -> Result<Rate, Failure> {
         let started = Instant::now();
         let lanes = self.mapping.chunks_exact_mut(self.lane_bytes).zip(&mut self.next);
-        let (record, body_bytes) = (self.record.as_slice(), self.body_bytes);
+        let record = self.record.as_slice();
+        let body_bytes = self.body_bytes;
         let messages = thread::scope(|scope| {
             let mut lanes: Vec<_> = lanes.collect();
             let own = lanes.pop();

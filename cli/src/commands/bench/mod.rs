@@ -175,7 +175,8 @@ fn measure(
     let mut stores =
         Stores { path: directory.join("store"), options, command, current: None, syncs: 0 };
     let mut latencies = Latencies::new()?;
-    let (mut rate, mut floor_rate) = (Rate::default(), Rate::default());
+    let mut rate = Rate::default();
+    let mut floor_rate = Rate::default();
     let bar = progress::bytes(None, "measuring");
     let outcome = turns(command, directory, &mut stores, &bar, |load, floor, turn| {
         rate.add(load.turn(turn, &mut latencies)?);

@@ -32,7 +32,8 @@ pub(super) fn run(
         let first = reader.offset_at_time(topic, queue_id, time_ms, TimeBoundary::Lower)?;
         printer.next_index = printer.next_index.max(first.unwrap_or_default().get());
     }
-    let (mut last, mut damage) = (None, String::new());
+    let mut last = None;
+    let mut damage = String::new();
     while printer.left > 0 && printer.next_index < range.end {
         interrupt::check()?;
         let from = printer.next_index;

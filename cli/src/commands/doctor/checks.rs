@@ -159,7 +159,8 @@ fn require(holds: bool, otherwise: &str) -> Result<(), String> {
 
 /// Checks that `found` has exactly the numbers of these messages, in order.
 fn expect_numbers(location: &str, found: &[u64], expected: Range<u64>) -> Result<(), String> {
-    let (mut found, mut expected) = (found.iter().copied(), expected);
+    let mut found = found.iter().copied();
+    let mut expected = expected;
     let name = |number: Option<u64>| number.map_or("no message".into(), |n| format!("message {n}"));
     loop {
         match (expected.next(), found.next()) {
@@ -220,7 +221,8 @@ fn sync(context: &Context<'_>) -> Checked {
     let (mut writer, _) = context.open(Kind::Sync)?;
     // The first append also creates files.
     writer.run(&Request::Append(0..1))?;
-    let (mut times, started) = (Vec::<u64>::new(), Instant::now());
+    let mut times = Vec::<u64>::new();
+    let started = Instant::now();
     while times.is_empty() || (times.len() < MAX_SYNCS && started.elapsed() < SYNC_TIME) {
         let next = times.len() as u64 + 1;
         times.extend(writer.ask::<Vec<u64>>(&Request::Append(next..next + 10))?);
@@ -228,7 +230,8 @@ fn sync(context: &Context<'_>) -> Checked {
     writer.run(&Request::Close)?;
     times.sort_unstable();
     let time = |index: usize| times.get(index).copied().unwrap_or_default();
-    let (count, median) = (times.len(), time(times.len() / 2));
+    let count = times.len();
+    let median = time(times.len() / 2);
     let detail = format!(
         "{count} durable appends: median {}, max {}",
         human(median),
@@ -269,7 +272,8 @@ fn compare_accesses(writer: &mut Process, mut reader: Option<&mut Process>) -> R
     // From the second round on, the reader has the pages in its mapping already.
     let rounds = [(Call, Mapping), (Mapping, Call), (Call, Mapping), (Mapping, Mapping)];
     for (value, (write, read)) in (1..).zip(rounds) {
-        let (write, read) = (Request::Write(write, value), Request::Read(read));
+        let write = Request::Write(write, value);
+        let read = Request::Read(read);
         writer.run(&write)?;
         let bytes: Vec<u8> = reader.as_deref_mut().unwrap_or(writer).ask(&read)?;
         let stale = bytes.iter().filter(|byte| **byte != value).count();
@@ -289,7 +293,8 @@ fn mapping(context: &Context<'_>) -> Checked {
 }
 
 fn mapping_processes(context: &Context<'_>) -> Checked {
-    let (mut writer, mut reader) = (context.start()?, context.start()?);
+    let mut writer = context.start()?;
+    let mut reader = context.start()?;
     writer.run(&Request::Map)?;
     reader.run(&Request::Map)?;
     compare_accesses(&mut writer, Some(&mut reader))?;
@@ -298,7 +303,8 @@ fn mapping_processes(context: &Context<'_>) -> Checked {
 
 fn sparse_files(context: &Context<'_>) -> Checked {
     let usage: Usage = context.start()?.ask(&Request::CreateSparseFile)?;
-    let (length, allocated) = (size(usage.length_bytes), size(usage.allocated_bytes));
+    let length = size(usage.length_bytes);
+    let allocated = size(usage.allocated_bytes);
     let detail = format!("an almost empty file of {length} takes {allocated}");
     let meaning = "Each log file takes its full size at once. Set a smaller segment_size_bytes.";
     if usage.is_sparse() { ok(detail) } else { Ok(Finding::Warning(detail, meaning)) }
@@ -311,7 +317,8 @@ fn new_store(context: &Context<'_>) -> Checked {
     expect_consumed(&mut writer, 0..1)?;
     let usage: Usage = writer.ask(&Request::Usage)?;
     writer.run(&Request::Close)?;
-    let (length, allocated) = (size(usage.length_bytes), size(usage.allocated_bytes));
+    let length = size(usage.length_bytes);
+    let allocated = size(usage.allocated_bytes);
     let detail = format!("created in {}; its {length} take {allocated}", human(opened.time_ns));
     let meaning = "This store had small files. With the defaults, it takes more than 1 GiB here.";
     if kind == Kind::Default { ok(detail) } else { Ok(Finding::Warning(detail, meaning)) }

@@ -45,7 +45,8 @@ impl Scratch {
             .map_err(|error| refused(format!("cannot create a directory in it: {error}")))?;
         let scratch = Self { path, volume };
         if scratch.volume.free_bytes < MIN_FREE_BYTES {
-            let (free, needed) = (size(scratch.volume.free_bytes), size(MIN_FREE_BYTES));
+            let free = size(scratch.volume.free_bytes);
+            let needed = size(MIN_FREE_BYTES);
             return Err(refused(format!("the disk has {free} free, and the checks need {needed}")));
         }
         Ok(scratch)

@@ -33,7 +33,8 @@ pub(super) fn decide(plan: &mut Plan, command: &Handover, options: &StoreOptions
     name(plan, command, survey);
     plan.require("brokerId", 0);
     let earlier_port = plan.number("listenPort");
-    let (address, is_chosen) = (command.address, command.address.to_string() != DEFAULT_BROKER);
+    let address = command.address;
+    let is_chosen = command.address.to_string() != DEFAULT_BROKER;
     plan.set("brokerIP1", address.ip(), is_chosen);
     // Slaves connect to this address. Without it, a broker takes that of any interface.
     let ip = plan.get("brokerIP1").unwrap_or_default().to_owned();

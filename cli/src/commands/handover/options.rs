@@ -270,10 +270,8 @@ fn damage_policy(plan: &mut Plan, facts: &Facts<'_>) {
 
 fn queue_file_sizes(plan: &mut Plan, Facts { options, defaults, survey, .. }: &Facts<'_>) {
     type Size = fn(&StoreOptions) -> u64;
-    let (simple, batch): (Size, Size) = (
-        |options| options.consume_queue_file_size_bytes.next_multiple_of(20),
-        |options| options.batch_consume_queue_file_size_bytes.next_multiple_of(46),
-    );
+    let simple: Size = |options| options.consume_queue_file_size_bytes.next_multiple_of(20);
+    let batch: Size = |options| options.batch_consume_queue_file_size_bytes.next_multiple_of(46);
     for (name, directory, found, size) in [
         ("mappedFileSizeConsumeQueue", "consumequeue", &survey.files.queue_bytes, simple),
         (
@@ -315,7 +313,8 @@ fn index_sizes(plan: &mut Plan, Facts { options, defaults, survey, .. }: &Facts<
 /// A broker delivers a message at once if it would wait longer than its level says, and never if
 /// its level does not exist.
 fn delay_levels(plan: &mut Plan, Facts { options, defaults, survey, .. }: &Facts<'_>) {
-    let (name, levels) = ("messageDelayLevel", &options.message_delay_level);
+    let name = "messageDelayLevel";
+    let levels = &options.message_delay_level;
     // A broker splits the text at each single space.
     let text = levels.split_whitespace().collect::<Vec<_>>().join(" ");
     plan.set(name, text, *levels != defaults.message_delay_level);

@@ -59,7 +59,8 @@ impl Survey {
         let settings = store.settings_for_broker()?;
         let waiting = store.delays(&DelayQuery { limit: 0, ..DelayQuery::default() })?.count;
         let open_transactions = store.open_transactions()?.len();
-        let (topics, log_file_bytes) = (store.topics()?, store.segment_size_bytes());
+        let topics = store.topics()?;
+        let log_file_bytes = store.segment_size_bytes();
         let features = Feature::all_of(&store)?;
         let differences = steps::differences_of(&store)?;
         let in_first_queue = spreading::in_first_queue(&store)?;
@@ -108,7 +109,8 @@ impl Files {
                 _ => &mut self.queue_bytes,
             };
             queue.files.iter().for_each(|file| add(sizes, file.size));
-            let (mut largest, mut latest) = (0, i64::MIN);
+            let mut largest = 0;
+            let mut latest = i64::MIN;
             let walked = queue.walk(|unit| {
                 if unit.is_message() {
                     (largest, latest) = (largest.max(unit.size), latest.max(unit.tags_code));

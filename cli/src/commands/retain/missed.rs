@@ -90,7 +90,8 @@ impl Positions {
         self,
         mut first: impl FnMut(&str, i32) -> Result<u64, Failure>,
     ) -> Result<Losses, Failure> {
-        let (mut missed, mut dead) = (Vec::new(), BTreeMap::<_, u64>::new());
+        let mut missed = Vec::new();
+        let mut dead = BTreeMap::<_, u64>::new();
         for ((group, topic, queue_id), next) in self.0 {
             let messages = first(&topic, queue_id)?.saturating_sub(next);
             if messages == 0 || group.starts_with(SYSTEM_GROUP_PREFIX) {

@@ -33,7 +33,8 @@ pub(crate) fn run(command: &Verify, options: &StoreOptions) -> Outcome {
     let mut summary = Summary::default();
     // Read the files that are made from the log before the log itself. Then the log has all records
     // that they refer to.
-    let (dir, usage) = (&command.dir, Usage::new(&command.dir));
+    let dir = &command.dir;
+    let usage = Usage::new(&command.dir);
     let index = IndexCheck::open(dir, command.index_sizes.geometry(), usage.clone())
         .map_err(cannot_read(dir))?;
     let queues = QueueCheck::open(dir, usage).map_err(cannot_read(dir))?;

@@ -175,7 +175,8 @@ impl QueueCheck {
         }
         let mut queues: Vec<_> = self.queues.values_mut().collect();
         queues.sort_by(|a, b| a.queue.path.cmp(&b.queue.path));
-        let (mut behind_end, mut first_behind_end) = (0, None);
+        let mut behind_end = 0;
+        let mut first_behind_end = None;
         for checked in queues {
             files_follow(&checked.queue, findings)?;
             still_missing(checked, findings)?;

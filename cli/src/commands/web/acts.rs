@@ -100,7 +100,8 @@ fn cancel(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
 /// The second request names the queue offsets that the first one has found. Otherwise `last` would
 /// skip more messages than the user was told.
 fn reset(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
-    let (group, topic) = (asked.needed("group")?, asked.needed("topic")?);
+    let group = asked.needed("group")?;
+    let topic = asked.needed("topic")?;
     if let Some(store) = store {
         let targets = asked.parsed("targets", |text| {
             serde_json::from_str::<Vec<(i32, u64)>>(text).map_err(|error| error.to_string())
@@ -113,13 +114,17 @@ fn reset(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
     }
     let to =
         parse_reset(asked.needed("position")?).map_err(|why| Failure::failed("position", why))?;
-    let (offsets, queues) = (ConsumerOffsets::read(&site.dir)?, site.queues()?);
-    let (mut skipped, mut again, mut targets) = (0, 0, Vec::new());
+    let offsets = ConsumerOffsets::read(&site.dir)?;
+    let queues = site.queues()?;
+    let mut skipped = 0;
+    let mut again = 0;
+    let mut targets = Vec::new();
     for (queue_id, target) in
         groups::targets(&queues.reader, &site.dir, topic, asked.number("queue")?, to)?
     {
         let next = offsets.get(group, topic, queue_id).unwrap_or_default().get();
-        let (next, target) = (next.max(queues.range(topic, queue_id)?.start), target.get());
+        let next = next.max(queues.range(topic, queue_id)?.start);
+        let target = target.get();
         skipped += target.saturating_sub(next);
         again += next.saturating_sub(target);
         targets.push((queue_id, target));

@@ -35,9 +35,12 @@ pub(super) fn queues(site: &Site, asked: &Asked) -> Answer {
 }
 
 pub(super) fn jobs(site: &Site, asked: &Asked) -> Answer {
-    let (group, topic) = (asked.needed("group")?, asked.needed("topic")?);
-    let (set, queues) = (asked.needed("state")?.parse()?, site.queues()?);
-    let (mut rows, mut cursor) = (Vec::new(), asked.text("cursor").map(str::to_owned));
+    let group = asked.needed("group")?;
+    let topic = asked.needed("topic")?;
+    let set = asked.needed("state")?.parse()?;
+    let queues = site.queues()?;
+    let mut rows = Vec::new();
+    let mut cursor = asked.text("cursor").map(str::to_owned);
     let filters = site.seen().filters.clone();
     for _ in 0..MAX_PAGES {
         let limit = (MAX_ROWS - rows.len()) as u32;
@@ -56,7 +59,8 @@ pub(super) fn jobs(site: &Site, asked: &Asked) -> Answer {
 
 fn row(job: &JobInfo) -> Value {
     let short = |text: &str| json!(text[..text.floor_char_boundary(PREVIEW_BYTES)]);
-    let (mut row, record) = (job_row::job(job), job.message.record());
+    let mut row = job_row::job(job);
+    let record = job.message.record();
     (row["errors"], row["error"]) = (Value::Null, job.error.as_deref().map_or(Value::Null, short));
     row["keys"] = short(&record.keys().join(" "));
     row["body"] = json!(content::preview(&record, PREVIEW_BYTES));
@@ -64,7 +68,8 @@ fn row(job: &JobInfo) -> Value {
 }
 
 pub(super) fn job(site: &Site, asked: &Asked) -> Answer {
-    let (group, id) = (asked.needed("group")?, asked.needed("id")?);
+    let group = asked.needed("group")?;
+    let id = asked.needed("id")?;
     let unknown = || Failure::failed(id, format!("group {group} has no job with this id"));
     let job = site.queues()?.reader.job(group, id)?.ok_or_else(unknown)?;
     let mut answer = life::whole(&job.message);

@@ -62,7 +62,8 @@ pub(crate) fn run(command: &Web, options: StoreOptions) -> Outcome {
     let wanted = command.listen.unwrap_or(Web::USUAL);
     let cannot_listen = |error| Failure::failed(format!("cannot listen on {wanted}"), error);
     let mut address = free_address(wanted, command.listen.is_none()).map_err(cannot_listen)?;
-    let (own_guard, own_site) = (Arc::clone(&guard), Arc::clone(&site));
+    let own_guard = Arc::clone(&guard);
+    let own_site = Arc::clone(&site);
     Server::new(move |request| respond(&own_guard, &own_site, request))
         .bind(address)
         .with_global_timeout(PATIENCE)

@@ -30,7 +30,8 @@ pub(super) fn find(condition: &Condition, options: &StoreOptions, seen: &Seen) -
         );
         add(what, "Check the disk, then start the program again. Its log has the error.");
     }
-    let (used, max) = (condition.used_per_cent, options.disk_space_warning_ratio);
+    let used = condition.used_per_cent;
+    let max = options.disk_space_warning_ratio;
     if used + NEARLY > max {
         let what = format!("The disk is {used} % full. Above {max} %, the store refuses appends.");
         add(what, "Free some space, or delete old messages with `cairnlog retain`.");
@@ -84,7 +85,9 @@ fn of_group(group: &Group, condition: &Condition, seen: &Seen) -> impl Iterator<
     let waiting = group.queues.iter().filter(|queue| has_work && queue.oldest.is_some());
     let still = waiting.min_by_key(|queue| queue.still_since).and_then(|queue| {
         let still_ms = Timestamp::now().as_millisecond() - queue.still_since;
-        let (topic, id, time) = (&queue.row.topic, queue.row.queue_id, duration(still_ms));
+        let topic = &queue.row.topic;
+        let id = queue.row.queue_id;
+        let time = duration(still_ms);
         let what =
             format!("Group {name} has not moved in {topic}, queue {id}, for at least {time}.");
         let advice = match condition.metrics.is_some() && queue.processes.is_empty() {

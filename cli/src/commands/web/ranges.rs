@@ -36,7 +36,8 @@ impl Ranges {
         for topic in self.order.drain(..READ_AGAIN.min(self.order.len())) {
             self.in_files.remove(&topic);
         }
-        let (end, same) = (queues.reader.max_offset(), Arc::downgrade(queues));
+        let end = queues.reader.max_offset();
+        let same = Arc::downgrade(queues);
         if self.order.is_empty() || !self.queues.ptr_eq(&same) || self.follow(queues, end).is_none()
         {
             *self = Self { queues: same, ..Self::default() };
@@ -98,7 +99,8 @@ mod tests {
 
     #[test]
     fn topics_that_are_kept_get_their_new_messages_from_the_log() {
-        let (directory, options) = (tempfile::tempdir().unwrap(), StoreOptions::default());
+        let directory = tempfile::tempdir().unwrap();
+        let options = StoreOptions::default();
         let store = Store::open(directory.path(), &options).unwrap();
         let append = |topic: &str, queue_id, count| {
             for _ in 0..count {
@@ -108,7 +110,8 @@ mod tests {
         };
         append("a", 0, 1);
         let open = || Arc::new(Queues::dispatched(directory.path(), &options).unwrap());
-        let (queues, mut ranges) = (open(), Ranges::default());
+        let queues = open();
+        let mut ranges = Ranges::default();
         let mut look = |queues: &Arc<Queues>| {
             ranges.begin_look(queues);
             // This keeps `a` at the end of the line.

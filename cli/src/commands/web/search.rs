@@ -30,8 +30,11 @@ pub(super) struct Search<'a> {
 
 impl<'a> Search<'a> {
     pub(super) fn new(is_wanted: &'a dyn Fn(&MessageView) -> bool) -> Self {
-        let (before, times, deadline) = (u64::MAX, (0, i64::MAX), Instant::now() + PATIENCE);
-        let (found, damage) = (Vec::new(), Vec::new());
+        let before = u64::MAX;
+        let times = (0, i64::MAX);
+        let deadline = Instant::now() + PATIENCE;
+        let found = Vec::new();
+        let damage = Vec::new();
         Self { before, times, deadline, found, damage, is_cut: false, is_wanted }
     }
 
@@ -47,7 +50,8 @@ impl<'a> Search<'a> {
 
     /// Takes the next older message, if it counts. Returns whether to continue.
     pub(super) fn look_at(&mut self, message: MessageView, counts: bool) -> bool {
-        let (offset, time) = (message.physical_offset().get(), message.store_timestamp_ms());
+        let offset = message.physical_offset().get();
+        let time = message.store_timestamp_ms();
         if offset >= self.before {
             return true;
         }

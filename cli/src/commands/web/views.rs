@@ -24,14 +24,17 @@ const MAX_WITH_KEY: u32 = 1000;
 
 /// Leaves out the seconds up to the time `after`, which the page has.
 pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
-    let (condition, after) = (site.condition()?, asked.number::<i64>("after")?);
+    let condition = site.condition()?;
+    let after = asked.number::<i64>("after")?;
     let state = match (condition.is_open, &condition.metrics) {
         (false, _) => "closed",
         (true, None) => "open in a broker",
         _ if Store::is_shared(&site.dir) => "shared",
         _ => "open",
     };
-    let (time, zone, seen) = (Timestamp::now(), TimeZone::system(), site.seen());
+    let time = Timestamp::now();
+    let zone = TimeZone::system();
+    let seen = site.seen();
     let offset = time.to_zoned_datetime(zone.clone()).strftime("%:z").to_string();
     let seconds: Vec<_> = seen.seconds.iter().filter(|row| row["time"].as_i64() > after).collect();
     Ok(json!({
@@ -58,10 +61,12 @@ pub(super) fn groups(site: &Site, asked: &Asked) -> Answer {
 }
 
 pub(super) fn group(site: &Site, asked: &Asked) -> Answer {
-    let (name, all) = (asked.needed("group")?, site.groups()?);
+    let name = asked.needed("group")?;
+    let all = site.groups()?;
     let group = all.get(name).ok_or_else(|| Failure::failed(name, "there is no such group"))?;
     let found: Vec<_> = group.queues.iter().filter(|queue| has(&queue.row.topic, asked)).collect();
-    let (rows, topics) = (&found[..found.len().min(MAX_ROWS)], backlogs(site, Some(name), asked));
+    let rows = &found[..found.len().min(MAX_ROWS)];
+    let topics = backlogs(site, Some(name), asked);
     Ok(json!({ "group": group, "count": found.len(), "rows": rows, "topics": topics }))
 }
 
@@ -94,11 +99,13 @@ pub(super) fn has(name: &str, asked: &Asked) -> bool {
 
 /// The first topics after the name `after`.
 pub(super) fn topics(site: &Site, asked: &Asked) -> Answer {
-    let (queues, configs) = (site.queues()?, Topics::read(&site.dir)?);
+    let queues = site.queues()?;
+    let configs = Topics::read(&site.dir)?;
     let mut names = topics::names(&queues, &configs)?;
     names.retain(|name| has(name, asked));
     let mut later = names.iter().filter(|name| Some(name.as_str()) > asked.text("after"));
-    let (mut rows, mut last) = (Vec::new(), None);
+    let mut rows = Vec::new();
+    let mut last = None;
     while rows.len() < MAX_ROWS
         && let Some(topic) = later.next()
     {
@@ -114,16 +121,21 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
     let is_wanted = |message: &MessageView| tags.matches(message) && sql.matches(message);
     let mut search = Search::new(&is_wanted);
     search.before = asked.number("before")?.unwrap_or(u64::MAX);
-    let (from, to) = (asked.parsed("from", parse_time)?, asked.parsed("to", parse_to)?);
+    let from = asked.parsed("from", parse_time)?;
+    let to = asked.parsed("to", parse_to)?;
     search.times = (from.unwrap_or(0), to.unwrap_or(i64::MAX));
     let own = |name| asked.text(name).map(str::to_owned);
-    let (topic, key, id) = (own("topic"), own("key"), own("id"));
+    let topic = own("topic");
+    let key = own("key");
+    let id = own("id");
     if key.is_none() && id.is_none() {
         search.run(site, topic.as_deref())?;
     } else if topic.is_none() && id.is_none() {
         return Err(Failure::failed("topic", "a search for a key needs it"));
     } else if let Some(log) = open::log(&site.dir, &site.options)? {
-        let (dir, (begin, end), max) = (site.dir.clone(), search.times, MAX_WITH_KEY);
+        let dir = site.dir.clone();
+        let (begin, end) = search.times;
+        let max = MAX_WITH_KEY;
         let shape = MessageShape { json: true, format: None };
         let query = Query { dir, topic, key, id, begin, end, max, shape };
         let (found, _) = query::found(&query, &site.options, &log)?;

@@ -36,7 +36,8 @@ const MAX_DAMAGE: usize = 5;
 pub(super) fn start(site: &Arc<Site>) -> Outcome {
     let mut before = None;
     repeat(site, "the speed", 1, move |site| second(site, &mut before))?;
-    let (mut read, mut ranges) = (Instant::now(), Ranges::default());
+    let mut read = Instant::now();
+    let mut ranges = Ranges::default();
     repeat(site, "the groups", 1, move |site| all_groups(site, &mut read, &mut ranges))?;
     repeat(site, "the retries", 1, |site| {
         let log = open::log(&site.dir, &site.options)?;
@@ -90,7 +91,8 @@ fn second(site: &Site, before: &mut Option<Look>) -> Outcome {
         row.messages = new.take_while(|message| message.physical_offset() < end).count() as u64;
     }
     let mut seen = site.seen();
-    let (time, consumed) = (Timestamp::now().as_millisecond(), seen.consumed_per_second);
+    let time = Timestamp::now().as_millisecond();
+    let consumed = seen.consumed_per_second;
     seen.seconds
         .push_back(json!({ "time": time, "seconds": seconds, "consumed": consumed, "stats": row }));
     if seen.seconds.len() > HISTORY_SECONDS {
@@ -101,15 +103,19 @@ fn second(site: &Site, before: &mut Option<Look>) -> Outcome {
 
 fn all_groups(site: &Site, read: &mut Instant, ranges: &mut Ranges) -> Outcome {
     let seconds = std::mem::replace(read, Instant::now()).elapsed().as_secs_f64();
-    let (offsets, queues) = (crate::open::offsets(&site.dir)?, site.queues()?);
+    let offsets = crate::open::offsets(&site.dir)?;
+    let queues = site.queues()?;
     ranges.begin_look(&queues);
     let retries = site.seen().retries.clone();
-    let (backlogs, mut sums) = (site.seen().backlogs.clone(), HashMap::<_, Counts>::new());
+    let backlogs = site.seen().backlogs.clone();
+    let mut sums = HashMap::<_, Counts>::new();
     for row in backlogs.iter().flat_map(|rows| rows.iter()) {
         sums.entry(row.group.as_deref()).or_default().include(row.counts);
     }
     let before = site.seen().groups.clone().unwrap_or_default();
-    let (now, mut consumed, mut all) = (Timestamp::now().as_millisecond(), 0, BTreeMap::new());
+    let now = Timestamp::now().as_millisecond();
+    let mut consumed = 0;
+    let mut all = BTreeMap::new();
     for name in offsets.groups() {
         let known = before.get(&name);
         let earlier = known.into_iter().flat_map(|group| &group.queues);
@@ -167,7 +173,8 @@ fn oldest(queues: &Queues, row: &GroupRow) -> (Option<(i64, u64)>, Option<String
 }
 
 fn survey(site: &Site) -> Outcome {
-    let (mut found, mut topics) = (Survey::default(), HashMap::<String, u64>::new());
+    let mut found = Survey::default();
+    let mut topics = HashMap::<String, u64>::new();
     let log = site.log()?;
     found.log_bytes = log.iter().map(|(_, range)| range.end.saturating_sub(range.start)).sum();
     let is_whole = found.log_bytes <= SURVEYED_BYTES;

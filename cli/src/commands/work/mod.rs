@@ -178,7 +178,8 @@ impl Worker {
             thread::sleep(LOOK);
             return ConsumeStatus::GiveBack;
         }
-        let (record, mut errors) = (job.message().record(), ErrorOutput::new(&self.output));
+        let record = job.message().record();
+        let mut errors = ErrorOutput::new(&self.output);
         let ended = record.content().map(|body| self.execute(job, &body, &mut errors));
         *lock(&self.last_job) = Instant::now();
         let why = match ended {
@@ -209,7 +210,8 @@ impl Worker {
                 status.code().map_or(status.to_string(), |code| format!("exit status {code}"))
             }
         };
-        let (attempt, id) = (attempt(job), job.id());
+        let attempt = attempt(job);
+        let id = job.id();
         self.output.report(&format!("attempt {attempt} of job {id} has failed: {why}"));
         let (error, longer) = errors.describe(&why);
         job.note_exception(&[error], &longer);
@@ -254,8 +256,10 @@ impl Worker {
         running: &mut Running<'_>,
         errors: &mut ErrorOutput<'_>,
     ) -> Option<Ending> {
-        let (begun, mut pause) = (Instant::now(), FIRST_LOOK);
-        let (mut asked, mut ending) = (begun, None::<(Ending, Instant)>);
+        let begun = Instant::now();
+        let mut pause = FIRST_LOOK;
+        let mut asked = begun;
+        let mut ending = None::<(Ending, Instant)>;
         // A shell ends at once with SIGTERM, but its children need their time, too.
         while ending.map_or(!running.has_exited(), |(_, since)| {
             since.elapsed() < KILL_AFTER && (!running.has_exited() || running.has_errors_open())

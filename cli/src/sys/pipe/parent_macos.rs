@@ -29,7 +29,8 @@ pub(super) fn is_reader() -> bool {
 
 fn descriptors(process: c_int) -> impl Iterator<Item = c_int> {
     let mut all = vec![proc_fdinfo { proc_fd: 0, proc_fdtype: 0 }; MAX_DESCRIPTORS];
-    let (bytes, buffer) = (size_of_val(all.as_slice()) as c_int, all.as_mut_ptr().cast());
+    let bytes = size_of_val(all.as_slice()) as c_int;
+    let buffer = all.as_mut_ptr().cast();
     // SAFETY: the buffer has room for `bytes`.
     let filled = unsafe { libc::proc_pidinfo(process, libc::PROC_PIDLISTFDS, 0, buffer, bytes) };
     all.truncate(usize::try_from(filled).unwrap_or(0) / size_of::<proc_fdinfo>());
@@ -39,7 +40,8 @@ fn descriptors(process: c_int) -> impl Iterator<Item = c_int> {
 /// `None` if the descriptor is no pipe.
 fn pipe_info(process: c_int, descriptor: c_int) -> Option<PipeInfo> {
     let mut info = PipeInfo::default();
-    let (buffer, bytes) = ((&raw mut info).cast(), size_of::<PipeInfo>() as c_int);
+    let buffer = (&raw mut info).cast();
+    let bytes = size_of::<PipeInfo>() as c_int;
     // SAFETY: the buffer has room for `bytes`, and any bytes are a value of it.
     let filled =
         unsafe { libc::proc_pidfdinfo(process, descriptor, PROC_PIDFDPIPEINFO, buffer, bytes) };

@@ -84,8 +84,10 @@ impl Consuming for Cluster {
     /// The offset of the group in its dead-letter topic tells which ones were tried again.
     fn retry_dead_letters(&self, group: &str) -> Result<u64> {
         check_group(group)?;
-        let (topic, queues) = (format!("{DEAD_LETTER_TOPIC_PREFIX}{group}"), &self.offsets.queues);
-        let (copies, mut count) = (Copies::new(&self.producer, group), 0);
+        let topic = format!("{DEAD_LETTER_TOPIC_PREFIX}{group}");
+        let queues = &self.offsets.queues;
+        let copies = Copies::new(&self.producer, group);
+        let mut count = 0;
         self.client().check()?;
         self.client().fresh_route(&topic)?;
         for progress in self.offsets.progress_in(group, &topic)? {

@@ -124,7 +124,8 @@ impl Backend for Cluster {
 
     fn finish_listeners(&self, grace: Duration) {
         if self.client().check().is_ok() {
-            let (consumers, deadline) = (self.consumers(), Instant::now() + grace);
+            let consumers = self.consumers();
+            let deadline = Instant::now() + grace;
             consumers.iter().for_each(|consumer| consumer.stop_polls());
             consumers.iter().for_each(|consumer| consumer.wait_for_listener(deadline));
         }

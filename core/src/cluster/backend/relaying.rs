@@ -52,7 +52,9 @@ impl Relaying for Cluster {
         rows: Vec<OutboxRow<'_>>,
         unsynced: &mut Vec<SentRows>,
     ) -> Result<Relayed> {
-        let (mut relayed, mut sent, mut messages) = (Relayed::default(), Vec::new(), Vec::new());
+        let mut relayed = Relayed::default();
+        let mut sent = Vec::new();
+        let mut messages = Vec::new();
         for (index, row) in rows.into_iter().enumerate() {
             // With these two fields, a message keeps the properties that the store has given it.
             let prepare = |message: &Message<'_>| {

@@ -93,7 +93,8 @@ impl Connection {
         });
         let line =
             Arc::new(Line { address: address.into(), socket, writing: Mutex::new(()), requests });
-        let (read, panicked) = (Arc::clone(&line), Arc::clone(&line));
+        let read = Arc::clone(&line);
+        let panicked = Arc::clone(&line);
         let body = move |_: &Signal| read.end(&read.read(&asked));
         let on_panic = move |message: String| panicked.end(&message);
         let reader = ServiceThread::start("cairn-broker", Arc::default(), body, on_panic)?;
@@ -187,7 +188,8 @@ impl Line {
     }
 
     fn has_late_request(&self) -> bool {
-        let (mut requests, now) = (self.requests.lock(), Instant::now());
+        let mut requests = self.requests.lock();
+        let now = Instant::now();
         let since = now.saturating_duration_since(requests.checked_at);
         if since < CHECK_EVERY {
             return false;

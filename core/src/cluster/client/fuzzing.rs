@@ -9,7 +9,8 @@ use crate::replication::Sent;
 /// at the first frame that is malformed.
 #[must_use]
 pub fn answered(frames: &[u8]) -> Vec<(i64, Vec<MessageView>)> {
-    let (link, mut answers) = (Sent::new(frames), Vec::new());
+    let link = Sent::new(frames);
+    let mut answers = Vec::new();
     while let Ok(Some(command)) = receive(&link) {
         let mut answer = Answer { request: Request::Pop, command, from: "".into() };
         drop((answer.refusal(), answer.json(), answer.number::<i64>("popTime")));

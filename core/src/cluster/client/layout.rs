@@ -69,7 +69,8 @@ impl Layout {
     /// The master and the id of each queue. Later queues come at the end, so that the others keep
     /// their numbers.
     pub(super) fn queues(&self) -> Vec<(&str, i32)> {
-        let (mut queues, mut had) = (Vec::new(), OrderedMap::new());
+        let mut queues = Vec::new();
+        let mut had = OrderedMap::new();
         for (master, count) in &self.growth {
             let first = had.insert(master, *count).unwrap_or(0);
             queues.extend((first..*count).map(|id| (&**master, id)));
@@ -83,7 +84,8 @@ impl Layout {
             return;
         }
         self.version = self.version.saturating_add(1).max(now_ms());
-        let (readable, mut had) = (share.as_ref().map_or(0, |it| it.readable), 0);
+        let readable = share.as_ref().map_or(0, |it| it.readable);
+        let mut had = 0;
         self.growth.push((master.to_owned(), readable));
         self.growth.retain_mut(|(name, count)| {
             name != master || {

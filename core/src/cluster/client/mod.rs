@@ -88,7 +88,8 @@ impl Client {
     /// Fails unless a name server answers. Call [`Client::close`] at the end.
     pub(super) fn connect(address: Address, options: StoreOptions) -> Result<Arc<Self>> {
         let (doubt, checks, check_arrived) = Default::default();
-        let (keys, tls) = (Keys::of(&options)?, Tls::of(&address)?);
+        let keys = Keys::of(&options)?;
+        let tls = Tls::of(&address)?;
         let is_closed = AtomicBool::new(false);
         let settings = Arc::new(Settings { keys, tls, is_closed, doubt, checks, check_arrived });
         let timeout = Duration::from_millis(options.cluster_timeout_ms);
@@ -283,7 +284,8 @@ impl Client {
     }
 
     fn keep_routes(&self, signal: &Signal) {
-        let (mut pause, mut refreshed_at) = (REFRESH_EVERY, Instant::now());
+        let mut pause = REFRESH_EVERY;
+        let mut refreshed_at = Instant::now();
         while signal.wait(Some(pause)) != Wake::Stopped && !signal.rest(RETRY_AFTER) {
             let is_due = refreshed_at.elapsed() >= REFRESH_EVERY;
             if is_due {

@@ -18,7 +18,8 @@ impl Client {
     pub(in crate::cluster) fn look_up(&self, call: &Call) -> Result<Vec<(&Peer, Answer)>> {
         self.check()?;
         let (down, up): (Vec<_>, Vec<_>) = self.name_servers.iter().partition(|it| it.is_down());
-        let (mut answers, mut causes) = (Vec::new(), Vec::new());
+        let mut answers = Vec::new();
+        let mut causes = Vec::new();
         for peers in [up, down] {
             let begun: Vec<_> = peers.into_iter().map(|it| (it, Self::begin(it, call))).collect();
             for (peer, slot) in begun {
@@ -55,7 +56,8 @@ impl Client {
     ) -> Vec<Arc<Peer>> {
         let mut found = OrderedMap::<_, (_, Vec<_>)>::new();
         for one in listed {
-            let (name, cluster) = (one["brokerName"].as_str(), one["cluster"].as_str());
+            let name = one["brokerName"].as_str();
+            let cluster = one["cluster"].as_str();
             if let Some(broker) = name.and_then(|it| self.peer_of(it, cluster.unwrap_or(""))) {
                 let (_, masters) = found.entry(name).or_insert((broker, Vec::new()));
                 masters.extend(one["brokerAddrs"]["0"].as_str());

@@ -49,7 +49,8 @@ impl Outcome {
     }
 
     fn of_refusal(answer: &Answer) -> Self {
-        let (error, remark) = (answer.refusal(), answer.remark().to_lowercase());
+        let error = answer.refusal();
+        let remark = answer.remark().to_lowercase();
         match answer.code() {
             _ if answer.lacks_queue() => Self::NoQueue(error),
             code::SYSTEM_ERROR if TRANSIENT.iter().any(|it| remark.starts_with(it)) => {

@@ -60,9 +60,12 @@ impl Peer {
         timeout: Duration,
         settings: &Arc<Settings>,
     ) -> Self {
-        let (name, cluster, settings) = (name.to_owned(), cluster.to_owned(), Arc::clone(settings));
-        let (address, attempt, is_down) =
-            (Mutex::default(), Mutex::default(), Arc::new(true.into()));
+        let name = name.to_owned();
+        let cluster = cluster.to_owned();
+        let settings = Arc::clone(settings);
+        let address = Mutex::default();
+        let attempt = Mutex::default();
+        let is_down = Arc::new(true.into());
         Self { name, cluster, timeout, settings, address, attempt, is_down }
     }
 
@@ -85,7 +88,8 @@ impl Peer {
         call: &Call,
         callback: impl FnOnce(Result<Answer>) + Send + 'static,
     ) {
-        let (is_down, doubt) = (Arc::clone(&self.is_down), Arc::clone(&self.settings.doubt));
+        let is_down = Arc::clone(&self.is_down);
+        let doubt = Arc::clone(&self.settings.doubt);
         let callback: Callback = Box::new(move |answer| {
             if !is_down.swap(answer.is_err(), Ordering::Relaxed) && answer.is_err() {
                 doubt.wakeup();
@@ -99,7 +103,8 @@ impl Peer {
     }
 
     fn connection(&self) -> Result<Arc<Connection>> {
-        let (address, mut attempt) = (self.address(), self.attempt.lock());
+        let address = self.address();
+        let mut attempt = self.attempt.lock();
         match &*attempt {
             _ if self.settings.is_closed.load(Ordering::Acquire) => {
                 return Err(Error::new(Status::StoreClosed, "the store was closed"));
@@ -116,7 +121,8 @@ impl Peer {
             }
             _ => {}
         }
-        let (name, settings) = (self.name.clone(), Arc::clone(&self.settings));
+        let name = self.name.clone();
+        let settings = Arc::clone(&self.settings);
         let asked = move |check| {
             let mut checks = settings.checks.lock();
             checks.truncate(MAX_CHECKS);

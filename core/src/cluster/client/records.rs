@@ -20,7 +20,8 @@ impl Records {
     /// Checks only the CRC of each body. A broker changes properties, and keeps the CRC that
     /// covers them.
     pub(in crate::cluster) fn parse(bytes: Vec<u8>) -> Result<Self> {
-        let (mut found, mut start) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut start = 0;
         while let Some(rest) = bytes.get(start..).filter(|rest| !rest.is_empty()) {
             let offset = read_i64(rest, at::PHYSICAL_OFFSET).unwrap_or(0).cast_unsigned();
             let damaged = |what| Error::new(Status::Corruption, what).at_offset(offset);

@@ -168,7 +168,9 @@ impl Answer {
             code::NO_PERMISSION => Status::PermissionDenied,
             _ => Status::BrokerRefused,
         };
-        let (request, code, remark) = (self.request, self.code(), self.remark());
+        let request = self.request;
+        let code = self.code();
+        let remark = self.remark();
         Error::new(status, format!("{} refused {request:?} with code {code}: {remark}", self.from))
     }
 

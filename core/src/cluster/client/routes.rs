@@ -183,9 +183,11 @@ impl Client {
         listed: &Listed,
         reports: &Reports,
     ) -> Result<()> {
-        let (mut reports, mut silent) = (reports.clone(), Vec::new());
+        let mut reports = reports.clone();
+        let mut silent = Vec::new();
         for broker in self.brokers() {
-            let (known, listed) = (layout.shares.get(&broker.name), listed.get(&broker.name));
+            let known = layout.shares.get(&broker.name);
+            let listed = listed.get(&broker.name);
             let listed = listed.map(|(share, _)| share);
             let agrees = known.zip(listed).is_some_and(|(it, listed)| it.agrees_with(listed));
             if agrees || known.or(listed).is_none() || reports.contains_key(&broker.name) {
@@ -224,7 +226,9 @@ impl Client {
 
     /// `None` if the topic has no queue in the cluster of this client.
     fn route_of(&self, layout: &Layout, listed: &Listed) -> Option<Route> {
-        let (mut queues, mut for_keys, mut has_priorities) = (Vec::new(), Vec::new(), false);
+        let mut queues = Vec::new();
+        let mut for_keys = Vec::new();
+        let mut has_priorities = false;
         for (master, id) in layout.queues() {
             let share = layout.shares.get(master)?;
             let Some(broker) = self.peer_of(master, &share.cluster) else { continue };
@@ -235,7 +239,8 @@ impl Client {
         }
         for_keys.sort_unstable();
         let for_keys = for_keys.into_iter().map(|(_, _, number)| number).collect();
-        let (turn, layout) = (AtomicUsize::new(0), layout.clone());
+        let turn = AtomicUsize::new(0);
+        let layout = layout.clone();
         (!queues.is_empty()).then_some(Route { queues, for_keys, has_priorities, turn, layout })
     }
 }

@@ -147,7 +147,8 @@ impl Link for TlsLink {
 
     /// The caller lets only one thread send at a time.
     fn send(&self, head: &[u8], body: &[u8]) -> io::Result<()> {
-        let (mut state, mut records) = (self.state.lock(), Vec::new());
+        let mut state = self.state.lock();
+        let mut records = Vec::new();
         [head, body].into_iter().try_for_each(|part| state.0.writer().write_all(part))?;
         while state.0.wants_write() {
             state.0.write_tls(&mut records)?;

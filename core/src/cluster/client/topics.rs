@@ -126,7 +126,8 @@ impl Client {
             let what = format!("the number of {what} is outside its limits");
             return Err(Error::new(Status::InvalidArgument, what).expected("1 to 1024", count));
         }
-        let (count, mut brokers) = (count.cast_signed(), self.brokers_for(topic)?);
+        let count = count.cast_signed();
+        let mut brokers = self.brokers_for(topic)?;
         let route = match self.fresh_route(topic)? {
             None => self.find_topic(topic, &brokers)?,
             route => route,
@@ -171,10 +172,12 @@ impl Client {
             return Err(Error::new(Status::TopicTooLong, "the topic is too long for a cluster")
                 .expected(format!("at most {MAX_TOPIC_BYTES} bytes"), topic.len()));
         }
-        let (probe, begin) = (Call::new(Request::MaxOffset).on(topic, 0), Instant::now());
+        let probe = Call::new(Request::MaxOffset).on(topic, 0);
+        let begin = Instant::now();
         loop {
             self.present_brokers()?;
-            let (mut brokers, mut causes) = (self.brokers(), Vec::new());
+            let mut brokers = self.brokers();
+            let mut causes = Vec::new();
             // To ask a broker that is down would take time. That is needed only for the reason.
             let has_one = brokers.iter().any(|broker| !broker.is_down());
             brokers.retain(|broker| !has_one || !broker.is_down());

@@ -243,7 +243,8 @@ impl Session {
                 _ => self.end_attempt(id, State::Held, ending),
             };
         }
-        let (mut leases, now) = (self.leases.lock(), Instant::now());
+        let mut leases = self.leases.lock();
+        let now = Instant::now();
         let Some(lease) = leases.get_held(id) else { return Ok(false) };
         (lease.state, lease.owed) = (State::Deferred, Some((ending, now)));
         leases.look_at(now);
@@ -272,7 +273,8 @@ impl Session {
         });
         let Some((handle, job, is_repeated)) = begun else { return Ok(false) };
         let ended = self.carry_out(&handle, &job, &ending, is_repeated);
-        let (mut leases, again_at) = (self.leases.lock(), Instant::now() + LOOK_EVERY);
+        let mut leases = self.leases.lock();
+        let again_at = Instant::now() + LOOK_EVERY;
         match (&ended, leases.all.get_mut(&id)) {
             (Ok(state), _) => leases.end(id, *state),
             (Err(error), Some(lease)) => {

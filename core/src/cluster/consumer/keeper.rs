@@ -52,9 +52,12 @@ impl Session {
 
     /// Returns false if some must be sent again.
     fn send_ends(&self) -> bool {
-        let (mut acknowledged, mut calls) = (OrderedMap::<_, Vec<_>>::new(), Vec::new());
-        let (mut leases, now) = (self.leases.lock(), Instant::now());
-        let (count, mut lapsed) = (leases.ended.len(), Vec::new());
+        let mut acknowledged = OrderedMap::<_, Vec<_>>::new();
+        let mut calls = Vec::new();
+        let mut leases = self.leases.lock();
+        let now = Instant::now();
+        let count = leases.ended.len();
+        let mut lapsed = Vec::new();
         for (order, id) in &leases.ended {
             let Some(lease) = leases.all.get(id) else { continue };
             let handle = lease.handle.clone();
@@ -120,7 +123,8 @@ impl Session {
                 it.invisible_ms,
                 it.revive_queue,
             );
-            let (bits, bit) = (sets.entry(pop).or_default(), (it.offset - it.start) as usize);
+            let bits = sets.entry(pop).or_default();
+            let bit = (it.offset - it.start) as usize;
             bits.resize(bits.len().max(bit / 8 + 1), 0);
             bits.iter_mut().skip(bit / 8).take(1).for_each(|byte| *byte |= 1 << (bit % 8));
         }
@@ -163,7 +167,9 @@ impl Session {
 
     /// Renews leases of which half is over, and ends those whose visibility timeout has passed.
     fn look_after_leases(&self) {
-        let (mut leases, now, length) = (self.leases.lock(), Instant::now(), self.lease());
+        let mut leases = self.leases.lock();
+        let now = Instant::now();
+        let length = self.lease();
         if leases.next_look.take_if(|next| *next <= now).is_none() {
             return;
         }
@@ -171,7 +177,8 @@ impl Session {
         leases.has_lost_one |=
             leases.all.values().any(|it| is_lapsed(it) && it.state == State::Deferred);
         leases.all.retain(|_, lease| !is_lapsed(lease));
-        let (mut renewed, mut overdue) = (Vec::new(), Vec::new());
+        let mut renewed = Vec::new();
+        let mut overdue = Vec::new();
         for (id, lease) in
             leases.all.iter().filter(|(_, it)| it.is_running() && !it.has_failed_to_end)
         {
@@ -202,7 +209,8 @@ impl Session {
         overdue.sort_unstable();
         overdue.into_iter().for_each(|id| self.time_out(id));
         self.carry_out_one_owed();
-        let (mut leases, now) = (self.leases.lock(), Instant::now());
+        let mut leases = self.leases.lock();
+        let now = Instant::now();
         let time_of = |lease: &Lease| {
             let pause = if lease.handle.broker.is_down() { LOOK_EVERY } else { RETRY_AFTER };
             let renewal =
@@ -223,7 +231,8 @@ impl Session {
 
     /// A copy can take long, so renewals have their turn after each.
     fn carry_out_one_owed(&self) {
-        let (leases, now) = (self.leases.lock(), Instant::now());
+        let leases = self.leases.lock();
+        let now = Instant::now();
         let up = leases.all.iter().filter(|(_, it)| it.is_running() && !it.handle.broker.is_down());
         let owed = up.filter_map(|(id, it)| Some((*id, it.state, it.owed.as_ref()?)));
         let first =

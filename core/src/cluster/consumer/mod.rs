@@ -269,7 +269,8 @@ impl Member for ClusterConsumer {
     fn poll(&self, max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>> {
         let session = &self.session;
         session.client.check()?;
-        let (deadline, watch) = (Instant::now().checked_add(timeout), session.interrupts.watch());
+        let deadline = Instant::now().checked_add(timeout);
+        let watch = session.interrupts.watch();
         loop {
             let seen = session.changed.get();
             watch.check()?;

@@ -43,7 +43,8 @@ impl Session {
         // A message from before a handover need not have a key.
         let Some(route) = self.client.known_route(topic) else { return Ok(None) };
         let queues = || route.numbered().filter(|(_, queue)| queue.broker.name == broker.name);
-        let (born_ms, mut found) = (copy.born_timestamp_ms(), Vec::new());
+        let born_ms = copy.born_timestamp_ms();
+        let mut found = Vec::new();
         for (number, queue) in queues() {
             let first = self.offsets.queues.at_time(topic, queue, born_ms, TimeBoundary::Lower)?;
             let until_ms = born_ms.saturating_add(STORED_WITHIN_MS);
@@ -71,7 +72,8 @@ impl Session {
         until_ms: i64,
         copy: &MessageView,
     ) -> Result<Vec<MessageView>> {
-        let (mut next, mut found) = (offsets.start.cast_signed(), Vec::new());
+        let mut next = offsets.start.cast_signed();
+        let mut found = Vec::new();
         while next < offsets.end.cast_signed() {
             let batch = self.offsets.queues.read(&ReadRequest::new(topic, number, next))?;
             found.extend(batch.messages().iter().filter(|it| is_like(it, copy)).cloned());

@@ -146,7 +146,8 @@ impl Session {
 
     fn pop(&self, source: &Source, count: usize) -> Result<(Popped, Vec<Delivery>)> {
         let filter = self.options.subscriptions.get(&*source.topic);
-        let (begin, lease) = (Instant::now(), self.lease());
+        let begin = Instant::now();
+        let lease = self.lease();
         let call = Call::new(Request::Pop)
             .on(&source.topic, source.queue_id)
             .with("consumerGroup", &self.copies.group)
@@ -214,7 +215,8 @@ impl Session {
     /// Reads the handle of a message, and its history. `None` if the answer is malformed.
     fn taken(&self, source: &Source, answer: &Answer, record: &RecordView<'_>) -> Option<Taken> {
         let pop_time_ms = answer.number("popTime").ok()?;
-        let (mut topic, queue_id) = (record.topic().into_owned(), record.queue_id());
+        let mut topic = record.topic().into_owned();
+        let queue_id = record.queue_id();
         let offset = record.queue_offset().get();
         // The broker gives a message of its own retry topic the first topic, and a handle.
         let given = record.property("POP_CK").unwrap_or_default();
@@ -256,7 +258,8 @@ impl Session {
 
     /// Lets a record look as it would in a directory. There, a crash is no attempt.
     fn restore(&self, records: &mut Records, index: usize, taken: &Taken) {
-        let (broker, Some(record)) = (&taken.handle.broker, records.get(index)) else { return };
+        let broker = &taken.handle.broker;
+        let Some(record) = records.get(index) else { return };
         let route = self.client.known_route(&record.topic());
         let number = route.and_then(|route| route.number_of(broker, record.queue_id()));
         records.set_reconsume_times(index, taken.attempts);
@@ -273,8 +276,10 @@ impl Session {
         receiver: &Arc<Receiver>,
     ) -> Option<Delivery> {
         let ConsumerLimits { timeout, max_crashes } = self.limits();
-        let (topic, is_orderly) = (message.topic().into_owned(), handle.is_orderly());
-        let (queue_id, offset) = (message.queue_id(), message.queue_offset().get());
+        let topic = message.topic().into_owned();
+        let is_orderly = handle.is_orderly();
+        let queue_id = message.queue_id();
+        let offset = message.queue_offset().get();
         let is_copy = source.content != Content::Messages;
         let subscribed = match is_copy {
             true => self.copies.topic_of(&message).into(),
@@ -282,7 +287,8 @@ impl Session {
         };
         let job =
             Job { message: message.clone(), topic: Arc::clone(&subscribed), attempts, crashes };
-        let (ends, due) = (begin + self.lease(), timeout.and_then(|it| begin.checked_add(it)));
+        let ends = begin + self.lease();
+        let due = timeout.and_then(|it| begin.checked_add(it));
         let lease = Lease {
             handle,
             job,

@@ -34,7 +34,8 @@ impl Completions {
         token: u64,
         result: Result<AppendResult>,
     ) {
-        let (completion, mut groups) = (Completion { token, result }, self.groups.lock());
+        let completion = Completion { token, result };
+        let mut groups = self.groups.lock();
         match groups.iter_mut().find(|(other, _)| Arc::ptr_eq(other, &sink)) {
             Some((_, group)) => group.push(completion),
             None => groups.push((sink, vec![completion])),

@@ -91,7 +91,8 @@ enum Done {
 
 impl Producer {
     pub(super) fn new(client: &Arc<Client>) -> Result<Arc<Self>> {
-        let (encoder, completions) = (Encoder::new(client)?, Completions::default());
+        let encoder = Encoder::new(client)?;
+        let completions = Completions::default();
         Ok(Arc::new_cyclic(|own| Self {
             client: Arc::clone(client),
             encoder,
@@ -119,7 +120,8 @@ impl Producer {
         let mut slots = Vec::with_capacity(messages.len());
         let queued = messages.iter().try_for_each(|message| {
             let (message, target) = self.prepare(message)?;
-            let (slot, is_cancelled) = (Slot::new(), is_cancelled.clone());
+            let slot = Slot::new();
+            let is_cancelled = is_cancelled.clone();
             let done = Done::Slot(Arc::clone(&slot));
             self.add(message, target, is_cancelled, done)?;
             slots.push(slot);

@@ -198,7 +198,8 @@ impl Encoder {
         let mut body = Vec::with_capacity(batch.items.len() + 64 * count);
         for item in BatchItems::new(batch.items) {
             let item = item?;
-            let (key, mut pairs) = (client.new_key(), own_properties(shared));
+            let key = client.new_key();
+            let mut pairs = own_properties(shared);
             let has_key = PropertyIter::new(item.properties).find(PROPERTY_UNIQUE_KEY).is_some();
             pairs.extend((!has_key).then_some((PROPERTY_UNIQUE_KEY, &*key)));
             let source = PropertySource { pairs: &pairs, ..properties_of(shared, item.properties) };

@@ -83,7 +83,8 @@ impl Producer {
         take: impl FnOnce() -> Vec<Entry>,
     ) {
         let can_route = self.start_router().is_ok();
-        let (mut topics, mut failed) = (self.router.topics.lock(), VecDeque::new());
+        let mut topics = self.router.topics.lock();
+        let mut failed = VecDeque::new();
         for entry in take().into_iter().rev() {
             let Some(selector) = entry.target.selector.filter(|_| can_route) else {
                 failed.push_front(entry);
@@ -119,13 +120,15 @@ impl Producer {
     fn route_first(&self, topic: &str) -> Option<()> {
         let mut topics = self.router.topics.lock();
         let unrouted = topics.get_mut(topic)?;
-        let (selector, lacking) = (unrouted.entries.front()?.1.target, unrouted.lacking.take());
+        let selector = unrouted.entries.front()?.1.target;
+        let lacking = unrouted.lacking.take();
         drop(topics);
         let found = lacking
             .map_or(Ok(()), |broker| self.client.recheck_route(topic, &broker))
             .and_then(|()| selector.find(&self.client, topic))
             .and_then(|target| Ok((self.sender(&target.queue.broker)?, target)));
-        let (mut topics, mut failed) = (self.router.topics.lock(), Vec::new());
+        let mut topics = self.router.topics.lock();
+        let mut failed = Vec::new();
         let unrouted = topics.get_mut(topic)?;
         if unrouted.lacking.is_some() {
             // Older messages have come back meanwhile.

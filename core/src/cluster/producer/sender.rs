@@ -84,7 +84,8 @@ impl std::fmt::Debug for Sender {
 impl Sender {
     pub(super) fn start(producer: Arc<Producer>, broker: &Arc<Peer>) -> Result<Arc<Self>> {
         let sender = Arc::new(Self { inbox: Mutex::default(), signal: Arc::default() });
-        let (client, broker) = (Arc::clone(&producer.client), Arc::clone(broker));
+        let client = Arc::clone(&producer.client);
+        let broker = Arc::clone(broker);
         let mut lanes =
             Lanes { producer, broker, sender: Arc::clone(&sender), lanes: HashMap::new() };
         client.spawn("cairn-send", &sender.signal, move |signal| {
@@ -151,7 +152,8 @@ impl Lanes {
         lane.sent_at = Some(Instant::now());
         let Some((first, others)) = lane.sent.split_first() else { return };
         let group = self.producer.client.options.producer_group_or_default();
-        let (sender, own_key) = (Arc::clone(&self.sender), key.clone());
+        let sender = Arc::clone(&self.sender);
+        let own_key = key.clone();
         let answered = move |answer| {
             sender.inbox.lock().answers.push((own_key, answer));
             sender.signal.wakeup();
@@ -228,11 +230,13 @@ fn lane_of(entry: &Entry) -> LaneKey {
 /// Where the broker has stored the messages.
 fn positions(answer: &Answer, sent: &[Entry]) -> Result<Vec<AppendResult>> {
     let mut offset: u64 = answer.number("queueOffset")?;
-    let (mut ids, now_ms) = (answer.text("msgId").split(','), now_ms());
+    let mut ids = answer.text("msgId").split(',');
+    let now_ms = now_ms();
     let position = |entry: &Entry| {
         let id = ids.next().and_then(decode_offset_message_id);
         let (store_host, physical_offset) = id.ok_or_else(|| answer.malformed("msgId"))?;
-        let (queue_offset, message_count) = (QueueOffset::new(offset), entry.message.count());
+        let queue_offset = QueueOffset::new(offset);
+        let message_count = entry.message.count();
         offset = offset.saturating_add(message_count.into());
         Ok(AppendResult {
             physical_offset,

@@ -98,7 +98,9 @@ impl Job {
         let keys: Vec<_> = self.keys.iter().map(String::as_str).collect();
         let mut properties: Vec<_> = self.properties.iter().map(|(n, v)| (&**n, &**v)).collect();
         properties.extend(unique_key.map(|key| (PROPERTY_UNIQUE_KEY, key)));
-        let (topic, body, tag) = (&*self.topic, &*self.body, self.tag.as_deref());
+        let topic = &*self.topic;
+        let body = &*self.body;
+        let tag = self.tag.as_deref();
         call(&Message { topic, body, tag, keys: &keys, properties: &properties, ..self.rest })
     }
 

@@ -67,7 +67,8 @@ struct Kept {
 
 impl Series {
     pub(super) fn new(producer: &Arc<Producer>, offsets: &Offsets) -> Arc<Self> {
-        let (producer, offsets) = (Arc::clone(producer), offsets.clone());
+        let producer = Arc::clone(producer);
+        let offsets = offsets.clone();
         let (state, changing, signal) = Default::default();
         let warnings = WarningLimit::default();
         Arc::new(Self { producer, offsets, state, changing, signal, warnings })
@@ -95,7 +96,8 @@ impl Series {
             self.producer.encoder.message(client, run, &[])?;
             self.producer.target_of(run)
         })?;
-        let (group, table) = (group_of(message.topic, key), self.ensure_table()?);
+        let group = group_of(message.topic, key);
+        let table = self.ensure_table()?;
         let changing = self.changing.lock();
         self.continue_same(&table, &group, &job)?;
         let due_ms = table.due_of_same(&group, &job)?;
@@ -123,7 +125,8 @@ impl Series {
         {
             return Ok(false);
         }
-        let (table, _changing) = (self.ensure_table()?, self.changing.lock());
+        let table = self.ensure_table()?;
+        let _changing = self.changing.lock();
         table.cancel(topic, &group)?;
         self.state.lock().kept.remove(&group);
         Ok(true)
@@ -132,7 +135,8 @@ impl Series {
     /// Whether there is a series without offsets: the broker has lost them in a crash, or no worker
     /// has taken the series over after a handover.
     fn is_unnoted(&self, topic: &str, key: &str) -> Result<bool> {
-        let (group, listed) = (group_of(topic, key), self.table()?.map(|table| table.list(topic)));
+        let group = group_of(topic, key);
+        let listed = self.table()?.map(|table| table.list(topic));
         if listed.transpose()?.iter().flatten().any(|(other, _)| *other == group) {
             return Ok(true);
         }

@@ -116,7 +116,8 @@ impl<'o> Table<'o> {
     }
 
     fn set_listed(&self, topic: &str, group: &str, fingerprint: Option<String>) -> Result<()> {
-        let (list, begin) = (list_of(topic), Instant::now());
+        let list = list_of(topic);
+        let begin = Instant::now();
         let change = || {
             let mut entries = self.entries(&list)?;
             entries.remove(group);

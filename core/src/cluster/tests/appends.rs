@@ -140,7 +140,8 @@ fn a_commit_whose_answer_is_lost_is_not_sent_again() {
 
 #[test]
 fn a_flush_waits_until_the_broker_has_synced() {
-    let (broker, has_synced) = (Broker::start(), Arc::<AtomicBool>::default());
+    let broker = Broker::start();
+    let has_synced = Arc::<AtomicBool>::default();
     let synced = Arc::clone(&has_synced);
     broker.on(&[Request::State], move |_| {
         let left = if synced.load(Ordering::SeqCst) { "0 B" } else { "1 B" };
@@ -169,7 +170,8 @@ fn closing_waits_for_appends_in_flight() {
 
 #[test]
 fn the_secret_key_signs_and_is_shown_nowhere() {
-    let (broker, mut options) = (Broker::start(), StoreOptions::default());
+    let broker = Broker::start();
+    let mut options = StoreOptions::default();
     options.set("access_key", "ada").and(options.set("secret_key", "pears")).unwrap();
     options.cluster_timeout_ms = LONG_MS;
     broker.on(SENDS, |_| Reply::code(16));
@@ -279,7 +281,8 @@ fn messages_that_are_routed_once_more_keep_their_order() {
 
 #[test]
 fn a_wrong_file_for_tls_fails_the_opening() {
-    let (broker, directory) = (Broker::start(), tempfile::tempdir().unwrap());
+    let broker = Broker::start();
+    let directory = tempfile::tempdir().unwrap();
     let empty = directory.path().join("empty.pem");
     std::fs::write(&empty, "").unwrap();
     let empty = empty.display();

@@ -18,7 +18,8 @@ use crate::{
 
 /// A record of the topic `t` with the queue offset 0.
 fn record() -> Vec<u8> {
-    let (directory, mut options) = (tempfile::tempdir().unwrap(), StoreOptions::default());
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = StoreOptions::default();
     options.segment_size_bytes = 1 << 16;
     let store = Store::open(directory.path(), &options).unwrap();
     let placed = store.append(&job("a job")).unwrap();
@@ -52,7 +53,8 @@ fn next(consumer: &Consumer) -> Delivery {
 
 #[test]
 fn a_malformed_record_or_handle_is_an_error_and_is_not_acknowledged() {
-    let (whole, mut changed) = (record(), record());
+    let whole = record();
+    let mut changed = record();
     let body = whole.windows(5).position(|bytes| bytes == b"a job").unwrap();
     changed[body] ^= 1;
     let mut beyond = handle(1);
@@ -159,7 +161,8 @@ fn a_deferred_retry_does_not_wait_for_the_broker_but_a_commit_does() {
 
 #[test]
 fn a_poll_outlasts_a_paused_group_and_an_exception_of_the_broker() {
-    let (broker, record) = (Broker::start(), record());
+    let broker = Broker::start();
+    let record = record();
     broker.on(&[Request::Pop], move |count| match count {
         0 => Reply::code(16),
         1 => Reply::code(1),
@@ -187,7 +190,8 @@ fn the_acknowledgement_has_the_handle_of_the_last_renewal() {
 
 #[test]
 fn a_poll_outlasts_lost_answers() {
-    let (broker, record) = (Broker::start(), record());
+    let broker = Broker::start();
+    let record = record();
     broker.on(&[Request::Pop], |_| Reply::Close);
     let store = open(&broker.address, 60_000);
     let consumer = join(&store);
@@ -200,7 +204,8 @@ fn a_poll_outlasts_lost_answers() {
 fn a_broker_without_the_topic_of_retries_gets_it_again() {
     let broker = Broker::start();
     let store = open(&broker.address, 60_000);
-    let (consumer, record) = (join(&store), record());
+    let consumer = join(&store);
+    let record = record();
     broker.on(&[Request::Topic], |_| Reply::code(17));
     broker.on(&[Request::Pop], move |count| match count {
         0 => Reply::code(17),
@@ -231,7 +236,8 @@ impl Wake for PollsAtOnce {
 
 #[test]
 fn a_task_that_polls_when_it_is_woken_does_not_block_the_connection() {
-    let (broker, record) = (Broker::start(), record());
+    let broker = Broker::start();
+    let record = record();
     let store = open(&broker.address, 60_000);
     let task = Arc::new(PollsAtOnce(join(&store), Mutex::default(), AtomicBool::default()));
     broker.on(&[Request::Pop], move |count| match count {

@@ -70,12 +70,14 @@ impl Broker {
         let brokers = vec![("a", address.clone())];
         let state = Arc::new(Mutex::new(State { brokers, ..State::default() }));
         let is_stopped = Arc::<AtomicBool>::default();
-        let (shared, stops) = (Arc::clone(&state), Arc::clone(&is_stopped));
+        let shared = Arc::clone(&state);
+        let stops = Arc::clone(&is_stopped);
         let accept = move || {
             std::thread::scope(|scope| {
                 let mut open = Vec::new();
                 for socket in listener.incoming().take_while(|_| !stops.load(Ordering::SeqCst)) {
-                    let (socket, shared) = (socket.unwrap(), &shared);
+                    let socket = socket.unwrap();
+                    let shared = &shared;
                     open.push(socket.try_clone().unwrap());
                     scope.spawn(move || {
                         while serve(&socket, shared).is_some() {}
@@ -126,10 +128,13 @@ fn serve(mut socket: &TcpStream, state: &Mutex<State>) -> Option<()> {
     };
     let [all, header] =
         [(); 2].map(|()| read(4).map(|it| u32::from_be_bytes(it.try_into().unwrap())));
-    let (all, header) = (all? as usize, header? as usize);
-    let (head, body) = (read(header)?, read(all - 4 - header)?);
+    let all = all? as usize;
+    let header = header? as usize;
+    let head = read(header)?;
+    let body = read(all - 4 - header)?;
     let request = Command { header: serde_json::from_slice(&head).unwrap(), body };
-    let (mut state, opaque) = (state.lock(), request.header["opaque"].clone());
+    let mut state = state.lock();
+    let opaque = request.header["opaque"].clone();
     let script = state.scripts.iter_mut().find(|it| it.0.contains(&request.code().unwrap()));
     let reply = script.map_or(Reply::Usual, |(_, count, script)| {
         *count += 1;

@@ -74,7 +74,8 @@ pub(super) fn append_again(
 ) -> Result<()> {
     writer.check()?;
     let record = message.record();
-    let (topic, queue_id) = (record.topic(), record.queue_id());
+    let topic = record.topic();
+    let queue_id = record.queue_id();
     let properties = without_sender(properties);
     let new_record = writer.builder.copy(&record, &properties, &topic, queue_id)?;
     // After a crash, this tells the next open that only the new record waits.

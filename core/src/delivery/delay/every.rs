@@ -263,7 +263,8 @@ mod tests {
 
     #[test]
     fn lists_of_times_come_once_when_the_clocks_change() {
-        let (spring, autumn) = ("2026-03-28T23:00Z", "2026-10-24T22:00Z");
+        let spring = "2026-03-28T23:00Z";
+        let autumn = "2026-10-24T22:00Z";
         let twice_a_day = "0 2,14 * * * Europe/Berlin";
         assert_eq!(times(twice_a_day, spring, 2), ["29 03:00 +02:00", "29 14:00 +02:00"]);
         assert_eq!(times(twice_a_day, autumn, 2), ["25 02:00 +02:00", "25 14:00 +01:00"]);

@@ -48,7 +48,8 @@ impl ScheduleMessageService {
     /// Lets the store deliver from now on, with `schedule_enable`. `offsets` are those of its file,
     /// which may be from a later copy of the store. Call this when the whole log is dispatched.
     pub(crate) fn take_over(&self, offsets: &DelayOffsets) -> Result<()> {
-        let (log, newest_ms) = (self.writer.log.queue(), self.writer.log.last_timestamp_ms());
+        let log = self.writer.log.queue();
+        let newest_ms = self.writer.log.last_timestamp_ms();
         if self.jobs.levels().fit(offsets, log, newest_ms)? {
             let what = "is newer than the log: looking for delivered messages";
             tracing::warn!("config/delayOffset.json {what}");

@@ -374,12 +374,14 @@ pub(crate) struct ReputMessageService {
 impl ReputMessageService {
     /// Starts the thread. With `is_manual`, it dispatches only when it is stopped.
     pub(crate) fn start(dispatcher: Arc<Dispatcher>, is_manual: bool) -> Result<Self> {
-        let (shared, fence) = (Arc::clone(&dispatcher), Arc::clone(&dispatcher.parts.fence));
+        let shared = Arc::clone(&dispatcher);
+        let fence = Arc::clone(&dispatcher.parts.fence);
         let body = move |signal: &Signal| {
             while is_manual && signal.wait(None) != Wake::Stopped {}
             shared.serve(signal);
         };
-        let (name, signal) = ("cairn-reput", Arc::clone(&dispatcher.signal));
+        let name = "cairn-reput";
+        let signal = Arc::clone(&dispatcher.signal);
         let thread = ServiceThread::start(name, signal, body, move |message| {
             fence.close_after_panic("ReputMessageService", &message);
         })?;

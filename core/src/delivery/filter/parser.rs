@@ -169,7 +169,8 @@ impl<'a> Parser<'a> {
         let right = self.comparison()?;
         left.check_not_null()?;
         right.check_not_null()?;
-        let (one, other) = (&left.node, &right.node);
+        let one = &left.node;
+        let other = &right.node;
         let constant_truth = matches!(one, Node::Bool(_)) && other.is_constant();
         if constant_truth && !matches!(other, Node::Bool(_)) {
             return Err(right.first.refuse("TRUE, FALSE or a property"));

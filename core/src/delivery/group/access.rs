@@ -222,7 +222,8 @@ impl QueueAccess<'_> {
             }
         } else {
             if !self.has_changed {
-                let (live, (group, topic, queue_id)) = (self.groups.live.as_ref(), self.name);
+                let live = self.groups.live.as_ref();
+                let (group, topic, queue_id) = self.name;
                 self.saved.attach(live.and_then(|live| live.position(group, topic, queue_id)));
             }
             change(&mut self.saved);

@@ -6,7 +6,8 @@ pub(super) fn share<T>(queues: &[T], position: usize, members: usize) -> &[T] {
     if members == 0 || position >= members {
         return &[];
     }
-    let (each, more) = (queues.len() / members, queues.len() % members);
+    let each = queues.len() / members;
+    let more = queues.len() % members;
     let start = position * each + position.min(more);
     let count = each + usize::from(position < more);
     queues.get(start..start + count).unwrap_or_default()

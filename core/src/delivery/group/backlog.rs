@@ -162,7 +162,9 @@ impl JobSource<'_> {
         }
         self.jobs.with(|table| {
             let topics = &table.summary.topics;
-            let (mut timed, mut numbers, mut count) = (Timed::default(), OrderedSet::new(), 0);
+            let mut timed = Timed::default();
+            let mut numbers = OrderedSet::new();
+            let mut count = 0;
             for (name, jobs) in topics.all() {
                 match group_of_retries(name) {
                     Some(group) if groups.contains_key(group) => {

@@ -115,7 +115,8 @@ mod tests {
         fn it_is_a_map_with_few_holes(
             steps in prop::collection::vec((any::<bool>(), 0..24u64), 0..200),
         ) {
-            let (mut map, mut model) = (ByOffset::default(), BTreeMap::new());
+            let mut map = ByOffset::default();
+            let mut model = BTreeMap::new();
             for (value, (inserts, offset)) in steps.into_iter().enumerate() {
                 prop_assert_eq!(map.get(offset), model.get(&offset));
                 prop_assert_eq!(map.get_mut(offset), model.get_mut(&offset));

@@ -103,7 +103,8 @@ impl<'a> DeadLetters<'a> {
     }
 
     pub(crate) fn count(&self, groups: &Groups, which: Which<'_>) -> Result<u64> {
-        let (is_meant, mut count) = (self.matcher(which)?, 0);
+        let is_meant = self.matcher(which)?;
+        let mut count = 0;
         self.for_each(&groups, |letter, is_purged| {
             count += u64::from(!is_purged && is_meant(letter));
             Ok(())
@@ -192,7 +193,8 @@ impl<'a> DeadLetters<'a> {
     /// Marks a dead letter as done. With a writer, appends its retry. Returns false if it is done
     /// already, or a consumer of the group has it.
     fn end(&self, groups: &Groups, letter: &MessageView, writer: Option<&Writer>) -> Result<bool> {
-        let (queue_id, offset) = (letter.queue_id(), letter.queue_offset().get());
+        let queue_id = letter.queue_id();
+        let offset = letter.queue_offset().get();
         let files = self.source.queues.find(&self.topic, queue_id);
         let first = files.map_or(0, |files| files.range().start);
         groups.with_queue(self.group, &self.topic, queue_id, |queue| {

@@ -228,8 +228,8 @@ impl Delivery {
     }
 
     pub(crate) fn note_reason(&self, reason: Reason) {
-        let (mut reasons, offset) =
-            (self.way.receiver.reasons.lock(), self.message.physical_offset());
+        let mut reasons = self.way.receiver.reasons.lock();
+        let offset = self.message.physical_offset();
         reasons.remove(&offset);
         if reasons.len() >= MAX_ERRORS {
             reasons.pop_first();

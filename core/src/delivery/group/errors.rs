@@ -56,7 +56,8 @@ pub(super) fn errors_of(message: &MessageView) -> Vec<JobError> {
     // Version 0.1.0 writes only the newest text, and so does a copy that has no room for more.
     let newest = message.property(PROPERTY_ERROR);
     if let Some(text) = newest.filter(|text| errors.last().is_none_or(|last| last.text != *text)) {
-        let (before, time_ms) = (message.reconsume_times(), message.store_timestamp_ms());
+        let before = message.reconsume_times();
+        let time_ms = message.store_timestamp_ms();
         add(&mut errors, Reason::new(&text, "").into_error(before.saturating_sub(1), time_ms));
     }
     errors

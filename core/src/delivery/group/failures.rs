@@ -37,7 +37,8 @@ impl Membership {
     }
 
     fn fail_in_order(&self, deliveries: &[Delivery], failure: Failure) -> Result<bool> {
-        let (group, id) = (&self.group, self.id);
+        let group = &self.group;
+        let id = self.id;
         // The listener may have acknowledged some of these messages itself.
         let is_held = |one: &&Delivery| group.state.lock().holds(id, one.address());
         let held: Vec<_> = deliveries.iter().filter(is_held).collect();
@@ -125,7 +126,8 @@ impl Membership {
     /// Redelivers messages after their backoff, because the store could not end them. This is no
     /// attempt. Other messages pass them, except in an orderly queue.
     pub(super) fn postpone(&self, deliveries: &[Delivery]) {
-        let (mut state, now) = (self.group.state.lock(), self.now());
+        let mut state = self.group.state.lock();
+        let now = self.now();
         for one in deliveries {
             if self.options.order == ConsumeOrder::Orderly {
                 state.change_at(one.address(), |at, (_, offset, epoch)| {

@@ -133,9 +133,13 @@ impl Groups {
         queues: Arc<ConsumeQueues>,
         log: LogSync,
     ) -> Self {
-        let (active, signal, closers) = (Mutex::default(), Arc::default(), Mutex::default());
+        let active = Mutex::default();
+        let signal = Arc::default();
+        let closers = Mutex::default();
         let is_ending = AtomicBool::new(false);
-        let (live, topics, processes) = (None, Arc::new(topics), Mutex::default());
+        let live = None;
+        let topics = Arc::new(topics);
+        let processes = Mutex::default();
         let groups = Self {
             offsets,
             live,
@@ -183,7 +187,8 @@ impl Groups {
         if !group.keeps_offsets {
             return state.add_queue(queue, Position::new(next), None);
         }
-        let (topic, queue_id) = (&*queue.0, queue.1);
+        let topic = &*queue.0;
+        let queue_id = queue.1;
         let ahead = self.offsets.ahead(&group.name, topic, queue_id);
         let live = self.live.as_ref();
         let live = live.and_then(|live| live.position(&group.name, topic, queue_id));
@@ -448,7 +453,8 @@ impl Groups {
         let mut skipped = 0;
         let mut starts = Vec::new();
         for (queue_id, range) in self.ranges_of(writer, topic) {
-            let (first, end) = (range.start.get(), range.end.get());
+            let first = range.start.get();
+            let end = range.end.get();
             let kept = self.offsets.get(&group.name, topic, queue_id).filter(|_| keeps_offsets);
             let start = match (kept, start_from) {
                 (Some(kept), _) => kept.get(),
@@ -721,7 +727,8 @@ impl ConfigService {
         interval: Duration,
         starter: &Starter,
     ) -> Result<Self> {
-        let (shared, signal) = (Arc::clone(&groups), Arc::clone(&groups.signal));
+        let shared = Arc::clone(&groups);
+        let signal = Arc::clone(&groups.signal);
         let failure = "offsets and topics cannot be written";
         let period = Period { name: "cairn-config", signal, interval, failure };
         let work = move |_: &Signal| shared.persist().map(|()| false);

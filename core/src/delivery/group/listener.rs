@@ -335,7 +335,8 @@ impl ListenerLoop {
         let mut state = self.state.lock();
         while !state.has_ended() {
             // A call that begins during the wait is due after it.
-            let (now, mut pause) = (Instant::now(), timeout.min(Duration::from_secs(3600)));
+            let now = Instant::now();
+            let mut pause = timeout.min(Duration::from_secs(3600));
             for (number, thread) in state.threads.iter_mut().enumerate() {
                 let Some(call) = thread.call.as_mut().filter(|it| !it.is_reported) else {
                     continue;
@@ -345,7 +346,9 @@ impl ListenerLoop {
                     pause = pause.min(due - now);
                     continue;
                 }
-                let (id, topic, seconds) = (job.id(), job.topic(), (now - call.since).as_secs());
+                let id = job.id();
+                let topic = job.topic();
+                let seconds = (now - call.since).as_secs();
                 call.is_reported = true;
                 call.hangs = true;
                 let overdue = OverdueCall { thread: number, call: thread.finished_calls };
@@ -409,7 +412,8 @@ impl ListenerLoop {
 
     /// Waits until all threads have ended. Returns false if the time runs out.
     pub(super) fn wait_for_end(&self, limit: Duration) -> bool {
-        let (begin, mut state) = (Instant::now(), self.state.lock());
+        let begin = Instant::now();
+        let mut state = self.state.lock();
         while !state.has_ended() && begin.elapsed() < limit {
             let left = limit.saturating_sub(begin.elapsed());
             self.changed.wait_for(&mut state, left.min(Duration::from_secs(3600)));
@@ -420,7 +424,8 @@ impl ListenerLoop {
     /// What the threads are doing.
     #[must_use]
     pub fn state(&self) -> ListenerState {
-        let (stopped, oldest_call) = (self.consumer.is_at_end(), Duration::ZERO);
+        let stopped = self.consumer.is_at_end();
+        let oldest_call = Duration::ZERO;
         if self.consumer.is_in_child() {
             return ListenerState { threads: 0, busy_threads: 0, oldest_call, stopped: true };
         }

@@ -154,7 +154,8 @@ impl LocalConsumer {
 
     /// Claims the record of a receipt, or its copy. Returns the new receipt.
     fn claim_record(&self, one: &Receipt, message: &MessageView, is_copy: bool) -> Option<Receipt> {
-        let (member, known) = (&self.member, (one.topic.clone(), one.queue_id));
+        let member = &self.member;
+        let known = (one.topic.clone(), one.queue_id);
         let (key, offset) = match is_copy {
             true => ((message.topic().into(), message.queue_id()), message.queue_offset().get()),
             false => (known.clone(), one.offset),
@@ -189,7 +190,8 @@ impl LocalConsumer {
     /// consumer now is in each queue.
     pub(crate) fn resume(&self, queues: Vec<OfQueue>) -> Vec<OfQueue> {
         let is_broadcasting = self.member.options.mode == ConsumeMode::Broadcasting;
-        let (mut state, now) = (self.member.group.state.lock(), self.member.now());
+        let mut state = self.member.group.state.lock();
+        let now = self.member.now();
         for (queue, number) in queues {
             let Some(queue_index) = state.queue_index(&queue) else { continue };
             if is_broadcasting {
@@ -277,8 +279,10 @@ impl LocalConsumer {
         now: Instant,
         deadline: Option<Instant>,
     ) -> Result<Vec<Delivery>> {
-        let (group, id) = (&self.member.group, self.member.id);
-        let (mut failure, mut busy_since) = (None, None);
+        let group = &self.member.group;
+        let id = self.member.id;
+        let mut failure = None;
+        let mut busy_since = None;
         loop {
             let mut is_busy = false;
             for step in self.member.round(now) {
@@ -318,10 +322,13 @@ impl LocalConsumer {
 
     /// Logs what has kept the consumer from ready messages for long.
     fn log_why_idle(&self, now: Instant) {
-        let (mut state, id) = (self.member.group.state.lock(), self.member.id);
-        let (is_forgetful, waits) = (state.is_forgetful(id, now), state.waits_for_suspect(id, now));
+        let mut state = self.member.group.state.lock();
+        let id = self.member.id;
+        let is_forgetful = state.is_forgetful(id, now);
+        let waits = state.waits_for_suspect(id, now);
         drop(state);
-        let (group, max_in_hand) = (self.group(), self.member.options.max_in_hand);
+        let group = self.group();
+        let max_in_hand = self.member.options.max_in_hand;
         if is_forgetful {
             let what = "a consumer gets no more messages until it acknowledges some of its \
                         unacknowledged ones";
@@ -347,7 +354,8 @@ impl LocalConsumer {
 
     /// A wait for new messages in the consumer's queues, new queues and changes of the group.
     fn wait_for_change(&self) -> ConsumerWait {
-        let (group, queues) = (&self.member.group, &self.member.reading.queues);
+        let group = &self.member.group;
+        let queues = &self.member.reading.queues;
         let next = |mark: Arc<Watermark>| {
             let end = mark.get() + 1;
             (mark, end)
@@ -356,10 +364,13 @@ impl LocalConsumer {
         let topics = self.member.options.subscriptions.keys();
         let mut marks: Vec<_> = topics.map(|topic| next(queues.count_of(topic))).collect();
         self.find_queues();
-        let (state, id) = (group.state.lock(), self.member.id);
+        let state = group.state.lock();
+        let id = self.member.id;
         marks.push((Arc::clone(&group.changed), state.generation() + 1));
-        let (assigned, now) = (state.assigned(id), self.member.now());
-        let (due, own_due) = (state.next_change(id, now), state.next_own_change(id, now));
+        let assigned = state.assigned(id);
+        let now = self.member.now();
+        let due = state.next_change(id, now);
+        let own_due = state.next_own_change(id, now);
         drop(state);
         let mut waits: Vec<_> = marks.iter().map(wait).collect();
         let ends = assigned.iter().filter_map(|(topic, queue_id)| queues.end_of(topic, *queue_id));
@@ -387,9 +398,12 @@ impl Member for LocalConsumer {
         // Each wait must notice what happens after this time.
         let mut looked = clock.now();
         let deadline = clock.real_time(looked).checked_add(timeout);
-        let (group, id) = (&self.member.group, self.member.id);
+        let group = &self.member.group;
+        let id = self.member.id;
         let dispatcher = &self.member.dispatcher;
-        let (mut was_blocked, mut has_dispatched, mut polling) = (false, false, None);
+        let mut was_blocked = false;
+        let mut has_dispatched = false;
+        let mut polling = None;
         let interrupts = self.interrupts.watch();
         loop {
             self.member.writer.check_readable()?;
@@ -401,7 +415,8 @@ impl Member for LocalConsumer {
             }
             interrupts.check()?;
             let dispatched = dispatcher.dispatched();
-            let (seen, failures) = (dispatched.get(), dispatcher.failures());
+            let seen = dispatched.get();
+            let failures = dispatcher.failures();
             self.find_queues();
             polling.get_or_insert_with(|| self.member.begin_poll());
             let generation = group.state.lock().generation();

@@ -189,8 +189,8 @@ impl Membership {
                     let before = taken.iter().flatten().count();
                     let found = self.deliver(&turn, messages, &read, &taken);
                     if has_rate && before > 0 {
-                        let (skipped, time) =
-                            (before - found.len(), both_times(&*self.reading.clock));
+                        let skipped = before - found.len();
+                        let time = both_times(&*self.reading.clock);
                         self.group.state.lock().save_window(turn.queue_index, skipped, time);
                     }
                     if found.len() < before {
@@ -291,7 +291,9 @@ impl Membership {
     /// Makes a message that has reached `max_crashes` a dead letter.
     #[cold]
     fn bury(&self, one: &Delivery, crashes: Crashes) {
-        let (group, id, reason) = (&*self.group.name, one.id(), crashes.reason());
+        let group = &*self.group.name;
+        let id = one.id();
+        let reason = crashes.reason();
         one.note_error(&reason);
         match self.send_back(one, Outcome::DeadLetter) {
             Ok(_) => tracing::warn!(group, id, "a job becomes a dead letter: {reason}"),
@@ -330,7 +332,9 @@ impl Membership {
         if self.writer.check_readable().is_err() {
             return false;
         }
-        let (mut state, mut first, mut wakes) = (self.lock_as_active(), None, false);
+        let mut state = self.lock_as_active();
+        let mut first = None;
+        let mut wakes = false;
         for address in addresses {
             let (queue_index, offset, epoch) = state.resolve(address);
             let (is_done, frees) = state
@@ -388,7 +392,8 @@ impl Membership {
         }
         if let Some(first) = deliveries.first() {
             let lag_ms = self.reading.clock.age_ms(first.message.store_timestamp_ms());
-            let (lag_ns, count) = (lag_ms.saturating_mul(1_000_000), deliveries.len() as u64);
+            let lag_ns = lag_ms.saturating_mul(1_000_000);
+            let count = deliveries.len() as u64;
             self.dispatcher.metrics().measured(Measured::ConsumerLag, lag_ns, count);
         }
         deliveries

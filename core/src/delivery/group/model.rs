@@ -183,9 +183,13 @@ impl World {
             is_listener,
             process: 1,
         };
-        let (id, polls) = (self.group.join(wants, self.now), Polls::new(self.now));
+        let id = self.group.join(wants, self.now);
+        let polls = Polls::new(self.now);
         self.former.retain(|(former, _)| *former != wish);
-        let (round, reading, unacknowledged, sleep) = (Vec::new(), None, Vec::new(), None);
+        let round = Vec::new();
+        let reading = None;
+        let unacknowledged = Vec::new();
+        let sleep = None;
         let member = Member {
             wish,
             order,
@@ -207,8 +211,8 @@ impl World {
         let left = self.members.remove(&id).unwrap();
         if let Some(turn) = left.reading {
             // Its thread comes back from a read, and gets nothing.
-            let (start, found) =
-                (turn.free.start, vec![(turn.free.start..turn.free.start + 1, true)]);
+            let start = turn.free.start;
+            let found = vec![(start..start + 1, true)];
             let read = Read { epoch: turn.epoch, range: start..start + 1, found };
             assert_eq!(self.group.end_turn(id, &turn, &read, self.now), [None]);
         }
@@ -343,12 +347,14 @@ impl World {
     /// Ends a read and returns how many messages the member got. `None` if there was nothing to
     /// look at.
     fn end_read(&mut self, id: MemberId, max: usize) -> Option<usize> {
-        let (is_awake, has_retries) = (self.is_awake(id), self.may_have(id, RETRY));
+        let is_awake = self.is_awake(id);
+        let has_retries = self.may_have(id, RETRY);
         let member = self.members.get_mut(&id).unwrap();
         let turn = member.reading.take()?;
         let queue = turn.key.1 as usize;
         let messages = &mut self.queues[queue];
-        let (start, end) = (turn.free.start, turn.free.end.min(messages.len() as u64));
+        let start = turn.free.start;
+        let end = turn.free.end.min(messages.len() as u64);
         let mut read = Read { epoch: turn.epoch, range: start..start, found: Vec::new() };
         for offset in start..end.max(start) {
             if read.found.len() == max.min(turn.room) {
@@ -386,7 +392,8 @@ impl World {
             if member.is_listener && member.order == ConsumeOrder::Orderly {
                 message.holder = Some((id, self.now + TIMEOUT * 1000));
             }
-            let (epoch, restarts) = (*epoch, self.restarts[queue]);
+            let epoch = *epoch;
+            let restarts = self.restarts[queue];
             member.unacknowledged.push(Got { queue, offset: *offset, epoch, restarts });
         }
         let has =
@@ -444,7 +451,8 @@ impl World {
             }
             found = self.end_read(id, MAX_IN_HAND);
         }
-        let (generation, message_count) = (self.group.generation(), self.message_count());
+        let generation = self.group.generation();
+        let message_count = self.message_count();
         let until = self.group.next_change(id, self.now);
         // A member that is awake skips what only former members wanted.
         assert!(self.former.iter().all(|(_, end)| until.is_some_and(|until| until <= *end)));
@@ -533,11 +541,13 @@ impl World {
         let late_count = self.queues.iter().flatten().filter(is_late).count();
         assert_eq!(overdue.len(), late_count, "{overdue:?}");
         for message in overdue {
-            let (queue, offset) = (message.queue_index, message.offset);
+            let queue = message.queue_index;
+            let offset = message.offset;
             let model = &mut self.queues[queue][offset as usize];
             assert!(model.holder.is_some_and(|(_, due)| due <= self.now), "not overdue");
             model.goes_back = true;
-            let (epoch, restarts) = (message.epoch, self.restarts[queue]);
+            let epoch = message.epoch;
+            let restarts = self.restarts[queue];
             self.returning.push(Got { queue, offset, epoch, restarts });
         }
     }
@@ -624,7 +634,8 @@ proptest! {
     ) {
         let mut world = World::new(is_ranked);
         for (step, one, other) in steps {
-            let (one, other) = (usize::from(one), usize::from(other));
+            let one = usize::from(one);
+            let other = usize::from(other);
             let member = world.members.keys().nth(one % world.members.len().max(1)).copied();
             match (step, member) {
                 (0, _) if world.members.len() < 4 => {

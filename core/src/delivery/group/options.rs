@@ -540,7 +540,8 @@ mod tests {
 
     #[test]
     fn texts_are_read_back_exactly() {
-        let (ms, ns) = (Duration::from_millis, Duration::from_nanos);
+        let ms = Duration::from_millis;
+        let ns = Duration::from_nanos;
         let least = ConsumerOptions {
             start_from: StartFrom::Timestamp(i64::MIN),
             max_in_hand: 0,

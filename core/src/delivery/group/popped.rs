@@ -134,7 +134,8 @@ impl Popped {
         };
         match record.tag().as_deref() {
             Some(CHECKPOINT) => {
-                let (count, bits) = (note["n"].as_u64().unwrap_or(0), note["bm"].as_i64());
+                let count = note["n"].as_u64().unwrap_or(0);
+                let bits = note["bm"].as_i64();
                 let is_left = |number: &u64| bits.unwrap_or(0) >> number & 1 == 0;
                 // Without differences, the queue offsets follow each other.
                 let steps = numbers("d");
@@ -203,7 +204,8 @@ impl Popped {
     /// Notes that all checkpoints are done, so that the next opening does not read them again.
     fn note_done(&self, source: PoppedSource<'_>, groups: &Groups) -> Result<()> {
         for queue in self.complete.iter().flat_map(|topic| source.queues.of_topic(topic)) {
-            let (topic, queue_id) = (queue.topic(), queue.queue_id());
+            let topic = queue.topic();
+            let queue_id = queue.queue_id();
             // RocketMQ stores the offset of the last one that is done.
             let last = queue.range().end.saturating_sub(1);
             let known = source.offsets.get(REVIVE_GROUP, topic, queue_id);

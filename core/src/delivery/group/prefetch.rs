@@ -23,7 +23,8 @@ impl LocalConsumer {
     /// Takes up to `count` messages of one queue. [`LocalConsumer::settle`] must follow. An error
     /// is left to the next poll.
     pub(crate) fn prefetch(&self, count: usize) -> Vec<Receipt> {
-        let (member, options) = (&self.member, &self.member.options);
+        let member = &self.member;
+        let options = &self.member.options;
         // A message with a higher priority can come at any time.
         let is_ranked = |topic: &String| member.groups.priorities(topic).is_some_and(|it| it > 1);
         if options.mode == ConsumeMode::Broadcasting
@@ -32,7 +33,8 @@ impl LocalConsumer {
         {
             return Vec::new();
         }
-        let (count, now) = (count.min(options.prefetch), member.now());
+        let count = count.min(options.prefetch);
+        let now = member.now();
         let deadline = Some(member.reading.clock.real_time(now));
         let found = self.take_for(Purpose::Prefetch, count, now, deadline);
         found.iter().flatten().map(Delivery::receipt).collect()
@@ -40,12 +42,15 @@ impl LocalConsumer {
 
     /// Ends a prefetch. The timeouts of running messages begin now.
     pub(crate) fn settle(&self, prefetched: &[Receipt], used: Used) {
-        let (member, id, now) = (&self.member, self.member.id, self.member.now());
+        let member = &self.member;
+        let id = self.member.id;
+        let now = self.member.now();
         let Some((queue_index, _, epoch)) = prefetched.first().map(Receipt::address) else {
             return;
         };
         let (started, unused) = prefetched.split_at(used.started.min(prefetched.len()));
-        let (mut state, mut wakes) = (member.group.state.lock(), !unused.is_empty());
+        let mut state = member.group.state.lock();
+        let mut wakes = !unused.is_empty();
         let due = state.due_of(id, now);
         for (index, Receipt { offset, .. }) in started.iter().enumerate() {
             if used.acknowledged >> index & 1 == 1 {

@@ -41,11 +41,13 @@ impl PushConsumer {
         listener: &Arc<dyn MessageListener>,
         threads: usize,
     ) -> Result<Self> {
-        let (calls, is_abandoned) = (Arc::new(calls), AtomicBool::new(false));
+        let calls = Arc::new(calls);
+        let is_abandoned = AtomicBool::new(false);
         let mut push = Self { calls, threads: Vec::new(), is_abandoned };
         let on_panic = |message: String| tracing::error!(message, "a push consumer panicked");
         for number in 0..threads {
-            let (calls, listener) = (Arc::clone(&push.calls), Arc::clone(listener));
+            let calls = Arc::clone(&push.calls);
+            let listener = Arc::clone(listener);
             let body = move |_: &Signal| {
                 catch_panic(|| serve(&calls, number, &*listener)).unwrap_or_else(on_panic);
                 calls.end_thread(number);

@@ -129,8 +129,10 @@ mod tests {
 
     #[test]
     fn no_period_has_more_messages_than_allowed() {
-        let (rate, mut window) = (Rate::new(10, Duration::from_secs(1)), Window::default());
-        let (begin, mut given) = (Instant::now(), Vec::new());
+        let rate = Rate::new(10, Duration::from_secs(1));
+        let mut window = Window::default();
+        let begin = Instant::now();
+        let mut given = Vec::new();
         for step in 0..50_000 {
             // Steps of 0.1 ms. The messages come at different times of a second.
             let now = begin + Duration::from_micros(step * 100);

@@ -58,7 +58,8 @@ impl Readiness {
         let body = move |signal: &Signal| {
             let mut pause = None;
             while signal.wait(pause) != Wake::Stopped {
-                let (mut state, now) = (shared.lock(), Instant::now());
+                let mut state = shared.lock();
+                let now = Instant::now();
                 let due = state.wait.as_ref().and_then(ConsumerWait::due);
                 let is_over = |wait: &mut ConsumerWait| {
                     Pin::new(wait).poll(&mut Context::from_waker(&waker)).is_ready()

@@ -250,9 +250,12 @@ impl GroupState {
         };
         let interests = wants.topics.iter().map(interest).collect();
         self.former.retain(|former| former.interests != interests);
-        let (levels, full_since, refusal) = (OrderedMap::new(), None, None);
+        let levels = OrderedMap::new();
+        let full_since = None;
+        let refusal = None;
         let limits = Limits::new(wants.max_in_flight, wants.max_per_second);
-        let (activity, is_told) = (Activity::new(wants.stall_timeout, now), false);
+        let activity = Activity::new(wants.stall_timeout, now);
+        let is_told = false;
         let member =
             Member { wants, interests, levels, limits, activity, full_since, is_told, refusal };
         self.members.insert(id, member);
@@ -267,7 +270,8 @@ impl GroupState {
         self.take_back(member, Cause::Release);
         if !self.members.values().any(|member| member.interests == left.interests) {
             let until = now + REPLACEMENT;
-            let (interests, topics) = (left.interests, left.wants.topics);
+            let interests = left.interests;
+            let topics = left.wants.topics;
             self.former.push(Former { interests, topics, until });
         }
         self.assign();
@@ -501,7 +505,8 @@ impl GroupState {
         failed_attempts: i32,
         now: Instant,
     ) -> Option<(usize, u32)> {
-        let (state, queue_index) = (self.members.get(&member)?, self.queue_index(key)?);
+        let state = self.members.get(&member)?;
+        let queue_index = self.queue_index(key)?;
         let interest = *state.interests.get(&key.0)?;
         let holder = |crashes| {
             let limit = state.wants.crash_limit.as_ref();
@@ -678,7 +683,8 @@ impl GroupState {
         let moved = self.queues.iter_mut().filter(|queue| queue.has_moved && !queue.is_removed);
         let position = |queue: &mut Queue| {
             queue.has_moved = false;
-            let (next, ahead) = (queue.position.committed(), queue.position.ahead());
+            let next = queue.position.committed();
+            let ahead = queue.position.ahead();
             Moved { key: Arc::clone(&queue.key), next, ahead }
         };
         moved.map(position).collect()

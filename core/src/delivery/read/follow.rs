@@ -71,8 +71,10 @@ impl Follower {
         log.set_end(durable);
         let first = find_record(&log, near..durable);
         log.set_end(first.unwrap_or(newest));
-        let (listed, lacking) = (Mutex::new(Instant::now()), Lacking::default());
-        let (exchanged, failure) = (Mutex::default(), OnceLock::new());
+        let listed = Mutex::new(Instant::now());
+        let lacking = Lacking::default();
+        let exchanged = Mutex::default();
+        let failure = OnceLock::new();
         let closed = AtomicBool::new(false);
         let follower = Self {
             store_path: store_path.to_owned(),
@@ -310,7 +312,8 @@ impl Follower {
     /// store, or a copy may have replaced a file. So this compares the last bytes that were read,
     /// and whether a record follows them.
     fn compare(&self, found: &[FoundFile]) -> Result<Compared> {
-        let (size, end) = (self.log.file_size_bytes(), self.log.committed().get());
+        let size = self.log.file_size_bytes();
+        let end = self.log.committed().get();
         if found.iter().any(|file| file.size_bytes != size) {
             return Ok(Compared::Other);
         }
@@ -366,7 +369,8 @@ impl Follower {
         if is_copy {
             self.writer.lock().take();
         }
-        let (known, end) = (self.log.files(), self.log.committed().get());
+        let known = self.log.files();
+        let end = self.log.committed().get();
         let mut files = Vec::with_capacity(found.len());
         for file in &found {
             let is_same = |known: &Arc<MappedFile>| known.start() == file.start && file.start < end;

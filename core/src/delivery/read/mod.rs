@@ -353,7 +353,8 @@ impl Reading {
             let will_come = self.will_come(queue, offset..next)?;
             if will_come || count == 0 {
                 let next_offset = signed(if will_come { offset } else { next });
-                let (outcome, messages) = (ReadOutcome::OffsetFoundNull, Vec::new());
+                let outcome = ReadOutcome::OffsetFoundNull;
+                let messages = Vec::new();
                 return Ok(QueueBatch { outcome, messages, next_offset, range });
             }
         }
@@ -364,7 +365,8 @@ impl Reading {
             range,
         };
         let mut filling = Filling { near: None, messages: 0, bytes: 0, next: offset };
-        let (mut units, mut seen) = (units, 0);
+        let mut units = units;
+        let mut seen = 0;
         let first = units.first;
         loop {
             let full = self.fill(&mut batch, &mut filling, queue, &units, request)?;

@@ -81,7 +81,8 @@ impl Search<'_> {
         range: Range<u64>,
         found: &mut OrderedMap<u64, MessageView>,
     ) -> Result<()> {
-        let (log, now_ms) = (&reading.log, reading.clock.wall_ms());
+        let log = &reading.log;
+        let now_ms = reading.clock.wall_ms();
         let mut walk = Walk::new(log, range.start, CrcCheck::Skip);
         while walk.position() < range.end {
             match walk.step() {
@@ -113,7 +114,8 @@ impl Search<'_> {
 
 /// The parts of the log whose keys may not be in the index.
 fn lacking(index: &Index, log: &MappedFileQueue, notes: Option<Notes>) -> Result<Vec<Range<u64>>> {
-    let (min, end) = (log.min_offset(), log.committed().get());
+    let min = log.min_offset();
+    let end = log.committed().get();
     let known = index.end_offset().unwrap_or(min);
     let noted = notes.filter(|notes| (min..=end).contains(&notes.dispatched_offset));
     let from = match noted {

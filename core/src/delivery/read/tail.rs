@@ -43,7 +43,8 @@ impl Tail {
         filter: Filter,
     ) -> Self {
         let position = from.to_i64();
-        let (topic, wanted) = (topic.to_owned(), *READ_AHEAD.start());
+        let topic = topic.to_owned();
+        let wanted = *READ_AHEAD.start();
         Self { queues, topic, queue_id, filter, position, ahead: VecDeque::new(), wanted }
     }
 
@@ -126,7 +127,8 @@ impl QueueBatch {
     #[must_use]
     pub fn next_read_ahead(&self) -> usize {
         let file = |message: &MessageView| message.place().file;
-        let (all, least) = (self.messages(), *READ_AHEAD.start());
+        let all = self.messages();
+        let least = *READ_AHEAD.start();
         let is_in_one = all.first().map(file) == all.last().map(file);
         if is_in_one { (2 * all.len()).clamp(least, *READ_AHEAD.end()) } else { least }
     }

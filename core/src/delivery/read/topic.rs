@@ -38,7 +38,9 @@ impl Reading {
                 }
             }
             Source::Follower(follower) => {
-                let (reading, topic, queues) = (self.clone(), topic.to_owned(), queues.to_vec());
+                let reading = self.clone();
+                let topic = topic.to_owned();
+                let queues = queues.to_vec();
                 // If this fails, the wait ends, and the next read reports the error.
                 let brings = move || reading.topic_brings(&topic, &queues).unwrap_or(true);
                 waits.push(follower.wait_async(brings)?);

@@ -92,7 +92,8 @@ impl Reading {
                 Ok(WaitFuture::new(end, offset.saturating_add(1)).watching(dispatcher))
             }
             Source::Follower(follower) => {
-                let (reading, topic) = (self.clone(), topic.to_owned());
+                let reading = self.clone();
+                let topic = topic.to_owned();
                 // If this fails, the wait ends, and the next read reports the error.
                 let brings = move || reading.brings(&topic, queue_id, offset).unwrap_or(true);
                 follower.wait_async(brings)

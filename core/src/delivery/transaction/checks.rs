@@ -79,7 +79,9 @@ impl TransactionCheck {
     /// The question that another process has counted.
     pub(crate) fn counted(counted: &CountedCheck, message: MessageView) -> Result<Self> {
         let (topic, queue_id) = real_queue(&message)?;
-        let (half, times, is_stopped) = (counted.half, counted.times, Arc::default());
+        let half = counted.half;
+        let times = counted.times;
+        let is_stopped = Arc::default();
         Ok(Self { message, half, topic, queue_id, times, is_stopped })
     }
 
@@ -126,7 +128,8 @@ impl TransactionCheck {
 
     /// Asks the checker. `None` if it was stopped before it had an answer.
     pub(crate) fn put_to(&self, checker: &dyn TransactionChecker) -> Option<TransactionAnswer> {
-        let (half, times) = (self.half, self.times);
+        let half = self.half;
+        let times = self.times;
         match catch_panic(|| checker.check(self)) {
             Ok(TransactionAnswer::Unknown) if self.is_stopped.load(Ordering::Relaxed) => None,
             Ok(answer) => Some(answer),
@@ -232,7 +235,8 @@ impl Transactions {
 
     fn start_checks(self: &Arc<Self>) -> Result<()> {
         self.checking.program.thread.start(|signal| {
-            let (transactions, fence) = (Arc::clone(self), Arc::clone(&self.writer.fence));
+            let transactions = Arc::clone(self);
+            let fence = Arc::clone(&self.writer.fence);
             let body = move |signal: &Signal| transactions.serve_checks(signal);
             ServiceThread::start_for_program("cairn-check", signal, body, move |text| {
                 fence.close_after_panic("TransactionalMessageCheckService", &text);
@@ -305,7 +309,9 @@ impl Transactions {
     pub(crate) fn next_check(&self) -> Option<CountedCheck> {
         let due = self.open.lock().due(self.writer.clock.steady_ms());
         let check = due.into_iter().find_map(|offset| self.count_check(offset))?;
-        let (message, half, times) = (check.message.physical_offset(), check.half, check.times);
+        let message = check.message.physical_offset();
+        let half = check.half;
+        let times = check.times;
         Some(CountedCheck { message, half, times })
     }
 
@@ -361,7 +367,8 @@ impl Transactions {
             tracing::warn!(%half, "retention removed the message of an open transaction");
             return None;
         }
-        let (times, max) = (open.times, self.writer.options.transaction_check_max);
+        let times = open.times;
+        let max = self.writer.options.transaction_check_max;
         let message = match self.read_half(half) {
             Ok(message) => message,
             Err(error) => {

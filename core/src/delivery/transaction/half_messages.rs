@@ -161,7 +161,9 @@ impl Transactions {
             // The last check appended this copy.
             _ => self.end_of_wait_ms(stored_ms, self.interval_ms),
         };
-        let (former, unended, discarded) = (Vec::new(), Vec::new(), Weak::new());
+        let former = Vec::new();
+        let unended = Vec::new();
+        let discarded = Weak::new();
         OpenHalf { index, times, ask_at_ms, former, unended, discarded }
     }
 
@@ -218,7 +220,8 @@ impl Transactions {
         groups: &Groups,
     ) -> Result<()> {
         let end = |topic| queues.find(topic, QUEUE_ID).map_or(0, |queue| queue.range().end);
-        let (half_end, op_end) = (end(HALF_TOPIC), end(OP_TOPIC));
+        let half_end = end(HALF_TOPIC);
+        let op_end = end(OP_TOPIC);
         if half_end == 0 {
             return Ok(());
         }
@@ -256,7 +259,8 @@ impl Transactions {
                 copies.entry(prepared).or_insert_with(Vec::new).push(index);
             }
             let offset = message.physical_offset().get();
-            let (mut begun, half) = (beginning(&message.record()), self.open_half(index, message));
+            let mut begun = beginning(&message.record());
+            let half = self.open_half(index, message);
             if let Some(key) = message.property(PROPERTY_UNIQUE_KEY) {
                 let created = (key.into_owned(), message.born_timestamp_ms());
                 let first = *beginnings.entry(created).or_insert(begun);

@@ -333,7 +333,8 @@ impl Transactions {
             Some(waiting) => (SCHEDULE_TOPIC, waiting.cast_signed()),
             None => (&*topic, queue_id),
         };
-        let (all, rest) = (record.own_properties_raw(), without_own_delay(&record));
+        let all = record.own_properties_raw();
+        let rest = without_own_delay(&record);
         let waiting = clock.as_ref().map(|clock| {
             let own_delay = all.strip_suffix(rest).unwrap_or_default();
             [&with_begin(own_delay, self.writer.begin_of_delay(clock.now_ms)), rest].concat()

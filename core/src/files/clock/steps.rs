@@ -198,8 +198,8 @@ impl HeldClock<'_> {
 
     /// What the clock says about the record at this physical offset.
     pub(crate) fn since(&self, offset: u64) -> Since {
-        let (known, now) =
-            (&self.seen.known, Reading { wall_ms: self.now_ms, steady_ms: self.steady_ms });
+        let known = &self.seen.known;
+        let now = Reading { wall_ms: self.now_ms, steady_ms: self.steady_ms };
         let later = known.clock_steps.iter().filter(|step| step.records.contains(&offset));
         let set_by_ms = later.map(|step| step.by_ms).fold(0, i64::saturating_add);
         let is_of_boot = offset >= known.boot_began;
@@ -253,7 +253,8 @@ impl ClockSteps {
     /// while it is held. Otherwise a step before the append could count as one after it.
     pub(crate) fn hold(&self) -> HeldClock<'_> {
         loop {
-            let (mut seen, now) = (self.seen.lock(), read(&*self.clock));
+            let mut seen = self.seen.lock();
+            let now = read(&*self.clock);
             let Some(by_ms) = self.notice(&mut seen, now) else {
                 let Reading { wall_ms: now_ms, steady_ms } = now;
                 return HeldClock { seen, now_ms, steady_ms, opened: self.opened };

@@ -334,8 +334,10 @@ impl<'a> PropertySource<'a> {
     }
 
     fn stored_pairs(&self) -> impl Iterator<Item = &'a (&'a str, &'a str)> + use<'a> {
-        let (delayed, moved) = (self.delay_level > 0, self.real_queue.is_some());
-        let (half, id) = (self.half.is_some(), self.half.is_some_and(|half| half.id.is_some()));
+        let delayed = self.delay_level > 0;
+        let moved = self.real_queue.is_some();
+        let half = self.half.is_some();
+        let id = self.half.is_some_and(|half| half.id.is_some());
         let is_replaced = move |name| match name {
             PROPERTY_DELAY => delayed,
             PROPERTY_REAL_TOPIC | PROPERTY_REAL_QUEUE_ID => moved,
@@ -438,7 +440,8 @@ pub(crate) fn fill_record_crc_property(crc: u32, property: &mut [u8; RECORD_CRC_
     // Eight digits at a time: a number is halved into two of four digits, then into four of two,
     // then into eight of one. Each stands in its own lane of the word, the lower half first. The
     // factors divide by 100 and by 10.
-    let (high, low) = (crc / 100_000_000, u64::from(crc % 100_000_000));
+    let high = crc / 100_000_000;
+    let low = u64::from(crc % 100_000_000);
     let fours = (low % 10_000) | ((low / 10_000) << 32);
     let hundreds = (fours * 10_486) >> 20 & 0x0000_007F_0000_007F;
     let twos = (fours - hundreds * 100) | hundreds << 16;
@@ -589,7 +592,8 @@ impl<'a> Iterator for PropertyIter<'a> {
             let Some(split) = position(near, NAME_VALUE_SEPARATOR).filter(|at| *at < end) else {
                 continue;
             };
-            let (name, value) = (all.get(..split)?, all.get(split + 1..end)?);
+            let name = all.get(..split)?;
+            let value = all.get(split + 1..end)?;
             let left_out =
                 self.to_forward && OF_ONE_MESSAGE.iter().any(|own| own.as_bytes() == name);
             if !name.is_empty() && !value.is_empty() && !left_out {

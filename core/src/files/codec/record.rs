@@ -215,7 +215,8 @@ impl<'a> NewRecord<'a> {
     #[inline(always)]
     pub(crate) fn measure(&mut self) -> Result<()> {
         let fields = &mut self.fields;
-        let (born_host, store_host) = (&fields.born_host, &fields.store_host);
+        let born_host = &fields.born_host;
+        let store_host = &fields.store_host;
         fields.sys_flag &= !(sys_flag::BORN_HOST_V6 | sys_flag::STORE_HOST_V6);
         if born_host.is_ipv6() {
             fields.sys_flag |= sys_flag::BORN_HOST_V6;
@@ -398,7 +399,8 @@ impl Head {
     #[inline(always)]
     pub(super) fn words(&self, stamp: Stamp) -> [u64; crc::WORDS] {
         let prepared = self.prepared_transaction_offset.cast_unsigned();
-        let (high, low) = (|long: u64| (long >> 32) as u32, |long: u64| long as u32);
+        let high = |long: u64| (long >> 32) as u32;
+        let low = |long: u64| long as u32;
         let word =
             |first: u32, second: u32| (u64::from(first) << 32 | u64::from(second)).swap_bytes();
         [
@@ -538,7 +540,8 @@ fn usual_layout(bytes: &[u8], physical_offset: u64) -> Option<RecordLayout> {
     let head = bytes.first_chunk::<HEAD_BYTES>()?;
     let word = |at: usize| u32::from_be_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
     let long = |at: usize| u64::from(word(at)) << 32 | u64::from(word(at + 4));
-    let (size, sys_flag) = (word(0), word(at::SYS_FLAG).cast_signed());
+    let size = word(0);
+    let sys_flag = word(at::SYS_FLAG).cast_signed();
     let v6 = sys_flag::BORN_HOST_V6 | sys_flag::STORE_HOST_V6;
     let usual = word(at::MAGIC) == MAGIC_V1 && sys_flag & v6 == 0;
     if !usual || long(at::PHYSICAL_OFFSET) != physical_offset {

@@ -385,7 +385,8 @@ impl Allocator {
             return Ok(());
         };
         let position = self.queue.published();
-        let (end, size) = (current.file.end(), current.file.size_bytes());
+        let end = current.file.end();
+        let size = current.file.size_bytes();
         let mark = current.file.start() + size / USED_BEFORE_THE_NEXT;
         let next_is_due = position >= mark && !self.state.lock().has(end);
         self.reserve(&current.file, position, wanted_space, next_is_due)?;

@@ -138,7 +138,8 @@ impl MappedFile {
     /// the file is too short for it, or if the record is pending.
     #[inline]
     pub(crate) fn stored_at(&self, position: u64) -> Option<&[u8]> {
-        let (start, size) = (self.index(position), self.size_stored_at(position) as usize);
+        let start = self.index(position);
+        let size = self.size_stored_at(position) as usize;
         if size == 0 || self.is_pending_at(position) {
             return None;
         }
@@ -413,7 +414,8 @@ impl Pin {
 
     /// Pins bytes that a broker has sent, as if they were a file that begins at offset 0.
     pub(crate) fn of_bytes(bytes: Vec<u8>) -> Self {
-        let (range, disk): (_, Arc<dyn Disk>) = (0..bytes.len(), Arc::new(OsDisk));
+        let range = 0..bytes.len();
+        let disk: Arc<dyn Disk> = Arc::new(OsDisk);
         let file = MappedFile::new(&disk, PathBuf::new(), 0, Region::of_bytes(bytes), None);
         Self { file: Arc::new(file), range }
     }

@@ -359,7 +359,8 @@ impl MappedFileQueue {
     /// cannot even read a page that was never written.
     pub(crate) fn last_used(&self) -> Option<Arc<MappedFile>> {
         let is_used = |file: &Arc<MappedFile>| {
-            let (opened, mut size) = (self.disk.open(file.path(), Access::Read), [0; 4]);
+            let opened = self.disk.open(file.path(), Access::Read);
+            let mut size = [0; 4];
             match opened.and_then(|opened| opened.read_full_at(&mut size, 0)) {
                 Ok(4) => size != [0; 4],
                 _ => self.size_stored_at(file.start()) > 0,
@@ -393,7 +394,9 @@ impl MappedFileQueue {
         for file in self.files.write().iter_mut().filter(|file| file.end() > end) {
             let what = "cannot copy the file, which has other names";
             if self.disk.unshare(file.path()).or_fail(what, file.path())? {
-                let (path, start, size) = (file.path().to_owned(), file.start(), file.size_bytes());
+                let path = file.path().to_owned();
+                let start = file.start();
+                let size = file.size_bytes();
                 let own = MappedFile::open(&self.disk, path, start, size, Access::Write)?;
                 *file = Arc::new(own);
             }
@@ -483,7 +486,8 @@ impl MappedFileQueue {
         if let Some(error) = &*failure {
             return Err(error.clone());
         }
-        let (from, to) = (self.committed.get(), self.published());
+        let from = self.committed.get();
+        let to = self.published();
         if !self.enough(from, to, least_pages) {
             return Ok(false);
         }
@@ -536,7 +540,8 @@ impl MappedFileQueue {
     /// flush service calls this.
     pub(crate) fn flush(&self, least_pages: u64, synced: impl Fn(u64)) -> Result<bool> {
         // Read `committed` first, because of `set_end`.
-        let (to, from) = (self.committed.get(), self.durable.get());
+        let to = self.committed.get();
+        let from = self.durable.get();
         debug_assert!(from <= self.published(), "only published bytes are durable");
         if !self.enough(from, to, least_pages) {
             return Ok(false);
@@ -606,7 +611,8 @@ mod tests {
     #[test]
     fn no_service_looks_for_bytes_before_the_beginning() {
         let queue = MappedFileQueue::new(Arc::new(OsDisk), 4096, Vec::new());
-        let (end, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
+        let end = AtomicU64::new(0);
+        let is_over = AtomicBool::new(false);
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 while !is_over.load(Ordering::Relaxed) {

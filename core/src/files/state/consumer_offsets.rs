@@ -180,7 +180,8 @@ impl Content for OffsetTable {
     /// Derives the topics of each group from the offsets, as RocketMQ does at every write.
     fn encode(&self, fields: &mut Map<String, Value>) {
         let mut topics: OrderedMap<&str, Vec<&str>> = OrderedMap::new();
-        let (mut all, mut light) = (Map::new(), Map::new());
+        let mut all = Map::new();
+        let mut light = Map::new();
         for (key, queues) in &self.offsets {
             let group = split_key(key).map(|(_, group)| group);
             if self.has_light_table
@@ -224,9 +225,11 @@ impl Content for OffsetTable {
 
     fn take_in(&mut self, left: Left) {
         // The file also has skipped messages, and what earlier processes have left.
-        let (key, queue_id) = (left.key.clone(), left.queue_id);
+        let key = left.key.clone();
+        let queue_id = left.queue_id;
         let known = (!left.was_set).then(|| self.ahead.get(&key, queue_id));
-        let (mut ahead, offset) = (known.unwrap_or_default(), QueueOffset::new(left.offset));
+        let mut ahead = known.unwrap_or_default();
+        let offset = QueueOffset::new(left.offset);
         if !left.processes.is_empty() {
             self.processes.insert((key.clone(), queue_id), left.processes.clone());
         }
@@ -396,7 +399,8 @@ impl ConsumerOffsets {
     /// Lowers offsets that are after the end of their queue, which `end` returns. Forgets what is
     /// known about messages after that end. Returns how many offsets were lowered, and one of them.
     pub(crate) fn fit(&self, end: impl Fn(&str, i32) -> u64) -> (usize, Option<String>) {
-        let (mut lowered, mut example) = (0, None);
+        let mut lowered = 0;
+        let mut example = None;
         self.0.change(|table| {
             let mut has_changed = table.leftovers.fit(&end);
             for (key, queues) in &mut table.offsets {

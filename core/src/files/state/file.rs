@@ -165,7 +165,8 @@ impl StateFile {
                 format!("{} bytes and {values} values", bytes.len()),
             ));
         }
-        let (temporary, mark) = (self.beside(".tmp"), live::mark_of(&bytes));
+        let temporary = self.beside(".tmp");
+        let mark = live::mark_of(&bytes);
         if let Some(live) = &self.live {
             live.begin_write(mark);
         }

@@ -197,7 +197,8 @@ impl LivePositions {
         mark: u64,
         boot_id: u64,
     ) -> io::Result<Arc<Self>> {
-        let (disk, path) = (Arc::clone(disk), beside(path, SUFFIX));
+        let disk = Arc::clone(disk);
+        let path = beside(path, SUFFIX);
         disk.remove(&path).if_exists()?;
         let mut table = Table {
             disk,
@@ -427,7 +428,8 @@ pub(super) fn left_for(
         tracing::info!(path = %path.display(), "another program has changed the file");
         return Ok(None);
     }
-    let (mut positions, mut extras) = (Vec::new(), HashMap::<u64, Vec<usize>>::new());
+    let mut positions = Vec::new();
+    let mut extras = HashMap::<u64, Vec<usize>>::new();
     for block_index in block_indexes(&word) {
         if word(block_index) & IS_POSITION != 0 {
             positions.push(block_index);
@@ -462,7 +464,8 @@ fn position_at(
 ) -> Option<Left> {
     let offset = word(block_index + OFFSET_AT).checked_sub(1)?;
     let queue = word(block_index + QUEUE_AT);
-    let (start, length) = ((block_index + KEY_AT) * 8, (queue & u64::from(u32::MAX)) as usize);
+    let start = (block_index + KEY_AT) * 8;
+    let length = (queue & u64::from(u32::MAX)) as usize;
     let key = std::str::from_utf8(bytes.get(start..start + length)?).ok()?.to_owned();
     let near =
         usize::try_from(word(block_index + DONE_AT)).ok().filter(|at| (1..MAX_BYTES).contains(at));

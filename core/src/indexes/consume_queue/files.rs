@@ -36,7 +36,8 @@ pub(super) struct QueueFilesContext {
 
 impl QueueFilesContext {
     pub(super) fn new(disk: Arc<dyn Disk>, handles: HandleCache) -> Self {
-        let (skipped, first_skipped) = (AtomicU64::new(0), Mutex::default());
+        let skipped = AtomicU64::new(0);
+        let first_skipped = Mutex::default();
         Self { disk, handles, sync_failed: OnceLock::new(), skipped, first_skipped }
     }
 }
@@ -84,7 +85,8 @@ impl QueueFiles {
         directory: QueueDirectory,
         starts: Vec<u64>,
     ) -> Self {
-        let (shared, starts) = (Arc::clone(shared), RwLock::new(starts));
+        let shared = Arc::clone(shared);
+        let starts = RwLock::new(starts);
         Self { shared, directory, starts, unsynced: Mutex::default() }
     }
 
@@ -405,7 +407,8 @@ impl QueueFiles {
                 self.remove_file(start)?;
                 continue;
             }
-            let (path, from) = (self.path(start), end_bytes - start);
+            let path = self.path(start);
+            let from = end_bytes - start;
             zero_behind(&*self.shared.disk, &path, from, self.directory.file_bytes)
                 .or_fail("cannot cut", &path)?;
             break;

@@ -75,7 +75,8 @@ impl ConsumeQueues {
         queue: &ConsumeQueue,
         log: &dyn ReadableLog,
     ) -> Result<Option<String>> {
-        let (topic, root) = (queue.topic(), self.store_path.join(queue.kind().directory()));
+        let topic = queue.topic();
+        let root = self.store_path.join(queue.kind().directory());
         if !self.shared.disk.ignores_case(&root.join(topic)) {
             return Ok(None);
         }

@@ -242,7 +242,8 @@ impl ConsumeQueues {
     /// Adds a queue that is not in the table yet. Returns false if its topic has queues of the
     /// other kind.
     fn take_in(&self, table: &mut Table, queue: Arc<ConsumeQueue>) -> bool {
-        let (kind, queue_id) = (queue.kind(), queue.queue_id());
+        let kind = queue.kind();
+        let queue_id = queue.queue_id();
         let made = || Topic { kind, queues: Vec::new() };
         let topic = table.topics.entry(queue.topic().into()).or_insert_with(made);
         if topic.kind != kind {
@@ -394,7 +395,8 @@ impl ConsumeQueues {
     pub(crate) fn cut(&self, left_out: &DiscardedQueues) -> Result<()> {
         let disk = &*self.shared.disk;
         if let [first, ..] = &left_out.damaged[..] {
-            let (queues, first) = (left_out.damaged.len(), first.display());
+            let queues = left_out.damaged.len();
+            let first = first.display();
             tracing::warn!(queues, %first, "damaged consume queues are built again");
         }
         for directory in left_out.damaged.iter().chain(&left_out.empty) {

@@ -145,7 +145,8 @@ impl ConsumeQueue {
     /// Stages units for the next [`ConsumeQueue::write_staged`], in their order. Returns whether
     /// they are the first since the last write.
     pub(crate) fn stage(&self, units: &[Unit]) -> bool {
-        let (kind, staging) = (self.kind(), &mut *self.staging.lock());
+        let kind = self.kind();
+        let staging = &mut *self.staging.lock();
         let was_empty = staging.end.is_none();
         for unit in units {
             // Nearly every unit follows the one before it, and needs no fillers.
@@ -188,7 +189,8 @@ impl ConsumeQueue {
             QueueKind::Batch => (end, 1, unit.messages.min(MAX_BATCH_MESSAGES)),
         };
         // Fills the rest of a file that exists, but creates no file that would have only fillers.
-        let (begun, beside) = (self.files.first_beside(end), self.files.first_beside(number));
+        let begun = self.files.first_beside(end);
+        let beside = self.files.first_beside(number);
         if begun < end && begun < beside {
             let bytes = self.staged_from(staging, end);
             (end..self.files.end_beside(end)).for_each(|_| put_filler(bytes));
@@ -264,7 +266,8 @@ impl ConsumeQueue {
 
     /// The units of the messages with these indexes, in order. Skips fillers and missing files.
     pub(crate) fn units(&self, range: Range<u64>) -> impl Iterator<Item = Result<Unit>> {
-        let (mut next, mut block) = (range.start, Vec::new().into_iter());
+        let mut next = range.start;
+        let mut block = Vec::new().into_iter();
         std::iter::from_fn(move || {
             loop {
                 if let Some(unit) = block.next() {

@@ -174,7 +174,8 @@ pub(crate) fn partition_point<E>(
     range: Range<u64>,
     mut below: impl FnMut(u64) -> Result<bool, E>,
 ) -> Result<u64, E> {
-    let (mut low, mut high) = (range.start, range.end);
+    let mut low = range.start;
+    let mut high = range.end;
     while low < high {
         let middle = low + (high - low) / 2;
         if below(middle)? {

@@ -110,7 +110,8 @@ impl IndexFile {
         if bytes != again {
             return Ok(true);
         }
-        let (before, now) = (self.header(), Header::decode(&bytes));
+        let before = self.header();
+        let now = Header::decode(&bytes);
         let goes_on = now.filter(|now| {
             now.next >= before.next
                 && now.next <= self.geometry.entries
@@ -446,7 +447,8 @@ impl IndexFile {
         let mut rest = slots.as_slice();
         while let Some(first) = rest.first() {
             let start = first.slot as usize * SLOT_BYTES;
-            let (mut last, mut count) = (first.slot, 0);
+            let mut last = first.slot;
+            let mut count = 0;
             for change in rest {
                 let at = change.slot as usize * SLOT_BYTES;
                 let end = (last as usize + 1) * SLOT_BYTES;

@@ -21,13 +21,18 @@ pub(super) fn next(now_ms: i64, newest: Option<&str>) -> String {
 }
 
 fn of_time(now_ms: i64) -> String {
-    let (second, millisecond) = (now_ms.div_euclid(1000), now_ms.rem_euclid(1000));
+    let second = now_ms.div_euclid(1000);
+    let millisecond = now_ms.rem_euclid(1000);
     // If the machine has no calendar for this time, uses the milliseconds, which ascend as well.
     local_time(second).map_or_else(
         || format!("{:017}", now_ms.max(0)),
         |time| {
-            let (year, month, day) = (time.year.clamp(0, 9999), time.month, time.day);
-            let (hour, minute, second) = (time.hour, time.minute, time.second);
+            let year = time.year.clamp(0, 9999);
+            let month = time.month;
+            let day = time.day;
+            let hour = time.hour;
+            let minute = time.minute;
+            let second = time.second;
             format!("{year:04}{month:02}{day:02}{hour:02}{minute:02}{second:02}{millisecond:03}")
         },
     )

@@ -115,7 +115,8 @@ fn sound_files(files: &[Arc<IndexFile>], log_end: u64, stop: LastStop) -> usize 
 /// clears the entries after the count. Returns false if that is impossible.
 fn repair(file: &IndexFile, disk: &dyn Disk) -> Result<bool> {
     let handle = file.writer(disk)?;
-    let (header, geometry) = (file.header(), file.geometry());
+    let header = file.header();
+    let geometry = file.geometry();
     let mut stale = HashMap::new();
     for_each_slot(file, &*handle, |slot, value| {
         if u32::try_from(value).is_ok_and(|value| value < header.next) {
@@ -155,7 +156,8 @@ fn clear_entries(file: &IndexFile, handle: &dyn DiskFile, header: &Header) -> Re
 /// Whether all entries are valid, and form the chains that the slots refer to.
 fn chains_are_whole(file: &IndexFile, disk: &dyn Disk) -> Result<bool> {
     let handle = file.writer(disk)?;
-    let (header, geometry) = (file.header(), file.geometry());
+    let header = file.header();
+    let geometry = file.geometry();
     let mut newest: Vec<u32> = vec![0; geometry.slots as usize];
     let mut used_slots = 0;
     let mut before = header.begin_offset;

@@ -59,7 +59,8 @@ impl SlotTable {
     /// Copies the slots from `first` to `last`, inclusive. Their pieces must be in memory.
     pub(super) fn span(&self, first: u32, last: u32, into: &mut Vec<u8>) {
         into.clear();
-        let (first, end) = (first as usize * SLOT_BYTES, (last as usize + 1) * SLOT_BYTES);
+        let first = first as usize * SLOT_BYTES;
+        let end = (last as usize + 1) * SLOT_BYTES;
         let mut at = first;
         while at < end {
             let start = at % PIECE_BYTES;

@@ -163,7 +163,9 @@ impl SortedSet {
     /// Merges all runs if many entries were removed. Otherwise merges the newest runs if they are
     /// much larger together than the oldest of them. So an entry is written a few times only.
     fn begin_merge(&mut self) -> Result<Option<Merge>> {
-        let (mut changes, mut removals, mut first) = (0, 0, None);
+        let mut changes = 0;
+        let mut removals = 0;
+        let mut first = None;
         for (at, run) in self.now.runs.iter().enumerate().rev() {
             first = if changes >= (RUNS_PER_MERGE - 1) * run.id.changes { Some(at) } else { first };
             changes += run.id.changes;
@@ -172,7 +174,8 @@ impl SortedSet {
         first = if self.now.runs.len() > 1 && removals * 3 >= changes { Some(0) } else { first };
         let Some(first) = first else { return Ok(None) };
         let runs = &self.now.runs[first..];
-        let (count, sums) = (runs.len(), Sums::new(runs, &Entry::ALL, MERGE_READ_BLOCKS)?);
+        let count = runs.len();
+        let sums = Sums::new(runs, &Entry::ALL, MERGE_READ_BLOCKS)?;
         Ok(Some(Merge { first, count, sums, writer: self.new_run()? }))
     }
 

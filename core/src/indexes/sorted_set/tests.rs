@@ -29,7 +29,8 @@ proptest! {
     #[test]
     fn it_has_what_a_set_in_memory_has(numbers in prop::collection::vec(0..900u64, 0..2000)) {
         let directory = tempfile::tempdir().unwrap();
-        let (mut set, mut model) = (open(&directory, &[]).unwrap(), BTreeSet::new());
+        let mut set = open(&directory, &[]).unwrap();
+        let mut model = BTreeSet::new();
         for number in numbers {
             match model.insert(entry(number)) {
                 true => set.insert(entry(number)),
@@ -78,7 +79,8 @@ fn each_changed_byte_is_noticed() {
     let mut set = open(&directory, &[]).unwrap();
     (0..12).for_each(|number| set.insert(entry(number)));
     set.flush(&|_| false).unwrap();
-    let (ids, path) = (set.content().run_ids(), path_of(&set.directory, 0));
+    let ids = set.content().run_ids();
+    let path = path_of(&set.directory, 0);
     let whole = std::fs::read(&path).unwrap();
     for at in 0..=whole.len() {
         let mut bytes = whole.clone();

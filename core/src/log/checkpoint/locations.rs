@@ -47,7 +47,8 @@ pub(crate) struct LogDirectory {
 impl LogDirectory {
     /// The present state of a directory.
     pub(crate) fn look(disk: &dyn Disk, path: &Path) -> Self {
-        let (own, above) = (disk.device(path), path.parent().map(|above| disk.device(above)));
+        let own = disk.device(path);
+        let above = path.parent().map(|above| disk.device(above));
         let is_mounted = own.is_some() && above.is_some_and(|above| above != own);
         Self { path: path.to_owned(), is_mounted }
     }
@@ -96,7 +97,8 @@ impl LogLocations {
             Some(u64::from_be_bytes(*number))
         };
         let identity = (number()?, number()?);
-        let (boot_time_s, first_offset) = (number()?.cast_signed(), number()?);
+        let boot_time_s = number()?.cast_signed();
+        let first_offset = number()?;
         let mut directories = Vec::new();
         while let Some((&[flags, high, low], rest)) = content.split_first_chunk() {
             let (path, rest) = rest.split_at_checked(u16::from_be_bytes([high, low]).into())?;

@@ -397,8 +397,10 @@ impl LockedLog<'_> {
         message_count: u32,
         publish: Publish,
     ) -> Result<AppendResult> {
-        let (kind, size) = (kind_of(records), size_of_all(records));
-        let (parts, state) = (&self.log.parts, &mut *self.state);
+        let kind = kind_of(records);
+        let size = size_of_all(records);
+        let parts = &self.log.parts;
+        let state = &mut *self.state;
         let first = state.position;
         let Some(target) = &state.target else {
             return Err(parts.bug(NO_FILE, first));
@@ -491,11 +493,13 @@ impl LockedLog<'_> {
         range: Range<u64>,
         newest_ms: i64,
     ) -> Result<()> {
-        let (parts, state) = (&self.log.parts, &mut *self.state);
+        let parts = &self.log.parts;
+        let state = &mut *self.state;
         if state.target.is_none() {
             roll(parts, state)?;
         }
-        let (first, end) = (state.position, range.end);
+        let first = state.position;
+        let end = range.end;
         let fits = |target: &&AppendTarget| range.start == first && end <= target.file.end();
         let Some(target) = state.target.as_ref().filter(fits) else {
             return Err(parts.bug("a piece of another log does not continue this one", first));

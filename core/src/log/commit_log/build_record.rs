@@ -608,7 +608,8 @@ mod tests {
             let Some(body) = builder.plain(&message, &topic) else { continue };
             let mut usual = builder.message(&message, &topic, 3);
             builder.check(&message, &mut usual).unwrap();
-            let (mut expected, mut found) = (Vec::new(), Vec::new());
+            let mut expected = Vec::new();
+            let mut found = Vec::new();
             usual.encode(stamp, &mut expected);
             PlainRecord { body, end: &PlainEnd::new(&topic), queue_id: 3 }
                 .encode(stamp, &mut found);

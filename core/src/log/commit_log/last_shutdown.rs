@@ -99,7 +99,8 @@ pub(crate) fn ends_in_zero(record: &RecordView<'_>) -> bool {
 /// belong to the record are zero. `within` is the position of the record in its file.
 fn lacks_a_sector(record: &RecordView<'_>, within: usize) -> bool {
     let bytes = record.bytes();
-    let (topic, properties) = (record.topic_bytes().len(), record.properties_raw().len());
+    let topic = record.topic_bytes().len();
+    let properties = record.properties_raw().len();
     let properties_start = bytes.len().saturating_sub(properties);
     // Leave out the length of the properties, which is between the two fields. It is zero if there
     // are no properties.

@@ -228,7 +228,8 @@ impl LogReader {
             })
             .collect();
         let clean_stop = !AbortMarker::exists(&OsDisk, store_path)?;
-        let (store_path, clock) = (store_path.to_path_buf(), Arc::new(SystemClock));
+        let store_path = store_path.to_path_buf();
+        let clock = Arc::new(SystemClock);
         Ok(Self { queue, files, clean_stop, store_path, known, clock, boot_id: boot_id() })
     }
 

@@ -314,7 +314,8 @@ pub(crate) fn apply(
         // Leave out files without such records, because a failed sync must not be retried on the
         // same pages.
         for file in queue.files() {
-            let (start, end) = (doubtful.start.max(file.start()), doubtful.end.min(file.end()));
+            let start = doubtful.start.max(file.start());
+            let end = doubtful.end.min(file.end());
             if start < end {
                 file.sync(start..end)?;
             }
@@ -430,7 +431,8 @@ fn zero(queue: &MappedFileQueue, ranges: impl Iterator<Item = Range<u64>>) -> Re
         let Some(file) = queue.find(range.start) else {
             continue;
         };
-        let (begin, end) = (range.start - file.start(), range.end.min(file.end()) - file.start());
+        let begin = range.start - file.start();
+        let end = range.end.min(file.end()) - file.start();
         let handle = queue.disk().open(file.path(), Access::Write);
         handle
             .and_then(|handle| {

@@ -43,7 +43,8 @@ impl Batch {
 /// Fails if `offset` is before the beginning of the log or after its readable end. The end itself
 /// is allowed.
 fn check_range(queue: &MappedFileQueue, offset: PhysicalOffset) -> Result<()> {
-    let (min, max) = (queue.min_offset(), queue.committed().get());
+    let min = queue.min_offset();
+    let max = queue.committed().get();
     if (min..=max).contains(&offset.get()) {
         return Ok(());
     }
@@ -162,7 +163,8 @@ pub(crate) fn open_tail(
 
 impl Scan {
     fn new(queue: &Arc<MappedFileQueue>, from: PhysicalOffset, crc: CrcCheck) -> Self {
-        let (queue, cursor) = (Arc::clone(queue), Cursor::new(from.get(), crc));
+        let queue = Arc::clone(queue);
+        let cursor = Cursor::new(from.get(), crc);
         Self { queue, cursor, on_boundary: false, follower: None, is_tail: false, wanted: None }
     }
 
@@ -384,7 +386,8 @@ fn walk_log(
     (from, crc): (PhysicalOffset, CrcCheck),
     mut see: impl FnMut(&Pin, RecordLayout) -> bool,
 ) -> Result<PhysicalOffset> {
-    let (mut scan, mut end) = (open_scan(queue, from, crc)?, None);
+    let mut scan = open_scan(queue, from, crc)?;
+    let mut end = None;
     loop {
         match scan.step_with(&mut see) {
             Some(Ok(true)) => end = Some(scan.offset()),
@@ -415,7 +418,8 @@ pub(crate) fn read_log(
     (max_messages, max_bytes): (usize, usize),
     crc: CrcCheck,
 ) -> Result<Batch> {
-    let (mut messages, mut bytes) = (Vec::new(), 0usize);
+    let mut messages = Vec::new();
+    let mut bytes = 0usize;
     let take = |pin: &Pin, layout: RecordLayout| {
         bytes = bytes.saturating_add(layout.size as usize);
         let fits = messages.is_empty() || messages.len() < max_messages && bytes <= max_bytes;

@@ -283,7 +283,8 @@ impl RecentQueues {
     #[inline]
     fn slot_of(topic: &str, queue_id: i32) -> usize {
         let byte = |byte: Option<&u8>| usize::from(byte.copied().unwrap_or_default());
-        let (first, last) = (byte(topic.as_bytes().first()), byte(topic.as_bytes().last()));
+        let first = byte(topic.as_bytes().first());
+        let last = byte(topic.as_bytes().last());
         let name = first.wrapping_mul(7) ^ last.wrapping_mul(3) ^ topic.len();
         name.wrapping_add(queue_id.unsigned_abs() as usize) % RECENT_QUEUES
     }
@@ -310,7 +311,8 @@ mod tests {
 
     #[test]
     fn names_that_share_a_place_get_each_its_own_queue() {
-        let (table, mut recent) = (TopicTable::default(), RecentQueues::default());
+        let table = TopicTable::default();
+        let mut recent = RecentQueues::default();
         let names = ["ab", "axb", "acccb", "adb", "a", "b"];
         for round in 0..3 {
             for (topic, queue_id) in

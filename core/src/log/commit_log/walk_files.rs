@@ -221,7 +221,8 @@ impl FileWalks<'_> {
         // follows them, also if that is not their end: RocketMQ continues after a part of a batch.
         let mut open_batch = Vec::new();
         let mut looked = file.start;
-        let (mut damage, mut torn_at) = (None, None);
+        let mut damage = None;
+        let mut torn_at = None;
         while walk.position() < file.end {
             let at = walk.position();
             match walk.step() {

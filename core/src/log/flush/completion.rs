@@ -91,7 +91,8 @@ impl Completions {
     /// Starts the thread, unless it runs or the service has ended.
     pub(crate) fn start_thread(self: &Arc<Self>) -> Result<()> {
         self.thread.start(|signal| {
-            let (worker, fence) = (Arc::clone(self), Arc::clone(&self.fence));
+            let worker = Arc::clone(self);
+            let fence = Arc::clone(&self.fence);
             let body = move |signal: &Signal| worker.run(signal);
             ServiceThread::start("cairn-complete", signal, body, move |message| {
                 fence.close_after_panic("CompletionService", &message);
@@ -115,7 +116,8 @@ impl Completions {
         } else {
             list.entries.push_back(waiting);
         }
-        let (first, ended) = (list.entries.len() == 1, list.ended);
+        let first = list.entries.len() == 1;
+        let ended = list.ended;
         drop(list);
         if ended {
             // The append was written before the log was closed, but added after the service's last

@@ -24,7 +24,8 @@ impl FlushRealTimeService {
         let interval = Duration::from_millis(options.flush_interval_ms);
         let thorough_interval = Duration::from_millis(options.flush_thorough_interval_ms);
         let least_pages = options.flush_least_pages;
-        let (worker, asked) = (Arc::clone(&context), Arc::clone(&requests));
+        let worker = Arc::clone(&context);
+        let asked = Arc::clone(&requests);
         let body = move |signal: &Signal| {
             let mut last_thorough = Instant::now();
             while signal.wait(Some(interval)) != Wake::Stopped {
@@ -45,7 +46,8 @@ impl FlushRealTimeService {
             asked.groups.close(&Err(store_closed()));
             worker.completions.wakeup();
         };
-        let (signal, panicked) = (Arc::clone(&requests.signal), Arc::clone(&requests));
+        let signal = Arc::clone(&requests.signal);
+        let panicked = Arc::clone(&requests);
         let thread = ServiceThread::start("cairn-flush", signal, body, move |message| {
             context.panicked("FlushRealTimeService", &message, &panicked.groups);
         })?;

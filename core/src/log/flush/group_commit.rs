@@ -90,7 +90,8 @@ impl GroupDelay {
 impl GroupCommitService {
     pub(super) fn start(context: Arc<FlushContext>) -> Result<Self> {
         let shared = Arc::new(GroupCommit::new(context));
-        let (worker, panicked) = (Arc::clone(&shared), Arc::clone(&shared));
+        let worker = Arc::clone(&shared);
+        let panicked = Arc::clone(&shared);
         let thread = ServiceThread::start(
             "cairn-group-commit",
             Arc::clone(&shared.requests.signal),
@@ -289,7 +290,8 @@ mod tests {
     fn without_files() -> GroupCommit {
         let queue = Arc::new(MappedFileQueue::new(Arc::new(OsDisk), 4096, Vec::new()));
         let fence = Arc::new(Fence::default());
-        let (log, copies) = (Arc::clone(&queue), Arc::default());
+        let log = Arc::clone(&queue);
+        let copies = Arc::default();
         let acknowledged = Acknowledged { log, waits_for_sync: true, copies };
         let completions = Arc::new(Completions::new(acknowledged, Arc::clone(&fence)));
         let context = FlushContext {

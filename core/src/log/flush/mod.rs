@@ -147,7 +147,8 @@ impl FlushContext {
     /// Syncs if at least `least_pages` committed pages are waiting, or any byte if that is 0. True
     /// if the durable position moved.
     fn flush(&self, least_pages: u64) -> Result<bool> {
-        let (begin, messages) = (Moment::now(), self.metrics.messages());
+        let begin = Moment::now();
+        let messages = self.metrics.messages();
         let moved = self.guarded(|| self.queue.flush(least_pages, |end| self.limit_tails(end)))?;
         if moved {
             self.metrics.measured(Measured::Sync, begin.elapsed_ns(), 1);

@@ -48,7 +48,8 @@ impl Table {
         record: &RecordView<'_>,
         delivered: Option<Delivered>,
     ) -> Result<()> {
-        let (topic, raw) = (record.topic_bytes(), record.properties_raw());
+        let topic = record.topic_bytes();
+        let raw = record.properties_raw();
         if topic == TIMER_TOPIC.as_bytes() || topic == SCHEDULE_TOPIC.as_bytes() {
             let waits = record.is_queued() && record.queue_kind() == QueueKind::Simple;
             if waits && topic == SCHEDULE_TOPIC.as_bytes() {
@@ -63,7 +64,8 @@ impl Table {
         if is_plain && record.prepared_transaction_offset() >= 0 || topic == HALF_TOPIC.as_bytes() {
             return Ok(());
         }
-        let (properties, mut first) = (JobProperties::of(record), None);
+        let properties = JobProperties::of(record);
+        let mut first = None;
         let ended = match self.ended_by(record, &properties, &record.topic())? {
             None => self.delivered_by_broker(record, &properties)?,
             ended => ended,
@@ -87,7 +89,8 @@ impl Table {
         record: &RecordView<'_>,
         delivered: Option<Delivered>,
     ) -> Result<()> {
-        let (offset, queue_offset) = (record.physical_offset().get(), record.queue_offset().get());
+        let offset = record.physical_offset().get();
+        let queue_offset = record.queue_offset().get();
         let size_bytes = record.size_bytes();
         self.summary.newest = Some(QueuedRecord { offset, size_bytes, queue_offset });
         let properties = JobProperties::of(record);
@@ -156,7 +159,8 @@ impl Table {
     ) -> Result<Option<Job>> {
         let Some(number) = self.summary.topics.number(topic) else { return Ok(None) };
         let named = record.prepared_transaction_offset();
-        let (born_ms, crc) = (record.born_timestamp_ms(), record.body_crc());
+        let born_ms = record.born_timestamp_ms();
+        let crc = record.body_crc();
         // The record can also be from another store, and nearly all records have 0 there.
         let is_named = |job: &Job| match find_at(&self.log, job.offset) {
             Some(older) if named == 0 && job.is_level => {
@@ -193,7 +197,8 @@ impl Table {
         jobs.retain(|job| {
             // A broker deletes the record after it has made a copy.
             find_at(&self.log, job.offset).is_none_or(|older| {
-                let (record, found) = (older.record(), JobProperties::of(&older.record()));
+                let record = older.record();
+                let found = JobProperties::of(&older.record());
                 found.out_ms == Some(out_ms) && broker_hash(&record, &found) == hash
             })
         });
@@ -211,7 +216,8 @@ impl Table {
         properties: &JobProperties<'_>,
         out_ms: i64,
     ) -> Result<()> {
-        let (topic, key) = (properties.topic(), properties.cancelled_key().unwrap_or_default());
+        let topic = properties.topic();
+        let key = properties.cancelled_key().unwrap_or_default();
         let hash = hash_in(topic.as_bytes(), key);
         if properties.ends.is_some() {
             if let Some((key, id)) = properties.caller_key.zip(properties.first_offset()) {

@@ -147,7 +147,8 @@ impl Levels {
             let record = unit_at(queue, index)?.and_then(|it| find_at(log, it.physical_offset));
             Ok(record.map(|record| record.born_timestamp_ms()))
         };
-        let (start, next) = (queue.range().start, offsets.get(level_of(queue.queue_id())));
+        let start = queue.range().start;
+        let next = offsets.get(level_of(queue.queue_id()));
         let mut first = next.map_or(0, QueueOffset::get).max(start);
         let waiting_ms = born_ms(first)?;
         while first > start && waiting_ms.is_some() && born_ms(first - 1)? == waiting_ms {

@@ -46,8 +46,10 @@ pub(crate) struct LevelWait {
 impl Table {
     /// Takes in a record of the schedule topic.
     pub(super) fn apply_level(&mut self, record: &RecordView<'_>) -> Result<()> {
-        let (properties, offset) = (JobProperties::of(record), record.physical_offset().get());
-        let (topic, mut first) = (properties.topic(), properties.identity(record).id);
+        let properties = JobProperties::of(record);
+        let offset = record.physical_offset().get();
+        let topic = properties.topic();
+        let mut first = properties.identity(record).id;
         self.summary.level_change = self.summary.level_change.max(1);
         self.end_named(record, &properties)?;
         if record.prepared_transaction_offset() >= 0 {

@@ -113,7 +113,8 @@ pub(super) fn write(
         runs.map(|run| (run.number, run.changes, run.removals, run.index_crc)).collect(),
         summary.last_revocation,
     );
-    let (path, new) = (path_in(directory), directory.join(format!("{FILE}.new")));
+    let path = path_in(directory);
+    let new = directory.join(format!("{FILE}.new"));
     let replace = || {
         let (letters, json) = match summary.level_change {
             0 => (LETTERS, serde_json::to_vec(&fields)?),

@@ -138,7 +138,8 @@ struct Unread {
 
 impl Unread {
     fn add(&mut self, placed: &AppendResult) {
-        let (start, end) = (placed.physical_offset.get(), placed.end_offset().get());
+        let start = placed.physical_offset.get();
+        let end = placed.end_offset().get();
         match self.ranges.last_mut() {
             Some(last) if start <= last.end + GAP_BYTES => last.end = end,
             _ => self.ranges.push(start..end),
@@ -225,8 +226,8 @@ impl Jobs {
 
     /// What `delayOffset.json` says about this log. `None` if the log has had no delay level.
     fn delay_offsets(&self) -> Result<Option<DelayOffsets>> {
-        let (JobsParts { levels, log, .. }, newest_ms) =
-            (&self.parts, self.unread.lock().newest_ms);
+        let JobsParts { levels, log, .. } = &self.parts;
+        let newest_ms = self.unread.lock().newest_ms;
         (!levels.used().is_empty()).then(|| levels.offsets(log, newest_ms)).transpose()
     }
 
@@ -320,7 +321,8 @@ impl Jobs {
     }
 
     fn load_or_build(&self, is_damaged: bool, offsets: Option<&DelayOffsets>) -> Result<OpenTable> {
-        let (parts, (disk, store)) = (&self.parts, self.parts.queues.disk_and_path());
+        let parts = &self.parts;
+        let (disk, store) = self.parts.queues.disk_and_path();
         let table_of = |summary, runs: &[RunId]| {
             let set = SortedSet::open(disk, self.directory.clone(), runs)?;
             Ok(Table::new(parts, set, summary))
@@ -338,7 +340,8 @@ impl Jobs {
             });
         }
         let Unread { all_before, newest_ms, .. } = *self.unread.lock();
-        let (log_min, end) = (parts.log.min_offset(), all_before.min(parts.log.published()));
+        let log_min = parts.log.min_offset();
+        let end = all_before.min(parts.log.published());
         parts.log.commit(0)?;
         let build = |delivered| {
             let empty = Summary { position: log_min, last_change: log_min, ..Summary::default() };
@@ -437,7 +440,8 @@ impl Jobs {
     /// Saves the table if it has new runs, or the log has grown by this much. Returns whether a
     /// snapshot waits for the log.
     fn save(&self, open: &mut OpenTable, after_bytes: u64) -> Result<bool> {
-        let (OpenTable { table, saved, staged, log_min }, log) = (open, &self.parts.log);
+        let OpenTable { table, saved, staged, log_min } = open;
+        let log = &self.parts.log;
         let is_due = match saved {
             Some((position, runs)) => {
                 table.summary.position > *position + after_bytes

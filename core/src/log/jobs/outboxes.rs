@@ -144,7 +144,8 @@ impl Table {
     /// The rows of a job's record, or of a note.
     fn rows_at(&self, offset: u64) -> Vec<RelayedRow> {
         let Some(message) = find_at(&self.log, offset) else { return Vec::new() };
-        let (record, properties) = (message.record(), JobProperties::of(&message.record()));
+        let record = message.record();
+        let properties = JobProperties::of(&message.record());
         match properties.row_id.and_then(RowId::parse) {
             Some(id) => vec![RelayedRow { id, job: properties.identity(&record).id }],
             None => OutboxNote::decode(record.body()).unwrap_or_default().rows,

@@ -217,7 +217,8 @@ impl Table {
 
     /// The entry of the first purge of a topic that covers a physical offset.
     fn purge_after(&self, topic: &str, offset: u64) -> Result<Option<Entry>> {
-        let (hash, log_min) = (fnv_1a(&[topic.as_bytes()]), self.log.min_offset());
+        let hash = fnv_1a(&[topic.as_bytes()]);
+        let log_min = self.log.min_offset();
         let later = Entry(kind::PURGED, [hash, offset + 1, 0]);
         let mut purges = self.set.content().range(later..=Entry(kind::PURGED, [hash, !0, !0]));
         purges.find(|purge| !purge.as_ref().is_ok_and(|purge| purge.1[2] < log_min)).transpose()
@@ -230,7 +231,8 @@ impl Table {
             return Ok(false);
         }
         Ok(self.records_of(identity.id)?.iter().any(|message| {
-            let (record, properties) = (message.record(), JobProperties::of(&message.record()));
+            let record = message.record();
+            let properties = JobProperties::of(&message.record());
             offsets.contains(&record.physical_offset().get())
                 && group_of_retries(&record.topic()) == identity.group
                 && record.reconsume_times() == 0
@@ -286,8 +288,8 @@ impl Table {
     }
 
     fn apply_cancellation(&mut self, note: &RecordView<'_>, revocation: Revocation) -> Result<()> {
-        let (Revocation { topic, ids, key, queued, .. }, at) =
-            (revocation, note.physical_offset().get());
+        let Revocation { topic, ids, key, queued, .. } = revocation;
+        let at = note.physical_offset().get();
         let key_hash = key.map(|key| hash_in(topic.as_bytes(), key.as_bytes()));
         for id in ids {
             self.set.insert(Entry(kind::REVOKED, [id, at, at]));
@@ -312,8 +314,8 @@ impl Table {
     }
 
     fn apply_purge(&mut self, note: &RecordView<'_>, revocation: Revocation) -> Result<()> {
-        let (Revocation { topic, before, queued, .. }, at) =
-            (revocation, note.physical_offset().get());
+        let Revocation { topic, before, queued, .. } = revocation;
+        let at = note.physical_offset().get();
         self.set.insert(Entry(kind::PURGED, [fnv_1a(&[topic.as_bytes()]), before, at]));
         for (queue_id, _, end) in queued {
             self.set.insert(Entry(kind::PURGED_UNITS, [queue_hash(&topic, queue_id), end, at]));

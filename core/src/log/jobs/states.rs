@@ -155,7 +155,8 @@ impl Jobs {
 
     /// Whether another job is unfinished and holds the key of a record.
     pub(crate) fn has_rival(&self, table: &mut Table, record: &RecordView<'_>) -> Result<bool> {
-        let (own, key) = (Identity::of(record), JobProperties::of(record).held_key(record));
+        let own = Identity::of(record);
+        let key = JobProperties::of(record).held_key(record);
         let Some((rule, key)) = key else { return Ok(false) };
         for id in table.holders(own.topic, rule, key)?.into_iter().filter(|id| *id != own.id) {
             let found = self.states_in_topic(table, id, own.topic)?;
@@ -202,9 +203,11 @@ impl Jobs {
         records: &[MessageView],
         groups: &[Option<String>],
     ) -> Result<Vec<RecordState>> {
-        let (known, mut found) = (self.groups()?, Vec::new());
+        let known = self.groups()?;
+        let mut found = Vec::new();
         for message in records.iter().rev() {
-            let (record, identity) = (message.record(), Identity::of(&message.record()));
+            let record = message.record();
+            let identity = Identity::of(&message.record());
             let is_moved = !identity.is_dead_letter
                 && record.reconsume_times() == 0
                 && JobProperties::of(&record).is_moved;

@@ -112,7 +112,8 @@ impl Job {
             | (u64::from(self.is_relative) * IS_RELATIVE)
             | (u64::from(self.is_copy) * IS_COPY);
         let details = u64::from(self.size_bytes) << 32 | flags | u64::from(self.topic);
-        let (offset, due) = (self.offset, word_of(self.due_ms));
+        let offset = self.offset;
+        let due = word_of(self.due_ms);
         [Entry(kind::ROW, [offset, due, details]), Entry(kind::DUE, [due, offset, details])]
     }
 
@@ -251,13 +252,15 @@ fn rows(content: &Snapshot, offsets: Range<u64>) -> impl Iterator<Item = Result<
 /// The hash by which the records of one job are found that a broker has appended. A job without a
 /// `UNIQ_KEY` is known by its content.
 pub(super) fn broker_hash(record: &RecordView<'_>, properties: &JobProperties<'_>) -> u64 {
-    let (born, crc) = (record.born_timestamp_ms().to_be_bytes(), record.body_crc().to_be_bytes());
+    let born = record.born_timestamp_ms().to_be_bytes();
+    let crc = record.body_crc().to_be_bytes();
     properties.broker_key.map_or_else(|| fnv_1a(&[&born, &crc]), |key| fnv_1a(&[key]))
 }
 
 /// The entry that finds the row of a record by its place in the queue of its level.
 fn level_entry(record: &RecordView<'_>) -> Entry {
-    let (queue_id, index) = (record.queue_id().cast_unsigned(), record.queue_offset().get());
+    let queue_id = record.queue_id().cast_unsigned();
+    let index = record.queue_offset().get();
     Entry(kind::LEVEL, [queue_id.into(), index, record.physical_offset().get()])
 }
 
@@ -338,7 +341,8 @@ impl Table {
 
     /// Like [`Self::entries`], without those that are [garbage](is_garbage).
     pub(super) fn live_entries(&self, kind: u8, prefix: &[u64]) -> Result<Vec<Entry>> {
-        let (mut entries, log_min) = (self.entries(kind, prefix)?, self.log.min_offset());
+        let mut entries = self.entries(kind, prefix)?;
+        let log_min = self.log.min_offset();
         entries.retain(|entry| !is_garbage(*entry, log_min));
         Ok(entries)
     }

@@ -37,7 +37,8 @@ impl Table {
         properties: &JobProperties<'_>,
         first: Option<u64>,
     ) -> Result<bool> {
-        let (offset, identity) = (record.physical_offset().get(), properties.identity(record));
+        let offset = record.physical_offset().get();
+        let identity = properties.identity(record);
         let named = Some(identity.id).filter(|id| *id < offset);
         let earlier = named.or(first).or_else(|| self.level_record_before(record, properties));
         if let Some(earlier) = earlier.filter(|earlier| *earlier < offset) {
@@ -87,7 +88,8 @@ impl Table {
 
     /// The records that the log still has of the job with an id, the oldest first.
     pub(crate) fn records_of(&self, id: u64) -> Result<Vec<MessageView>> {
-        let (mut offsets, mut records) = (OrderedSet::from([id]), Vec::new());
+        let mut offsets = OrderedSet::from([id]);
+        let mut records = Vec::new();
         while let Some(offset) = offsets.pop_first() {
             // A record without the id of its job is itself the id of later ones.
             offsets.extend(self.entries(kind::LATER, &[offset])?.iter().map(|entry| entry.1[2]));
@@ -127,7 +129,8 @@ impl Table {
     /// letter was retried after the next job had taken the key.
     pub(super) fn holders(&self, topic: &str, rule: Rule, key: &[u8]) -> Result<OrderedSet<u64>> {
         let holds = |message: MessageView| {
-            let (record, properties) = (message.record(), JobProperties::of(&message.record()));
+            let record = message.record();
+            let properties = JobProperties::of(&message.record());
             let of_series = || Some((Rule::NoOverlap, properties.first_key()?));
             properties.held_key(&record).or_else(of_series) == Some((rule, key))
                 && properties.identity(&record).topic == topic

@@ -65,7 +65,8 @@ struct Held {
 
 impl Held {
     fn of(Entry(_, [offset, hash, rest]): Entry) -> Self {
-        let (until_ms, size_bytes) = ((rest >> SIZE_BITS).cast_signed(), rest % (1 << SIZE_BITS));
+        let until_ms = (rest >> SIZE_BITS).cast_signed();
+        let size_bytes = rest % (1 << SIZE_BITS);
         Self { offset, hash, until_ms, size_bytes }
     }
 
@@ -99,17 +100,19 @@ impl Table {
             return Ok(None);
         };
         let Some(message) = find_at(&self.log, offset) else { return Ok(None) };
-        let (record, properties) = (message.record(), JobProperties::of(&message.record()));
+        let record = message.record();
+        let properties = JobProperties::of(&message.record());
         let item = if properties.note.is_some() {
             let is_it = |item: &Item| hash_in(item.0.as_bytes(), item.1.as_bytes()) == hash;
             items_of(&record).into_iter().find(is_it)
         } else {
             let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
             let topic = text(properties.real_topic.unwrap_or(record.topic_bytes()));
-            let (queue_offset, stored_ms) =
-                (record.queue_offset().get(), record.store_timestamp_ms());
-            let (size, queue_id, host) =
-                (record.size_bytes(), record.queue_id(), record.store_host());
+            let queue_offset = record.queue_offset().get();
+            let stored_ms = record.store_timestamp_ms();
+            let size = record.size_bytes();
+            let queue_id = record.queue_id();
+            let host = record.store_host();
             let first = (offset, size, queue_offset, queue_id, stored_ms, host);
             let used = properties.unique_key().zip(properties.unique);
             used.map(|(key, (_, window_ms))| (topic, text(key), 0, window_ms, first))
@@ -140,7 +143,8 @@ impl Table {
     }
 
     fn hold(&mut self, offset: u64, topic: &[u8], key: &[u8], times: (i64, i64)) -> Result<()> {
-        let ((since_ms, window_ms), hash) = (times, hash_in(topic, key));
+        let (since_ms, window_ms) = times;
+        let hash = hash_in(topic, key);
         self.release(hash)?;
         let size_bytes = (topic.len() + key.len() + ITEM_BYTES) as u64;
         let held = Held { offset, hash, until_ms: since_ms.saturating_add(window_ms), size_bytes };
@@ -241,7 +245,9 @@ impl Table {
         offsets: Range<u64>,
         now_ms: i64,
     ) -> Result<Option<(Vec<u8>, u64)>> {
-        let (mut items, mut bytes, mut next) = (Vec::new(), 0, offsets.end);
+        let mut items = Vec::new();
+        let mut bytes = 0;
+        let mut next = offsets.end;
         for held in self.live(offsets, now_ms) {
             let held = held?;
             bytes += held.size_bytes as usize;

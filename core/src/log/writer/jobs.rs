@@ -214,10 +214,12 @@ impl Writer {
             revocation.key = key.map(|key| String::from_utf8_lossy(key).into_owned());
             return self.write_revocation(sender, &revocation, self.clock.wall_ms());
         }
-        let (topic, id) = (waiting.topic(), table.id_of(job, &record, &waiting)?);
+        let topic = waiting.topic();
+        let id = table.id_of(job, &record, &waiting)?;
         let key = waiting.broker_key.map_or_else(|| id.as_str().into(), String::from_utf8_lossy);
         let unique_key = waiting.unique.and(waiting.caller_key).map(String::from_utf8_lossy);
-        let (due, ends) = (waiting.out_ms.unwrap_or(0).to_string(), job.offset.to_string());
+        let due = waiting.out_ms.unwrap_or(0).to_string();
+        let ends = job.offset.to_string();
         let queue_id = record.property(PROPERTY_REAL_QUEUE_ID).unwrap_or("0".into());
         // RocketMQ 5.3 looks for topic and key, later versions for the key.
         for (flag, cancelled) in [(0, &*key), (SECOND_MARKER, &*format!("{topic}+{key}"))] {

@@ -57,7 +57,8 @@ impl Writer {
     // Not inlined, so that the variables of the loop stay in registers.
     #[inline(never)]
     fn write_some(&self, messages: &[Message<'_>], results: &mut Vec<AppendResult>) -> Result<()> {
-        let (begin, sampled) = (self.clock.monotonic_ms(), Moment::now());
+        let begin = self.clock.monotonic_ms();
+        let sampled = Moment::now();
         let before = results.len();
         let mut outcome = self.write_turn(messages, results);
         let first = messages.first().filter(|_| results.len() == before);

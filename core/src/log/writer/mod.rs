@@ -151,7 +151,8 @@ impl Writer {
 
     fn write_taken(&self, message: &Message<'_>) -> Result<AppendResult> {
         check_topic(message.topic)?;
-        let (builder, queue_id) = (self.builder.for_taken(), self.queue_id_of(message)?);
+        let builder = self.builder.for_taken();
+        let queue_id = self.queue_id_of(message)?;
         self.write_special(&builder, message, message.topic, queue_id)
     }
 
@@ -171,7 +172,8 @@ impl Writer {
     /// Runs an append, and counts its duration and whether it was refused.
     #[inline(always)]
     pub(crate) fn timed<T>(&self, append: impl FnOnce() -> Result<T>) -> Result<T> {
-        let (begin, sampled) = (self.clock.monotonic_ms(), self.begin_sample());
+        let begin = self.clock.monotonic_ms();
+        let sampled = self.begin_sample();
         let result = append();
         if let Err(error) = &result {
             self.count_refused(error);
@@ -306,7 +308,8 @@ impl Writer {
         queue: &QueueState,
     ) -> Result<AppendResult> {
         self.check_appendable(message)?;
-        let (topic, queue_id) = (queue.topic_name(), queue.queue_id);
+        let topic = queue.topic_name();
+        let queue_id = queue.queue_id;
         if let Some(body) = self.builder.plain(message, topic) {
             return self.log.lock()?.write_plain(body, queue, Publish::AtOnce);
         }

@@ -34,7 +34,8 @@ impl Writer {
         key: &str,
         now_ms: i64,
     ) -> Result<AppendResult> {
-        let (jobs, rule) = (self.jobs()?, Rule::UntilFinished);
+        let jobs = self.jobs()?;
+        let rule = Rule::UntilFinished;
         if let Some(first) = jobs.holder(table, message.topic, rule, key.as_bytes())? {
             return Ok(first);
         }

@@ -157,7 +157,8 @@ impl Writer {
         let rule_bits = if rule.is_some() { DEBOUNCE | UNTIL_FINISHED } else { 0 };
         let message = &Message { sys_flag: message.sys_flag & !rule_bits, ..*message };
         let Message { topic, queue_id, due, expires, priority, unique_key, .. } = *message;
-        let (due_ms, level) = (due.at_ms(now_ms), builder.level(message, topic)?);
+        let due_ms = due.at_ms(now_ms);
+        let level = builder.level(message, topic)?;
         // The end is counted from the time at which consumers can get the message.
         let ready_ms = due_ms.max(now_ms).saturating_add(builder.wait_ms(level));
         let end = expires.map(|after| ready_ms.saturating_add(milliseconds(after)));
@@ -210,7 +211,8 @@ impl Writer {
             Due::At(_) | Due::Now => Vec::new(),
         };
         // The message waits with those that are due until this time plus the precision.
-        let (due, slot) = (due_ms.to_string(), timer_interval(due_ms - 1).to_string());
+        let due = due_ms.to_string();
+        let slot = timer_interval(due_ms - 1).to_string();
         // Brokers cancel all messages with one `UNIQ_KEY`, so each gets a new one while it waits.
         let key = self.keys.next(now_ms);
         let mut properties: Vec<(&str, &str)> = properties;
@@ -259,7 +261,8 @@ pub(crate) fn check_message(builder: &RecordBuilder, message: &Message<'_>) -> R
     if message.is_special() {
         check_special(builder, &message)?;
     }
-    let (plain, topic) = (message.without_special(), message.topic);
+    let plain = message.without_special();
+    let topic = message.topic;
     if message.due != Due::Now || builder.level(&plain, topic)? > 0 {
         return builder.timed(&plain, (topic, 0), &[]).map(drop);
     }

@@ -43,10 +43,12 @@ impl Metrics {
 impl GroupBacklog {
     /// The gauges of jobs, with the labels `store`, `group` and `topic`.
     pub(crate) fn to_prometheus(backlogs: &[Self], store: &str) -> String {
-        let (name, mut text) = ("cairnlog_jobs", Text::new(store));
+        let name = "cairnlog_jobs";
+        let mut text = Text::new(store);
         text.begin(name, "Jobs that are not finished, by their state", "gauge");
         let rows = backlogs.iter().map(|Self { group, topic, counts }| {
-            let (group, topic) = (escaped(group.as_deref().unwrap_or_default()), escaped(topic));
+            let group = escaped(group.as_deref().unwrap_or_default());
+            let topic = escaped(topic);
             (format!(",group=\"{group}\",topic=\"{topic}\""), counts)
         });
         let rows: Vec<_> = rows.collect();
@@ -77,7 +79,8 @@ impl OutboxMetrics {
     /// text of [`Metrics::to_prometheus`].
     #[must_use]
     pub fn to_prometheus(&self, store: &str) -> String {
-        let (name, mut text) = ("cairnlog_outbox_rows", Text::new(store));
+        let name = "cairnlog_outbox_rows";
+        let mut text = Text::new(store);
         text.begin(name, "Rows in the table of the outbox, by their state", "gauge");
         text.value(name, ",state=\"waiting\"", self.waiting);
         text.value(name, ",state=\"refused\"", self.refused);

@@ -188,7 +188,8 @@ impl Shared {
                 }
                 Some(Outcome::Lost) => {
                     is_durable = false;
-                    let (first, count) = (sending.first, next.count());
+                    let first = sending.first;
+                    let count = next.count();
                     self.view.look_up(since, limit, |record| {
                         first
                             .index_of(record, count)
@@ -225,7 +226,8 @@ impl Appending for Shared {
         caller: Caller,
         results: &mut Vec<AppendResult>,
     ) -> (Pending, Result<()>) {
-        let (before, mut rest) = (results.len(), appends);
+        let before = results.len();
+        let mut rest = appends;
         if let Some(service) = self.election().service() {
             let (pending, appended) = service.append_own(appends, caller, results);
             if !appended.as_ref().is_err_and(is_of_resignation) {
@@ -276,7 +278,8 @@ impl Appending for Shared {
         let _appending = self.appending.read();
         self.check_open()?;
         self.syncs.start_thread()?;
-        let (appends, mut results) = (Appends::one(message), Vec::new());
+        let appends = Appends::one(message);
+        let mut results = Vec::new();
         let limit = self.limit_of(appends);
         self.store(appends, (AnswerWhen::Stored, limit.unwrap_or(Limit::NONE)), &mut results).1?;
         let appended = results.pop().ok_or_else(malformed)?;

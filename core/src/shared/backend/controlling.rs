@@ -42,7 +42,8 @@ impl Shared {
         mut cancel: impl FnMut(Sender) -> Result<Outcome<u64>>,
     ) -> Result<u64> {
         let sender = self.election().session.marks(1);
-        let (mut since, mut found) = (self.view.end_before(Limit::NONE)?, 0);
+        let mut since = self.view.end_before(Limit::NONE)?;
+        let mut found = 0;
         let count = loop {
             if let Outcome::Answered(count) = cancel(sender)? {
                 break count;

@@ -18,7 +18,8 @@ impl Shared {
         &self,
         remove: impl Fn(Asking<'_>) -> Result<Outcome<RemovedFiles>>,
     ) -> Result<RemovedFiles> {
-        let (ask, reader) = (self.ask_about_groups()?, &self.view.reader);
+        let ask = self.ask_about_groups()?;
+        let reader = &self.view.reader;
         let before = ask.min_offset()?.get();
         let removed = remove(ask).and_then(|outcome| {
             if let Outcome::Answered(removed) = outcome {

@@ -115,8 +115,8 @@ impl Shared {
                 .at_path(directory.name())
                 .advise("use a local disk, or open it without the option shared")));
         }
-        let (election, attachment) =
-            (Arc::new(Election::new(directory, own, environment)), Arc::default());
+        let election = Arc::new(Election::new(directory, own, environment));
+        let attachment = Arc::default();
         match Self::enter(&election, &attachment) {
             Ok(shared) => Ok(Ok(shared)),
             Err(error) => {
@@ -134,7 +134,8 @@ impl Shared {
 
     /// Joins the processes of the store, or becomes the first one.
     fn enter(election: &Arc<Election>, attachment: &Arc<Attachment>) -> Result<Arc<Self>> {
-        let (directory, named) = (election.directory(), election.own.to_store());
+        let directory = election.directory();
+        let named = election.own.to_store();
         let path = || directory.path().or_fail("cannot find", directory.name());
         // Without a time limit, a leader that recovers a large log is waited for.
         let limit = match election.options().lock_timeout_ms {
@@ -316,7 +317,8 @@ impl Backend for Shared {
     /// 3. A client has the leader sync its appends and save the offsets of its groups.
     /// 4. The process leaves the store. If it leads, it closes the engine, and another takes over.
     fn close(&self, grace: Duration) -> Result<()> {
-        let (election, follower) = (self.election(), &self.view.reader.follower);
+        let election = self.election();
+        let follower = &self.view.reader.follower;
         self.is_suspended.store(false, Ordering::Release);
         if self.is_of_parent() {
             // The child has not used the store, and shall not open it any more.

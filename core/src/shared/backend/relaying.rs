@@ -15,7 +15,8 @@ impl Relaying for Shared {
     /// The caller is inside a transaction, so a leader that stalls would hold up its database. So
     /// this asks only about a job that seems wrong, and about the first priority in a topic.
     fn check_job(&self, message: &Message<'_>) -> Result<i64> {
-        let (ask, topic) = (self.ask()?, message.topic);
+        let ask = self.ask()?;
+        let topic = message.topic;
         let file_bytes = self.view.reader.segment_size_bytes();
         let builder = RecordBuilder::new(self.options_at_opening(), file_bytes)?;
         let is_right = check_message(&builder, message).is_ok()

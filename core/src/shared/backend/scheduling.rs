@@ -27,8 +27,10 @@ impl Scheduling for Shared {
         key: &str,
         message: &Message<'_>,
     ) -> Result<AppendResult> {
-        let (ask, bytes) = (self.ask()?, MessageBytes::new(message));
-        let (before, mut is_lost) = (self.view.positions(Limit::NONE)?.end, false);
+        let ask = self.ask()?;
+        let bytes = MessageBytes::new(message);
+        let before = self.view.positions(Limit::NONE)?.end;
+        let mut is_lost = false;
         let mut placed = loop {
             match ask.every(&recurrence.text, key, bytes.clone())? {
                 Outcome::Answered(placed) => break placed,

@@ -50,7 +50,8 @@ impl Shared {
     /// Calls `run` until a leader answers, or the log has a record with the mark of this call.
     fn run_once(&self, run: impl Fn(Sender) -> Result<Outcome<bool>>) -> Result<bool> {
         let sender = self.election().session.marks(1);
-        let (mut since, mut is_done) = (self.view.end_before(Limit::NONE)?, false);
+        let mut since = self.view.end_before(Limit::NONE)?;
+        let mut is_done = false;
         while !is_done {
             if let Outcome::Answered(has_waited) = run(sender)? {
                 return Ok(has_waited);

@@ -48,7 +48,8 @@ impl Shared {
             record.sys_flag() & sys_flag::TRANSACTION_TYPE == sys_flag::TRANSACTION_COMMIT
                 && named.is_ok_and(|named| named == half || began_at(named) == Some(own))
         };
-        let (mut committed, mut has_ends) = (None, false);
+        let mut committed = None;
+        let mut has_ends = false;
         self.view.look_up(since, Limit::NONE, |record| {
             committed = committed.or_else(|| is_commit(record).then(|| record.append_result()));
             has_ends |= record.topic() == OP_TOPIC;
@@ -68,7 +69,8 @@ impl Transacting for Shared {
 
     /// After a failover, the log tells whether the message was appended.
     fn commit_transaction(&self, half: PhysicalOffset) -> Result<AppendResult> {
-        let (ask, since) = (self.ask()?, self.view.positions(Limit::NONE)?.end.get());
+        let ask = self.ask()?;
+        let since = self.view.positions(Limit::NONE)?.end.get();
         let placed = loop {
             if let Outcome::Answered(placed) = ask.commit_transaction(half)? {
                 break placed;
@@ -85,7 +87,8 @@ impl Transacting for Shared {
 
     /// After a failover, the log tells whether the transaction was ended without its message.
     fn rollback_transaction(&self, half: PhysicalOffset) -> Result<()> {
-        let (ask, since) = (self.ask()?, self.view.positions(Limit::NONE)?.end.get());
+        let ask = self.ask()?;
+        let since = self.view.positions(Limit::NONE)?.end.get();
         let mut is_lost = false;
         loop {
             match ask.rollback_transaction(half) {

@@ -32,7 +32,8 @@ impl Attachment {
     /// Returns false if the leader resigns because of the settings. One thread at a time calls
     /// this.
     pub(crate) fn attach(&self, election: &Election, limit: Limit) -> Result<bool> {
-        let (session, own) = (&election.session, &election.own);
+        let session = &election.session;
+        let own = &election.own;
         let request = |protocol| {
             self.protocol.store(protocol, Ordering::SeqCst);
             let mut named = own.to_store();

@@ -34,7 +34,8 @@ impl Keepalive {
     }
 
     fn run(&self, signal: &Signal) {
-        let (mut pause, mut told) = (FIRST_PAUSE, None);
+        let mut pause = FIRST_PAUSE;
+        let mut told = None;
         let mut has_joined = true;
         while !signal.is_stopped() {
             match self.step(signal, &mut has_joined) {
@@ -56,7 +57,8 @@ impl Keepalive {
     /// the present leader.
     fn step(&self, signal: &Signal, has_joined: &mut bool) -> Result<()> {
         let election = &*self.view.election;
-        let (leader, link) = (election.leader(), self.attachment.link());
+        let leader = election.leader();
+        let link = self.attachment.link();
         leader.inspect(|it| it.service.engine().cleaner.tell(&self.view.reader.follower));
         if leader.is_some_and(|leader| leader.service.must_resign()) {
             *has_joined = false;

@@ -78,7 +78,8 @@ impl Requests {
         let timeout = Duration::from_millis(self.view.election.options().sync_flush_timeout_ms);
         while signal.wait(None) != Wake::Stopped {
             let mut checked = self.appended.lock();
-            let (group, mut appended) = (self.groups.take(), std::mem::take(&mut *checked));
+            let group = self.groups.take();
+            let mut appended = std::mem::take(&mut *checked);
             drop(checked);
             let synced = loop {
                 let waiting = self.take_completions();

@@ -34,7 +34,9 @@ impl Service {
         caller: Caller,
         results: &mut Vec<AppendResult>,
     ) -> (Pending, Result<()>) {
-        let (own, writer, before) = (&self.own_appends, &self.engine.writer, results.len());
+        let own = &self.own_appends;
+        let writer = &self.engine.writer;
+        let before = results.len();
         if !self.gathers(caller) || !appends.wait() {
             return self.engine.append(appends, caller, results);
         }
@@ -93,7 +95,8 @@ impl Gather for Gathering {
     }
 
     fn sync(&mut self) -> Result<Option<Error>> {
-        let (service, own) = (&self.service, &self.service.own_appends);
+        let service = &self.service;
+        let own = &self.service.own_appends;
         self.syncs_alone = if self.last.is_some() { 0 } else { self.syncs_alone.saturating_add(1) };
         let are_gathered = self.syncs_alone < SYNCS_ALONE && service.engine.writer.syncs_appends();
         own.are_gathered.store(are_gathered, Ordering::Relaxed);

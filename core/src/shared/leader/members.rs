@@ -169,7 +169,8 @@ impl ClientMembers {
             return;
         }
         let gone: Vec<_> = {
-            let (mut members, mut attached) = (self.members.lock(), self.attached.lock());
+            let mut members = self.members.lock();
+            let mut attached = self.attached.lock();
             // The process may have a new connection already.
             if let Some(at) = attached.iter().position(|known| *known == session) {
                 attached.swap_remove(at);
@@ -252,8 +253,8 @@ impl ClientMembers {
 
     pub(crate) fn poll(&self, member: MemberEpoch, asked: Polling) -> Result<Option<Found>> {
         let Some(known) = self.find(member) else { return Ok(None) };
-        let (Polling { done, appended, max_messages, wait_ms, prefetch }, member) =
-            (asked, &known.member);
+        let Polling { done, appended, max_messages, wait_ms, prefetch } = asked;
+        let member = &known.member;
         if prefetch.is_some() {
             self.settle(&known);
         }
@@ -265,7 +266,8 @@ impl ClientMembers {
         }
         let max_messages = usize::try_from(max_messages).unwrap_or(usize::MAX);
         let prefetch = known.prefetcher.get().zip(prefetch.filter(|count| *count > 0));
-        let (mut found, mut offer) = (Vec::new(), None);
+        let mut found = Vec::new();
+        let mut offer = None;
         if prefetch.is_some() || self.offers.are_open() {
             found = member.poll(max_messages, Duration::ZERO)?;
             if found.is_empty() {
@@ -421,7 +423,8 @@ mod tests {
         let leader = leader.unwrap().unwrap();
         let leader = leader.of_this_process();
         let members = leader.election().service().unwrap().members();
-        let (group, options) = ("g".to_owned(), ConsumerOptions::of_topic("t"));
+        let group = "g".to_owned();
+        let options = ConsumerOptions::of_topic("t");
         let (claims, queues) = Default::default();
         let asked =
             Joining { session: 7, process: 7, group, options, is_listener: false, claims, queues };

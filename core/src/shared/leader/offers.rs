@@ -64,7 +64,8 @@ impl Offers {
         member: &Arc<LocalConsumer>,
     ) -> Option<(Arc<Prefetcher>, SharedMemory)> {
         let (word, memory) = OfferWord::new().ok()?;
-        let (member, state) = (Arc::clone(member), Mutex::default());
+        let member = Arc::clone(member);
+        let state = Mutex::default();
         let prefetcher = Arc::new(Prefetcher { member, word, state });
         let mut all = self.prefetchers.lock();
         all.retain(|known| known.strong_count() > 0);

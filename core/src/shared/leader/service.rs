@@ -80,7 +80,8 @@ impl Service {
         session: u64,
         keepalive: Arc<Signal>,
     ) -> Self {
-        let (engine, stored) = (Arc::new(engine), Mutex::new(stored));
+        let engine = Arc::new(engine);
+        let stored = Mutex::new(stored);
         let members = ClientMembers::new(&engine, session);
         let (own_appends, is_outdated, has_resigned) = Default::default();
         Self { engine, members, own_appends, own, stored, is_outdated, has_resigned, keepalive }
@@ -137,13 +138,15 @@ impl Service {
         named: &Settings,
         is_worker: bool,
     ) -> Result<bool> {
-        let (mut stored, path) = (self.stored.lock(), self.engine.readable().path());
+        let mut stored = self.stored.lock();
+        let path = self.engine.readable().path();
         temporary::remove_ended(path, &mut stored);
         let merged = settings::merged(&stored, named);
         if is_worker {
             self.own.serve_workers();
         }
-        let (wanted, used) = (self.own.of_leader(&merged)?, &self.engine.writer.options);
+        let wanted = self.own.of_leader(&merged)?;
+        let used = &self.engine.writer.options;
         let host = self.engine.writer.log.store_host();
         let changes_settings = wanted.settings() != used.settings()
             || wanted.named_store_host().is_some_and(|named| named != host);

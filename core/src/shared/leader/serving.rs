@@ -30,7 +30,9 @@ impl Drop for Serving {
 
 impl Serve for Serving {
     fn answer(&mut self, request: Fields<'_>) -> Result<Reply> {
-        let (service, mut fields, mut frame) = (&self.service, request, Frame::new());
+        let service = &self.service;
+        let mut fields = request;
+        let mut frame = Frame::new();
         match fields.take()? {
             APPEND => {
                 let (first, when) = fields.take()?;
@@ -55,7 +57,8 @@ impl Serve for Serving {
     }
 
     fn take_back(&mut self, mut request: Fields<'_>, mut answer: Fields<'_>) -> Result<()> {
-        let (number, members) = (request.take::<u8>()?, self.service.members());
+        let number = request.take::<u8>()?;
+        let members = self.service.members();
         if number == Call::join as u8 {
             members.leave(request.take::<MemberEpoch>()?)?;
         } else if number == Call::poll as u8 {

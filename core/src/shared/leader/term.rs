@@ -55,7 +55,8 @@ impl Leader {
             // Only `open` creates a store, and only its caller listens to the recovery.
             (options.create_if_missing, options.recovery_listener) = Default::default();
         }
-        let (mut socket, mut has_no_socket) = (None, false);
+        let mut socket = None;
+        let mut has_no_socket = false;
         let engine = Engine::open(path, &options, environment, || {
             if settings::read(path)? != stored || directory.path().ok().as_ref() != Some(path) {
                 return Err(Error::new(Status::StoreLocked, "the store has just changed"));
@@ -72,7 +73,8 @@ impl Leader {
         })?;
         let stored = store_named(&engine, own, stored);
         let service = Arc::new(Service::new(engine, (Arc::clone(own), stored), session, keepalive));
-        let (gathering, served) = (Gathering::new(&service), Arc::clone(&service));
+        let gathering = Gathering::new(&service);
+        let served = Arc::clone(&service);
         let server = Server::new(gathering, move || Box::new(Serving::new(&served)));
         let server = server.inspect_err(|_| drop(service.engine.close(Duration::ZERO)))?;
         service.own_appends.gatherer.get_or_init(|| server.gatherer());
@@ -112,7 +114,8 @@ impl Leader {
 
 /// Writes the settings that this process names into the store, and returns all that it has then.
 fn store_named(engine: &Engine, own: &OwnOptions, stored: Settings) -> Settings {
-    let (named, path) = (own.to_store(), engine.readable().path());
+    let named = own.to_store();
+    let path = engine.readable().path();
     let merged = settings::merged(&stored, &named);
     settings::log_changes(path, &stored, &named, std::process::id());
     let disk = engine.writer.log.queue().disk();

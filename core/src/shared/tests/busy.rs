@@ -47,7 +47,8 @@ fn the_leader_shares_the_syncs_of_clients_only_while_they_append() {
     let service = leader.election().service().unwrap();
     let message = Message::new("t", b"job");
     let append_here = || {
-        let (one, mut results) = (Appends::one(&message), Vec::new());
+        let one = Appends::one(&message);
+        let mut results = Vec::new();
         let (pending, appended) = service.append_own(one, Caller::WaitsHere, &mut results);
         appended.and(pending.wait()).unwrap();
         assert!(service.engine.writer.log.queue().durable().get() >= results[0].end_offset().get());

@@ -162,7 +162,8 @@ impl MessageBytes {
     }
 
     pub(crate) fn read<T>(&self, take: impl FnOnce(&Message<'_>) -> Result<T>) -> Result<T> {
-        let (mut fields, mut lists) = (Fields(&self.0), Lists::default());
+        let mut fields = Fields(&self.0);
+        let mut lists = Lists::default();
         let message = take_message(&mut fields, &mut lists)?;
         fields.end()?;
         take(&message.keys(&lists.keys).properties(&lists.properties))
@@ -196,10 +197,12 @@ pub(crate) fn with_appends<T>(
     let senders = first.values(count);
     // From here on, messages also borrow from `senders`.
     let mut fields = Fields(fields.0);
-    let (mut messages, mut sizes) = (Vec::with_capacity(count), Vec::with_capacity(count));
+    let mut messages = Vec::with_capacity(count);
+    let mut sizes = Vec::with_capacity(count);
     let mut lists = Lists { keys: Vec::new(), properties: Vec::with_capacity(count) };
     for sender in senders.split_terminator(' ') {
-        let (keys, properties) = (lists.keys.len(), lists.properties.len());
+        let keys = lists.keys.len();
+        let properties = lists.properties.len();
         messages.push(take_message(&mut fields, &mut lists)?);
         // A program may have copied all properties of another message.
         let is_sender = |(name, _): &mut (&str, &str)| *name == PROPERTY_SENDER;
@@ -207,7 +210,8 @@ pub(crate) fn with_appends<T>(
         lists.properties.push((PROPERTY_SENDER, sender));
         sizes.push((lists.keys.len() - keys, lists.properties.len() - properties));
     }
-    let (mut keys, mut properties) = (&*lists.keys, &*lists.properties);
+    let mut keys = &*lists.keys;
+    let mut properties = &*lists.properties;
     for (message, sizes) in messages.iter_mut().zip(sizes) {
         (message.keys, keys) = keys.split_at(sizes.0);
         (message.properties, properties) = properties.split_at(sizes.1);

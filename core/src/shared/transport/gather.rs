@@ -139,7 +139,8 @@ impl Lanes {
     }
 
     fn serve(&self, heard: &Own<Connection>, gather: &mut impl Gather) -> io::Result<()> {
-        let (mut lanes, mut ring) = (Vec::<Lane>::new(), Ring::new().ok());
+        let mut lanes = Vec::<Lane>::new();
+        let mut ring = Ring::new().ok();
         let mut copy = Vec::new();
         while !lanes.is_empty() || !self.ends.load(Ordering::Acquire) {
             let mut readable = self.wait(&lanes, heard, ring.as_ref(), gather)?.into_iter();
@@ -191,7 +192,8 @@ fn answer(lanes: &mut Vec<Lane>, gather: &mut impl Gather) -> u32 {
     if lanes.iter().all(|lane| lane.stored.is_none()) && !gather.has_own() {
         return 0;
     }
-    let (synced, mut bits) = (gather.sync(), 0);
+    let synced = gather.sync();
+    let mut bits = 0;
     lanes.retain_mut(|lane| {
         let Some((mut stored, way)) = lane.stored.take() else { return true };
         let Ok(late) = &synced else { return false };

@@ -119,7 +119,8 @@ mod tests {
     #[test]
     fn versions_with_a_common_protocol_work_together() {
         for (one, other, both) in [((6, 6), (6, 7), 6), ((6, 8), (7, 9), 8), ((6, 6), (6, 6), 6)] {
-            let (one, other) = (speaks(one.0, one.1), speaks(other.0, other.1));
+            let one = speaks(one.0, one.1);
+            let other = speaks(other.0, other.1);
             for (client, leader) in [(&one, &other), (&other, &one)] {
                 assert_eq!(client.agree(leader), Some(both));
                 assert!(matches!(meet(client, leader), (true, Ok(()))));

@@ -56,7 +56,8 @@ impl Link {
 
     /// Sends a frame. While the other side takes nothing, `goes_on` decides whether to wait.
     pub(super) fn send(&self, frame: &[u8], goes_on: impl Fn() -> bool) -> io::Result<()> {
-        let (mut stream, mut rest) = (self.socket.get()?, frame);
+        let mut stream = self.socket.get()?;
+        let mut rest = frame;
         while !rest.is_empty() {
             match stream.write(rest) {
                 Ok(sent) => rest = rest.get(sent..).unwrap_or_default(),

@@ -111,7 +111,8 @@ mod tests {
 
     #[test]
     fn a_frame_arrives_only_while_the_other_side_listens() {
-        let ([mut leader, mut client], mut fields) = (pair(), Vec::new());
+        let [mut leader, mut client] = pair();
+        let mut fields = Vec::new();
         assert!(!leader.send(b"answer", true));
         assert!(!client.receive(&mut fields).unwrap());
         assert!(client.send(b"request", true));

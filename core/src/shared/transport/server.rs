@@ -71,7 +71,8 @@ impl Server {
         gather: impl Gather + 'static,
         begin: impl Fn() -> Box<dyn Serve> + Send + Sync + 'static,
     ) -> Result<Self> {
-        let (begin, gatherer) = (Box::new(begin), Gatherer::start(gather)?);
+        let begin = Box::new(begin);
+        let gatherer = Gatherer::start(gather)?;
         let (ends, connections) = Default::default();
         let shared = Arc::new(Served { begin, ends, connections, gatherer });
         Ok(Self { listener: Mutex::default(), shared })
@@ -80,7 +81,8 @@ impl Server {
     /// Takes the connections of a socket, in place of those of an earlier one.
     pub(crate) fn listen(&self, socket: StoreSocket) -> Result<()> {
         let socket = Arc::new(socket);
-        let (listening, shared) = (Arc::clone(&socket), Arc::clone(&self.shared));
+        let listening = Arc::clone(&socket);
+        let shared = Arc::clone(&self.shared);
         let accept = move |signal: &Signal| {
             while !signal.is_stopped() {
                 let link = listening.accept().and_then(Link::to_client);
@@ -132,7 +134,8 @@ impl Served {
     /// Starts the thread of a new connection.
     fn add(self: &Arc<Self>, link: Link) -> Result<()> {
         let link = Arc::new(link);
-        let (own, shared) = (Arc::clone(&link), Arc::clone(self));
+        let own = Arc::clone(&link);
+        let shared = Arc::clone(self);
         let body = move |_: &Signal| match shared.serve(&own, &mut *(shared.begin)()) {
             Ok(Line::Appends) => {}
             Ok(Line::Calls) => own.close(),
@@ -160,7 +163,8 @@ impl Served {
         if !has_agreed {
             return Ok(Line::Calls);
         }
-        let (mut mailbox, mut copy) = (None::<Mailbox>, Vec::new());
+        let mut mailbox = None::<Mailbox>;
+        let mut copy = Vec::new();
         loop {
             let request = match mailbox.as_mut().map(|it| it.receive(&mut copy)).transpose()? {
                 Some(true) => &copy,

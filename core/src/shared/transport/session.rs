@@ -56,7 +56,9 @@ impl Session {
     pub(crate) fn new(directory: HeldDirectory, program_goes_on: Callback<LockWait>) -> Self {
         // 40 bits are enough, and make a short property.
         let id = new_id() >> 24;
-        let (next, idle, closed) = (AtomicU64::new(1), Mutex::default(), AtomicBool::new(false));
+        let next = AtomicU64::new(1);
+        let idle = Mutex::default();
+        let closed = AtomicBool::new(false);
         let stalls = Stalls::new(directory, program_goes_on);
         Self { stalls, id, next, idle, closed, origin: Origin::here() }
     }
@@ -116,8 +118,8 @@ impl Session {
         };
         let link = directory.path().and_then(|path| Link::to_leader(&path));
         let mut connection = Connection::new(link.map_err(unreachable)?);
-        let (own, leader_wait) =
-            (Greeting::own(), self.leader_wait(limit.asking_to_wait(Default::default())));
+        let own = Greeting::own();
+        let leader_wait = self.leader_wait(limit.asking_to_wait(Default::default()));
         let answer = match self.exchange(&mut connection, &mut own.request(), &leader_wait) {
             Err(NoAnswer::Lost) => Err(unreachable(std::io::ErrorKind::ConnectionReset.into())),
             answer => answer,
@@ -143,7 +145,8 @@ impl Session {
             return Ok(idle.swap_remove(at));
         }
         drop(idle);
-        let (mut connection, leader_wait) = (self.greet(limit)?, self.leader_wait(limit));
+        let mut connection = self.greet(limit)?;
+        let leader_wait = self.leader_wait(limit);
         if line == Line::Appends {
             leader_wait.wait_for(connection.link.process());
             let gathered = connection.turn_to_appends(|| leader_wait.goes_on());
@@ -178,8 +181,10 @@ impl Session {
 
     /// Sends a request for shared memory. `None` if the leader gives none.
     pub(crate) fn ask_for_memory(&self, request: &mut Frame) -> Option<SharedMemory> {
-        let (limit, line) = (Limit::now(), Line::Calls);
-        let (mut connection, leader_wait) = (self.take(line, limit).ok()?, self.leader_wait(limit));
+        let limit = Limit::now();
+        let line = Line::Calls;
+        let mut connection = self.take(line, limit).ok()?;
+        let leader_wait = self.leader_wait(limit);
         leader_wait.wait_for(connection.link.process());
         let (_, mut files) = connection.ask_for_memory(request, || leader_wait.goes_on()).ok()?;
         self.keep(connection);

@@ -64,8 +64,10 @@ mod tests {
 
     #[test]
     fn beside_a_busy_program_little_time_is_lost() {
-        let (mut spinner, begin) = (Spinner::default(), Instant::now());
-        let (mut now, mut lost) = (begin, Duration::ZERO);
+        let mut spinner = Spinner::default();
+        let begin = Instant::now();
+        let mut now = begin;
+        let mut lost = Duration::ZERO;
         while now - begin < Duration::from_secs(10) {
             if spinner.may_spin(now) {
                 (now, lost) = (now + SLICE, lost + SLICE);
@@ -78,7 +80,8 @@ mod tests {
 
     #[test]
     fn a_rare_delay_does_not_end_a_good_run() {
-        let (mut spinner, now) = (Spinner::default(), Instant::now());
+        let mut spinner = Spinner::default();
+        let now = Instant::now();
         spinner.account(LONGEST_SPIN, false, now);
         assert!(!spinner.may_spin(now) && spinner.may_spin(now + BACKOFFS[0]));
         let now = now + BACKOFFS[0];

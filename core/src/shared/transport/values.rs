@@ -118,7 +118,8 @@ impl Wire<'_> for ConsumerOptions {
             subscriptions.map(|(topic, filter)| (topic.clone(), filter.identity())).collect();
         frame.put(&filters);
         // A leader of an earlier version refuses only the new options that are used.
-        let (mut texts, defaults) = (self.texts(), Self::default().texts());
+        let mut texts = self.texts();
+        let defaults = Self::default().texts();
         texts.retain(|text| !defaults.contains(text));
         if self.skips_finished {
             texts.push((SKIPS_FINISHED, String::new()));

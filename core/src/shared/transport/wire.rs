@@ -195,7 +195,8 @@ impl Wire<'_> for SocketAddr {
         let (address, port): (&[u8], u32) = fields.take()?;
         let v4 = || Some(IpAddr::from(<[u8; 4]>::try_from(address).ok()?));
         let v6 = || Some(IpAddr::from(<[u8; 16]>::try_from(address).ok()?));
-        let (address, port) = (v4().or_else(v6), u16::try_from(port).ok());
+        let address = v4().or_else(v6);
+        let port = u16::try_from(port).ok();
         address.zip(port).map(Self::from).ok_or_else(malformed)
     }
 }
@@ -346,7 +347,8 @@ mod tests {
             assert_eq!(fields.take::<SocketAddr>().unwrap(), sent);
             fields.end().unwrap();
         }
-        let (mut short, mut port) = (Frame::new(), Frame::new());
+        let mut short = Frame::new();
+        let mut port = Frame::new();
         short.put(&(&[1u8, 2, 3][..], 80u32));
         port.put(&(&[1u8, 2, 3, 4][..], 1u32 << 16));
         for mut frame in [short, port] {

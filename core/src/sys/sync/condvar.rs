@@ -98,7 +98,8 @@ mod tests {
     #[test]
     fn no_notification_is_missed() {
         const ROUNDS: u32 = 20_000;
-        let (turn, changed) = (Mutex::new(0), Condvar::new());
+        let turn = Mutex::new(0);
+        let changed = Condvar::new();
         let play = |own: u32| {
             for _ in 0..ROUNDS {
                 let mut turn = turn.lock();
@@ -119,7 +120,8 @@ mod tests {
 
     #[test]
     fn a_wait_ends_in_time() {
-        let (lock, changed) = (Mutex::new(()), Condvar::new());
+        let lock = Mutex::new(());
+        let changed = Condvar::new();
         let begin = Instant::now();
         let mut guard = lock.lock();
         while !changed.wait_until(&mut guard, begin + Duration::from_millis(5)).timed_out() {}

@@ -52,7 +52,8 @@ struct Holders {
 impl RawRecursiveRwLock {
     /// Calls `take` until it succeeds. `None` if `limit` passes first.
     fn wait(&self, limit: Duration, take: impl Fn(&mut Holders) -> bool) -> Option<GuardNoSend> {
-        let (mut holders, mut begin) = (self.holders.lock(), None);
+        let mut holders = self.holders.lock();
+        let mut begin = None;
         while !take(&mut holders) {
             let left = limit.saturating_sub(begin.get_or_insert_with(Instant::now).elapsed());
             if left.is_zero() {
@@ -160,7 +161,8 @@ mod tests {
 
     #[test]
     fn a_reader_enters_again_while_a_writer_waits() {
-        let (lock, moment) = (RecursiveRwLock::new(0), Duration::from_millis(1));
+        let lock = RecursiveRwLock::new(0);
+        let moment = Duration::from_millis(1);
         std::thread::scope(|scope| {
             let first = lock.read();
             assert!(lock.try_write_for(moment).is_none());

@@ -132,7 +132,8 @@ impl<'a> At<'a> {
             let new = from.open_file(OFlags::RDONLY)?;
             share(&new, &fstat(&new)?, &kept, ALL_PERMISSIONS)?;
         }
-        let (to, path) = (self.directory, self.path);
+        let to = self.directory;
+        let path = self.path;
         uninterrupted(|| Ok(renameat(from.directory, from.path, to, path)?))
     }
 
@@ -146,7 +147,8 @@ impl<'a> At<'a> {
         // A crash may have left an unfinished copy.
         copy.remove().if_exists()?;
         let copied = copy.create(|new| {
-            let (file, length): (&dyn DiskFile, _) = (file, length(file)?);
+            let length = length(file)?;
+            let file: &dyn DiskFile = file;
             new.set_len(length)?;
             file.read_data(length, |part, position| new.write_all_at(part, position))?;
             Os::sync(new, true)
@@ -176,7 +178,8 @@ pub(crate) fn give_owner_of(file: &std::fs::Metadata, path: &Path) {
 fn share(file: &File, found: &Stat, as_of: &Stat, max: Mode) -> io::Result<()> {
     let mut same_group = found.st_gid == as_of.st_gid;
     if found.st_uid != as_of.st_uid || !same_group {
-        let (owner, group) = (Uid::from_raw(as_of.st_uid), Gid::from_raw(as_of.st_gid));
+        let owner = Uid::from_raw(as_of.st_uid);
+        let group = Gid::from_raw(as_of.st_gid);
         // Only the administrator may change the owner. Members of a group may give their files to
         // that group.
         let given =

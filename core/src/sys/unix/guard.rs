@@ -98,7 +98,8 @@ pub(in crate::sys) struct Guard {
 impl Guard {
     /// Starts to watch `length` bytes of a mapping.
     pub(in crate::sys) fn new(base: NonNull<u8>, length: usize, access: Access) -> Self {
-        let (slot, start) = (take_slot(), base.addr().get());
+        let slot = take_slot();
+        let start = base.addr().get();
         slot.set(start..start.saturating_add(length), access == Access::Write);
         Self { slot, start }
     }

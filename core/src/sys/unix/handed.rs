@@ -42,7 +42,8 @@ pub(crate) fn send_files(socket: &UnixStream, byte: u8, files: &[&File]) -> io::
 
 /// Receives what [`send_files`] has sent. Files are missing if this process may open no more.
 pub(crate) fn receive_files(socket: &UnixStream) -> io::Result<(u8, Vec<File>)> {
-    let (mut byte, mut space) = ([0], [MaybeUninit::uninit(); SPACE]);
+    let mut byte = [0];
+    let mut space = [MaybeUninit::uninit(); SPACE];
     let mut beside = RecvAncillaryBuffer::new(&mut space);
     let flags = Os::RECEIVE_FLAGS;
     let receive = || Ok(recvmsg(socket, &mut [IoSliceMut::new(&mut byte)], &mut beside, flags)?);
@@ -68,7 +69,8 @@ mod tests {
 
     #[test]
     fn the_receiver_shares_the_memory_and_cannot_shorten_it() {
-        let ((one, other), memory) = (UnixStream::pair().unwrap(), new_memory(4096).unwrap());
+        let (one, other) = UnixStream::pair().unwrap();
+        let memory = new_memory(4096).unwrap();
         send_files(&one, 7, &[&memory]).unwrap();
         let (byte, files) = receive_files(&other).unwrap();
         files[0].write_all_at(&[byte], 4095).unwrap();

@@ -54,7 +54,8 @@ impl Descriptor {
                 tracing::warn!("no fork handler: a store stays locked while a forked child lives");
             }
         });
-        let (set, unset) = (Ordering::AcqRel, Ordering::Relaxed);
+        let set = Ordering::AcqRel;
+        let unset = Ordering::Relaxed;
         let unused = |one: &&Self| one.0.compare_exchange(NONE, descriptor, set, unset).is_ok();
         all().find(unused).unwrap_or_else(|| {
             let next = AtomicPtr::new(DESCRIPTORS.load(Ordering::Acquire));

@@ -220,8 +220,10 @@ impl<T: Locate> Disk for T {
     }
 
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let (from, to) = (self.path_at(from), self.path_at(to));
-        let (from, to) = (from.at()?, to.at()?);
+        let from = self.path_at(from);
+        let to = self.path_at(to);
+        let from = from.at()?;
+        let to = to.at()?;
         match linkat(from.directory, from.path, to.directory, to.path, AtFlags::empty()) {
             Err(Errno::EXIST) => Ok(()),
             other => Ok(other?),

@@ -219,7 +219,8 @@ mod tests {
     fn closing_ends_accept_after_the_directory_was_removed() {
         let (parent, path) = deep_directory();
         let socket = std::sync::Arc::new(StoreSocket::listen(&path).unwrap());
-        let (listening, (ended, end)) = (socket.clone(), std::sync::mpsc::channel());
+        let listening = socket.clone();
+        let (ended, end) = std::sync::mpsc::channel();
         let thread = std::thread::spawn(move || ended.send(listening.accept().is_err()));
         drop(parent);
         socket.close();

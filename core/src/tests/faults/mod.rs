@@ -217,11 +217,15 @@ fn run_all(cases: &[Case]) -> Outcome {
     // A case spends most of its time waiting for threads.
     let workers = 4 * std::thread::available_parallelism().map_or(2, usize::from);
     let watchdog = Watchdog { running: (0..workers).map(|_| Mutex::default()).collect() };
-    let (outcome, next, ended) = (Outcome::default(), AtomicUsize::new(0), AtomicUsize::new(0));
+    let outcome = Outcome::default();
+    let next = AtomicUsize::new(0);
+    let ended = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         scope.spawn(|| watchdog.watch(&ended, cases.len()));
         for running in &watchdog.running {
-            let (outcome, next, ended) = (&outcome, &next, &ended);
+            let outcome = &outcome;
+            let next = &next;
+            let ended = &ended;
             scope.spawn(move || {
                 while let Some(case) = cases.get(next.fetch_add(1, Ordering::Relaxed)) {
                     *running.lock() = Some((Instant::now(), *case));

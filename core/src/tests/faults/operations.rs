@@ -473,7 +473,8 @@ fn copy(run: &mut Run) {
     run.open();
     run.scene.options = own;
     for _ in 0..4 {
-        let (body, begun) = (run.body(1000), run.scene.disk.made_count());
+        let body = run.body(1000);
+        let begun = run.scene.disk.made_count();
         let Some(store) = run.store() else { return };
         let placed = master.append(&Message::new("t", &body)).unwrap();
         let message = master.read_at(placed.physical_offset).unwrap();

@@ -138,7 +138,8 @@ fn after_a_power_cut_lost_sectors_are_noticed() {
     let rows = random_rows(&mut random, 300, 0, 1_700_000_000_000);
     let settings = TestDirectory::new(50_021, 1_000);
     let whole = undisturbed(&settings, &rows);
-    let (mut kept, mut removed) = (0, 0);
+    let mut kept = 0;
+    let mut removed = 0;
     for round in 0..50 {
         let forced = random.below(150) as usize;
         let written = forced + 1 + random.below(150) as usize;

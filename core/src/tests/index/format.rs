@@ -62,7 +62,8 @@ fn stock(fixture: &Path) -> TestDirectory {
 fn the_same_records_make_the_same_bytes_as_rocketmq_s() {
     let mut files = 0;
     for fixture in fixtures() {
-        let (stock, rows) = (stock(&fixture).bytes(), rows(&fixture));
+        let stock = stock(&fixture).bytes();
+        let rows = rows(&fixture);
         for batch in [rows.len(), 7, 1] {
             let test_dir = TestDirectory::new(SLOTS, ENTRIES);
             let index = test_dir.open();
@@ -79,7 +80,8 @@ fn the_same_records_make_the_same_bytes_as_rocketmq_s() {
 #[test]
 fn every_key_of_rocketmq_s_files_is_found() {
     for fixture in fixtures() {
-        let (test_dir, rows) = (stock(&fixture), rows(&fixture));
+        let test_dir = stock(&fixture);
+        let rows = rows(&fixture);
         let index = test_dir.open();
         assert_all_found(&index, &rows);
         assert_eq!(find(&index, &rows, "no such topic", "k", ALWAYS), [0; 0]);
@@ -101,7 +103,8 @@ fn every_key_of_rocketmq_s_files_is_found() {
 #[test]
 fn records_put_again_change_nothing_and_complete_what_is_there() {
     for fixture in fixtures() {
-        let (test_dir, rows) = (stock(&fixture), rows(&fixture));
+        let test_dir = stock(&fixture);
+        let rows = rows(&fixture);
         let whole = test_dir.bytes();
         put(&test_dir.open(), &rows).unwrap();
         assert!(test_dir.bytes() == whole, "{}", fixture.display());
@@ -156,7 +159,8 @@ fn the_first_entry_of_a_file_has_the_time_of_the_file() {
 #[test]
 fn files_of_other_settings_are_read_as_they_are() {
     for fixture in fixtures() {
-        let (mut test_dir, rows) = (stock(&fixture), rows(&fixture));
+        let mut test_dir = stock(&fixture);
+        let rows = rows(&fixture);
         let whole = test_dir.bytes();
         for (slots, entries) in [
             (SLOTS, 1000),

@@ -183,7 +183,8 @@ fn a_search_ends_where_it_has_read_enough() {
             .collect();
         slots.sort_by_key(|(row, key)| slot_of(row, key));
         let free = slots.windows(2).map(|pair| {
-            let (one, other) = (slot_of(pair[0].0, pair[0].1), slot_of(pair[1].0, pair[1].1));
+            let one = slot_of(pair[0].0, pair[0].1);
+            let other = slot_of(pair[1].0, pair[1].1);
             (4 * (other - one), one)
         });
         let (room, slot) = free.max().unwrap();

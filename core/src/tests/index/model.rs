@@ -9,7 +9,8 @@ use crate::indexes::index::{Index, LastStop};
 /// ones.
 fn compare(index: &Index, random: &mut Random, rows: &[Row], least: u64) {
     for _ in 0..30 {
-        let (topic, key) = (format!("t{}", random.below(3)), format!("k{}", random.below(40)));
+        let topic = format!("t{}", random.below(3));
+        let key = format!("k{}", random.below(40));
         let times = match (random.below(2), rows) {
             (0, [first, .., last]) => {
                 let range = (last.time_ms - first.time_ms + 2) as u64;
@@ -33,7 +34,8 @@ fn random_use_is_as_a_list_has_it() {
         let test_dir =
             TestDirectory::new(1 + random.below(50) as u32, 2 + random.below(100) as u32);
         let mut index = test_dir.open();
-        let (mut rows, mut least): (Vec<Row>, u64) = (Vec::new(), 0);
+        let mut rows: Vec<Row> = Vec::new();
+        let mut least: u64 = 0;
         for _ in 0..60 {
             match random.below(12) {
                 0 => {
@@ -117,7 +119,8 @@ fn readers_see_whole_puts_beside_the_writer() {
         let mut random = Random(31);
         loop {
             let before = done.load(Ordering::Acquire);
-            let (topic, key) = (format!("t{}", random.below(3)), format!("k{}", random.below(40)));
+            let topic = format!("t{}", random.below(3));
+            let key = format!("k{}", random.below(40));
             let found = find(&index, &rows, &topic, &key, ALWAYS);
             // Retention removes only records that are much older than these.
             let known = &rows[before.saturating_sub(400)..before];

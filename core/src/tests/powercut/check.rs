@@ -56,7 +56,8 @@ pub(super) fn check(
 ) -> Result<(), String> {
     let disk = ModelDisk::plain(root, image);
     let boot_id = recorded.boot_id + 1;
-    let (options, history) = (&recorded.options, &recorded.history);
+    let options = &recorded.options;
+    let history = &recorded.history;
     let opened = open_on(&disk, root, options, boot_id);
     let store = opened.map_err(|error| format!("it does not open: {error}"))?;
     let found = look_at_log(&store, &history.records)?;

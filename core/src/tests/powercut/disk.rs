@@ -211,7 +211,8 @@ impl ModelDisk {
     }
 
     fn of(root: &Path, state: State) -> Self {
-        let (root, state) = (root.to_path_buf(), Arc::new(Mutex::new(state)));
+        let root = root.to_path_buf();
+        let state = Arc::new(Mutex::new(state));
         Self { root, state, dead: Arc::default() }
     }
 
@@ -381,7 +382,8 @@ impl Disk for ModelDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let (from, to) = (self.relative(from)?, self.relative(to)?);
+        let from = self.relative(from)?;
+        let to = self.relative(to)?;
         self.change_names("rename", to, |state| {
             let node = Node::File(state.file(from)?);
             let (directory, name) = state.place(from)?;
@@ -406,7 +408,8 @@ impl Disk for ModelDisk {
     }
 
     fn usage(&self, _path: &Path) -> io::Result<DiskUsage> {
-        let (free_bytes, available_bytes) = (90 << 20, 90 << 20);
+        let free_bytes = 90 << 20;
+        let available_bytes = 90 << 20;
         Ok(DiskUsage { total_bytes: 100 << 20, free_bytes, available_bytes })
     }
 
@@ -502,8 +505,10 @@ impl DiskFile for ModelFile {
         let file = &state.files[self.file];
         let mut ranges: Vec<Range<u64>> = Vec::new();
         for number in 0..file.memory.len() / PAGE {
-            let (start, end) = ((number * PAGE) as u64, ((number + 1) * PAGE) as u64);
-            let (start, end) = (start.max(range.start), end.min(range.end).min(file.length));
+            let start = (number * PAGE) as u64;
+            let end = ((number + 1) * PAGE) as u64;
+            let start = start.max(range.start);
+            let end = end.min(range.end).min(file.length);
             if start >= end || *file.page(number) == [0; PAGE] {
                 continue;
             }

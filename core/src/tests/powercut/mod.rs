@@ -74,7 +74,8 @@ fn repeat(cut: &str) {
         Some(workload) => record(workload),
         None => record_truncation(),
     };
-    let (mut step, mut how): (usize, Survival) = (step.parse().unwrap(), how.parse().unwrap());
+    let mut step: usize = step.parse().unwrap();
+    let mut how: Survival = how.parse().unwrap();
     for part in parts {
         script = record_again(&script, step, how).expect("the store opens");
         let (next, survival) = part.split_once(' ').unwrap();

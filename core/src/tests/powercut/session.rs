@@ -148,7 +148,8 @@ impl Session {
     pub(super) fn new(options: StoreOptions, image: &Image, boot_id: u64) -> Self {
         let root = tempfile::tempdir().unwrap();
         let disk = ModelDisk::journaled(root.path(), image);
-        let (committed, history) = (BTreeMap::new(), History::default());
+        let committed = BTreeMap::new();
+        let history = History::default();
         Self { root, disk, options, boot_id, store: None, committed, history }
     }
 
@@ -182,7 +183,8 @@ impl Session {
         if self.options.consume_queue_enable {
             assert!(store.wait_dispatched(end, PATIENCE).unwrap());
         }
-        let (mut steps, mut since) = (self.disk.steps(), Instant::now());
+        let mut steps = self.disk.steps();
+        let mut since = Instant::now();
         while since.elapsed() < REST {
             thread::sleep(REST / 4);
             self.disk.look();
@@ -220,7 +222,8 @@ impl Session {
 
     fn begin(&mut self, topic: &str, queue_id: i32, bytes: usize) -> (PhysicalOffset, Pending) {
         let number = self.next_number();
-        let (body, key) = (body_of(number, bytes), key_of(number));
+        let body = body_of(number, bytes);
+        let key = key_of(number);
         let keys = [key.as_str()];
         let message = Message::new(topic, &body).queue_id(queue_id).keys(&keys);
         let (placed, pending) = self.store().begin_append(&message).unwrap();
@@ -328,7 +331,8 @@ impl Session {
     pub(super) fn append_inner_batch(&mut self, count: usize, bytes: usize) {
         let number = self.next_number();
         let bodies: Vec<_> = (0..count).map(|at| body_of(number + at, bytes)).collect();
-        let (items, key) = (encoded(&bodies), key_of(number));
+        let items = encoded(&bodies);
+        let key = key_of(number);
         let keys = [key.as_str()];
         let shared = Message::new(BATCH_TOPIC, b"-").keys(&keys);
         let batch = EncodedBatch { shared, items: &items };

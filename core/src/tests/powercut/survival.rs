@@ -114,7 +114,8 @@ impl Pending {
         };
         let files = journal.start.files.iter().map(&mut file).collect();
         let directories = journal.start.directories.clone();
-        let (live, names) = (directories.clone(), Vec::new());
+        let live = directories.clone();
+        let names = Vec::new();
         Self { files, directories, live, names, next_version, owed }
     }
 

@@ -319,7 +319,8 @@ pub(super) fn record_truncation() -> Recorded {
     let (mut image, _) = pending_at(&whole, steps - 1).survive(Survival::Everything);
     let mut history = whole.history;
     let damaged = &history.records[2];
-    let (cut, end) = (damaged.start, history.records[9].end);
+    let cut = damaged.start;
+    let end = history.records[9].end;
     overwrite(&mut image, cut + 200, b"damage");
     remove(&mut image, "checkpoint");
     let mut bytes = log_bytes(&image, cut, end);

@@ -75,7 +75,8 @@ impl Run {
     }
 
     fn append(&mut self, job: Job) -> Checked {
-        let (topic, label) = (self.use_topic(job.topic)?, self.new_label());
+        let topic = self.use_topic(job.topic)?;
+        let label = self.new_label();
         let body = format!("{label} {}", "x".repeat(job.padding_bytes));
         let keys: Vec<_> = job.key.iter().map(|key| KEYS[*key]).collect();
         let copied = self.received.iter().filter(|_| job.copies);
@@ -119,7 +120,8 @@ impl Run {
 
     /// Gives the model a job that the store has taken.
     fn add(&mut self, job: Job, added: model::Job, placed: AppendResult) {
-        let (now_ms, has_priorities) = (self.now_ms(), TOPICS[job.topic] == PRIORITY_TOPIC);
+        let now_ms = self.now_ms();
+        let has_priorities = TOPICS[job.topic] == PRIORITY_TOPIC;
         let (wait, ahead_ms) = match job.when {
             When::After(span) => (Wait::Delay(span), 0),
             When::At(span) if span.ms() > 0 => (Wait::Time, span.ms()),
@@ -171,7 +173,8 @@ impl Run {
 
     /// Checks that an append is repeated exactly if an unfinished job holds its key.
     fn check_holder(&self, job: Job, placed: &AppendResult) -> Checked {
-        let (model, id) = (&self.model, Some(placed.offset_message_id()));
+        let model = &self.model;
+        let id = Some(placed.offset_message_id());
         let has_key = |old: &usize| {
             let old = &model.jobs[*old];
             matches!(job.kind, Kind::UntilFinished(_))

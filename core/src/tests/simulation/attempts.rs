@@ -43,7 +43,8 @@ impl Run {
             return Ok(());
         }
         let held = self.held.remove(nth % self.held.len());
-        let (index, elapsed_ms) = (held.attempt, self.model.time.elapsed_ms);
+        let index = held.attempt;
+        let elapsed_ms = self.model.time.elapsed_ms;
         self.check_must_stop(&held)?;
         let is_taken = self.call(&held, answer)?;
         self.confirm()?;
@@ -106,7 +107,9 @@ impl Run {
         let Some(held) = held.get(nth % held.len().max(1)) else { return Ok(()) };
         let is_taken = self.machine.kill_during(readings, || self.call(held, answer))?;
         ensure!(is_taken, "a worker loses its job", "{answer:?}");
-        let (index, end, stays) = (held.attempt, self.end(), self.stays_in_queue(held, answer));
+        let index = held.attempt;
+        let end = self.end();
+        let stays = self.stays_in_queue(held, answer);
         let is_orderly = self.setup.is_orderly(group_of(held.worker));
         self.end_process(Stop { how: How::Kill, ..STOP })?;
         self.open()?;
@@ -144,7 +147,8 @@ impl Run {
 
     /// Adds the retry or the dead letter of an attempt that has failed.
     pub(super) fn fail(&mut self, index: usize, answer: Answer) {
-        let (attempt, retries) = (&mut self.model.attempts[index], self.setup.retries);
+        let attempt = &mut self.model.attempts[index];
+        let retries = self.setup.retries;
         let failures = attempt.failures;
         if attempt.is_revoked {
             attempt.release();

@@ -54,9 +54,11 @@ impl Run {
     }
 
     pub(super) fn cancel_by_id(&mut self, nth: usize, is_own_topic: bool) -> Checked {
-        let (model, ids) = (&self.model, &self.model.ids);
+        let model = &self.model;
+        let ids = &self.model.ids;
         let Some(&Id { job, placed }) = ids.get(nth % ids.len().max(1)) else { return Ok(()) };
-        let (own, id) = (&model.jobs[job], placed.offset_message_id());
+        let own = &model.jobs[job];
+        let id = placed.offset_message_id();
         if !is_own_topic {
             return self.cancel("id", usize::from(own.topic == 0), &id, &[]);
         }
@@ -205,7 +207,8 @@ impl Run {
     }
 
     pub(super) fn delete_topic(&mut self, topic: usize) -> Checked {
-        let (name, has_jobs) = (TOPICS[topic], self.has_ready_jobs(topic));
+        let name = TOPICS[topic];
+        let has_jobs = self.has_ready_jobs(topic);
         let was_there = self.caller().delete_topic(name)?;
         ensure!(was_there || !has_jobs, "delete_topic does not find a topic", "{name}");
         self.revoke_topic(topic);

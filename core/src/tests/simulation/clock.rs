@@ -38,7 +38,8 @@ impl Times {
 
 impl VirtualClock {
     pub(super) fn new() -> Self {
-        let (wall_ms, now) = (1_700_000_000_250, Instant::now());
+        let wall_ms = 1_700_000_000_250;
+        let now = Instant::now();
         Self(Mutex::new(Times { wall_ms, steady_ms: BOOT_MS, now, stall: None, kill: None }))
     }
 

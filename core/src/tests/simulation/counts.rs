@@ -34,8 +34,10 @@ impl Run {
 
     /// Checks that a job is found by its id and its key, as long as the store must keep it.
     fn check_found(&self, index: usize, id: &str, look_ups: &mut LookUps) -> Checked {
-        let (model, store) = (&self.model, self.store());
-        let (job, text) = (&model.jobs[index], || model.describe(index));
+        let model = &self.model;
+        let store = self.store();
+        let job = &model.jobs[index];
+        let text = || model.describe(index);
         let is_kept =
             |it: &Attempt| it.is_live() && !it.is_revoked && !it.may_be_expired && model.counts(it);
         let is_dropped =

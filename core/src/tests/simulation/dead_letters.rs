@@ -76,7 +76,8 @@ impl Run {
         if retries && outcome.as_ref().is_err_and(|it| it.status() == Status::InvalidArgument) {
             return self.check_key(job, true);
         }
-        let (was_there, text) = (outcome?, self.model.describe(job));
+        let was_there = outcome?;
+        let text = self.model.describe(job);
         ensure!(was_there != dead.is_empty(), "a dead letter is not found", "{was_there}: {text}");
         // After a power failure, a job can have several dead letters.
         for index in
@@ -100,7 +101,8 @@ impl Run {
             Some(topic) => self.caller().retry_jobs(GROUPS[group], TOPICS[topic], Set::Dead)?,
             None => self.caller().retry_dead_letters(GROUPS[group])?,
         };
-        let (letters, mut left) = (self.store().dead_letters(GROUPS[group])?, Vec::new());
+        let letters = self.store().dead_letters(GROUPS[group])?;
+        let mut left = Vec::new();
         for &index in &dead {
             let job = self.model.attempts[index].job;
             match &self.model.jobs[job].id {
@@ -116,7 +118,8 @@ impl Run {
 
     /// Checks that the dead letter of a job `stays` exactly if another job holds its key.
     fn check_key(&self, job: usize, stays: bool) -> Checked {
-        let (model, own) = (&self.model, &self.model.jobs[job]);
+        let model = &self.model;
+        let own = &self.model.jobs[job];
         let is_rival = |other: &Job| match own.kind {
             Kind::UntilFinished(_) => other.kind == own.kind,
             Kind::NotOverlapping => other.kind.is_run() && other.key == own.key,

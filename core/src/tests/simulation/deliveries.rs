@@ -20,7 +20,8 @@ impl Run {
     /// Runs one round of delivery. Returns how long the store would sleep after it.
     pub(super) fn deliver_once(&mut self) -> Checked<Option<Duration>> {
         self.store().dispatch_all()?;
-        let (end, sleep) = (self.end(), self.store().deliver_due());
+        let end = self.end();
+        let sleep = self.store().deliver_due();
         if self.end() > end {
             self.observe()?;
             self.observe_skipped_runs()?;
@@ -56,7 +57,8 @@ impl Run {
         let model = &self.model;
         let left_ms = |it: &Attempt| model.time.window(it.due).latest_ms - self.now_ms();
         let Some(next) = model.waiting().min_by_key(|it| left_ms(it)) else { return Ok(()) };
-        let (kind, text) = (next.kind(), || model.describe(next.job));
+        let kind = next.kind();
+        let text = || model.describe(next.job);
         ensure!(left_ms(next) > 0, format!("{kind} does not come"), "{}", text());
         let left = Duration::from_millis(left_ms(next).unsigned_abs());
         let wakes = sleep.is_some_and(|sleep| sleep <= left);
@@ -66,7 +68,8 @@ impl Run {
 
     /// Gives the model the jobs, retries and dead letters in the new part of the log.
     pub(super) fn observe(&mut self) -> Checked {
-        let (start, end) = (self.observed.max(self.start()), self.end());
+        let start = self.observed.max(self.start());
+        let end = self.end();
         if start < end {
             for message in self.store().scan(PhysicalOffset::new(start))? {
                 let message = message?;
@@ -90,7 +93,8 @@ impl Run {
 
     fn take_record(&mut self, message: &MessageView, source: Source, group: usize) -> Checked {
         let state = if source == Source::DeadLetters { State::Dead } else { State::Ready };
-        let (model, found) = (&self.model, Found::in_record(group, message, state));
+        let model = &self.model;
+        let found = Found::in_record(group, message, state);
         let mut meant = model.select(|it, _| (it.state, it.source) == (State::Scheduled, source));
         meant.retain(|index| found.is(model, *index));
         let first = meant.into_iter().min_by_key(|index| {
@@ -102,12 +106,16 @@ impl Run {
             (Some(index), _) => index,
             (None, _) => return Err(found.unexpected(model, "a queue")),
         };
-        let (model, attempt) = (&self.model, self.model.attempts[index].clone());
-        let (job, text) = (&model.jobs[attempt.job], || model.describe(attempt.job));
+        let model = &self.model;
+        let attempt = self.model.attempts[index].clone();
+        let job = &model.jobs[attempt.job];
+        let text = || model.describe(attempt.job);
         let is_due = model.time.may_have_come(attempt.due);
         ensure!(is_due, format!("{} comes early or twice", attempt.kind()), "{}", text());
-        let (offset, end) = (message.physical_offset().get(), message.end_offset().get());
-        let (position, mut expiry) = (Position { offset, end, queue: message.queue_id() }, None);
+        let offset = message.physical_offset().get();
+        let end = message.end_offset().get();
+        let position = Position { offset, end, queue: message.queue_id() };
+        let mut expiry = None;
         let mut indexes = vec![index];
         if source == Source::Topic {
             let is_right = TOPICS[job.topic] == message.topic()
@@ -133,7 +141,8 @@ impl Run {
         letter: &Found,
         message: &MessageView,
     ) -> Checked<usize> {
-        let (model, error) = (&self.model, message.property(PROPERTY_ERROR));
+        let model = &self.model;
+        let error = message.property(PROPERTY_ERROR);
         let text = || {
             let job = model.find_job(&letter.label, &letter.id);
             format!("{error:?}: {}", job.map(|job| model.describe(job)).unwrap_or_default())

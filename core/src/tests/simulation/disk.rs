@@ -60,7 +60,8 @@ pub(super) struct CrashDisk(Arc<Mutex<State>>);
 
 impl CrashDisk {
     pub(super) fn new(root: &Path, tracks_syncs: bool) -> Self {
-        let (root, synced) = (root.to_owned(), Synced::default());
+        let root = root.to_owned();
+        let synced = Synced::default();
         let (countdown, crash, is_full, space) = Default::default();
         let state = State { root, synced, tracks_syncs, countdown, crash, is_full, space };
         Self(Arc::new(Mutex::new(state)))
@@ -191,7 +192,8 @@ impl Disk for CrashDisk {
 
     fn create(&self, path: &Path, size_bytes: u64) -> io::Result<Box<dyn DiskFile>> {
         let synced = &mut self.change().synced;
-        let (file, number) = (OsDisk.create(path, size_bytes)?, synced.contents.len());
+        let file = OsDisk.create(path, size_bytes)?;
+        let number = synced.contents.len();
         synced.contents.push(Content::zeros(size_bytes));
         synced.names.insert(path.to_owned(), number);
         Ok(self.wrap(path, file, Some(number)))

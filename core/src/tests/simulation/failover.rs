@@ -59,7 +59,8 @@ fn request_of(op: Op) -> Option<u8> {
 impl Run {
     pub(super) fn open_client(&mut self, has_workers: bool) -> Checked {
         if self.setup.is_shared {
-            let (store, leads) = (Rc::new(self.machine.open_client()?), Rc::default());
+            let store = Rc::new(self.machine.open_client()?);
+            let leads = Rc::default();
             self.client = Some(Client { store, has_workers, leads });
         }
         Ok(())
@@ -96,8 +97,10 @@ impl Run {
 
     /// What ends the leader. A kill leaves the files as they were before it closed the store.
     fn end_of_leader(&self, client: &Client) -> impl FnOnce() + use<> {
-        let (leader, leads) = (self.store.clone().unwrap(), Rc::clone(&client.leads));
-        let (successor, disk) = (Rc::clone(&client.store), self.machine.disk());
+        let leader = self.store.clone().unwrap();
+        let leads = Rc::clone(&client.leads);
+        let successor = Rc::clone(&client.store);
+        let disk = self.machine.disk();
         let is_killed = self.setup.kills_leaders && client.has_workers;
         move || {
             let _election = successor.hold_back_election();

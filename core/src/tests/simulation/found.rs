@@ -65,14 +65,16 @@ pub(super) struct Found {
 impl Found {
     pub(super) fn in_record(group: usize, message: &MessageView, state: State) -> Self {
         let failures = if state == State::Dead { 0 } else { message.reconsume_times() };
-        let (label, id) = (label_of(message), id_of(message));
+        let label = label_of(message);
+        let id = id_of(message);
         let offset = message.physical_offset().get();
         Self { group, label, id, failures, state, is_copy: false, offset }
     }
 
     pub(super) fn of(group: usize, delivery: &Delivery, state: State) -> Self {
         let message = delivery.message();
-        let (id, failures) = (delivery.id(), message.reconsume_times());
+        let id = delivery.id();
+        let failures = message.reconsume_times();
         let is_copy = message.topic() != delivery.topic();
         Self { id, failures, is_copy, ..Self::in_record(group, message, state) }
     }

@@ -71,9 +71,11 @@ impl Run {
     /// A copy in a topic without a group follows newer jobs. So does the copy of a scheduled job,
     /// if it is overdue or they are due at the same time. Running jobs have left the order.
     pub(super) fn doubt_order(&mut self) {
-        let (model, time) = (&self.model, &self.model.time);
+        let model = &self.model;
+        let time = &self.model.time;
         let has_twin = |own: &Attempt| {
-            let (own_job, due) = (own.job, time.window(own.due));
+            let own_job = own.job;
+            let due = time.window(own.due);
             model.waiting().any(|it| it.job != own_job && time.window(it.due) == due)
         };
         self.transcript.unordered.extend(model.select(|it, job| match it.state {

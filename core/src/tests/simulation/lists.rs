@@ -33,7 +33,8 @@ impl Run {
     ) -> Checked {
         let all = list(&ALL)?;
         let attempts = self.check_entries(who, &all.first)?;
-        let (count, listed) = (all.count, all.first.len() as u64);
+        let count = all.count;
+        let listed = all.first.len() as u64;
         ensure!(count == listed, format!("{who} counts wrong"), "{count} for {listed} jobs");
         let is_sorted = all.first.is_sorted_by_key(|listed| listed.deliver_at_ms);
         ensure!(is_sorted, format!("{who} lists jobs out of order"), "{count} jobs");
@@ -55,7 +56,8 @@ impl Run {
 
     /// Returns the attempt of each entry.
     fn check_entries(&self, who: &str, entries: &[DelayedMessage]) -> Checked<Vec<&Attempt>> {
-        let (model, time) = (&self.model, &self.model.time);
+        let model = &self.model;
+        let time = &self.model.time;
         let mut left =
             model.select(|it, _| it.state == State::Scheduled && model.is_first_of_record(it));
         let attempt = |index: &usize| &model.attempts[*index];
@@ -85,7 +87,8 @@ impl Run {
             let Some(meant) = left.iter().find(|index| is_meant(index)).map(attempt) else {
                 return Err(found.unexpected(model, &format!("the list of {who}")));
             };
-            let (due, text) = (time.window(meant.due), model.describe(meant.job));
+            let due = time.window(meant.due);
+            let text = model.describe(meant.job);
             let kind = format!("{who} lists {} with a wrong time", meant.kind());
             return Err(Failure::new(kind, format!("{due_ms} is not in {due:?}: {text}")));
         }

@@ -64,7 +64,8 @@ impl Machine {
     }
 
     fn environment(&self, disk: CrashDisk) -> Environment {
-        let (disk, clock) = (Arc::new(disk), self.clock.clone());
+        let disk = Arc::new(disk);
+        let clock = self.clock.clone();
         Environment { disk, clock, boot_id: Some(self.boot_id), is_manual: true }
     }
 
@@ -87,7 +88,8 @@ impl Machine {
 
     /// Opens an empty slave. Its own threads connect to nothing, because no host has this port.
     pub(super) fn open_slave(&self) -> Result<Store> {
-        let (path, mut options) = (self.directory.path().join("slave"), self.unshared_options()?);
+        let path = self.directory.path().join("slave");
+        let mut options = self.unshared_options()?;
         self.disk.delete(&path);
         options.role = Role::Slave;
         options.set("segment_size_bytes", &SEGMENT.to_string())?;
@@ -149,13 +151,15 @@ impl Machine {
 
     /// Opens the last copy on a disk of its own.
     pub(super) fn reopen_copy(&self) -> Result<(Store, CrashDisk)> {
-        let (copy, options) = (self.copy_path(), self.unshared_options()?);
+        let copy = self.copy_path();
+        let options = self.unshared_options()?;
         let disk = CrashDisk::new(&copy, false);
         Ok((Store::open_in(&copy, &options, &self.environment(disk.clone()))?, disk))
     }
 
     pub(super) fn back_up(&self) -> Result<()> {
-        let (store, backup) = (self.store_path(), self.backup_path());
+        let store = self.store_path();
+        let backup = self.backup_path();
         let environment = self.environment(CrashDisk::new(&backup, false));
         copy_store(&store, &backup, &self.options, &environment, &mut |_, _| {}).map(|_| ())
     }

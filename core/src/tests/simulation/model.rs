@@ -319,7 +319,8 @@ impl Model {
 
     /// Adds a job for all groups of its topic, also those that have not begun. Returns its index.
     pub(super) fn add_job(&mut self, job: Job, wait: Wait, due: Window) -> usize {
-        let (index, groups) = (self.jobs.len(), groups_of(job.topic));
+        let index = self.jobs.len();
+        let groups = groups_of(job.topic);
         self.jobs.push(job);
         for group in groups {
             self.attempts.push(self.new_attempt(index, group, wait, due));

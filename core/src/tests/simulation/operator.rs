@@ -29,7 +29,8 @@ impl Run {
         (0..WORKERS).filter(|it| group_of(*it) == group).for_each(|worker| self.leave(worker));
         self.caller().commit_offset(GROUPS[group], TOPICS[topic], queue, range.end)?;
         self.store().persist_offsets()?;
-        let (start, model) = (self.start(), &mut self.model);
+        let start = self.start();
+        let model = &mut self.model;
         model.doubt_starts(|other| other == group);
         let is_partial = model.committed.iter().any(|it| (it.0, it.1) == (group, topic));
         if model.begun.insert((group, topic)) || is_partial {
@@ -53,7 +54,8 @@ impl Run {
 
     /// Lets a group finish what is ready. Returns the jobs that had not failed.
     fn finish_ready(&self, store: &Store, group: usize) -> Checked<Vec<usize>> {
-        let (consumer, mut jobs) = (auditor(store, group)?, Vec::new());
+        let consumer = auditor(store, group)?;
+        let mut jobs = Vec::new();
         store.dispatch_all()?;
         while let Some(delivery) = consumer.poll(1, Duration::ZERO)?.pop() {
             let Found { label, id, failures, .. } = Found::of(group, &delivery, State::Ready);
@@ -65,7 +67,8 @@ impl Run {
 
     /// The new group gets each job that waited in a topic, unless only the old one needed it.
     pub(super) fn regroup(&self, group: usize) -> Checked {
-        let (model, copy) = (&self.model, self.machine.open_copy()?);
+        let model = &self.model;
+        let copy = self.machine.open_copy()?;
         copy.delete_group(GROUPS[group])?;
         let found = self.finish_ready(&copy, group)?;
         for (job, topic) in model.jobs.iter().map(|job| job.topic).enumerate() {
@@ -93,7 +96,8 @@ impl Run {
 
     /// After a reset to the ends of its queues, a group gets no job for the first time.
     pub(super) fn skip(&self, group: usize) -> Checked {
-        let (model, copy) = (&self.model, self.machine.open_copy()?);
+        let model = &self.model;
+        let copy = self.machine.open_copy()?;
         drop(auditor(&copy, group)?);
         for topic in SUBSCRIPTIONS[group].map(|topic| TOPICS[topic]) {
             // Without a newer message, the end of a queue is also its beginning.

@@ -44,7 +44,8 @@ impl Run {
     /// Whether the queue of an attempt delivers nothing now. Unless this must be `sure`, pauses
     /// count that the store may have forgotten.
     pub(super) fn is_held_up(&self, attempt: &Attempt, sure: bool) -> bool {
-        let (model, queue) = (&self.model, self.model.queue_of(attempt));
+        let model = &self.model;
+        let queue = self.model.queue_of(attempt);
         let until_ms = |it: &Pause| if sure { it.least_until_ms } else { it.max_until_ms };
         let pauses = |it: &Pause| it.queue == queue && model.time.elapsed_ms < until_ms(it);
         // A pause ends with the job that has caused it.

@@ -158,7 +158,8 @@ impl Run {
         let consumer = self.workers[worker].as_ref().expect("it has joined");
         let deliveries = consumer.poll(max, Duration::ZERO)?;
         self.observe()?;
-        let (count, limit) = (deliveries.len(), self.setup.max_per_poll);
+        let count = deliveries.len();
+        let limit = self.setup.max_per_poll;
         let is_within = count <= max && (limit == 0 || count <= limit);
         ensure!(is_within, "a poll returns too many jobs", "{count}");
         if count == 0 {
@@ -222,7 +223,8 @@ impl Run {
 
     /// Checks that a poll has a reason to return nothing.
     fn check_idle(&mut self, worker: usize) -> Checked {
-        let (group, drains) = (group_of(worker), self.model.time.elapsed_ms < self.drains_until_ms);
+        let group = group_of(worker);
+        let drains = self.model.time.elapsed_ms < self.drains_until_ms;
         if !self.reads_all(group) || self.is_at_limit(group, false) || drains {
             return Ok(());
         }
@@ -249,7 +251,8 @@ impl Run {
 
     /// Checks a delivery, and gives it to the model.
     fn take(&mut self, worker: usize, delivery: Delivery, is_first: bool) -> Checked {
-        let (group, model) = (group_of(worker), &self.model);
+        let group = group_of(worker);
+        let model = &self.model;
         let found = Found::of(group, &delivery, State::Ready);
         let meant = self
             .polled(group)
@@ -290,8 +293,11 @@ impl Run {
     }
 
     fn check_delivery(&self, worker: usize, attempt: &Attempt, delivery: &Delivery) -> Checked {
-        let (setup, model, group) = (self.setup, &self.model, attempt.group);
-        let (job, text) = (&model.jobs[attempt.job], || model.describe(attempt.job));
+        let setup = self.setup;
+        let model = &self.model;
+        let group = attempt.group;
+        let job = &model.jobs[attempt.job];
+        let text = || model.describe(attempt.job);
         ensure!(!model.is_expired(attempt), "a worker gets an expired job", "{}", text());
         ensure!(!self.is_paused(group, job.topic), "a worker gets a paused job", "{}", text());
         ensure!(delivery.topic() == TOPICS[job.topic], "a job has another topic", "{}", text());

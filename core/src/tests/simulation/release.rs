@@ -43,7 +43,9 @@ impl Run {
 
     /// The physical offsets up to which a rule surely releases the log, and up to which it may.
     pub(super) fn released(&self, rule: Rule) -> Checked<(u64, u64)> {
-        let (store, start, end) = (self.store(), self.start(), self.end());
+        let store = self.store();
+        let start = self.start();
+        let end = self.end();
         Ok(match rule {
             Rule::Before(percent) => (offset_at(store, percent), offset_at(store, percent)),
             Rule::Consumed => {
@@ -89,7 +91,8 @@ impl Run {
 
     /// Whether the group of an attempt has a position in the queue of its record.
     fn has_position(&self, attempt: &Attempt) -> bool {
-        let (model, queue) = (&self.model, attempt.position.map(|position| position.queue));
+        let model = &self.model;
+        let queue = attempt.position.map(|position| position.queue);
         let own = (attempt.group, model.jobs[attempt.job].topic);
         let mut committed = model.committed.iter().filter(|it| (it.0, it.1) == own).peekable();
         model.begun.contains(&own)
@@ -137,7 +140,8 @@ impl Run {
 
     /// Checks that retention has appended no more than it has deleted. The log ended at `end`.
     fn check_copies(&self, end: u64, deleted: u64) -> Checked {
-        let (from, mut copied) = (PhysicalOffset::new(self.start().max(end)), 0);
+        let from = PhysicalOffset::new(self.start().max(end));
+        let mut copied = 0;
         for message in self.store().scan(from)? {
             copied += u64::from(message?.size_bytes()).saturating_sub(GROWTH_BYTES);
         }

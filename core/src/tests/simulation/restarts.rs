@@ -200,7 +200,8 @@ impl Run {
             let text = || after.describe(*job);
             ensure!(!is_lost, "a power failure loses a job", "in {group}: {}", text());
             if attempt.state == State::Scheduled && attempt.wait.repeat().is_some() {
-                let (topic, key) = (after.jobs[*job].topic, after.jobs[*job].key);
+                let topic = after.jobs[*job].topic;
+                let key = after.jobs[*job].key;
                 let is_ended = |model: &Model| model.runs_of(topic, key).is_empty();
                 let is_lost = is_ended(&self.model) && !is_ended(after);
                 ensure!(!is_lost, "a power failure ends a series", "{}", text());
@@ -220,7 +221,8 @@ impl Run {
             open.contains(&it.label) || has(before, &it.label) && has(after, &it.label)
         });
         for job in 0..after.jobs.len() {
-            let (old, new) = (before.jobs.get(job).and_then(|it| it.claim), after.jobs[job].claim);
+            let old = before.jobs.get(job).and_then(|it| it.claim);
+            let new = after.jobs[job].claim;
             if old.map(|it| it.1) != new.map(|it| it.1) {
                 self.model.jobs[job].claim = new.or(old);
                 self.model.free_key(job, false);

@@ -15,7 +15,8 @@ const PAUSE: Span = Span::Secs(60);
 
 /// The physical offset at a percentage of the log.
 pub(super) fn offset_at(store: &Store, percent: u64) -> u64 {
-    let (start, end) = (store.master_parts().log.min_offset(), store.max_offset().get());
+    let start = store.master_parts().log.min_offset();
+    let end = store.max_offset().get();
     start + (end - start) * percent / 100
 }
 
@@ -57,7 +58,8 @@ impl Model {
 impl Run {
     /// Whether retention may delete an attempt.
     pub(super) fn may_delete(&self, attempt: &Attempt) -> bool {
-        let (model, setup) = (&self.model, self.setup);
+        let model = &self.model;
+        let setup = self.setup;
         let is_older = |hours: u64| {
             model.time.age_ms - attempt.since_ms >= Span::Hours(hours.cast_signed()).ms()
         };
@@ -108,9 +110,11 @@ impl Run {
             }
         }
         let released = (!self.setup.keeps_jobs()).then(|| self.released(rule)).transpose()?;
-        let (start, end) = (self.start(), self.end());
+        let start = self.start();
+        let end = self.end();
         let (removed, warnings) = warnings_of(|| remove(self.store(), rule));
-        let (removed, min) = (removed?, self.start());
+        let removed = removed?;
+        let min = self.start();
         let is_right = removed.bytes == min - start;
         ensure!(is_right, "retention counts wrong", "{removed:?}, {start}..{min}");
         self.check_transactions()?;

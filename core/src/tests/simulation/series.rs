@@ -31,9 +31,11 @@ impl Series {
 
 impl Run {
     pub(super) fn every(&mut self, series: Series) -> Checked {
-        let (topic, run, repeat) =
-            (self.use_topic(series.topic)?, series.first_run(), series.repeat);
-        let (body, expires) = (run.label.clone(), run.expires.map(Span::duration));
+        let topic = self.use_topic(series.topic)?;
+        let run = series.first_run();
+        let repeat = series.repeat;
+        let body = run.label.clone();
+        let expires = run.expires.map(Span::duration);
         let message = Message { expires, ..Message::new(topic, body.as_bytes()).tag(TAGS[0]) };
         let message = if series.overlaps { message } else { message.no_overlap() };
         let every = |it: &Self| it.caller().every(&*repeat.text(), KEYS[series.key], &message);
@@ -43,7 +45,8 @@ impl Run {
         };
         let same = old.iter().rfind(|old| is_same(self, old)).map(|old| old.job);
 
-        let (before_ms, reads) = (self.now_ms(), RECORDS_READ.get());
+        let before_ms = self.now_ms();
+        let reads = RECORDS_READ.get();
         self.machine.clock.stall_after(series.stalls_after.filter(|_| old.is_empty()));
         let called = every(self);
         self.machine.clock.stall_after(None);
@@ -111,7 +114,8 @@ impl Run {
     ) -> usize {
         let first_ms = |from_ms| repeat.next_ms(from_ms, from_ms);
         let due = Window { earliest_ms: first_ms(before_ms), latest_ms: first_ms(self.now_ms()) };
-        let (id, series) = (Some(placed.offset_message_id()), Some(self.model.jobs.len()));
+        let id = Some(placed.offset_message_id());
+        let series = Some(self.model.jobs.len());
         self.model.add_job(Job { id, series, ..run }, Wait::Run(repeat), due)
     }
 
@@ -137,7 +141,8 @@ impl Run {
 
     /// Whether an earlier run may hold this one back. It can be one of an earlier series.
     fn may_skip(&self, run: usize) -> bool {
-        let (model, job) = (&self.model, &self.model.jobs[run]);
+        let model = &self.model;
+        let job = &self.model.jobs[run];
         let mut earlier = (0..run).filter(|it| model.jobs[*it].is_run_like(job));
         job.kind == Kind::NotOverlapping && earlier.any(|it| model.is_unfinished(it) != Some(false))
     }
@@ -145,7 +150,8 @@ impl Run {
     /// If an attempt is a run, checks that the store may deliver or skip it, and adds the next run.
     pub(super) fn continue_series(&mut self, run: &Attempt, is_delivered: bool) -> Checked {
         let Some(repeat) = run.wait.repeat() else { return Ok(()) };
-        let (model, now_ms) = (&self.model, self.now_ms());
+        let model = &self.model;
+        let now_ms = self.now_ms();
         let job = &model.jobs[run.job];
         if !is_delivered {
             let has_reason = self.may_skip(run.job) && model.time.may_have_come(run.due);

@@ -35,7 +35,8 @@ impl Run {
     /// whole log and the newest positions, it has no other job of a group.
     pub(super) fn promote(&mut self) -> Checked {
         let slave = self.take_slave()?;
-        let (model, log) = (&self.model, slave.store.min_offset()..slave.store.max_offset());
+        let model = &self.model;
+        let log = slave.store.min_offset()..slave.store.max_offset();
         let is_complete = log.end.get() == self.end();
         if is_complete {
             slave.follow(self.store())?;

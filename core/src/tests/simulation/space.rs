@@ -24,7 +24,8 @@ impl Space {
 
     /// Gives a file the space up to an offset.
     pub(super) fn grow(&mut self, path: &Path, end: u64) -> io::Result<()> {
-        let (used, end) = (self.used_by(path), end.next_multiple_of(PAGE_BYTES));
+        let used = self.used_by(path);
+        let end = end.next_multiple_of(PAGE_BYTES);
         if let Some(free) = &mut self.free_bytes {
             let left = free.checked_sub(end.saturating_sub(used));
             *free = left.ok_or_else(|| io::Error::from_raw_os_error(libc::ENOSPC))?;

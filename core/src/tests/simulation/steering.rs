@@ -14,7 +14,8 @@ fn is_refused<T>(result: &crate::Result<T>) -> bool {
 
 /// The jobs of all pages.
 fn listed(store: &Store, group: usize, topic: usize, set: Set) -> Checked<Vec<JobInfo>> {
-    let (mut all, mut cursor) = (Vec::new(), None);
+    let mut all = Vec::new();
+    let mut cursor = None;
     loop {
         let limit = 2 + all.len() as u32;
         let page = store.job_page(GROUPS[group], TOPICS[topic], set, cursor.as_deref(), limit)?;
@@ -78,8 +79,10 @@ impl Run {
     /// Lets an attempt be due now, in all groups that share its record.
     fn make_due(&mut self, index: usize) {
         let Attempt { job, group, source, due, .. } = self.model.attempts[index];
-        let (was, now_ms) = (self.model.time.window(due), self.now_ms());
-        let (earliest_ms, latest_ms) = (was.earliest_ms.min(now_ms), was.latest_ms.min(now_ms));
+        let was = self.model.time.window(due);
+        let now_ms = self.now_ms();
+        let earliest_ms = was.earliest_ms.min(now_ms);
+        let latest_ms = was.latest_ms.min(now_ms);
         let due = self.model.time.deadline(Window { earliest_ms, latest_ms }, Keeps::Time);
         let shares = |it: &Attempt| (it.job, it.source) == (job, source) && it.group != group;
         let others = self.model.select(|it, _| source == Source::Topic && shares(it));
@@ -143,7 +146,8 @@ impl Run {
             ensure!(is_refused(&outcome), "jobs that do not wait are retried", "{outcome:?}");
             return Ok(());
         }
-        let (count, meant) = (outcome?, self.scheduled_of(group, topic, set));
+        let count = outcome?;
+        let meant = self.scheduled_of(group, topic, set);
         let expected = meant.len() as u64;
         let is_right = count == expected || count > expected && self.setup.is_orderly(group);
         ensure!(is_right, "retry_jobs counts wrong", "{count} for {expected}");
@@ -153,7 +157,8 @@ impl Run {
     }
 
     pub(super) fn delete_jobs(&mut self, group: usize, nth: usize, set: Set) -> Checked {
-        let (topic, elapsed_ms) = (SUBSCRIPTIONS[group][nth], self.model.time.elapsed_ms);
+        let topic = SUBSCRIPTIONS[group][nth];
+        let elapsed_ms = self.model.time.elapsed_ms;
         let is_open = |it: &Attempt| {
             it.is_overdue(elapsed_ms) || it.failed_attempts.min < it.failed_attempts.max
         };
@@ -206,9 +211,11 @@ impl Run {
     pub(super) fn run_series(&self) -> Checked {
         let copy = self.machine.open_copy()?;
         for series in copy.series(None)? {
-            let (topic, key) = (&*series.topic, &*series.key);
+            let topic = &*series.topic;
+            let key = &*series.key;
             let ready = || Checked::Ok(copy.backlog("new", topic)?.ready);
-            let (before, outcome) = (ready()?, copy.run_series_now(topic, key));
+            let before = ready()?;
+            let outcome = copy.run_series_now(topic, key);
             if is_refused(&outcome) && !series.overlap {
                 continue;
             }
@@ -226,12 +233,14 @@ impl Run {
 
     /// The group keeps no job of the topic, and nothing else changes.
     pub(super) fn unsubscribe(&self, group: usize, nth: usize) -> Checked {
-        let (topic, copy) = (SUBSCRIPTIONS[group][nth], self.machine.open_copy()?);
+        let topic = SUBSCRIPTIONS[group][nth];
+        let copy = self.machine.open_copy()?;
         let others = || -> Checked<Vec<Backlog>> {
             let others = self.model.begun.iter().filter(|it| **it != (group, topic));
             others.map(|(group, topic)| Ok(copy.backlog(GROUPS[*group], TOPICS[*topic])?)).collect()
         };
-        let (before, had_it) = (others()?, copy.unsubscribe(GROUPS[group], TOPICS[topic])?);
+        let before = others()?;
+        let had_it = copy.unsubscribe(GROUPS[group], TOPICS[topic])?;
         let is_right = had_it == self.model.begun.contains(&(group, topic));
         ensure!(is_right, "unsubscribe answers wrong", "{had_it}");
         let after = others()?;

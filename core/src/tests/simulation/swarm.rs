@@ -159,7 +159,8 @@ impl Generator {
     }
 
     pub(super) fn setup(&mut self) -> Setup {
-        let (has_limit, is_shared) = (self.percent(25), self.percent(35));
+        let has_limit = self.percent(25);
+        let is_shared = self.percent(35);
         Setup {
             profile: self.pick(&[
                 Profile::Preset,
@@ -278,7 +279,8 @@ impl Generator {
 
     pub(super) fn stop(&mut self) -> Stop {
         let how = if self.uses(Variant::KillInCall, 50) {
-            let (changes, rule) = (self.pick(&[16, 40]), self.rule());
+            let changes = self.pick(&[16, 40]);
+            let rule = self.rule();
             let retention = How::KillInRetention(rule, self.below(changes) as u32);
             let late = self.below(60) as u32;
             self.pick(&[retention, retention, How::KillInClose(late), How::KillInRecovery(late)])

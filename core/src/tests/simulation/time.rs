@@ -111,7 +111,8 @@ impl Time {
     }
 
     pub(super) fn window(&self, deadline: Deadline) -> Window {
-        let (mut window, mut is_of_boot) = (deadline.window, true);
+        let mut window = deadline.window;
+        let mut is_of_boot = true;
         for change in &self.changes[deadline.after_changes..] {
             match (deadline.keeps, *change) {
                 (Keeps::Time, _) => {}

@@ -10,7 +10,8 @@ use crate::{Message, MessageView};
 
 impl Run {
     pub(super) fn begin(&mut self, topic: usize, level: u32) -> Checked {
-        let (name, label) = (self.use_topic(topic)?, self.new_label());
+        let name = self.use_topic(topic)?;
+        let label = self.new_label();
         let message = Message::new(name, label.as_bytes()).tag(TAGS[0]).delay_level(level);
         let begun = self.caller().begin_transaction(&message).map(|open| open.half());
         let Some(half) = self.unless_full(begun)? else { return Ok(()) };

@@ -76,7 +76,8 @@ pub(super) fn open(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn poll(world: &mut World, input: &mut Input<'_>) {
     let consumer = world.consumers.pick(input);
-    let (max, wait) = (input.number() as usize, wait_ms(input));
+    let max = input.number() as usize;
+    let wait = wait_ms(input);
     keep(world, input, |out, error| call!(cairn_consumer_poll, consumer, max, wait, out, error));
 }
 
@@ -89,15 +90,18 @@ pub(super) fn delivery(world: &mut World, input: &mut Input<'_>) {
     let mut done = false;
     let out_done = if input.u8() < 240 { &raw mut done } else { null_mut() };
     if input.flag() {
-        let (time, error) = (input.number(), world.out_error(input));
+        let time = input.number();
+        let error = world.out_error(input);
         let status = call!(cairn_delivery_extend, batch, index, time, out_done, error);
         world.settle(status);
-        let (is_started, error) = (time % 2 == 0, null_mut());
+        let is_started = time % 2 == 0;
+        let error = null_mut();
         let status = call!(cairn_delivery_set_started, batch, index, is_started, out_done, error);
         world.settle(status);
     }
     if index % 2 == 1 {
-        let (text, error) = (call!(cairn_delivery_topic, batch, index), world.out_error(input));
+        let text = call!(cairn_delivery_topic, batch, index);
+        let error = world.out_error(input);
         let status = call!(cairn_delivery_note_error, batch, index, text, error);
         world.settle(status);
     }
@@ -110,7 +114,8 @@ pub(super) fn delivery(world: &mut World, input: &mut Input<'_>) {
 pub(super) fn seek(world: &mut World, input: &mut Input<'_>) {
     let consumer = world.consumers.pick(input);
     let topic = world.arena.name(input);
-    let (queue_id, offset) = (i32::from(input.u8() % 3), input.i64());
+    let queue_id = i32::from(input.u8() % 3);
+    let offset = input.i64();
     let mut moved = false;
     let out_moved = if input.u8() < 240 { &raw mut moved } else { null_mut() };
     let error = world.out_error(input);
@@ -195,7 +200,8 @@ pub(super) fn groups(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn offsets(world: &mut World, input: &mut Input<'_>) {
     let store = world.stores.pick(input);
-    let (group, topic) = (world.arena.name(input), world.arena.name(input));
+    let group = world.arena.name(input);
+    let topic = world.arena.name(input);
     let queue_id = i32::from(input.u8() % 3);
     let error = world.out_error(input);
     let mut offset = 0;

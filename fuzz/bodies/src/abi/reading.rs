@@ -35,7 +35,8 @@ pub(super) fn keep(
     let found = outcome == cairn_read_outcome::Found as i32;
     assert_eq!(call!(cairn_batch_len, batch) > 0, found);
     let _ = call!(cairn_batch_next_offset, batch);
-    let (min, max) = (call!(cairn_batch_min_offset, batch), call!(cairn_batch_max_offset, batch));
+    let min = call!(cairn_batch_min_offset, batch);
+    let max = call!(cairn_batch_max_offset, batch);
     assert!(min <= max);
     world.batches.put(input, batch);
 }
@@ -48,7 +49,9 @@ pub(super) fn read_at(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn read_log(world: &mut World, input: &mut Input<'_>) {
     let store = world.stores.pick(input);
-    let (from, messages, bytes) = (input.i64(), input.number() as usize, input.number() as usize);
+    let from = input.i64();
+    let messages = input.number() as usize;
+    let bytes = input.number() as usize;
     let wait = wait_ms(input);
     keep(world, input, |out, error| {
         call!(cairn_store_read_log, store, from, messages, bytes, wait, out, error)
@@ -71,8 +74,10 @@ pub(super) fn read(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn query_key(world: &mut World, input: &mut Input<'_>) {
     let store = world.stores.pick(input);
-    let (topic, key) = (world.arena.name(input), world.arena.text(input));
-    let (begin, end) = (input.i64(), input.i64());
+    let topic = world.arena.name(input);
+    let key = world.arena.text(input);
+    let begin = input.i64();
+    let end = input.i64();
     let max = input.number() as usize;
     keep(world, input, |out, error| {
         call!(cairn_store_query_key, store, topic, key, begin, end, max, out, error)
@@ -81,7 +86,8 @@ pub(super) fn query_key(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn find_by_message_id(world: &mut World, input: &mut Input<'_>) {
     let store = world.stores.pick(input);
-    let (topic, id) = (world.arena.name(input), world.arena.text(input));
+    let topic = world.arena.name(input);
+    let id = world.arena.text(input);
     keep(world, input, |out, error| {
         call!(cairn_store_find_by_message_id, store, topic, id, out, error)
     });
@@ -90,7 +96,9 @@ pub(super) fn find_by_message_id(world: &mut World, input: &mut Input<'_>) {
 pub(super) fn wait_message(world: &mut World, input: &mut Input<'_>) {
     let store = world.stores.pick(input);
     let topic = world.arena.name(input);
-    let (queue_id, offset, wait) = (input.i32(), input.i64(), wait_ms(input));
+    let queue_id = input.i32();
+    let offset = input.i64();
+    let wait = wait_ms(input);
     let error = world.out_error(input);
     let status = call!(cairn_store_wait_message, store, topic, queue_id, offset, wait, error);
     world.settle(status);
@@ -98,7 +106,8 @@ pub(super) fn wait_message(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn wait_dispatched(world: &mut World, input: &mut Input<'_>) {
     let store = world.stores.pick(input);
-    let (offset, wait) = (input.i64(), wait_ms(input));
+    let offset = input.i64();
+    let wait = wait_ms(input);
     let error = world.out_error(input);
     let status = call!(cairn_store_wait_dispatched, store, offset, wait, error);
     world.settle(status);
@@ -107,7 +116,8 @@ pub(super) fn wait_dispatched(world: &mut World, input: &mut Input<'_>) {
 pub(super) fn queue_range(world: &mut World, input: &mut Input<'_>) {
     let store = world.stores.pick(input);
     let topic = world.arena.name(input);
-    let (mut first, mut next) = (-2, -2);
+    let mut first = -2;
+    let mut next = -2;
     let out_first = if input.u8() < 240 { &raw mut first } else { null_mut() };
     let out_next = if input.u8() < 240 { &raw mut next } else { null_mut() };
     let queue_id = input.i32();
@@ -121,7 +131,9 @@ pub(super) fn queue_range(world: &mut World, input: &mut Input<'_>) {
 pub(super) fn offset_at_time(world: &mut World, input: &mut Input<'_>) {
     let store = world.stores.pick(input);
     let topic = world.arena.name(input);
-    let (queue_id, time, boundary) = (i32::from(input.u8() % 3), input.i64(), input.i32());
+    let queue_id = i32::from(input.u8() % 3);
+    let time = input.i64();
+    let boundary = input.i32();
     let mut offset = 0;
     let out = if input.u8() < 240 { &raw mut offset } else { null_mut() };
     let error = world.out_error(input);
@@ -156,7 +168,8 @@ pub(super) fn tail_open(world: &mut World, input: &mut Input<'_>) {
     let store = world.stores.pick(input);
     let topic = world.arena.name(input);
     let queue_id = if input.u8() < 200 { i32::from(input.u8() % 3) } else { input.i32() };
-    let (from, filter) = (input.i64(), world.filters.pick(input));
+    let from = input.i64();
+    let filter = world.filters.pick(input);
     let tail = world.make(input, |out, error| {
         call!(cairn_tail_open, store, topic, queue_id, from, filter, out, error)
     });
@@ -165,7 +178,8 @@ pub(super) fn tail_open(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn tail_next(world: &mut World, input: &mut Input<'_>) {
     let tail = world.tails.pick(input);
-    let (max, wait) = (input.number() as usize, wait_ms(input));
+    let max = input.number() as usize;
+    let wait = wait_ms(input);
     keep(world, input, |out, error| call!(cairn_tail_next, tail, max, wait, out, error));
     let _ = call!(cairn_tail_offset, tail);
 }
@@ -192,7 +206,8 @@ pub(super) fn view(world: &mut World, input: &mut Input<'_>) {
         touch(view.body);
         touch(view.properties);
         if view.record_length > 0 {
-            let (data, length) = (view.record_data, view.record_length as usize);
+            let data = view.record_data;
+            let length = view.record_length as usize;
             touch(c::text::cairn_bytes { data, length });
         }
     }
@@ -212,7 +227,8 @@ pub(super) fn view(world: &mut World, input: &mut Input<'_>) {
         touch_text(property.value);
     }
     let mut text = vec![0u8; input.pick(&[57, 57, 56, 0, 1000])].into_boxed_slice();
-    let (id, capacity) = (text.as_mut_ptr().cast(), text.len());
+    let id = text.as_mut_ptr().cast();
+    let capacity = text.len();
     let status = call!(cairn_message_view_message_id, view, id, capacity);
     world.settle(status);
     let filter = world.filters.pick(input);

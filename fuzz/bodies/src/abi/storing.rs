@@ -135,7 +135,8 @@ pub(super) fn append_many(world: &mut World, input: &mut Input<'_>) {
     let mut done = usize::MAX;
     let out_done = if input.u8() < 240 { &raw mut done } else { null_mut() };
     let error = world.out_error(input);
-    let (messages, places) = (messages.pointer(), outs.pointer());
+    let messages = messages.pointer();
+    let places = outs.pointer();
     let status = call!(cairn_store_append_many, store, messages, count, places, out_done, error);
     if world.settle(status) && !out_done.is_null() {
         assert_eq!(done, count);
@@ -204,7 +205,8 @@ pub(super) fn queue_append_async(world: &mut World, input: &mut Input<'_>) {
     let mut message = Buffer::of(input, &[message]);
     let error = world.out_error(input);
     PENDING.fetch_add(1, Ordering::SeqCst);
-    let (message, callback) = (message.pointer(), Some(appended as _));
+    let message = message.pointer();
+    let callback = Some(appended as _);
     let status = call!(cairn_queue_append_async, queue, message, callback, null_mut(), error);
     if !world.settle(status) {
         PENDING.fetch_sub(1, Ordering::SeqCst);
@@ -217,7 +219,8 @@ pub(super) fn items_new(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn items_add(world: &mut World, input: &mut Input<'_>) {
     let items = world.items.pick(input);
-    let (body, properties) = (world.arena.bytes(input), world.arena.bytes(input));
+    let body = world.arena.bytes(input);
+    let properties = world.arena.bytes(input);
     let error = world.out_error(input);
     let status = call!(cairn_batch_items_add, items, input.i32(), body, properties, error);
     world.settle(status);
@@ -411,7 +414,8 @@ pub(super) fn next_queue_offset(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn wait_durable(world: &mut World, input: &mut Input<'_>) {
     let store = world.stores.pick(input);
-    let (offset, wait) = (input.i64(), wait_ms(input));
+    let offset = input.i64();
+    let wait = wait_ms(input);
     let error = world.out_error(input);
     let status = call!(cairn_store_wait_durable, store, offset, wait, error);
     world.settle(status);
@@ -426,7 +430,8 @@ pub(super) fn flush(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn remove_before(world: &mut World, input: &mut Input<'_>) {
     let store = world.stores.pick(input);
-    let (mut files, mut bytes) = (0, 0);
+    let mut files = 0;
+    let mut bytes = 0;
     let out_files = if input.u8() < 240 { &raw mut files } else { null_mut() };
     let out_bytes = if input.u8() < 240 { &raw mut bytes } else { null_mut() };
     let offset = input.i64();
@@ -437,7 +442,8 @@ pub(super) fn remove_before(world: &mut World, input: &mut Input<'_>) {
 
 pub(super) fn remove_expired(world: &mut World, input: &mut Input<'_>) {
     let store = world.stores.pick(input);
-    let (mut files, mut bytes) = (0, 0);
+    let mut files = 0;
+    let mut bytes = 0;
     let out_files = if input.u8() < 240 { &raw mut files } else { null_mut() };
     let error = world.out_error(input);
     let status = call!(cairn_store_remove_expired, store, out_files, &mut bytes, error);

@@ -42,7 +42,8 @@ impl Field {
 fn field(first: i8, last: i8, likely: &'static [i8]) -> impl Strategy<Value = Field> {
     let value = move || prop_oneof![first..=last, proptest::sample::select(likely)];
     let part = (0..5, value(), value(), 1..8usize).prop_map(move |(kind, one, other, step)| {
-        let (low, high) = (one.min(other), one.max(other));
+        let low = one.min(other);
+        let high = one.max(other);
         match kind {
             0 => Field::new(format!("*/{step}"), first, last, step),
             1 => Field::new(format!("{low}-{high}"), low, high, 1),
@@ -73,7 +74,8 @@ fn runs(fields: &[Field; 5], zone: &TimeZone, begin: Timestamp, minutes: usize) 
     let is_wild = fields[0].has_star() || fields[1].has_star();
     // The latest local time for which jobs with fixed times were started.
     let mut done = zone.to_datetime(begin);
-    let (mut now, mut runs) = (begin, Vec::new());
+    let mut now = begin;
+    let mut runs = Vec::new();
     for _ in 0..minutes {
         now += MINUTE;
         let local = zone.to_datetime(now);
@@ -101,7 +103,8 @@ proptest! {
         change in 0..8usize,
         late_ms in 0..60_000i64,
     ) {
-        let (fields, zone): ([Field; 5], _) = (fields.into(), TimeZone::get(name).unwrap());
+        let fields: [Field; 5] = fields.into();
+        let zone = TimeZone::get(name).unwrap();
         let text = fields.iter().map(|field| &*field.text).chain([name]).collect::<Vec<_>>();
         let recurrence = Recurrence::new(&text.join(" ").as_str().into()).unwrap();
         let change = zone.following("2024-01-01T00:00Z".parse().unwrap()).nth(change).unwrap();

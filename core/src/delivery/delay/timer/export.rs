@@ -47,7 +47,8 @@ pub(super) struct Export {
 impl Export {
     /// Writes an export if it is time for that. Returns the time until the next call.
     pub(super) fn write_in_time(&mut self, writer: &Writer, format: &Format) -> Option<u64> {
-        let (now, interval_ms) = (writer.clock.monotonic_ms(), (format.interval_ms)(writer).max(1));
+        let now = writer.clock.monotonic_ms();
+        let interval_ms = (format.interval_ms)(writer).max(1);
         let at = *self.check_at_ms.get_or_insert(now.saturating_add(interval_ms));
         if now < at {
             return Some(at - now);

@@ -71,7 +71,8 @@ pub(in crate::delivery::delay) fn keep_before(writer: &Writer, end: u64) -> Resu
         for (outbox, note) in table.outboxes()? {
             if table.unconfirmed_records(outbox)?.into_iter().chain([note]).any(|at| at < end) {
                 // The new notes have all unconfirmed rows, so they replace all earlier records.
-                let (confirmed, rows) = (table.summary.position, table.unconfirmed(outbox)?);
+                let confirmed = table.summary.position;
+                let rows = table.unconfirmed(outbox)?;
                 writer.write_outbox_note(&OutboxNote { outbox, confirmed, rows }, now_ms)?;
             }
         }

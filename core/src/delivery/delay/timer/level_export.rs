@@ -25,12 +25,14 @@ fn stage(writer: &Writer, table: &mut Table, _now_ms: i64) -> Result<Option<Stag
     // Each message before these ends is in the table afterwards, and none can end meanwhile.
     let ends = writer.topics.next_offsets(SCHEDULE_TOPIC);
     writer.jobs()?.read_new_records(table)?;
-    let (summary, log_min) = (&table.summary, writer.log.queue().min_offset());
+    let summary = &table.summary;
+    let log_min = writer.log.queue().min_offset();
     let position = summary.position;
     if offsets.log_end().is_some_and(|end| (summary.level_change..=position).contains(&end)) {
         return Ok(None);
     }
-    let (snapshot, pause_ms) = (table.snapshot(), summary.topics.count(None) / JOBS_PER_MS);
+    let snapshot = table.snapshot();
+    let pause_ms = summary.topics.count(None) / JOBS_PER_MS;
     let write = Box::new(move |_: &Writer| {
         let mut levels = snapshot.waiting_in_levels(log_min)?;
         for (queue_id, end) in ends {

@@ -72,7 +72,8 @@ impl Timer {
     /// the next append.
     pub(super) fn round(&self, writer: &Writer) -> Option<Duration> {
         writer.jobs().ok().filter(|jobs| jobs.may_have_jobs())?;
-        let (mut pause, now) = (self.pause.lock(), writer.clock.monotonic_ms());
+        let mut pause = self.pause.lock();
+        let now = writer.clock.monotonic_ms();
         if now < pause.1 {
             return Some(Duration::from_millis(pause.1 - now));
         }
@@ -312,7 +313,8 @@ pub(super) fn list(table: &Table, query: &DelayQuery<'_>) -> Result<DelayedList>
         return Ok(list);
     }
     let topics = &table.summary.topics;
-    let (count, number) = (topics.count(topic), topic.and_then(|topic| topics.number(topic)));
+    let count = topics.count(topic);
+    let number = topic.and_then(|topic| topics.number(topic));
     let is_other = |job: &Job| number.is_some_and(|number| job.topic != number);
     let wanted = table.by_due().filter(|job| !job.as_ref().is_ok_and(is_other));
     for job in wanted.take(limit.min(usize::try_from(count).unwrap_or(usize::MAX))) {

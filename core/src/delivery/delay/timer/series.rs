@@ -47,7 +47,8 @@ pub(crate) fn every(
         let placed = same.map(Ok).unwrap_or_else(|| {
             let due = Due::At(UNIX_EPOCH + Duration::from_millis(next_ms.unsigned_abs()));
             let replaces = others.last().map(|job| job.offset);
-            let (schedule, rule) = (Some(&*recurrence.text), Rule::of_series(&message));
+            let schedule = Some(&*recurrence.text);
+            let rule = Rule::of_series(&message);
             let extras = Extras { schedule, rule, replaces };
             writer.write_first_run(&Message { due, ..message }, extras, now_ms)
         })?;
@@ -65,7 +66,8 @@ fn runs_of(
     message: &Message<'_>,
 ) -> Result<(Option<AppendResult>, Vec<Job>)> {
     let key = message.keys.first().map_or(&[][..], |key| key.as_bytes());
-    let (mut same, mut runs) = (None, table.of_series(message.topic, key)?);
+    let mut same = None;
+    let mut runs = table.of_series(message.topic, key)?;
     runs.order_by(|job| job.due_ms);
     runs.retain(|job| {
         let found = find_at(writer.log.queue(), job.offset);

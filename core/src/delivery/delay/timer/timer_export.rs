@@ -33,7 +33,8 @@ pub(super) const FORMAT: Format = Format { interval_ms: |_| LEAST_INTERVAL_MS, s
 
 /// The next export. `None` if the last one is exact, or if the timer has never had a record.
 fn stage(writer: &Writer, table: &mut Table, now_ms: i64) -> Result<Option<Staged>> {
-    let ((disk, store), first_ms) = (disk_and_path(writer), table.first_due_ms()?);
+    let (disk, store) = disk_and_path(writer);
+    let first_ms = table.first_due_ms()?;
     let now_ms = timer_interval(now_ms);
     let first_slot_ms = first_ms.map_or(now_ms, |due_ms| timer_interval(due_ms.saturating_sub(1)));
     let read_ms = first_slot_ms.clamp(now_ms - OWN_SLOT_MS, now_ms);
@@ -50,14 +51,17 @@ fn stage(writer: &Writer, table: &mut Table, now_ms: i64) -> Result<Option<Stage
     if last.map_or(summary.newest.is_none(), is_exact) {
         return Ok(None);
     }
-    let (snapshot, pause_ms) = (table.snapshot(), summary.topics.count(None) / JOBS_PER_MS);
+    let snapshot = table.snapshot();
+    let pause_ms = summary.topics.count(None) / JOBS_PER_MS;
     let write = Box::new(move |writer: &Writer| write(writer, &snapshot, read_ms, now_ms));
     Ok(Some(Staged { position: summary.position, pause_ms, write }))
 }
 
 fn write(writer: &Writer, snapshot: &TableSnapshot, read_ms: i64, now_ms: i64) -> Result<()> {
-    let ((disk, store), summary) = (disk_and_path(writer), &snapshot.summary);
-    let (mut check, path) = (TimerCheck::read(disk, store)?, store.join(TIMER_LOG_DIRECTORY));
+    let (disk, store) = disk_and_path(writer);
+    let summary = &snapshot.summary;
+    let mut check = TimerCheck::read(disk, store)?;
+    let path = store.join(TIMER_LOG_DIRECTORY);
     // A broker starts only with files of the size that its settings name.
     let file_bytes = match check.export().map(|last| last.file_bytes).filter(|bytes| *bytes > 0) {
         Some(bytes) => Some(bytes),
@@ -78,7 +82,8 @@ fn write(writer: &Writer, snapshot: &TableSnapshot, read_ms: i64, now_ms: i64) -
             false => timer_interval(job.due_ms.max(read_ms + 1) - 1),
         };
         let topic_hash = java_hash(summary.topics.name(job.topic));
-        let (physical_offset, size_bytes) = (job.offset, job.size_bytes);
+        let physical_offset = job.offset;
+        let size_bytes = job.size_bytes;
         let unit = TimerUnit { slot_ms, rolls, physical_offset, size_bytes, topic_hash };
         log.push(unit).or_fail("cannot write", &path)?;
     }

@@ -86,7 +86,8 @@ impl<'d> TimerLog<'d> {
             disk.sync_directory(store)?;
         }
         let file = disk.create(&directory.join(format!("{:020}", 0)), file_bytes)?;
-        let (buffer, chains) = (Vec::new(), HashMap::new());
+        let buffer = Vec::new();
+        let chains = HashMap::new();
         Ok(Self { disk, directory, file_bytes, written_ms, file, position: 0, buffer, chains })
     }
 

@@ -82,8 +82,10 @@ impl<'a> Contents<'a> {
         if !record.is_queued() {
             return;
         }
-        let (topic, queue_id) = (record.topic(), record.queue_id());
-        let (start, offset) = (record.queue_offset().get(), record.physical_offset().get());
+        let topic = record.topic();
+        let queue_id = record.queue_id();
+        let start = record.queue_offset().get();
+        let offset = record.physical_offset().get();
         if self.has_all_topics && !self.queues.contains_key(&*topic) {
             self.queues.insert(topic.to_string(), OrderedMap::new());
         }

@@ -210,7 +210,8 @@ impl JobSource<'_> {
         if !self.jobs.may_have_jobs() {
             return Ok(None);
         }
-        let (before, passed) = (page.jobs.len(), page.passed);
+        let before = page.jobs.len();
+        let passed = page.passed;
         self.with_table(|table| {
             // The table can call this again.
             page.jobs.truncate(before);
@@ -243,7 +244,8 @@ impl JobSource<'_> {
         message: &MessageView,
         (state, is_revoked): (JobState, bool),
     ) -> Located {
-        let (topic, offset) = (message.topic(), message.queue_offset().get());
+        let topic = message.topic();
+        let offset = message.queue_offset().get();
         let Attempts { failed_attempts, errors, crashes, running } =
             positions.attempts(group, &topic, message.queue_id(), offset);
         let running = running.filter(|_| state == JobState::Running);
@@ -268,7 +270,8 @@ impl JobSource<'_> {
         check_group(group)?;
         self.with_table(|table| {
             let Some(found) = self.jobs.state_in_group(table, id, group)? else { return Ok(None) };
-            let (is_delayed, RecordState { message, state, .. }) = (found.is_delayed(), found);
+            let is_delayed = found.is_delayed();
+            let RecordState { message, state, .. } = found;
             Ok(Some(match table.at(message.physical_offset().get())? {
                 Some(row) if state == JobState::Scheduled => {
                     locate_row(table, group, row, &message)?
@@ -325,13 +328,15 @@ fn plain((group, topic): (&str, &str), message: &MessageView, state: JobState) -
 }
 
 fn locate_row(table: &Table, group: &str, row: Job, message: &MessageView) -> Result<Located> {
-    let (record, goes_to) = (message.record(), table.summary.topics.name(row.topic));
+    let record = message.record();
+    let goes_to = table.summary.topics.name(row.topic);
     let id = table.id_of(row, &record, &JobProperties::of(&record))?;
     Ok(Located { id, due_ms: row.due_ms, ..plain((group, goes_to), message, JobState::Scheduled) })
 }
 
 fn series_of(table: &Table, run: Job, message: &MessageView) -> Result<SeriesInfo> {
-    let (record, properties) = (message.record(), JobProperties::of(&message.record()));
+    let record = message.record();
+    let properties = JobProperties::of(&message.record());
     let text = |bytes: Option<&[u8]>| String::from_utf8_lossy(bytes.unwrap_or_default()).into();
     Ok(SeriesInfo {
         topic: properties.topic().into(),

@@ -113,7 +113,8 @@ impl JobSource<'_> {
         if groups.is_empty() {
             return Ok(Vec::new());
         }
-        let (mut lacking, mut known) = (Vec::new(), HashMap::<_, usize>::new());
+        let mut lacking = Vec::new();
+        let mut known = HashMap::<_, usize>::new();
         for job in self.moved_for(positions, group, topic)? {
             *known.entry(job.name).or_default() += 1;
         }

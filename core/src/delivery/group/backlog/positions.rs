@@ -101,7 +101,8 @@ impl Positions for SavedPositions {
     fn attempts(&self, group: &str, topic: &str, queue_id: i32, offset: u64) -> Attempts {
         let ahead = self.offsets.ahead(group, topic, queue_id);
         let of = |list: &[(u64, i32)]| list.iter().find(|it| it.0 == offset).map_or(0, |it| it.1);
-        let (failed_attempts, crashes) = (of(&ahead.attempts), saved_count(of(&ahead.crashes)));
+        let failed_attempts = of(&ahead.attempts);
+        let crashes = saved_count(of(&ahead.crashes));
         Attempts { failed_attempts, crashes, ..Attempts::default() }
     }
 }

@@ -80,7 +80,8 @@ impl<'a> Selection<'a> {
         source: JobSource<'s>,
         positions: &impl Positions,
     ) -> Result<(Contents<'s>, Vec<Part>)> {
-        let (topics, mut parts) = (topics_with_jobs(self.group, self.topic), Vec::new());
+        let topics = topics_with_jobs(self.group, self.topic);
+        let mut parts = Vec::new();
         let contents = Contents::read(source, Some(topics.clone()))?;
         for topic in topics {
             let is_mixed = has_failed_jobs_of(self.group, &topic);
@@ -90,7 +91,8 @@ impl<'a> Selection<'a> {
                     continue;
                 }
                 let consumed = positions.consumed(self.group, &topic, queue_id);
-                let (running, failed) = (consumed.running, consumed.failed);
+                let running = consumed.running;
+                let failed = consumed.failed;
                 let has_retries = is_mixed && !matches!(content, Some(RetryQueue::Moved { .. }));
                 let waiting = if self.set == JobSet::Retrying && !has_retries {
                     failed.iter().map(|at| *at..at + 1).collect()

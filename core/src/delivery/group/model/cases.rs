@@ -3,7 +3,8 @@
 use super::*;
 
 fn holder() -> Holder {
-    let (thread, since) = (std::thread::current().id(), Instant::now());
+    let thread = std::thread::current().id();
+    let since = Instant::now();
     Holder {
         member: 0,
         thread,

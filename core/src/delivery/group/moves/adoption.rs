@@ -55,8 +55,9 @@ pub(crate) struct MovedJobs<'a> {
 
 impl MovedJobs<'_> {
     fn source(&self) -> Result<JobSource<'_>> {
-        let (log, queues, jobs) =
-            (self.writer.log.queue(), &self.groups.queues, self.writer.jobs()?);
+        let log = self.writer.log.queue();
+        let queues = &self.groups.queues;
+        let jobs = self.writer.jobs()?;
         let dispatched = self.dispatcher.dispatched().get();
         Ok(JobSource { log, queues, jobs, settings: self.groups.settings(), dispatched })
     }

@@ -68,7 +68,8 @@ fn append_copy(
     (topic, queue_id): (&str, i32),
 ) -> Result<AppendResult> {
     writer.check()?;
-    let (record, offset) = (message.record(), message.physical_offset());
+    let record = message.record();
+    let offset = message.physical_offset();
     // The copy is younger than these changes of the clock, so its time must include them.
     let clock_steps =
         clock.clock_steps().iter().filter(|step| step.records.contains(&offset.get()));

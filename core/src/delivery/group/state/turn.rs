@@ -98,7 +98,8 @@ impl GroupState {
         }
         let levels = self.members.get(&member).into_iter().flat_map(|member| &member.levels);
         let steps = |(priority, level): (&Reverse<i32>, &Level)| {
-            let (priority, turn) = (*priority, level.turn);
+            let priority = *priority;
+            let turn = level.turn;
             (turn..turn + level.queue_indexes.len()).map(move |number| (priority, number))
         };
         levels.flat_map(steps).collect()

@@ -192,7 +192,8 @@ pub(super) fn counts_at(
     block_index: usize,
     kind: Counts,
 ) -> Option<Vec<(u64, i32)>> {
-    let (pairs, in_use) = (pairs_in(word(block_index)), word(block_index + IN_USE_AT));
+    let pairs = pairs_in(word(block_index));
+    let in_use = word(block_index + IN_USE_AT);
     let start = block_index + LISTS_AT + (in_use & 1) as usize * 2 * pairs;
     let block_indexes = (start..).step_by(2).take((in_use / 2).min(pairs as u64) as usize);
     let pair = |at| Some((word(at), i32::try_from(word(at + 1)).ok().filter(|count| *count > 0)?));

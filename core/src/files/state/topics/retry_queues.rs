@@ -36,7 +36,8 @@ impl RetryQueue {
     fn decode(text: &str) -> Option<Self> {
         let (kind, rest) = text.split_once(':')?;
         let (number, topic) = rest.split_once(':')?;
-        let (number, topic) = (number.parse().ok()?, topic.to_owned());
+        let number = number.parse().ok()?;
+        let topic = topic.to_owned();
         match kind {
             "retries" => Some(Self::Retries { topic, priority: number }),
             "moved" => Some(Self::Moved { topic, queue_id: number }),
@@ -127,7 +128,8 @@ impl Topics {
         if let Some(known) = self.0.read(|table| table.configs.get(retry_topic).and_then(find)) {
             return (known, false);
         }
-        let (used, mut queue_id) = (used(), 0);
+        let used = used();
+        let mut queue_id = 0;
         let is_new = self.0.change(|table| {
             let made = || TopicConfig::new(retry_topic, QueueKind::Simple);
             let config = table.configs.entry(retry_topic.to_owned()).or_insert_with(made);

@@ -59,7 +59,8 @@ impl Kernel for Linux {
     }
 
     fn reserve(file: &File, offset: u64, length: u64) -> io::Result<bool> {
-        let (mut reserved, mut step) = (0, length);
+        let mut reserved = 0;
+        let mut step = length;
         while reserved < length {
             let part = step.min(length - reserved);
             match fallocate(file, FallocateFlags::KEEP_SIZE, offset + reserved, part) {
@@ -165,7 +166,8 @@ impl Kernel for Linux {
     }
 
     fn lock_on_fault(mapping: &MmapRaw) -> io::Result<()> {
-        let (address, on_fault) = (mapping.as_mut_ptr().cast(), rustix::mm::MlockFlags::ONFAULT);
+        let address = mapping.as_mut_ptr().cast();
+        let on_fault = rustix::mm::MlockFlags::ONFAULT;
         // SAFETY: the range is the mapping.
         Ok(unsafe { rustix::mm::mlock_with(address, mapping.len(), on_fault) }?)
     }

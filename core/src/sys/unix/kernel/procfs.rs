@@ -30,7 +30,8 @@ pub(super) fn is_stopped(process: u32) -> bool {
 pub(super) fn peer_process(socket: &UnixStream) -> Option<u32> {
     let mut peer = libc::ucred { pid: 0, uid: 0, gid: 0 };
     let mut length = size_of::<libc::ucred>() as libc::socklen_t;
-    let (number, value) = (socket.as_raw_fd(), (&raw mut peer).cast());
+    let number = socket.as_raw_fd();
+    let value = (&raw mut peer).cast();
     // SAFETY: `value` has room for `length` bytes, and the descriptor is open while `socket` lives.
     let failed = unsafe {
         libc::getsockopt(number, libc::SOL_SOCKET, libc::SO_PEERCRED, value, &raw mut length)

@@ -39,7 +39,9 @@ pub(super) fn network_file_system(path: &Path) -> io::Result<Option<&'static str
 
 pub(super) fn boot_uuid() -> Option<String> {
     let mut text = [0u8; 64];
-    let (name, value, mut length) = (c"kern.bootsessionuuid", text.as_mut_ptr(), text.len());
+    let name = c"kern.bootsessionuuid";
+    let value = text.as_mut_ptr();
+    let mut length = text.len();
     // SAFETY: the name ends with a zero byte, `value` has room for `length` bytes, and there is no
     // new value.
     let failed = unsafe {
@@ -52,7 +54,8 @@ pub(super) fn boot_uuid() -> Option<String> {
 pub(super) fn is_stopped(process: u32) -> bool {
     // SAFETY: this is a C struct of integers, for which zero is a value.
     let mut info: libc::proc_bsdinfo = unsafe { std::mem::zeroed() };
-    let (value, length) = ((&raw mut info).cast(), size_of::<libc::proc_bsdinfo>() as libc::c_int);
+    let value = (&raw mut info).cast();
+    let length = size_of::<libc::proc_bsdinfo>() as libc::c_int;
     // SAFETY: `value` has room for `length` bytes.
     let filled = unsafe {
         libc::proc_pidinfo(process.cast_signed(), libc::PROC_PIDTBSDINFO, 0, value, length)
@@ -63,7 +66,8 @@ pub(super) fn is_stopped(process: u32) -> bool {
 pub(super) fn peer_process(socket: &UnixStream) -> Option<u32> {
     let mut id: libc::pid_t = 0;
     let mut length = size_of::<libc::pid_t>() as libc::socklen_t;
-    let (number, value) = (socket.as_raw_fd(), (&raw mut id).cast());
+    let number = socket.as_raw_fd();
+    let value = (&raw mut id).cast();
     // SAFETY: `value` has room for `length` bytes, and the descriptor is open while `socket` lives.
     let failed = unsafe {
         libc::getsockopt(number, libc::SOL_LOCAL, libc::LOCAL_PEERPID, value, &raw mut length)
